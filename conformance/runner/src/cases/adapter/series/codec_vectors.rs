@@ -1,50 +1,40 @@
-//! Runs the golden vectors through an adapter's decoder and encoder, as plain JSON and with zlib.
-//!
-//! Each vector is one test case, and one more case tries the grid of awkward values.
+//! Runs each golden vector through an adapter's decoder and encoder, as plain JSON and with zlib.
 
 use serde_json::json;
 
 use crate::cases::adapter::shared::codec::{
-    CodecResult, Decoder, ask, ping, reads_keys, with_keys,
+    CodecResult, Decoder, check_key_file, encoded_datagram, message_from_peer, ping, with_keys,
 };
-use crate::cases::adapter::shared::vectors::vector_case;
+use crate::cases::adapter::shared::vectors::{vector_case, vectors};
 use crate::cases::{Case, Needs};
 use crate::checks::{expect, expect_no_mismatch};
 use crate::implementation::Adapter;
 use crate::oracle::pattern::{difference, short};
 use crate::oracle::{self, Keyring, Sender};
-use crate::spec::fixtures::{Decode, Encode, KeyFileVector, Kind, Legacy, Vector, load};
-use crate::spec::message;
+use crate::spec::fixtures::{Decode, Encode, KeyFileVector, Kind, Legacy, Vector};
 use crate::verdict::CaseError;
 
 /// Accepted datagrams come before rejected ones, because some parsers cache names.
 pub(crate) fn cases() -> Vec<Case> {
-    let decode = load::<Decode>().0;
+    let mut cases = Vec::from_iter(plain_messages());
     let (accepted, rejected): (Vec<_>, Vec<_>) =
-        decode.into_iter().partition(|vector| vector.data.expect["verdict"] == "accepted");
-    let decode = accepted
-        .into_iter()
-        .chain(rejected)
-        .map(|vector| case(vector, |rule, data, adapter| decodes(rule, data, false, adapter)));
-    let legacy = load::<Legacy>()
-        .0
-        .into_iter()
-        .map(|vector| case(vector, |rule, data, adapter| decodes(rule, &data.0, true, adapter)));
-    let encode = load::<Encode>().0.into_iter().map(|vector| {
+        vectors::<Decode>().partition(|vector| vector.data.expect["verdict"] == "accepted");
+    cases.extend(accepted.into_iter().chain(rejected).map(|it| case(it, check_decode_vector)));
+    cases.extend(vectors::<Legacy>().map(|it| case(it, check_legacy_vector)));
+    for vector in vectors::<Encode>() {
         // Compression is a SHOULD, so a node without it must be able to conform.
         let is_optional = vector.data.expect["frame"] == "zlib";
-        Case { is_optional, ..case(vector, encodes) }
-    });
-    let keys = load::<KeyFileVector>()
-        .0
-        .into_iter()
-        .map(|vector| case(vector, |rule, data, adapter| reads_keys(rule, &data.keys, adapter)));
-    plain().chain(decode).chain(legacy).chain(encode).chain(keys).collect()
+        cases.push(Case { is_optional, ..case(vector, check_encode_vector) });
+    }
+    for vector in vectors::<KeyFileVector>() {
+        cases.push(case(vector, |rule, file, adapter| check_key_file(rule, &file.keys, adapter)));
+    }
+    cases
 }
 
-/// These cases come first, because a decoder that rejects plain messages also fails most vectors
-/// about other rules.
-fn plain() -> impl Iterator<Item = Case> {
+/// The decoder must accept an ordinary message of each type. These cases come first, because a
+/// decoder that rejects plain messages also fails most vectors about other rules.
+fn plain_messages() -> impl Iterator<Item = Case> {
     let messages = [
         ("PING", json!({"pingId": "q"})),
         ("PONG", json!({"pingId": "q", "metadata": {}})),
@@ -53,16 +43,13 @@ fn plain() -> impl Iterator<Item = Case> {
         ("SYNC", json!({"prefix": "", "digests": {}})),
     ];
     messages.into_iter().map(|(kind, data)| {
-        let message = message::envelope(kind, "p1", ([127, 0, 0, 1], 9001).into(), 1, 1, data);
-        let datagram = message.to_string().into_bytes();
+        let datagram = message_from_peer(kind, data).to_string().into_bytes();
         let expect = oracle::decode(&datagram).to_value();
         let vector = Decode { datagram, expect, ..Decode::default() };
         let rule = "MGP1-MSG-001".to_owned();
         let id = format!("{rule}/plain-{}", kind.to_lowercase());
         let fault = "rejects an ordinary message".to_owned();
-        case(Vector { id, requirements: vec![rule], fault, data: vector }, |rule, data, adapter| {
-            decodes(rule, data, false, adapter)
-        })
+        case(Vector { id, requirements: vec![rule], fault, data: vector }, check_decode_vector)
     })
 }
 
@@ -73,10 +60,28 @@ fn case<D: Kind + Send + Sync + 'static>(
     vector_case(Needs::Codec, vector, check)
 }
 
-fn decodes(rule: &str, vector: &Decode, legacy: bool, adapter: &mut dyn Adapter) -> CodecResult {
-    let decoder = Decoder { legacy, keys: vector.keys.as_deref(), wall: vector.wall };
-    let answer = decoder.ask(adapter, &vector.datagram)?;
-    let reason = answer["reason"].as_str().unwrap_or_default();
+fn check_decode_vector(rule: &str, vector: &Decode, adapter: &mut dyn Adapter) -> CodecResult {
+    let decoder = Decoder { legacy: false, keys: vector.keys.as_deref(), wall: vector.wall };
+    check_decoder(rule, vector, decoder, adapter)
+}
+
+fn check_legacy_vector(rule: &str, vector: &Legacy, adapter: &mut dyn Adapter) -> CodecResult {
+    let Legacy(vector) = vector;
+    let decoder = Decoder { legacy: true, keys: vector.keys.as_deref(), wall: vector.wall };
+    check_decoder(rule, vector, decoder, adapter)
+}
+
+/// The decoder gets the vector's datagram. It must return the expected message, or reject the
+/// datagram for one of the vector's reasons.
+fn check_decoder(
+    rule: &str,
+    vector: &Decode,
+    decoder: Decoder<'_>,
+    adapter: &mut dyn Adapter,
+) -> CodecResult {
+    let response = decoder.decode(adapter, &vector.datagram)?;
+
+    let reason = response["reason"].as_str().unwrap_or_default();
     let mut wanted = vector.expect.clone();
     if wanted["verdict"] == "rejected" && vector.or_reasons.iter().any(|other| other == reason) {
         wanted["reason"] = json!(reason);
@@ -86,61 +91,68 @@ fn decodes(rule: &str, vector: &Decode, legacy: bool, adapter: &mut dyn Adapter)
         // The node has not recognized the frame, so it never reached the rule of the vector.
         "frame.unknown" if is_json => "MGP1-FRM-006",
         "" => rule,
+        // The node has rejected the whole datagram instead of skipping one item.
         _ if vector.expect["skipped"][0].is_object() => "MGP1-MSG-002",
         _ => rule,
     };
     if wanted["verdict"] == "accepted" {
         expect(rule, "accepted")
-            .that(answer["verdict"] != "rejected", format!("rejected with {reason}"))?;
+            .that(response["verdict"] != "rejected", format!("rejected with {reason}"))?;
     }
-    expect_no_mismatch(rule, difference(&wanted, &answer, "answer").map(|found| found.lines()))?;
-    if vector.expect["verdict"] == "accepted" { Ok(()) } else { decoder.accepts_a_ping(adapter) }
+    expect_no_mismatch(rule, difference(&wanted, &response, "answer").map(|found| found.lines()))?;
+    if wanted["verdict"] == "accepted" { Ok(()) } else { decoder.check_accepts_a_ping(adapter) }
 }
 
-fn encodes(rule: &str, vector: &Encode, adapter: &mut dyn Adapter) -> CodecResult {
+/// The encoder gets the vector's message. It must refuse the message if the vector says so, and
+/// otherwise return a valid datagram with the same meaning, in the expected frame.
+fn check_encode_vector(rule: &str, vector: &Encode, adapter: &mut dyn Adapter) -> CodecResult {
     let request = json!({"op": "encode", "message": vector.message});
-    let answer = ask(adapter, with_keys(request, vector.keys.as_deref(), vector.wall))?;
-    let datagram = answer["datagram"].as_str().and_then(|text| hex::decode(text).ok());
-    if datagram.is_none() && answer["refused"].is_null() {
-        let answer = short(&answer);
+    let response = adapter.request(with_keys(request, vector.keys.as_deref(), vector.wall))?;
+    let datagram = encoded_datagram(&response);
+    if datagram.is_none() && response["refused"].is_null() {
+        let response = short(&response);
         return Err(CaseError::Suite(format!(
-            "the adapter answered `encode` with {answer}, not with `datagram` or `refused`"
+            "the adapter answered `encode` with {response}, not with `datagram` or `refused`"
         )));
     }
+
     if vector.expect["refused"] == true {
         let length = datagram.map(|datagram| datagram.len());
         let is_too_long = length > Some(Sender::default().max_packet_size);
         expect(if is_too_long { "MGP1-FRM-002" } else { rule }, "refused")
             .none(length, |length| format!("a datagram of {length} bytes"))?;
-        return encodes_a_ping(vector, adapter);
+        return check_encodes_a_ping(vector, adapter);
     }
+
     let wanted = vector.expect["frame"].as_str().unwrap_or("any");
     let fits_uncompressed = vector.message.to_string().len() <= sender(vector).max_packet_size;
     if datagram.is_none() && wanted == "zlib" && !fits_uncompressed {
-        encodes_a_ping(vector, adapter)?;
+        check_encodes_a_ping(vector, adapter)?;
         let reason = "the encoder judges what fits by the uncompressed size, as chapter 7 allows";
         return Err(CaseError::Skipped(reason.to_owned()));
     }
-    let datagram =
-        expect(rule, "a datagram").some(datagram, format!("refused with {}", answer["refused"]))?;
-    let wall = vector.keys.is_some().then_some(vector.wall..=vector.wall);
-    let judged = oracle::check_datagram(&datagram, &sender(vector), wall)?;
-    let found = difference(&vector.message, &judged.message, "message");
+
+    let datagram = expect(rule, "a datagram")
+        .some(datagram, format!("refused with {}", response["refused"]))?;
+    let seal_times = if vector.keys.is_some() { Some(vector.wall..=vector.wall) } else { None };
+    let decoded = oracle::check_datagram(&datagram, &sender(vector), seal_times)?;
+    let found = difference(&vector.message, &decoded.message, "message");
     expect_no_mismatch(rule, found.map(|found| found.lines()))?;
-    let frame = judged.frame.name();
+    let frame = decoded.frame.name();
     expect(if wanted == "zlib" { "MGP1-FRM-003" } else { rule }, format!("frame {wanted}"))
         .that(wanted == "any" || wanted == frame, format!("frame {frame}"))
 }
 
 /// Makes sure that a refusal is meaningful, because an encoder could refuse everything.
-fn encodes_a_ping(vector: &Encode, adapter: &mut dyn Adapter) -> CodecResult {
+fn check_encodes_a_ping(vector: &Encode, adapter: &mut dyn Adapter) -> CodecResult {
     let message = oracle::decode(ping().to_string().as_bytes()).to_value()["message"].take();
     let request = json!({"op": "encode", "message": message});
-    let answer = ask(adapter, with_keys(request, vector.keys.as_deref(), vector.wall))?;
-    let datagram = answer["datagram"].as_str().and_then(|text| hex::decode(text).ok());
+    let response = adapter.request(with_keys(request, vector.keys.as_deref(), vector.wall))?;
     let sender = Sender { cluster: String::new(), ..sender(vector) };
-    let judged = datagram.map(|datagram| oracle::check_datagram(&datagram, &sender, None));
-    if judged.is_some_and(|judged| judged.is_ok_and(|judged| judged.message == message)) {
+    if let Some(datagram) = encoded_datagram(&response)
+        && let Ok(decoded) = oracle::check_datagram(&datagram, &sender, None)
+        && decoded.message == message
+    {
         return Ok(());
     }
     Err(CaseError::inconclusive(

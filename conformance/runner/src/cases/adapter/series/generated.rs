@@ -1,6 +1,5 @@
-//! Cases whose messages are drawn at random: every implementation must read and write them as the
-//! oracle does, and so as every other one. A failure shows the smallest message that still fails;
-//! `--seed` draws the same again.
+//! Cases with random messages and entries, which a node must handle as the oracle does.
+//! A failure shows the smallest input that still fails. The same `--seed` draws the same inputs.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -11,8 +10,8 @@ use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, TestCaseError, TestError, TestRunner};
 use serde_json::{Map, Value, json};
 
-use crate::cases::adapter::shared::codec::{CodecResult, Decoder, ask};
-use crate::cases::adapter::shared::timelines::tell;
+use crate::cases::adapter::shared::codec::{CodecResult, Decoder, encoded_datagram};
+use crate::cases::adapter::shared::timelines::{read_digest, send_entries};
 use crate::cases::messages::{messages, short_messages};
 use crate::cases::seed::Seed;
 use crate::cases::values::{names, seeded, values};
@@ -25,9 +24,9 @@ use crate::oracle::{self, Sender, frame, json_equal};
 use crate::spec::fixtures::one_peer;
 use crate::spec::message;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
+use crate::virtual_time::{WALL, run_timeline};
 
-/// Messages of a case.
+/// The number of messages that a case draws.
 const MESSAGES: u32 = 150;
 /// Stores of the cases about merging and hashing, with 20 and 30 entries each on average.
 const STORES: u32 = 10;
@@ -35,17 +34,199 @@ const STORES: u32 = 10;
 const ROOM_FOR_OTHER_FIELDS: usize = 200;
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
-    vec![
-        reads_messages(seed),
-        damaged(seed),
-        writes_messages(seed),
-        merges_stores(seed),
-        hashes_entries(seed),
-    ]
+    vec![decoding(seed), damaged(seed), encoding(seed), merging(seed), hashing(seed)]
 }
 
-/// Checks random inputs. The first one that fails becomes smaller for as long as it still fails.
-fn try_all<I: Strategy>(
+/// The decoder gets valid messages, some of them compressed, and must read them as the oracle does.
+fn decoding(seed: Seed) -> Case {
+    let case = declare("MGP1-JSN-008/generated", "strings that one language reads otherwise");
+    case.through_adapter(Needs::Codec, move |adapter| {
+        let zlib_level = proptest::option::of(0..10_u32);
+        let seed = seed.number("generated: reads");
+        check_random_inputs(adapter, seed, MESSAGES, (messages(), zlib_level), check_decoded)
+    })
+}
+
+fn check_decoded(adapter: &mut dyn Adapter, (message, level): (Value, Option<u32>)) -> CodecResult {
+    let text = message.to_string().into_bytes();
+    let datagram = level.map_or(text.clone(), |level| frame::deflate(&text, level));
+    let response = Decoder::default().decode(adapter, &datagram)?;
+    let found = difference(&oracle::decode(&datagram).to_value(), &response, "answer");
+    check_match("MGP1-JSN-008", &message, found.map(|found| found.lines()))
+}
+
+/// The decoder gets messages with one byte replaced, and must accept exactly the valid ones.
+fn damaged(seed: Seed) -> Case {
+    let case = declare("MGP1-ERR-001/damaged", "damage that one language overlooks");
+    case.through_adapter(Needs::Codec, move |adapter| {
+        let seed = seed.number("generated: damaged");
+        check_random_inputs(adapter, seed, MESSAGES, damaged_texts(), check_damaged)
+    })
+}
+
+/// The damage is drawn before the message, because a failure without damage is simpler.
+fn damaged_texts() -> impl Strategy<Value = Vec<u8>> {
+    const BYTES: &[u8] = b"\"\\{}[],:0-1.e9uDn\x00\x7f\x80\xc3 ";
+    let damage = proptest::option::weighted(0.99, (any::<Index>(), select(BYTES)));
+    (damage, short_messages()).prop_filter_map("a form of a number", |(damage, message)| {
+        let mut text = message.to_string().into_bytes();
+        if let Some((place, byte)) = damage {
+            // The first byte stays, because it identifies the frame.
+            let place = 1 + place.index(text.len() - 1);
+            // Chapter 3 promises that forms such as `1.0`, `1e3` and `-0` are never tested where an
+            // integer is required.
+            if matches!(byte, b'.' | b'e') && text[place - 1].is_ascii_digit()
+                || byte == b'-' && text.get(place + 1) == Some(&b'0')
+            {
+                return None;
+            }
+            text[place] = byte;
+        }
+        Some(text)
+    })
+}
+
+/// Several reasons to reject a damaged text can be right, so only verdict and meaning count.
+fn check_damaged(adapter: &mut dyn Adapter, text: Vec<u8>) -> CodecResult {
+    let expected = oracle::decode(&text).to_value();
+    let response = Decoder::default().decode(adapter, &text)?;
+    let is_equal = expected["verdict"] == response["verdict"]
+        && json_equal(&expected["message"], &response["message"]);
+    let text = json!(String::from_utf8_lossy(&text));
+    let mismatch = if is_equal { None } else { Some((short(&expected), short(&response))) };
+    check_match("MGP1-ERR-001", &text, mismatch)
+}
+
+/// The encoder gets valid messages, and must return valid datagrams with the same meaning.
+fn encoding(seed: Seed) -> Case {
+    let case = declare("MGP1-JSN-009/generated", "strings that other languages read otherwise")
+        .also(&["MGP1-JSN-014"]);
+    case.through_adapter(Needs::Codec, move |adapter| {
+        let meanings = messages().prop_filter_map("an invalid message", |message| {
+            oracle::decode(message.to_string().as_bytes()).message().cloned()
+        });
+        let seed = seed.number("generated: writes");
+        check_random_inputs(adapter, seed, MESSAGES, meanings, check_encoded)
+    })
+}
+
+fn check_encoded(adapter: &mut dyn Adapter, meaning: Value) -> CodecResult {
+    let response = adapter.request(json!({"op": "encode", "message": meaning}))?;
+    let datagram = encoded_datagram(&response);
+
+    let cluster = meaning["cluster"].as_str().unwrap_or_default().to_owned();
+    let sender = Sender { cluster, ..Sender::default() };
+    // An encoder may judge what fits by the uncompressed size of its own text (chapter 7).
+    let may_not_fit = longest_text(&meaning) + ROOM_FOR_OTHER_FIELDS > sender.max_packet_size;
+    if may_not_fit && !response["refused"].is_null() {
+        return Ok(());
+    }
+    let in_message = |actual: &str| format!("{actual}, in {}", short(&meaning));
+    let datagram =
+        expect("MGP1-JSN-009", "a datagram").some(datagram, in_message(&response.to_string()))?;
+    let decoded = oracle::check_datagram(&datagram, &sender, None)
+        .map_err(|violation| CaseError::from(violation).map_actual(in_message))?;
+    let found = difference(&meaning, &decoded.message, "message");
+    check_match("MGP1-JSN-014", &meaning, found.map(|found| found.lines()))
+}
+
+/// How many bytes a value takes if its encoder escapes every character except ASCII letters and
+/// digits, writes each fraction with all 64 characters, and puts a space after each separator.
+fn longest_text(value: &Value) -> usize {
+    let char_size =
+        |it: char| if it.is_ascii_alphanumeric() { 1 } else { r"\u0000".len() * it.len_utf16() };
+    let quoted = |text: &str| "\"\"".len() + text.chars().map(char_size).sum::<usize>();
+    let item_size = |item: &Value| longest_text(item) + ", ".len();
+    match value {
+        Value::Null | Value::Bool(_) => "false".len(),
+        Value::Number(number) if number.is_f64() => 64,
+        Value::Number(number) => number.to_string().len() + ".0E+00".len(),
+        Value::String(text) => quoted(text),
+        Value::Array(items) => "[]".len() + items.iter().map(item_size).sum::<usize>(),
+        Value::Object(fields) => {
+            let sizes = fields.iter().map(|(name, it)| quoted(name) + ": ".len() + item_size(it));
+            "{}".len() + sizes.sum::<usize>()
+        }
+    }
+}
+
+/// A peer writes four keys repeatedly. The node must keep the greatest entry of each key.
+fn merging(seed: Seed) -> Case {
+    let case = declare("MGP1-STO-006/generated", "stores that depend on the order of arrival");
+    case.through_adapter(Needs::Core, move |adapter| {
+        let write = ((0..4).prop_map(|key| format!("key {key}")), entries());
+        let seed = seed.number("generated: merges");
+        check_random_inputs(adapter, seed, STORES, vec(write, 0..=40), check_merged)
+    })
+}
+
+fn check_merged(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> CodecResult {
+    let mut kept: BTreeMap<&String, Entry> = BTreeMap::new();
+    for (key, value) in &writes {
+        if let Ok(entry) = Entry::check(key, value)
+            && kept.get(key).is_none_or(|held| entry.order(held, key).is_gt())
+        {
+            kept.insert(key, entry);
+        }
+    }
+    let wanted = kept.iter().map(|(key, entry)| ((*key).clone(), entry.to_value())).collect();
+
+    run_timeline(adapter, "MGP1-STO-006", &Map::new(), WALL, &one_peer(), |runner| {
+        for (key, value) in &writes {
+            send_entries(runner, &json!({key: value}))?;
+        }
+
+        let entries = runner.ask("state", json!({}))?["entries"].take();
+        let found = difference(&Value::Object(wanted), &entries, "entries").map(|it| it.lines());
+        expect_no_mismatch("MGP1-STO-006", found)?;
+        let wanted = prefix_digest("", kept.iter().map(|(key, entry)| (key.as_str(), entry)));
+        let Some(actual) = read_digest(runner, "")? else { return Ok(()) };
+        expect("MGP1-SYN-003", format!("the digest {} of the merged entries", json!(wanted)))
+            .that(actual == json!(wanted), actual.to_string())
+    })
+}
+
+/// A peer sends entries for different keys. The node's digest of each entry must be the oracle's.
+fn hashing(seed: Seed) -> Case {
+    let case = declare("MGP1-SYN-003/generated", "computes a wrong digest for an unusual value")
+        .conditional();
+    case.through_adapter(Needs::Core, move |adapter| {
+        let stores = btree_map(names(), entries(), 0..=60);
+        let seed = seed.number("generated: hashes");
+        check_random_inputs(adapter, seed, STORES, stores, check_digests)
+    })
+}
+
+fn check_digests(adapter: &mut dyn Adapter, entries: BTreeMap<String, Value>) -> CodecResult {
+    run_timeline(adapter, "MGP1-SYN-003", &Map::new(), WALL, &one_peer(), |runner| {
+        for (key, sent) in &entries {
+            let Ok(entry) = Entry::check(key, sent) else { continue };
+            send_entries(runner, &json!({key: sent}))?;
+
+            // No other key shares a prefix of this length.
+            let Some(actual) = read_digest(runner, &path(key)[..16])? else {
+                return Err(CaseError::Skipped("its adapter does not offer digest".to_owned()));
+            };
+            let wanted = entry.digest(key);
+            let canonical = entry.canonical(key);
+            let expected = format!("the digest {wanted} of the canonical form {canonical}");
+            expect("MGP1-SYN-003", expected).that(actual == wanted, actual.to_string())?;
+        }
+        Ok(())
+    })
+}
+
+/// Entries that a node at the time [`WALL`] stores, often with equal timestamps.
+fn entries() -> impl Strategy<Value = Value> {
+    (values(), 0..20_u64, 0..5).prop_map(|(value, age, kind)| match kind {
+        0 => message::entry(value, WALL - age, "p1"),
+        1 => message::tombstone(WALL - age, "p1"),
+        _ => message::with(message::entry(value, WALL - age, "p1"), "registered", json!(kind == 2)),
+    })
+}
+
+/// Checks `count` random inputs, and shrinks the first failing input for as long as it still fails.
+fn check_random_inputs<I: Strategy>(
     adapter: &mut dyn Adapter,
     seed: u64,
     count: u32,
@@ -59,7 +240,8 @@ fn try_all<I: Strategy>(
         max_shrink_time: 5_000,
         ..seeded(seed)
     };
-    let (adapter, verdict) = (RefCell::new(adapter), RefCell::new(Ok(())));
+    let adapter = RefCell::new(adapter);
+    let verdict = RefCell::new(Ok(()));
     let result = TestRunner::new(config).run(&inputs, |input| {
         let mut verdict = verdict.borrow_mut();
         // Nothing more can be asked of an adapter that failed.
@@ -86,197 +268,7 @@ fn try_all<I: Strategy>(
 }
 
 /// Asserts that there is no mismatch, and otherwise names the message that caused it.
-fn compare(rule: &str, message: &Value, mismatch: Option<(String, String)>) -> CodecResult {
+fn check_match(rule: &str, message: &Value, mismatch: Option<(String, String)>) -> CodecResult {
     let in_message = |(expected, actual)| (expected, format!("{actual}, in {}", short(message)));
     expect_no_mismatch(rule, mismatch.map(in_message))
-}
-
-fn reads(adapter: &mut dyn Adapter, (message, level): (Value, Option<u32>)) -> CodecResult {
-    let text = message.to_string().into_bytes();
-    let datagram = level.map_or(text.clone(), |level| frame::deflate(&text, level));
-    let answer = Decoder::default().ask(adapter, &datagram)?;
-    let found = difference(&oracle::decode(&datagram).to_value(), &answer, "answer");
-    compare("MGP1-JSN-008", &message, found.map(|found| found.lines()))
-}
-
-/// Several reasons to reject a damaged text can be right, so only verdict and meaning count.
-fn reads_damaged(adapter: &mut dyn Adapter, text: Vec<u8>) -> CodecResult {
-    let expected = oracle::decode(&text).to_value();
-    let answer = Decoder::default().ask(adapter, &text)?;
-    let is_equal = expected["verdict"] == answer["verdict"]
-        && json_equal(&expected["message"], &answer["message"]);
-    let text = json!(String::from_utf8_lossy(&text));
-    compare("MGP1-ERR-001", &text, (!is_equal).then(|| (short(&expected), short(&answer))))
-}
-
-fn writes(adapter: &mut dyn Adapter, meaning: Value) -> CodecResult {
-    let answer = ask(adapter, json!({"op": "encode", "message": meaning}))?;
-    let datagram = answer["datagram"].as_str().and_then(|text| hex::decode(text).ok());
-    let cluster = meaning["cluster"].as_str().unwrap_or_default().to_owned();
-    let sender = Sender { cluster, ..Sender::default() };
-    // An encoder may judge what fits by the uncompressed size of its own text (chapter 7).
-    let may_not_fit = longest_text(&meaning) + ROOM_FOR_OTHER_FIELDS > sender.max_packet_size;
-    if may_not_fit && !answer["refused"].is_null() {
-        return Ok(());
-    }
-    let in_message = |actual: &str| format!("{actual}, in {}", short(&meaning));
-    let datagram =
-        expect("MGP1-JSN-009", "a datagram").some(datagram, in_message(&answer.to_string()))?;
-    let judged = oracle::check_datagram(&datagram, &sender, None)
-        .map_err(|violation| CaseError::from(violation).map_actual(in_message))?;
-    let found = difference(&meaning, &judged.message, "message");
-    compare("MGP1-JSN-014", &meaning, found.map(|found| found.lines()))
-}
-
-/// How many bytes a value takes if its encoder escapes every character except ASCII letters and
-/// digits, writes each fraction with all 64 characters, and puts a space after each separator.
-fn longest_text(value: &Value) -> usize {
-    let string = |text: &str| {
-        let bytes = |it: char| if it.is_ascii_alphanumeric() { 1 } else { 6 * it.len_utf16() };
-        2 + text.chars().map(bytes).sum::<usize>()
-    };
-    match value {
-        Value::Null | Value::Bool(_) => 5,
-        Value::Number(number) if number.is_f64() => 64,
-        Value::Number(number) => number.to_string().len() + ".0E+00".len(),
-        Value::String(text) => string(text),
-        Value::Array(items) => 2 + items.iter().map(|it| longest_text(it) + 2).sum::<usize>(),
-        Value::Object(fields) => {
-            let fields = fields.iter().map(|(name, it)| string(name) + longest_text(it) + 4);
-            2 + fields.sum::<usize>()
-        }
-    }
-}
-
-/// A few keys are written again and again, some at the same time; the greatest entry of each stays.
-fn merges(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> CodecResult {
-    let mut kept: BTreeMap<&String, Entry> = BTreeMap::new();
-    for (key, value) in &writes {
-        if let Ok(entry) = Entry::check(key, value)
-            && kept.get(key).is_none_or(|held| entry.order(held, key).is_gt())
-        {
-            kept.insert(key, entry);
-        }
-    }
-    let wanted = kept.iter().map(|(key, entry)| ((*key).clone(), entry.to_value())).collect();
-    run_timeline(adapter, "MGP1-STO-006", &Map::new(), WALL, &one_peer(), |runner| {
-        writes.iter().try_for_each(|(key, value)| tell(runner, &json!({key: value})))?;
-        let entries = runner.ask("state", json!({}))?["entries"].take();
-        let found =
-            difference(&Value::Object(wanted), &entries, "entries").map(|found| found.lines());
-        expect_no_mismatch("MGP1-STO-006", found)?;
-        let wanted = prefix_digest("", kept.iter().map(|(key, entry)| (key.as_str(), entry)));
-        let Some(actual) = ask_digest(runner, "")? else { return Ok(()) };
-        expect("MGP1-SYN-003", format!("the digest {} of the merged entries", json!(wanted)))
-            .that(actual == json!(wanted), actual.to_string())
-    })
-}
-
-/// Sends entries for different keys, and compares the digest of each entry.
-fn hashes(adapter: &mut dyn Adapter, entries: BTreeMap<String, Value>) -> CodecResult {
-    run_timeline(adapter, "MGP1-SYN-003", &Map::new(), WALL, &one_peer(), |runner| {
-        for (key, sent) in &entries {
-            let Ok(entry) = Entry::check(key, sent) else { continue };
-            tell(runner, &json!({key: sent}))?;
-            let Some(actual) = ask_digest(runner, &path(key)[..16])? else {
-                return Err(CaseError::Skipped("its adapter does not offer digest".to_owned()));
-            };
-            let (wanted, canonical) = (entry.digest(key), entry.canonical(key));
-            expect(
-                "MGP1-SYN-003",
-                format!("the digest {wanted} of the canonical form {canonical}"),
-            )
-            .that(actual == wanted, actual.to_string())?;
-        }
-        Ok(())
-    })
-}
-
-/// Returns the digest of a prefix, or `None` if the adapter lacks this optional operation.
-fn ask_digest(runner: &mut TimelineRunner<'_>, prefix: &str) -> Result<Option<Value>, CaseError> {
-    match runner.ask("digest", json!({"prefix": prefix})) {
-        Err(error) if error.is_unknown_op() => Ok(None),
-        response => Ok(Some(response?["digest"].take())),
-    }
-}
-
-/// Texts of messages in which one byte is another one. The damage comes first, because a failure
-/// without it is simpler.
-fn damaged_texts() -> impl Strategy<Value = Vec<u8>> {
-    const BYTES: &[u8] = b"\"\\{}[],:0-1.e9uDn\x00\x7f\x80\xc3 ";
-    let damage = proptest::option::weighted(0.99, (any::<Index>(), select(BYTES)));
-    (damage, short_messages()).prop_filter_map("a form of a number", |(damage, message)| {
-        let mut text = message.to_string().into_bytes();
-        if let Some((place, byte)) = damage {
-            let place = 1 + place.index(text.len() - 1);
-            // Chapter 3 promises that forms such as `1.0`, `1e3` and `-0` are never tested where an
-            // integer is required.
-            if matches!(byte, b'.' | b'e') && text[place - 1].is_ascii_digit()
-                || byte == b'-' && text.get(place + 1) == Some(&b'0')
-            {
-                return None;
-            }
-            text[place] = byte;
-        }
-        Some(text)
-    })
-}
-
-/// Entries that a node at the time [`WALL`] stores, often with equal timestamps.
-fn entries() -> impl Strategy<Value = Value> {
-    (values(), 0..20_u64, 0..5).prop_map(|(value, age, kind)| match kind {
-        0 => message::entry(value, WALL - age, "p1"),
-        1 => message::tombstone(WALL - age, "p1"),
-        _ => message::with(message::entry(value, WALL - age, "p1"), "registered", json!(kind == 2)),
-    })
-}
-
-fn reads_messages(seed: Seed) -> Case {
-    let case = declare("MGP1-JSN-008/generated", "strings that one language reads otherwise");
-    case.through_adapter(Needs::Codec, move |adapter| {
-        // Not compressed, or with this level.
-        let level = proptest::option::of(0..10_u32);
-        try_all(adapter, seed.number("generated: reads"), MESSAGES, (messages(), level), reads)
-    })
-}
-
-fn damaged(seed: Seed) -> Case {
-    let case = declare("MGP1-ERR-001/damaged", "damage that one language overlooks");
-    case.through_adapter(Needs::Codec, move |adapter| {
-        try_all(
-            adapter,
-            seed.number("generated: damaged"),
-            MESSAGES,
-            damaged_texts(),
-            reads_damaged,
-        )
-    })
-}
-
-fn writes_messages(seed: Seed) -> Case {
-    let case = declare("MGP1-JSN-009/generated", "strings that other languages read otherwise")
-        .also(&["MGP1-JSN-014"]);
-    case.through_adapter(Needs::Codec, move |adapter| {
-        let meanings = messages().prop_filter_map("an invalid message", |message| {
-            oracle::decode(message.to_string().as_bytes()).message().cloned()
-        });
-        try_all(adapter, seed.number("generated: writes"), MESSAGES, meanings, writes)
-    })
-}
-
-fn merges_stores(seed: Seed) -> Case {
-    let case = declare("MGP1-STO-006/generated", "stores that depend on the order of arrival");
-    case.through_adapter(Needs::Core, move |adapter| {
-        let write = ((0..4).prop_map(|key| format!("key {key}")), entries());
-        try_all(adapter, seed.number("generated: merges"), STORES, vec(write, 0..=40), merges)
-    })
-}
-
-fn hashes_entries(seed: Seed) -> Case {
-    let case = declare("MGP1-SYN-003/generated", "computes a wrong digest for an unusual value")
-        .conditional();
-    case.through_adapter(Needs::Core, move |adapter| {
-        let stores = btree_map(names(), entries(), 0..=60);
-        try_all(adapter, seed.number("generated: hashes"), STORES, stores, hashes)
-    })
 }

@@ -24,27 +24,25 @@ use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeli
 const LONGEST_VALUE: usize = ENTRY.size() - 100;
 
 /// The types of message, for each of which a node selects entries in another way.
-const CARRIERS: [&str; 3] = ["GOSSIP", "PONG", "SYNC"];
+const MESSAGE_TYPES: [&str; 3] = ["GOSSIP", "PONG", "SYNC"];
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     let fault = "sends a datagram that is a few bytes too large, because it miscounts";
     let smallest = PACKET_SIZE.least;
+    let plain = json!({"maxPacketSize": smallest});
+    let sealed = json!({"maxPacketSize": smallest, "keys": sealed::key_line(0)});
+    let largest = json!({"maxPacketSize": PACKET_SIZE.most});
+    let text_fault = "sends a text that is a few bytes too long";
     vec![
-        case(declare("MGP1-FRM-002/last-byte", fault), seed, json!({"maxPacketSize": smallest})),
-        case(
-            declare("MGP1-FRM-002/last-byte-sealed", fault).needs_profile("sealed"),
-            seed,
-            json!({"maxPacketSize": smallest, "keys": sealed::key_line(0)}),
-        ),
-        case(
-            declare("MGP1-FRM-002/last-byte-of-text", "sends a text that is a few bytes too long"),
-            seed,
-            json!({"maxPacketSize": PACKET_SIZE.most}),
-        ),
+        case(declare("MGP1-FRM-002/last-byte", fault), seed, plain),
+        case(declare("MGP1-FRM-002/last-byte-sealed", fault).needs_profile("sealed"), seed, sealed),
+        case(declare("MGP1-FRM-002/last-byte-of-text", text_fault), seed, largest),
         case(declare("MGP1-NET-005/last-byte", fault), seed, json!({})),
     ]
 }
 
+/// Peers make the node fill datagrams with entries and, under a small limit, with heartbeats. No
+/// datagram may exceed `maxPacketSize`, or the size of MGP1-NET-005 if that setting is absent.
 fn case(declaration: Declaration, seed: Seed, settings: Value) -> Case {
     let (rule, limit) = match settings["maxPacketSize"].as_u64() {
         Some(size) => ("MGP1-FRM-002", size as usize),
@@ -56,8 +54,8 @@ fn case(declaration: Declaration, seed: Seed, settings: Value) -> Case {
     let text = noise(&mut seed.rng("packing"), TEXT.size());
     let packing = Packing { rule, limit, settings, text };
     declaration.through_adapter(Needs::Core, move |adapter| {
-        packing.search(adapter)?;
-        if limit < TEXT.size() { packing.fill_with_heartbeats(adapter) } else { Ok(()) }
+        packing.check_largest_entries(adapter)?;
+        if limit < TEXT.size() { packing.check_heartbeats(adapter) } else { Ok(()) }
     })
 }
 
@@ -73,33 +71,35 @@ struct Packing {
 impl Packing {
     /// Bisects the total length of the values, and so tries the greatest one that the node sends in
     /// one message of each type.
-    fn search(&self, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    fn check_largest_entries(&self, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
         let room = self.limit.min(TEXT.size());
         let count = room.div_ceil(LONGEST_VALUE);
         let holds_all = |sent: &SentDatagram| {
             sent.message["data"]["localData"].as_object().is_some_and(|it| it.len() == count)
         };
-        // The searches begin with the same lengths.
-        let mut offered = BTreeMap::new();
-        for carrier in CARRIERS {
+        // The searches begin with the same lengths, so they share their results.
+        let mut sent_by_length = BTreeMap::new();
+        for kind in MESSAGE_TYPES {
             let (mut fits, mut too_long) = (0, room);
             while too_long - fits > 1 {
                 let length = fits.midpoint(too_long);
-                let sent = match offered.entry(length) {
+                let sent = match sent_by_length.entry(length) {
                     Entry::Occupied(known) => known.into_mut(),
-                    Entry::Vacant(new) => new.insert(self.offer(adapter, count, length)?),
+                    Entry::Vacant(new) => new.insert(self.offer_entries(adapter, count, length)?),
                 };
-                match sent.iter().any(|it| it.kind() == carrier && holds_all(it)) {
-                    true => fits = length,
-                    false => too_long = length,
+                if sent.iter().any(|it| it.kind() == kind && holds_all(it)) {
+                    fits = length;
+                } else {
+                    too_long = length;
                 }
             }
         }
         Ok(())
     }
 
-    /// Gives a new node entries whose values have this total length, and asks for them in each way.
-    fn offer(
+    /// Gives a new node entries whose values have this total length. Returns what the node sends:
+    /// its broadcast, its answer to a probe, and its response to a SYNC request.
+    fn offer_entries(
         &self,
         adapter: &mut dyn Adapter,
         count: usize,
@@ -107,7 +107,9 @@ impl Packing {
     ) -> Result<Vec<SentDatagram>, CaseError> {
         // The registrations of two writers with leases add `leases` to a message.
         let mut peers = numbered_peers(2);
-        peers.iter_mut().for_each(|peer| peer.lease = json!(60_000));
+        for peer in &mut peers {
+            peer.lease = json!(60_000);
+        }
         // A SYNC response has all entries below a digit or none, so two digits are enough.
         let keys = (0..).map(|number| format!("k{number}")).filter(|key| path(key).as_str() < "2");
         let entries = keys.take(count).enumerate().map(|(number, key)| {
@@ -117,7 +119,10 @@ impl Packing {
                 None => (key, entry(value, WALL, "p1")),
             }
         });
-        let (entries, member, mut sent) = (Value::from_iter(entries), peers[0].address, Vec::new());
+        let entries = Value::from_iter(entries);
+        let member = peers[0].address;
+
+        let mut sent = Vec::new();
         run_timeline(adapter, self.rule, &self.settings, WALL, &peers, |runner| {
             runner.receive_now(member, "GOSSIP", json!({"localData": entries}))?;
             runner.advance(runner.now().mono + 20)?;
@@ -132,7 +137,7 @@ impl Packing {
 
     /// The node has more heartbeats than fit. An answer repeats the `pingId`, so each further
     /// character of it takes one byte from their room.
-    fn fill_with_heartbeats(&self, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+    fn check_heartbeats(&self, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
         let peers = numbered_peers(60);
         run_timeline(adapter, self.rule, &self.settings, WALL, &peers, |runner| {
             for length in 1..=PING_ID.size() {

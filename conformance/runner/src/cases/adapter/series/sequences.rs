@@ -17,27 +17,30 @@ const REPLAY_HINT: &str = "for every datagram, add `--bundle DIR`, and give the 
 
 /// The cases ignore the run's random seed, so that a verdict never depends on luck.
 pub(crate) fn cases() -> Vec<Case> {
-    Batch::all()
-        .map(|batch| {
-            let id = batch.case_id();
-            let fault =
-                "departs from the model of the specification in a generated sequence of inputs";
-            // A warning of the model must not keep a profile from being conformant.
-            declare(&id, fault).optional().through_adapter(Needs::Core, move |it| check(it, batch))
-        })
-        .collect()
+    Batch::all().map(case).collect()
+}
+
+/// The node gets each sequence of inputs in the batch, and must react as the model permits.
+fn case(batch: Batch) -> Case {
+    let fault = "departs from the model of the specification in a generated sequence of inputs";
+    // A warning of the model must not keep a profile from being conformant.
+    let case = declare(&batch.case_id(), fault).optional();
+    case.through_adapter(Needs::Core, move |adapter| check_batch(adapter, batch))
 }
 
 /// Records every finding, and returns the most serious problem.
-fn check(adapter: &mut dyn Adapter, batch: Batch) -> Result<(), CaseError> {
+fn check_batch(adapter: &mut dyn Adapter, batch: Batch) -> Result<(), CaseError> {
     let mut adapter = StatePrefetcher::new(adapter);
-    let (mut subject, mut tally) = (Subject::new(&mut adapter)?, Tally::default());
-    let (mut report, refusals) = play(&mut subject, &mut tally, batch);
+    let mut subject = Subject::new(&mut adapter)?;
+    let mut tally = Tally::default();
+    let (mut report, refusals) = run_sequences(&mut subject, &mut tally, batch);
+
     let mut findings = Vec::from_iter(tally.failed.into_values());
+    // The most serious finding comes first.
     findings.sort_by_key(|(it, _)| (!it.finding.check.can_fail(), !it.finding.check.is_absolute()));
     for (mut found, sequences) in findings {
         let check = found.finding.check;
-        // An exit that does not repeat can have a cause outside the node, such as a lack of memory.
+        // An exit that does not repeat can have an outside cause, such as a lack of memory.
         if check.is_about_exit() && matches!(subject.find(&found.sequence, check), Ok(None)) {
             let why = format!("{}\nthe exit did not repeat", found.finding.actual);
             record_error(&mut report, &found.sequence, &why);
@@ -47,31 +50,51 @@ fn check(adapter: &mut dyn Adapter, batch: Batch) -> Result<(), CaseError> {
         let shrinking = subject.shrink_in_place(&mut found, attempts);
         report.findings.push(model_finding(&found, sequences, shrinking.err()));
     }
-    let worst = report.findings.first().map(|finding| finding.violation.clone());
-    let (shortfall, undecided) = (report.shortfall.clone(), report.undecided.clone());
-    let gap = report.undecided_failure().map(|(_, gap)| gap);
+
+    let problem = most_serious_problem(&report);
     checks::of_model(tally.requirements, report);
-    match (worst, shortfall, gap) {
-        (Some(violation), ..) if !violation.is_warning() => Err(violation.into()),
-        (_, Some(Shortfall::Error(why)), _) => Err(CaseError::Suite(why)),
-        (.., Some(gap)) => Err(CaseError::Inconclusive(gap)),
-        (Some(violation), ..) => Err(violation.into()),
-        (None, Some(Shortfall::Limit(why)), None) => Err(match undecided {
-            Some(warning) => CaseError::skipped_despite(&warning, &why),
-            None => CaseError::Skipped(why),
-        }),
-        // A permitted refusal is no shortfall of the model, so it does not lower a verdict.
-        (None, None, None) if !refusals.is_empty() => Err(CaseError::Skipped(refusals.join("\n"))),
-        (None, None, None) => {
-            expect("MGP1-ERR-004", "a node that handles every input").that(true, "")
-        }
+    if let Some(problem) = problem {
+        return Err(problem);
     }
+    // A permitted refusal is no shortfall of the model, so it does not lower a verdict.
+    if !refusals.is_empty() {
+        return Err(CaseError::Skipped(refusals.join("\n")));
+    }
+    expect("MGP1-ERR-004", "a node that handles every input").that(true, "")
 }
 
-/// Plays the sequences of a case. The report says why some of them were not checked to their end,
+fn most_serious_problem(report: &ModelReport) -> Option<CaseError> {
+    let worst = report.findings.first().map(|finding| &finding.violation);
+    if let Some(violation) = worst
+        && !violation.is_warning()
+    {
+        return Some(violation.clone().into());
+    }
+    if let Some(Shortfall::Error(why)) = &report.shortfall {
+        return Some(CaseError::Suite(why.clone()));
+    }
+    if let Some((_, gap)) = report.undecided_failure() {
+        return Some(CaseError::Inconclusive(gap));
+    }
+    if let Some(warning) = worst {
+        return Some(warning.clone().into());
+    }
+    let Some(Shortfall::Limit(why)) = &report.shortfall else { return None };
+    Some(match &report.undecided {
+        Some(warning) => CaseError::skipped_despite(warning, why),
+        None => CaseError::Skipped(why.clone()),
+    })
+}
+
+/// Runs the sequences of a case. The report says why some of them were not checked to their end,
 /// and the list has the settings that the node has refused.
-fn play(subject: &mut Subject<'_>, tally: &mut Tally, batch: Batch) -> (ModelReport, Vec<String>) {
-    let (mut report, mut refusals) = (ModelReport::default(), Vec::new());
+fn run_sequences(
+    subject: &mut Subject<'_>,
+    tally: &mut Tally,
+    batch: Batch,
+) -> (ModelReport, Vec<String>) {
+    let mut report = ModelReport::default();
+    let mut refusals = Vec::new();
     for sequence in batch.sequences() {
         let Trial { played, end } = subject.trial(&sequence, Detail::Actions);
         if matches!(end, End::Failed(_))
@@ -111,13 +134,15 @@ fn model_finding(
     sequences: u64,
     obstacle: Option<CaseError>,
 ) -> ModelFinding {
-    let (check, mut violation) = (found.finding.check, found.violation());
+    let check = found.finding.check;
+    let mut violation = found.violation();
     violation.steps.extend(obstacle.map(|error| match is_out_of_time(&error) {
         true => "the sequence is not fully shrunk; raise --case-timeout".to_owned(),
         false => format!("the sequence is not fully shrunk: {error}"),
     }));
     violation.steps.push(REPLAY_HINT.to_owned());
-    let (file, is_crash) = (found.sequence.text(), check.is_about_exit());
+    let file = found.sequence.text();
+    let is_crash = check.is_about_exit();
     ModelFinding { check, violation, sequences, file, is_crash, known_failure: None }
 }
 

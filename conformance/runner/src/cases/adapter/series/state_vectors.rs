@@ -1,76 +1,48 @@
 //! The protocol without I/O, in virtual time: one case for each merge, digest and timeline vector.
 
 use rand::seq::SliceRandom;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
-use crate::cases::adapter::shared::timelines::tell;
-use crate::cases::adapter::shared::vectors::{case_checking, vector_case};
+use crate::cases::adapter::shared::timelines::{read_digest, send_entries};
+use crate::cases::adapter::shared::vectors::{vector_case, vector_case_checking, vectors};
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Needs};
 use crate::implementation::Adapter;
-use crate::spec::fixtures::{
-    Digest, Expect, Merge, Timeline, Vector, WaitingTimeline, load, one_peer,
-};
+use crate::oracle::MAX_INTEGER;
+use crate::spec::fixtures::{Digest, Expect, Merge, Timeline, Vector, WaitingTimeline, one_peer};
 use crate::verdict::CaseError;
 use crate::virtual_time::run_timeline;
 
-/// Orders of a merge vector that are tried.
+/// The most orders in which the messages of a merge vector are sent.
 const ORDERS: usize = 24;
 
-/// `repetitions` of each timeline, with different random seeds.
+/// Each timeline runs `repetitions` times, with different random seeds.
 pub(crate) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
-    let run = move |rule: &str, vector: &WaitingTimeline, adapter: &mut dyn Adapter| {
-        timeline(rule, vector, seed, repetitions, adapter)
-    };
-    let timelines = load::<WaitingTimeline>().0.into_iter().map(|vector| {
+    let mut cases = Vec::new();
+    for vector in vectors::<Merge>() {
+        cases.push(vector_case(Needs::Core, vector, move |rule, vector, adapter| {
+            check_merge(rule, vector, seed, adapter)
+        }));
+    }
+    for vector in vectors::<WaitingTimeline>() {
         let to_check = checked_by_steps(&vector);
         let is_conditional = needs_optional_feature(&vector.data.timeline);
-        Case { is_conditional, ..case_checking(to_check, Needs::Core, vector, run) }
-    });
-    let merge = move |rule: &str, vector: &Merge, adapter: &mut dyn Adapter| {
-        merge(rule, vector, seed, adapter)
-    };
-    let merges =
-        load::<Merge>().0.into_iter().map(|vector| vector_case(Needs::Core, vector, merge));
-    let digest_case =
-        |vector| Case { is_conditional: true, ..vector_case(Needs::Core, vector, digest) };
-    let digests = load::<Digest>().0.into_iter().map(digest_case);
-    merges.chain(timelines).chain(digests).collect()
-}
-
-/// A node need not announce a lease, and an adapter need not have the operation `stop`.
-fn needs_optional_feature(timeline: &Timeline) -> bool {
-    timeline.config.contains_key("lease") || timeline.steps.iter().any(|step| step.stop)
-}
-
-/// Returns the requirement of each step of a timeline that expects something.
-fn checked_by_steps(vector: &Vector<WaitingTimeline>) -> Vec<String> {
-    let steps = vector.data.timeline.steps.iter();
-    steps
-        .filter(|step| step.expect.as_ref().is_some_and(|expect| *expect != Expect::default()))
-        .map(|step| step.requirement.as_ref().unwrap_or(&vector.requirements[0]).clone())
-        .collect()
-}
-
-/// Runs a timeline with several random seeds, the last of which is the largest valid seed.
-fn timeline(
-    rule: &str,
-    vector: &WaitingTimeline,
-    seed: Seed,
-    repetitions: usize,
-    adapter: &mut dyn Adapter,
-) -> Result<(), CaseError> {
-    let seeds = [seed.number("timeline"), seed.number("timeline again"), (1 << 53) - 1];
-    let Timeline { config, wall, peers, .. } = &vector.timeline;
-    for seed in seeds.into_iter().take(repetitions) {
-        let mut config = config.clone();
-        config.insert("randomSeed".to_owned(), json!(seed));
-        run_timeline(adapter, rule, &config, *wall, peers, |runner| runner.run(vector))?;
+        let case =
+            vector_case_checking(to_check, Needs::Core, vector, move |rule, vector, adapter| {
+                check_timeline(rule, vector, seed, repetitions, adapter)
+            });
+        cases.push(Case { is_conditional, ..case });
     }
-    Ok(())
+    for vector in vectors::<Digest>() {
+        let case = vector_case(Needs::Core, vector, check_digests);
+        cases.push(Case { is_conditional: true, ..case });
+    }
+    cases
 }
 
-fn merge(
+/// A peer sends the vector's entries, and then sends them all again. Whatever their order, the node
+/// must have the expected store both times. Each order gets a new node.
+fn check_merge(
     rule: &str,
     vector: &Merge,
     seed: Seed,
@@ -79,7 +51,9 @@ fn merge(
     for order in orders(vector.local_data.len(), seed) {
         run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
             for _ in 0..2 {
-                order.iter().try_for_each(|index| tell(runner, &vector.local_data[*index]))?;
+                for &index in &order {
+                    send_entries(runner, &vector.local_data[index])?;
+                }
                 // A node may apply the limits of its store in its next tick.
                 runner.check_within(runner.tolerance(), &vector.expect)?;
             }
@@ -92,7 +66,7 @@ fn merge(
     Ok(())
 }
 
-/// The given order, its reverse, and others by chance.
+/// Returns the given order, its reverse, and random orders, without duplicates.
 fn orders(count: usize, seed: Seed) -> Vec<Vec<usize>> {
     let mut rng = seed.rng("merge: orders");
     let given: Vec<usize> = (0..count).collect();
@@ -107,30 +81,59 @@ fn orders(count: usize, seed: Seed) -> Vec<Vec<usize>> {
     orders
 }
 
-fn digest(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
+/// Runs a timeline with several random seeds, the last of which is the largest valid seed.
+fn check_timeline(
+    rule: &str,
+    vector: &WaitingTimeline,
+    seed: Seed,
+    repetitions: usize,
+    adapter: &mut dyn Adapter,
+) -> Result<(), CaseError> {
+    let seeds = [seed.number("timeline"), seed.number("timeline again"), MAX_INTEGER];
+    let Timeline { config, wall, peers, .. } = &vector.timeline;
+    for seed in seeds.into_iter().take(repetitions) {
+        let mut config = config.clone();
+        config.insert("randomSeed".to_owned(), json!(seed));
+        run_timeline(adapter, rule, &config, *wall, peers, |runner| runner.run(vector))?;
+    }
+    Ok(())
+}
+
+/// Returns the requirement of each step of a timeline that expects something.
+fn checked_by_steps(vector: &Vector<WaitingTimeline>) -> Vec<String> {
+    let steps = vector.data.timeline.steps.iter();
+    steps
+        .filter(|step| step.expect.as_ref().is_some_and(|expect| *expect != Expect::default()))
+        .map(|step| step.requirement.as_ref().unwrap_or(&vector.requirements[0]).clone())
+        .collect()
+}
+
+/// A node need not announce a lease, and an adapter need not have the operation `stop`.
+fn needs_optional_feature(timeline: &Timeline) -> bool {
+    timeline.config.contains_key("lease") || timeline.steps.iter().any(|step| step.stop)
+}
+
+/// A peer sends the vector's entries. The node must then have the expected digest for each prefix.
+fn check_digests(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let mut is_offered = true;
     let result = run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
         // One entry at a time always fits into a datagram.
         for (key, entry) in &vector.local_data {
-            tell(runner, &Value::Object(Map::from_iter([(key.clone(), entry.clone())])))?;
+            send_entries(runner, &json!({key: entry}))?;
         }
+
         for (prefix, wanted) in &vector.digests {
-            let answer = match runner.ask("digest", json!({"prefix": prefix})) {
-                Err(error) if error.is_unknown_op() => {
-                    is_offered = false;
-                    return Ok(());
-                }
-                answer => answer?,
+            let Some(digest) = read_digest(runner, prefix)? else {
+                is_offered = false;
+                return Ok(());
             };
-            runner
-                .expect(format!("{wanted} for the prefix {prefix:?}"))
-                .that(answer["digest"] == *wanted, answer["digest"].to_string())?;
+            let expected = format!("{wanted} for the prefix {prefix:?}");
+            runner.expect(expected).that(digest == *wanted, digest.to_string())?;
         }
         Ok(())
     });
-    if is_offered {
-        result
-    } else {
-        Err(CaseError::Skipped("its adapter does not offer digest".to_owned()))
+    if !is_offered {
+        return Err(CaseError::Skipped("its adapter does not offer digest".to_owned()));
     }
+    result
 }

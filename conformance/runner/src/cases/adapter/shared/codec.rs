@@ -1,7 +1,5 @@
 //! Lets an adapter decode and encode, and compares its results with the oracle's.
 
-use std::net::SocketAddr;
-
 use serde_json::{Value, json};
 
 use crate::checks::{expect, expect_no_mismatch};
@@ -10,17 +8,16 @@ use crate::implementation::{Adapter, AdapterError};
 use crate::oracle::pattern::{difference, short};
 use crate::oracle::reasons::requirement_of;
 use crate::oracle::{self, Decoded, Keyring, sealed};
-use crate::spec::message::{self, envelope};
+use crate::spec::message::envelope;
 use crate::verdict::CaseError;
 use crate::virtual_time::WALL;
 
+/// The hex digits of a sealed datagram that hold its key id.
+const KEY_ID_DIGITS: std::ops::Range<usize> = 2..10;
+
 pub(crate) type CodecResult = Result<(), CaseError>;
 
-pub(crate) fn ask(adapter: &mut dyn Adapter, request: Value) -> Result<Value, CaseError> {
-    Ok(adapter.request(request)?)
-}
-
-/// How an adapter decodes: also version 0 or not, and with which key file at which time.
+/// How an adapter decodes: whether it accepts version 0, and with which key file at which time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Decoder<'a> {
     pub(crate) legacy: bool,
@@ -33,8 +30,8 @@ impl<'a> Decoder<'a> {
         Self { keys: Some(keys), wall, legacy: false }
     }
 
-    /// Decodes a datagram.
-    pub(crate) fn ask(
+    /// Returns the adapter's response to `decode`.
+    pub(crate) fn decode(
         self,
         adapter: &mut dyn Adapter,
         datagram: &[u8],
@@ -43,16 +40,15 @@ impl<'a> Decoder<'a> {
         if self.legacy {
             request["legacy"] = json!(true);
         }
-        ask(adapter, with_keys(request, self.keys, self.wall)).map(without_unknown_fields)
+        Ok(without_unknown_fields(adapter.request(with_keys(request, self.keys, self.wall))?))
     }
 
     /// Makes sure that a rejection is meaningful, because a decoder could reject everything.
-    pub(crate) fn accepts_a_ping(self, adapter: &mut dyn Adapter) -> CodecResult {
+    pub(crate) fn check_accepts_a_ping(self, adapter: &mut dyn Adapter) -> CodecResult {
         let ping = ping().to_string().into_bytes();
         let keyring = self.keys.and_then(Keyring::read);
-        let datagram =
-            keyring.map_or(ping.clone(), |keyring| keyring.keys[0].seal(&ping, self.wall));
-        if self.ask(adapter, &datagram)? == oracle::decode(&ping).to_value() {
+        let datagram = keyring.map_or(ping.clone(), |it| it.keys[0].seal(&ping, self.wall));
+        if self.decode(adapter, &datagram)? == oracle::decode(&ping).to_value() {
             return Ok(());
         }
         Err(CaseError::inconclusive(
@@ -62,12 +58,76 @@ impl<'a> Decoder<'a> {
     }
 }
 
-pub(crate) fn ping() -> Value {
-    let address = ([127, 0, 0, 1], 9001).into();
-    message::envelope("PING", "p1", address, 1, 1, json!({"pingId": "q"}))
+/// The adapter must seal with the first key of a valid key file, and open a PING that is sealed
+/// with any of its keys. It must refuse an invalid file.
+pub(crate) fn check_key_file(rule: &str, text: &str, adapter: &mut dyn Adapter) -> CodecResult {
+    let decoded_ping = oracle::decode(ping().to_string().as_bytes()).to_value();
+    let encode = json!({"op": "encode", "message": decoded_ping["message"]});
+    let keyring = Keyring::read(text);
+    let encoded = match adapter.request(with_keys(encode, Some(text), WALL)) {
+        Ok(encoded) => Ok(encoded),
+        Err(AdapterError::Refused { code, message, .. }) if code == "bad-request" => Err(message),
+        // For example, an adapter that only decodes lacks the operation. That is no violation.
+        Err(error) => return Err(error.into()),
+    };
+
+    let Some(Keyring { keys, .. }) = keyring else {
+        expect(rule, "the error bad-request for an invalid key file")
+            .that(encoded.is_err(), "a datagram that is sealed with a key of it")?;
+        let valid = sealed::key_line(0);
+        return Decoder::with_keys(&valid, WALL).check_accepts_a_ping(adapter);
+    };
+
+    let refusal = encoded.clone().err().unwrap_or_default();
+    let encoded = expect(rule, "a datagram that is sealed with a key of this valid file")
+        .some(encoded.ok(), refusal)?;
+    let key_id = hex::encode(keys[0].id());
+    let datagram = encoded["datagram"].as_str().unwrap_or_default();
+    expect(rule, format!("a datagram with the key id {key_id}"))
+        .that(datagram.get(KEY_ID_DIGITS) == Some(&key_id), format!("the datagram {datagram}"))?;
+
+    let decoder = Decoder::with_keys(text, WALL);
+    for key in &keys {
+        let response = decoder.decode(adapter, &key.seal(ping().to_string().as_bytes(), WALL))?;
+        expect(rule, format!("a datagram with the key id {} opened", hex::encode(key.id())))
+            .that(response == decoded_ping, short(&response))?;
+    }
+    Ok(())
 }
 
-/// The request for an implementation with that key file.
+/// The adapter must decode the datagram as the oracle does. `what` describes it in the report.
+pub(crate) fn check_decoding(
+    adapter: &mut dyn Adapter,
+    rule: &str,
+    datagram: &[u8],
+    what: &str,
+) -> CodecResult {
+    let response = Decoder::default().decode(adapter, datagram)?;
+    check_response(rule, &oracle::decode(datagram), &response, what)
+}
+
+/// `rule` is the requirement that decides about the datagram if the oracle accepts it.
+pub(crate) fn check_response(rule: &str, wanted: &Decoded, got: &Value, what: &str) -> CodecResult {
+    let rule = match wanted {
+        Decoded::Rejected { reason } => requirement_of(reason).unwrap_or(rule),
+        Decoded::Accepted { .. } => rule,
+    };
+    check_equal(rule, wanted, got, what)
+}
+
+/// Reports any difference between the oracle's result and the adapter's as a violation of `rule`.
+pub(crate) fn check_equal(rule: &str, wanted: &Decoded, got: &Value, what: &str) -> CodecResult {
+    let found = difference(&wanted.to_value(), got, "answer").map(|it| it.lines());
+    let found = found.map(|(expected, actual)| (format!("{expected}, for {what}"), actual));
+    expect_no_mismatch(rule, found)
+}
+
+/// Returns the datagram in a response to `encode`.
+pub(crate) fn encoded_datagram(response: &Value) -> Option<Vec<u8>> {
+    hex::decode(response["datagram"].as_str()?).ok()
+}
+
+/// Adds the key file and the wall clock to a request, if there is a key file.
 pub(crate) fn with_keys(mut request: Value, keys: Option<&str>, wall: u64) -> Value {
     if let Some(keys) = keys {
         request["keys"] = json!(keys);
@@ -76,71 +136,14 @@ pub(crate) fn with_keys(mut request: Value, keys: Option<&str>, wall: u64) -> Va
     request
 }
 
-/// Each key of the file opens datagrams, and the first one seals them. An invalid file is refused.
-pub(crate) fn reads_keys(rule: &str, text: &str, adapter: &mut dyn Adapter) -> CodecResult {
-    let message = oracle::decode(ping().to_string().as_bytes()).to_value();
-    let encode = json!({"op": "encode", "message": message["message"]});
-    let keyring = Keyring::read(text);
-    let encoded = match adapter.request(with_keys(encode, Some(text), WALL)) {
-        Ok(encoded) => Ok(encoded),
-        Err(AdapterError::Refused { code, message, .. }) if code == "bad-request" => Err(message),
-        // For example, an adapter that only decodes lacks the operation. That is no violation.
-        Err(error) => return Err(error.into()),
-    };
-    let Some(Keyring { keys, .. }) = keyring else {
-        expect(rule, "the error bad-request for an invalid key file")
-            .that(encoded.is_err(), "a datagram that is sealed with a key of it")?;
-        let valid = sealed::key_line(0);
-        return Decoder::with_keys(&valid, WALL).accepts_a_ping(adapter);
-    };
-    let refusal = encoded.clone().err().unwrap_or_default();
-    let encoded = expect(rule, "a datagram that is sealed with a key of this valid file")
-        .some(encoded.ok(), refusal)?;
-    let (key_id, datagram) =
-        (hex::encode(keys[0].id()), encoded["datagram"].as_str().unwrap_or_default());
-    expect(rule, format!("a datagram with the key id {key_id}"))
-        .that(datagram.get(2..10) == Some(&key_id), format!("the datagram {datagram}"))?;
-    let decoder = Decoder::with_keys(text, WALL);
-    for key in &keys {
-        let answer = decoder.ask(adapter, &key.seal(ping().to_string().as_bytes(), WALL))?;
-        expect(rule, format!("a datagram with the key id {} opened", hex::encode(key.id())))
-            .that(answer == message, short(&answer))?;
-    }
-    Ok(())
+pub(crate) fn ping() -> Value {
+    message_from_peer("PING", json!({"pingId": "q"}))
 }
 
 pub(crate) fn ping_text() -> Vec<u8> {
-    message("PING", json!({"pingId": "a"})).to_string().into_bytes()
+    message_from_peer("PING", json!({"pingId": "a"})).to_string().into_bytes()
 }
 
-pub(crate) fn message(kind: &str, data: Value) -> Value {
-    envelope(kind, "p1", SocketAddr::from(([127, 0, 0, 1], 9_001)), 1, 1, data)
-}
-
-pub(crate) fn compare(
-    adapter: &mut dyn Adapter,
-    rule: &str,
-    datagram: &[u8],
-    what: &str,
-) -> Result<(), CaseError> {
-    let answer = Decoder::default().ask(adapter, datagram)?;
-    compare_answer(rule, &oracle::decode(datagram), &answer, what)
-}
-
-/// `rule` is the requirement that decides about the datagram if the oracle accepts it.
-pub(crate) fn compare_answer(
-    rule: &str,
-    wanted: &Decoded,
-    answer: &Value,
-    what: &str,
-) -> Result<(), CaseError> {
-    let rule = match wanted {
-        Decoded::Rejected { reason } => requirement_of(reason).unwrap_or(rule),
-        Decoded::Accepted { .. } => rule,
-    };
-    let found = difference(&wanted.to_value(), answer, "answer").map(|it| it.lines());
-    expect_no_mismatch(
-        rule,
-        found.map(|(expected, actual)| (format!("{expected}, for {what}"), actual)),
-    )
+pub(crate) fn message_from_peer(kind: &str, data: Value) -> Value {
+    envelope(kind, "p1", ([127, 0, 0, 1], 9_001).into(), 1, 1, data)
 }

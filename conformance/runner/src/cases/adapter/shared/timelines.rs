@@ -6,33 +6,49 @@ use crate::implementation::Adapter;
 use crate::spec::fixtures::one_peer;
 use crate::spec::message;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
+use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
 
-/// Time and `pingId` of each GOSSIP in half a minute, after the node has joined its only peer.
-pub(crate) fn gossips(
+/// The virtual time by which a new node has joined its peers.
+pub(crate) const JOINED_AT: u64 = 3_000;
+/// How long a case watches the periodic GOSSIPs of a node that has joined.
+pub(crate) const WATCH_TIME: u64 = 30_000;
+
+/// Starts a node with one peer, and returns its GOSSIPs in the half minute after it has joined.
+/// Fails unless the node gossips in most of these 30 rounds.
+pub(crate) fn watch_gossips(
     adapter: &mut dyn Adapter,
     rule: &str,
-    seed: u64,
-) -> Result<Vec<(u64, Value)>, CaseError> {
+    random_seed: u64,
+) -> Result<Vec<SentDatagram>, CaseError> {
     let mut gossips = Vec::new();
-    let config = Map::from_iter([("randomSeed".to_owned(), json!(seed))]);
+    let config = Map::from_iter([("randomSeed".to_owned(), json!(random_seed))]);
     run_timeline(adapter, rule, &config, WALL, &one_peer(), |runner| {
-        runner.advance(33_000)?;
-        let sent =
-            runner.sent.iter().filter(|sent| sent.at > 3_000 && sent.message["type"] == "GOSSIP");
-        gossips.extend(sent.map(|sent| (sent.at, sent.message["data"]["pingId"].clone())));
-        runner
-            .expect("a probe in each round")
-            .that(gossips.len() >= 20, format!("{} in 30 s", gossips.len()))
+        runner.advance(JOINED_AT + WATCH_TIME)?;
+        gossips.clone_from(&runner.sent);
+        gossips.retain(|sent| sent.at > JOINED_AT && sent.kind() == "GOSSIP");
+        let expected = "a probe in each round";
+        runner.expect(expected).that(gossips.len() >= 20, format!("{} in 30 s", gossips.len()))
     })?;
     Ok(gossips)
 }
 
-/// The first peer sends these entries in a GOSSIP.
-pub(crate) fn tell(runner: &mut TimelineRunner<'_>, entries: &Value) -> Result<(), CaseError> {
+/// The first peer sends a GOSSIP with `data` as its `localData`.
+pub(crate) fn send_entries(runner: &mut TimelineRunner<'_>, data: &Value) -> Result<(), CaseError> {
     let peer = &one_peer()[0];
-    let data = json!({"localData": entries});
-    let (updated, wall) = (runner.created(), runner.now().wall);
+    let data = json!({"localData": data});
+    let updated = runner.created();
+    let wall = runner.now().wall;
     let gossip = message::envelope("GOSSIP", &peer.id, peer.address, updated, wall, data);
     runner.deliver(peer.address, gossip.to_string().as_bytes())
+}
+
+/// Returns the digest of a prefix, or `None` if the adapter lacks this optional operation.
+pub(crate) fn read_digest(
+    runner: &mut TimelineRunner<'_>,
+    prefix: &str,
+) -> Result<Option<Value>, CaseError> {
+    match runner.ask("digest", json!({"prefix": prefix})) {
+        Err(error) if error.is_unknown_op() => Ok(None),
+        response => Ok(Some(response?["digest"].take())),
+    }
 }

@@ -2,19 +2,26 @@
 
 use crate::cases::{Case, Needs, declare};
 use crate::implementation::Adapter;
-use crate::spec::fixtures::{Kind, Vector};
+use crate::spec::fixtures::{Kind, Vector, load};
 use crate::verdict::CaseError;
 
-/// The case of a vector for an adapter.
+/// Returns the golden vectors of one kind in `fixtures/v1`.
+pub(crate) fn vectors<D: Kind>() -> impl Iterator<Item = Vector<D>> {
+    let (valid, _invalid) = load::<D>();
+    valid.into_iter()
+}
+
+/// Makes a case that must check the vector's first requirement, which `run` gets as its `rule`.
 pub(crate) fn vector_case<D: Kind + Send + Sync + 'static>(
     needs: Needs,
     vector: Vector<D>,
     run: impl Fn(&str, &D, &mut dyn Adapter) -> Result<(), CaseError> + Send + Sync + 'static,
 ) -> Case {
-    case_checking(vector.requirements[..1].to_vec(), needs, vector, run)
+    vector_case_checking(vector.requirements[..1].to_vec(), needs, vector, run)
 }
 
-pub(crate) fn case_checking<D: Kind + Send + Sync + 'static>(
+/// Like [`vector_case`], but the case passes only if it has checked each requirement in `to_check`.
+pub(crate) fn vector_case_checking<D: Kind + Send + Sync + 'static>(
     to_check: Vec<String>,
     needs: Needs,
     vector: Vector<D>,
