@@ -15,10 +15,13 @@ fn matches_id(pattern: &str, id: &str) -> bool {
     };
     let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
     let inner = id.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
+    let Some(mut unmatched) = inner else { return false };
     // The leftmost occurrence of each part leaves the most room, so no backtracking is needed.
-    let consume =
-        |text| middle.split('*').try_fold(text, |text: &str, part| Some(text.split_once(part)?.1));
-    inner.and_then(consume).is_some()
+    for part in middle.split('*') {
+        let Some((_, after)) = unmatched.split_once(part) else { return false };
+        unmatched = after;
+    }
+    true
 }
 
 #[cfg(test)]

@@ -21,6 +21,8 @@ use crate::spec::message;
 const MAX_PACKET_SIZE: usize = 1_400;
 /// The largest metadata in canonical form, in bytes (chapter 5).
 const MAX_METADATA: usize = 512;
+/// The longest key, in bytes.
+const MAX_KEY: usize = 256;
 
 /// Messages that every receiver accepts. Optional fields are sometimes absent, and a receiver must
 /// skip a few entries because of their key or size. Some messages are as long as the limits allow.
@@ -33,7 +35,7 @@ pub fn messages() -> impl Strategy<Value = Value> {
     ];
     let filling = option::weighted(0.15, (size, 50..250_usize));
     (short_messages(), filling).prop_map(|(message, filling)| match filling {
-        Some((size, width)) if takes_any_entry(&message) => filled(message, size, width),
+        Some((size, width)) if takes_any_entry(&message) => filled_to_size(message, size, width),
         _ => message,
     })
 }
@@ -54,20 +56,20 @@ pub(super) fn short_messages() -> BoxedStrategy<Value> {
             if let Some(Value::Object(heartbeats)) = body["data"].get_mut("heartbeats") {
                 heartbeats.retain(|address, _| envelope["address"] != *address);
             }
-            Value::Object(present(envelope).into_iter().chain(present(body)).collect())
+            Value::Object(without_nulls(envelope).into_iter().chain(without_nulls(body)).collect())
         })
         .boxed()
 }
 
-/// The fields of an object that are not null.
-fn present(object: Value) -> Map<String, Value> {
+fn without_nulls(object: Value) -> Map<String, Value> {
     let Value::Object(mut fields) = object else { return Map::new() };
     fields.retain(|_, value| !value.is_null());
     fields
 }
 
 fn envelopes() -> BoxedStrategy<Value> {
-    let (cluster, run) = (option::of(identifiers(1..=32)), option::of(identifiers(11..=36)));
+    let cluster = option::of(identifiers(1..=32));
+    let run = option::of(identifiers(11..=36));
     (cluster, node_ids(), addresses(), integers(), integers(), run)
         .prop_map(|(cluster, sender, address, updated, timestamp, run)| {
             json!({
@@ -86,7 +88,7 @@ fn gossips() -> BoxedStrategy<Value> {
     (option::of(ping_ids()), heartbeats(), local_data(), leases())
         .prop_map(|(id, heartbeats, entries, leases)| {
             let data = json!({"pingId": id, "heartbeats": heartbeats, "localData": entries});
-            json!({"type": "GOSSIP", "data": present(data), "leases": leases})
+            json!({"type": "GOSSIP", "data": without_nulls(data), "leases": leases})
         })
         .boxed()
 }
@@ -100,7 +102,7 @@ fn pongs() -> BoxedStrategy<Value> {
             let data = json!({
                 "pingId": id, "metadata": metadata, "heartbeats": heartbeats, "localData": entries,
             });
-            json!({"type": "PONG", "data": present(data), "lease": lease, "leases": leases})
+            json!({"type": "PONG", "data": without_nulls(data), "lease": lease, "leases": leases})
         })
         .boxed()
 }
@@ -130,13 +132,13 @@ fn sync_responses() -> BoxedStrategy<Value> {
                 entries.retain(|key, _| path(key).starts_with(prefix));
             }
             let data = json!({"prefix": prefix, "localData": entries, "more": more});
-            json!({"type": "SYNC", "data": present(data), "leases": leases})
+            json!({"type": "SYNC", "data": without_nulls(data), "leases": leases})
         })
         .boxed()
 }
 
 fn local_data() -> BoxedStrategy<Option<Map<String, Value>>> {
-    let longest_keys = select(&["k", "é", "😀"][..]).prop_map(|it| it.repeat(256 / it.len()));
+    let longest_keys = select(&["k", "é", "😀"][..]).prop_map(|it| it.repeat(MAX_KEY / it.len()));
     let keys = prop_oneof![20 => names(), 1 => longest_keys];
     option::weighted(0.8, vec((keys, entries()), 0..4).prop_map(Map::from_iter)).boxed()
 }
@@ -225,7 +227,7 @@ fn takes_any_entry(message: &Value) -> bool {
 
 /// Adds entries with strings of `width` bytes, until the text has exactly `size` bytes. They
 /// compress well, so even the longest text can fit into a datagram.
-fn filled(mut message: Value, size: usize, width: usize) -> Value {
+fn filled_to_size(mut message: Value, size: usize, width: usize) -> Value {
     let key = |number: usize| format!("filler-{number:03}");
     let entry = |width: usize| message::entry(json!("x".repeat(width)), 1, "n");
     message["data"]["localData"][key(0)] = entry(0);

@@ -57,14 +57,14 @@ fn numbers() -> BoxedStrategy<Value> {
         (-999..1_000, -12..25).prop_map(|(digits, exponent)| {
             json!(format!("{digits}e{exponent}").parse::<f64>().ok())
         }),
-        // Beyond 2^53, the digest is that of the nearest double.
+        // Beyond 2^53, the digest is computed from the nearest double.
         (select(&[31, 32, 53, 62][..]), -1..=1_i64, select(&[1, -1][..]))
             .prop_map(|(bits, offset, sign)| json!(sign * ((1_i64 << bits) + offset))),
     ]
     .boxed()
 }
 
-/// Objects with up to that many fields.
+/// Objects with up to `most` fields.
 pub fn objects(values: impl Strategy<Value = Value>, most: usize) -> impl Strategy<Value = Value> {
     vec((names(), values), 0..=most).prop_map(|fields| Value::Object(Map::from_iter(fields)))
 }
