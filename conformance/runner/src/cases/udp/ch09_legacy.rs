@@ -1,4 +1,4 @@
-//! Chapter 9: nodes of the published listings.
+//! Chapter 9 (`LEG`): how a node treats the datagrams of version 0 nodes.
 
 use std::time::Duration;
 
@@ -13,25 +13,12 @@ use crate::spec::fixtures::{Legacy, Vector, load};
 use crate::udp::{UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
-/// Returns a case for each vector, which sends only that vector.
-pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
-    load::<Legacy>().0.into_iter().map(|vector| {
-        let case = declare(&format!("{}{}", vector.id, OVER_UDP), &vector.fault);
-        // Not every vector has an assertion about its own requirement.
-        let case = case.of_vector(vector.requirements.clone(), Vec::new());
-        case.needs_profile("legacy").over_udp(move |harness| {
-            let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
-            let member =
-                harness.join_member("member", &*harness.shared_node_with("legacy", settings)?)?;
-            check(harness, &member, &vector)
-        })
-    })
-}
-
 pub(crate) fn cases() -> Vec<Case> {
     vec![datagrams(), no_member_from_invalid_messages()]
 }
 
+/// A new peer sends each version 0 datagram of `fixtures/legacy`. The node answers only valid
+/// PINGs, stores the entries of valid messages, and never lists the sender in its heartbeats.
 fn datagrams() -> Case {
     let case = declare(
         "MGP1-LEG-001/datagrams",
@@ -39,22 +26,41 @@ fn datagrams() -> Case {
     )
     .also(&["MGP1-LEG-002", "MGP1-LEG-003", "MGP1-LEG-005", "MGP1-LEG-006"]);
     case.over_udp(|harness| {
-        let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
-        let member =
-            harness.join_member("member", &*harness.shared_node_with("legacy", settings)?)?;
-        load::<Legacy>().0.iter().try_for_each(|vector| check(harness, &member, vector))
+        let member = join_legacy_node(harness)?;
+        let (vectors, _) = load::<Legacy>();
+        for vector in &vectors {
+            check_vector(harness, &member, vector)?;
+        }
+        Ok(())
     })
 }
 
-/// Checks that a PING of version 0 is answered and that entries are stored. The traffic checker
-/// checks the contents of the answer.
-fn check(
+/// Returns a case for each vector, which sends only that vector.
+pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
+    let (vectors, _) = load::<Legacy>();
+    vectors.into_iter().map(|vector| {
+        let case = declare(&format!("{}{}", vector.id, OVER_UDP), &vector.fault);
+        // Not every vector has an assertion about its own requirement.
+        let case = case.of_vector(vector.requirements.clone(), Vec::new());
+        case.needs_profile("legacy")
+            .over_udp(move |harness| check_vector(harness, &join_legacy_node(harness)?, &vector))
+    })
+}
+
+fn join_legacy_node(harness: &UdpHarness<'_>) -> Result<UdpPeer, CaseError> {
+    let settings = NodeSettings { legacy: true, ..NodeSettings::default() };
+    harness.join_member("member", &*harness.shared_node_with("legacy", settings)?)
+}
+
+/// Sends one vector, and reads its effects through `member`. The traffic checker checks the
+/// contents of the answer to a PING.
+fn check_vector(
     harness: &UdpHarness<'_>,
     member: &UdpPeer,
     vector: &Vector<Legacy>,
 ) -> Result<(), CaseError> {
-    let datagram = &vector.data.0.datagram;
-    let decoded = decode_legacy(datagram);
+    let Legacy(input) = &vector.data;
+    let decoded = decode_legacy(&input.datagram);
     let message = decoded.message().cloned().unwrap_or_default();
     if message["protocolVersion"] == 1 {
         return Ok(());
@@ -63,7 +69,8 @@ fn check(
     let before =
         entries.keys().map(|key| member.fetch_entry(key)).collect::<Result<Vec<_>, _>>()?;
     let old = harness.silent_peer("old", member.node())?;
-    old.send_unsealed(datagram);
+
+    old.send_unsealed(&input.datagram);
     member.ping_and_wait()?;
 
     let expect = |requirement: &str, expected: &str| {
@@ -76,8 +83,7 @@ fn check(
     if is_ping {
         expect("MGP1-LEG-005", "an answer to a PING of version 0")
             .some(old.wait_for(|_| true), "no answer")?;
-        let answers = old.all_received();
-        let is_version_0 = answers[0].get("protocolVersion") != 1;
+        let is_version_0 = old.all_received()[0].get("protocolVersion") != 1;
         expect("MGP1-LEG-001", "a PING of version 0 to be treated as such")
             .that(is_version_0, "a message of version 1 in return")?;
     }
@@ -86,16 +92,10 @@ fn check(
         if decoded.message().is_some() { "MGP1-LEG-006" } else { &vector.requirements[0] };
     expect(requirement, "nothing but one answer to a valid PING of version 0")
         .that(count <= usize::from(is_ping), format!("{count} datagrams"))?;
+
     for ((key, entry), before) in entries.iter().zip(before) {
         let wanted = expected_entry(key, before, entry);
-        // The vectors have everyday keys such as `load`, which a node program may write too.
-        let is_own_write = |held: &Value| {
-            held["sourceNode"] == "iut"
-                && held["value"] != entry["value"]
-                && held["timestamp"].as_u64() > entry["timestamp"].as_u64()
-        };
-        let is_right =
-            |held: &Option<Value>| *held == wanted || held.as_ref().is_some_and(is_own_write);
+        let is_right = |held: &Option<Value>| *held == wanted || is_own_write(&json!(held), entry);
         let held = member.poll_until(|| member.fetch_entry(key), is_right)?;
         expect("MGP1-LEG-003", &format!("for the key {key:?} the entry {}", json!(wanted)))
             .that(is_right(&held), json!(held).to_string())?;
@@ -103,8 +103,15 @@ fn check(
     Ok(())
 }
 
-/// Members that use version 0 are in no heartbeats, so a peer can see such a member only because it
-/// takes up room in the member list.
+/// The vectors have everyday keys such as `load`, which a node program may write too.
+fn is_own_write(held: &Value, sent: &Value) -> bool {
+    held["sourceNode"] == "iut"
+        && held["value"] != sent["value"]
+        && held["timestamp"].as_u64() > sent["timestamp"].as_u64()
+}
+
+/// One peer sends invalid version 0 messages to a node with room for one member. Another peer must
+/// still be able to join. No heartbeat would show a version 0 member, but a full list does.
 fn no_member_from_invalid_messages() -> Case {
     let case = declare(
         "MGP1-LEG-002/no-member-from-invalid-messages",
@@ -114,12 +121,13 @@ fn no_member_from_invalid_messages() -> Case {
         let limits = vec![("max_members", 1)];
         let node =
             harness.start_node(NodeSettings { legacy: true, limits, ..Default::default() })?;
-        let vectors = load::<Legacy>().0;
-        let datagrams = vectors.iter().map(|vector| &vector.data.0.datagram);
+        let (vectors, _) = load::<Legacy>();
+        let datagrams = vectors.iter().map(|Vector { data: Legacy(input), .. }| &input.datagram);
         let invalid: Vec<_> =
             datagrams.filter(|it| decode_legacy(it).message().is_none()).collect();
         let old = harness.silent_peer("old", node.address)?;
         let peer = harness.peer("peer", node.address)?;
+
         let has_joined = harness.wait_until(|| {
             // A member that stayed silent would become DEAD and make room for the peer.
             harness.in_any_order(|| invalid.iter().for_each(|it| old.send_unsealed(it)));
