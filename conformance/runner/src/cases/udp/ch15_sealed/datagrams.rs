@@ -1,12 +1,13 @@
 //! Which datagrams a node with keys sends and accepts, and what hosts without the key achieve.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cases::udp::shared::forgery::{AttackedNode, datagram};
 use crate::cases::udp::shared::keys::{
-    Change, UNKNOWN_KEY, answered, datagram_of, seal, shared_node, with_keys,
+    CustomPing, KEY_ID, UNKNOWN_KEY, ping_as, seal, send_and_find_answered, shared_node, with_keys,
 };
 use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
@@ -23,131 +24,138 @@ use crate::verdict::CaseError;
 const MINUTE: u64 = 60_000;
 /// How many more datagrams with the same problem follow a warning.
 const REPETITIONS: usize = 20;
+/// The length of a sealed datagram's header, and the bytes of the header that hold the salt.
+const HEADER_LENGTH: usize = 21;
+const SALT: Range<usize> = 11..HEADER_LENGTH;
+/// The keys of the two entries in replayed datagrams.
+const OVERWRITTEN: &str = "replayed";
+const DELETED: &str = "replayed-deleted";
 
-/// Fails if the node answers a PING in one of these datagrams.
-fn check_rejected(
-    harness: &UdpHarness<'_>,
-    requirement: &str,
-    datagrams: &[(String, Change)],
-) -> Result<(), CaseError> {
-    let peer = harness.join_member("sealed", &*shared_node(harness)?)?;
-    check_not_answered(harness, &peer, requirement, datagrams)
-}
-
-fn check_not_answered(
-    harness: &UdpHarness<'_>,
-    peer: &UdpPeer,
-    requirement: &str,
-    datagrams: &[(String, Change)],
-) -> Result<(), CaseError> {
-    let (what, datagram) = answered(harness, peer, datagrams)?.unzip();
-    expect(requirement, format!("no answer to {}", what.unwrap_or_default()))
-        .showing(&datagram)
-        .that(datagram.is_none(), "a PONG")
-}
-
+/// A member seals PINGs, and then flips a bit or changes the length. The node must answer none.
 pub(super) fn changed_datagrams() -> Case {
     let case = declare(
         "MGP1-SEA-006/changed-datagrams",
         "accepts a datagram that was changed, cut or extended on its way",
     );
     case.over_udp(|harness| {
-        let valid = |text: &[u8]| seal(&own_key(0), text);
+        let mut datagrams = Vec::new();
         // Every byte of the header, and some of the frame and the tag.
-        let flipped = (0..21).chain((21..150).step_by(10)).map(|place| {
-            datagram_of(&format!("a datagram with another bit in byte {place}"), move |text| {
-                let mut datagram = valid(text);
+        for place in (0..HEADER_LENGTH).chain((HEADER_LENGTH..150).step_by(10)) {
+            let what = format!("a datagram with another bit in byte {place}");
+            datagrams.push(ping_as(&what, move |text| {
+                let mut datagram = sealed(text);
                 datagram[place] ^= 1 << (place % 8);
                 datagram
-            })
-        });
-        let cut = [1, 5, 20, 21, 36, 37, 38, 100].into_iter().map(|length| {
-            datagram_of(&format!("the first {length} bytes of a datagram"), move |text| {
-                valid(text)[..length].to_vec()
-            })
-        });
-        let others = [
-            datagram_of("a datagram with another last bit", move |text| {
-                let mut datagram = valid(text);
+            }));
+        }
+        // The key id ends after 5 bytes and the header after 21. Header and tag together have 37.
+        for length in [1, 5, 20, 21, 36, 37, 38, 100] {
+            let what = format!("the first {length} bytes of a datagram");
+            datagrams.push(ping_as(&what, move |text| sealed(text)[..length].to_vec()));
+        }
+        datagrams.extend([
+            ping_as("a datagram with another last bit", |text| {
+                let mut datagram = sealed(text);
                 *datagram.last_mut().expect("it has a tag") ^= 1;
                 datagram
             }),
-            datagram_of("a datagram without its last byte", move |text| {
-                let datagram = valid(text);
+            ping_as("a datagram without its last byte", |text| {
+                let datagram = sealed(text);
                 datagram[..datagram.len() - 1].to_vec()
             }),
-            datagram_of("a datagram with an additional byte", move |text| {
-                [valid(text), vec![0]].concat()
-            }),
-        ];
-        check_rejected(
-            harness,
-            "MGP1-SEA-006",
-            &flipped.chain(cut).chain(others).collect::<Vec<_>>(),
-        )
+            ping_as("a datagram with an additional byte", |text| [sealed(text), vec![0]].concat()),
+        ]);
+
+        check_rejected(harness, "MGP1-SEA-006", &datagrams)
     })
 }
 
+/// A member seals PINGs with a key that the node lacks. The node must answer none.
 pub(super) fn unknown_key() -> Case {
     let case =
         declare("MGP1-SEA-005/other-keys", "accepts a datagram that is sealed with another key");
     case.over_udp(|harness| {
         let datagrams = [
-            datagram_of("a datagram that is sealed with an unknown key", |text| {
-                seal(&own_key(UNKNOWN_KEY), text)
+            ping_as("a datagram that is sealed with an unknown key", |text| {
+                seal(UNKNOWN_KEY, text)
             }),
-            datagram_of(
-                "a datagram with the id of a known key that is sealed with another",
-                |text| {
-                    let mut datagram = seal(&own_key(UNKNOWN_KEY), text);
-                    datagram[1..5].copy_from_slice(&own_key(0).id());
-                    datagram
-                },
-            ),
+            ping_as("a datagram with the id of a known key that is sealed with another", |text| {
+                let mut datagram = seal(UNKNOWN_KEY, text);
+                datagram[KEY_ID].copy_from_slice(&own_key(0).id());
+                datagram
+            }),
         ];
         check_rejected(harness, "MGP1-SEA-005", &datagrams)
     })
 }
 
+/// A member seals a PING with the right key but another frame's salt. The node must not answer.
 pub(super) fn one_header() -> Case {
     let case = declare(
         "MGP1-SEA-007/one-header-for-two-frames",
         "accepts datagrams of a node that uses a key and nonce twice",
     );
     case.over_udp(|harness| {
-        let second = datagram_of("a datagram with the time and salt of another frame", |text| {
-            let (key, now) = (own_key(0), wall_ms());
+        let second = ping_as("a datagram with the time and salt of another frame", |text| {
+            let key = own_key(0);
+            let now = wall_ms();
             let first = key.seal(b"{}", now);
-            key.seal_with_salt(text, now, first[11..21].try_into().expect("10 bytes"))
+            key.seal_with_salt(text, now, first[SALT].try_into().expect("10 bytes"))
         });
         check_rejected(harness, "MGP1-SEA-007", &[second])
     })
 }
 
+/// A member sends PINGs in invalid frames with valid seals. The node must answer none.
 pub(super) fn invalid_frames() -> Case {
     let case = declare(
         "MGP1-SEA-009/invalid-frames",
         "trusts what is sealed: a text that inflates to megabytes, invalid JSON, a second seal",
     );
     case.over_udp(|harness| {
-        let sealed = |frame: &[u8]| seal(&own_key(0), frame);
         let datagrams = [
-            datagram_of("a sealed text that inflates to 1 MB", move |text| {
+            ping_as("a sealed text that inflates to 1 MB", |text| {
                 let padding = vec![b' '; 1_000_000];
                 sealed(&deflate(&[text, &padding].concat(), 9))
             }),
-            datagram_of("sealed invalid JSON", move |text| sealed(&text[..text.len() - 1])),
-            datagram_of("a sealed datagram in a sealed datagram", move |text| {
-                sealed(&sealed(text))
-            }),
-            datagram_of("a sealed frame of an unknown kind", move |text| {
-                sealed(&[b"\n", text].concat())
-            }),
+            ping_as("sealed invalid JSON", |text| sealed(&text[..text.len() - 1])),
+            ping_as("a sealed datagram in a sealed datagram", |text| sealed(&sealed(text))),
+            ping_as("a sealed frame of an unknown kind", |text| sealed(&[b"\n", text].concat())),
         ];
         check_rejected(harness, "MGP1-SEA-009", &datagrams)
     })
 }
 
+/// Fails under the requirement `id` if the shared node answers one of these PINGs from a member.
+fn check_rejected(
+    harness: &UdpHarness<'_>,
+    id: &str,
+    pings: &[CustomPing],
+) -> Result<(), CaseError> {
+    let peer = harness.join_member("sealed", &*shared_node(harness)?)?;
+    check_not_answered(harness, &peer, id, pings)
+}
+
+fn check_not_answered(
+    harness: &UdpHarness<'_>,
+    peer: &UdpPeer,
+    requirement: &str,
+    datagrams: &[CustomPing],
+) -> Result<(), CaseError> {
+    let (what, datagram) = send_and_find_answered(harness, peer, datagrams)?.unzip();
+    expect(requirement, format!("no answer to {}", what.unwrap_or_default()))
+        .showing(&datagram)
+        .that(datagram.is_none(), "a PONG")
+}
+
+/// Seals a frame correctly, with the node's first key.
+fn sealed(frame: &[u8]) -> Vec<u8> {
+    seal(0, frame)
+}
+
+/// A member seals PINGs with times outside and inside `sealWindow`. The node must answer only the
+/// PINGs inside. A non-member sends PINGs from seven hours ago, and the node must warn of the time
+/// difference, at most once per minute.
 pub(super) fn time_window() -> Case {
     let case = declare(
         "MGP1-SEA-008/time-window",
@@ -155,35 +163,29 @@ pub(super) fn time_window() -> Case {
     )
     .also(&["MGP1-SEA-010"]);
     case.over_udp(|harness| {
-        const HOURS_7: i64 = -25_200_000;
+        const SEVEN_HOURS_AGO: i64 = -25_200_000;
         // The distance from the edge of the window, which is far longer than any delay in sending.
         const MARGIN: i64 = 20_000;
         let node = harness.start_node(with_keys(&[0, 1]))?;
         let peer = harness.join_member("clock", &node)?;
         let window = parameters::default("sealWindow").cast_signed();
-        let at = |offset: i64| {
-            datagram_of(&format!("a datagram from {offset} ms after now"), move |text| {
-                own_key(0).seal(text, wall_ms().saturating_add_signed(offset))
-            })
-        };
         // The node warns only if the source is not a member (MGP1-SEA-010).
         let other = harness.silent_peer("wrong-clock", node.address)?;
         let ping = other.build_message("PING", json!({"pingId": "late"})).to_string();
         let earlier_log = node.process().log_tail();
-        let send_old_ping = || other.send_unsealed(&at(HOURS_7).1(ping.as_bytes()));
+        let send_old_ping = || other.send_unsealed(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
+
         send_old_ping();
-        check_not_answered(
-            harness,
-            &peer,
-            "MGP1-SEA-008",
-            &[at(HOURS_7), at(-window - 1), at(window + MARGIN)],
-        )?;
+        let outside_window = [SEVEN_HOURS_AGO, -window - 1, window + MARGIN].map(ping_sealed_at);
+        check_not_answered(harness, &peer, "MGP1-SEA-008", &outside_window)?;
+
         for offset in [MARGIN - window, window - 1] {
-            let answer =
-                peer.poll_until(|| answered(harness, &peer, &[at(offset)]), Option::is_some)?;
+            let send = || send_and_find_answered(harness, &peer, &[ping_sealed_at(offset)]);
+            let answer = peer.poll_until(send, Option::is_some)?;
             let expected = format!("an answer to a datagram from {offset} ms after now");
             expect("MGP1-SEA-008", expected).some(answer, "none")?;
         }
+
         let is_logged = harness.wait_until(|| {
             // A busy node may drop datagrams of hosts that are not members (docs/results.md).
             send_old_ping();
@@ -197,6 +199,59 @@ pub(super) fn time_window() -> Case {
     })
 }
 
+/// Seals a frame with a time that is `offset` milliseconds after now.
+fn sealed_at(offset: i64, frame: &[u8]) -> Vec<u8> {
+    own_key(0).seal(frame, wall_ms().saturating_add_signed(offset))
+}
+
+fn ping_sealed_at(offset: i64) -> CustomPing {
+    ping_as(&format!("a datagram from {offset} ms after now"), move |text| sealed_at(offset, text))
+}
+
+/// MGP1-SEA-010 leaves the unit and the format of the time difference to the node.
+fn mentions_seven_hours(log: &str) -> bool {
+    let log = log.replace([',', '_'], "").to_lowercase();
+    let begins_a_number = |at: usize| !log[..at].ends_with(|it: char| it.is_ascii_digit());
+    let forms = ["7h", "7 h", "7.0h", "7.0 h", "7.00 h", "7:00:0", "420m", "420 m"];
+    log.contains("25200")
+        || forms.iter().any(|form| log.match_indices(form).any(|(at, _)| begins_a_number(at)))
+}
+
+/// A peer keeps sending plain PINGs to a node that has keys but accepts plaintext. The node must
+/// warn once per minute. MGP1-SEA-017 leaves the wording to the node, so any output counts.
+pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
+    let case = declare(id, "accepts plain datagrams without a warning, or warns of each one");
+    case.over_udp(move |harness| {
+        let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0]) })?;
+        // This peer never becomes a member, so the node has nothing else to log.
+        let peer = harness.silent_peer("plain-warning", node.address)?;
+        let ping =
+            || peer.build_message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
+        let send_plain = || peer.send_unsealed(&ping());
+        let send_sealed = || peer.send_unsealed(&sealed(&ping()));
+        let logs_any_datagram = count_new_lines(harness, &node, |_| true, send_sealed)? > 1;
+
+        let before = node.process().log_tail();
+        // A node may leave its first warning to a timer that runs once per minute.
+        let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval);
+        let step = Duration::from_millis(100);
+        let started = Instant::now();
+        while node.process().log_tail() == before && started.elapsed() < limit + 10 * step {
+            harness.ensure_unblocked()?;
+            send_plain();
+            std::thread::sleep(step);
+        }
+        expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
+            .that(node.process().log_tail() != before, "no output")?;
+
+        if logs_any_datagram {
+            return Ok(());
+        }
+        let lines = count_new_lines(harness, &node, |_| true, send_plain)?;
+        check_is_not_repeated("MGP1-SEA-017", &node, lines)
+    })
+}
+
 /// Calls `send` repeatedly, and returns how many matching lines the node writes meanwhile.
 fn count_new_lines(
     harness: &UdpHarness<'_>,
@@ -206,7 +261,8 @@ fn count_new_lines(
 ) -> Result<usize, CaseError> {
     let count =
         || node.process().log().unwrap_or_default().lines().filter(|it| is_match(it)).count();
-    let (pacer, interval) = (harness.pacer(node)?, node.timing.gossip_interval);
+    let pacer = harness.pacer(node)?;
+    let interval = node.timing.gossip_interval;
     // An earlier warning may have several lines.
     pacer.wait(interval / 2)?;
     let before = count();
@@ -220,51 +276,8 @@ fn count_new_lines(
 /// A few lines prove nothing, because a node may log other things, and the minute may be over.
 fn check_is_not_repeated(requirement: &str, node: &Node, lines: usize) -> Result<(), CaseError> {
     let log = node.process().log_tail();
-    expect(requirement, "at most one warning per minute").that(
-        lines < REPETITIONS / 4,
-        format!("{lines} more lines for {REPETITIONS} more datagrams; {log}"),
-    )
-}
-
-/// MGP1-SEA-017 leaves the wording to the node, so any output counts as the warning.
-pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
-    let case = declare(id, "accepts plain datagrams without a warning, or warns of each one");
-    case.over_udp(move |harness| {
-        let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0]) })?;
-        // This peer never becomes a member, so the node has nothing else to log.
-        let peer = harness.silent_peer("plain-warning", node.address)?;
-        let ping =
-            || peer.build_message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
-        let send_plain = || peer.send_unsealed(&ping());
-        let send_sealed = || peer.send_unsealed(&seal(&own_key(0), &ping()));
-        let logs_any_datagram = count_new_lines(harness, &node, |_| true, send_sealed)? > 1;
-
-        let before = node.process().log_tail();
-        // A node may leave its first warning to a timer that runs once per minute.
-        let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval);
-        let (started, step) = (Instant::now(), Duration::from_millis(100));
-        while node.process().log_tail() == before && started.elapsed() < limit + 10 * step {
-            harness.ensure_unblocked()?;
-            send_plain();
-            std::thread::sleep(step);
-        }
-        expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
-            .that(node.process().log_tail() != before, "no output")?;
-        if logs_any_datagram {
-            return Ok(());
-        }
-        let lines = count_new_lines(harness, &node, |_| true, send_plain)?;
-        check_is_not_repeated("MGP1-SEA-017", &node, lines)
-    })
-}
-
-/// MGP1-SEA-010 leaves the unit and the format of the time difference to the node.
-fn mentions_seven_hours(log: &str) -> bool {
-    let log = log.replace([',', '_'], "").to_lowercase();
-    let begins_a_number = |at: usize| !log[..at].ends_with(|it: char| it.is_ascii_digit());
-    let forms = ["7h", "7 h", "7.0h", "7.0 h", "7.00 h", "7:00:0", "420m", "420 m"];
-    log.contains("25200")
-        || forms.iter().any(|form| log.match_indices(form).any(|(at, _)| begins_a_number(at)))
+    let actual = format!("{lines} more lines for {REPETITIONS} more datagrams; {log}");
+    expect(requirement, "at most one warning per minute").that(lines < REPETITIONS / 4, actual)
 }
 
 /// Messages from a member, one of each type, have no effect if they are plain.
@@ -275,6 +288,7 @@ pub(super) fn message_types() -> Case {
         let peer = harness.join_member("plain-types", &node)?;
         let seen = peer.received_count();
         let entries = json!({"plain-types": entry(json!(1), wall_ms(), "plain-types")});
+
         for (kind, data) in [
             ("PING", json!({"pingId": "plain-ping"})),
             ("GOSSIP", json!({"pingId": "plain-gossip", "localData": entries})),
@@ -284,16 +298,14 @@ pub(super) fn message_types() -> Case {
         ] {
             peer.send_unsealed(peer.build_message(kind, data).to_string().as_bytes());
         }
+
         let is_member = peer.ask_if_member()?;
         let expected = "a member that stays verified after a plain MEMBERSHIP message";
         expect("MGP1-SEA-003", expected).that(is_member, "an answer without heartbeats")?;
         let is_answer = |received: &&ReceivedDatagram| {
+            let ping_id = received.get("data/pingId").as_str().unwrap_or_default();
             received.get("data/prefix") == "abc"
-                || received.kind() == "PONG"
-                    && received
-                        .get("data/pingId")
-                        .as_str()
-                        .is_some_and(|id| id.starts_with("plain-"))
+                || received.kind() == "PONG" && ping_id.starts_with("plain-")
         };
         let answer = peer.received_since(seen).iter().find(is_answer).cloned();
         expect("MGP1-SEA-003", "no answer to a plain message")
@@ -301,17 +313,21 @@ pub(super) fn message_types() -> Case {
             .none(answer.as_ref(), |answer| format!("a {}", answer.kind()))?;
         expect("MGP1-SEA-003", "no entry of a plain message")
             .none(peer.fetch_entry("plain-types")?, |entry| entry.to_string())?;
-        // A plain answer makes no member.
-        let newcomer = harness.silent_peer("plain-pong", node.address)?;
-        newcomer.ping_and_wait()?;
-        let probe = newcomer.wait_for(ReceivedDatagram::is_probe);
-        let probe = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
-            .some(probe, "no probe")?;
-        let data = json!({"pingId": probe.get("data/pingId"), "metadata": {}});
-        newcomer.send_unsealed(newcomer.build_message("PONG", data).to_string().as_bytes());
-        let is_member = newcomer.ask_if_member()?;
-        expect("MGP1-SEA-003", "no member after a plain PONG").that(!is_member, "a member")
+        check_plain_pong_is_ignored(harness, &node)
     })
+}
+
+fn check_plain_pong_is_ignored(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
+    let newcomer = harness.silent_peer("plain-pong", node.address)?;
+    newcomer.ping_and_wait()?;
+    let probe = newcomer.wait_for(ReceivedDatagram::is_probe);
+    let probe =
+        expect("MGP1-LIV-005", "a PING to a new sender after its PING").some(probe, "no probe")?;
+
+    let data = json!({"pingId": probe.get("data/pingId"), "metadata": {}});
+    newcomer.send_unsealed(newcomer.build_message("PONG", data).to_string().as_bytes());
+    let is_member = newcomer.ask_if_member()?;
+    expect("MGP1-SEA-003", "no member after a plain PONG").that(!is_member, "a member")
 }
 
 /// All forged datagrams of chapter 12 are without effect, because they are plain.
@@ -324,24 +340,27 @@ pub(super) fn forged_datagrams() -> Case {
     case.over_udp(relying_on_probe_types(|harness| {
         let attacked = AttackedNode::new(harness, shared_node(harness)?)?;
         let seen = attacked.watcher.received_count();
+
         for (sender, _, message) in attacked.forged() {
             harness.in_any_order(|| sender.send_unsealed(&datagram(&message)));
         }
-        let times = attacked.node.timing;
-        harness.sleep_ms(times.failure_timeout + times.gossip_interval);
+        let timing = attacked.node.timing;
+        harness.sleep_ms(timing.failure_timeout + timing.gossip_interval);
         let received = attacked.outsiders.iter().flat_map(|peer| peer.all_received()).next();
 
         let expected = "nothing sent to hosts that only plain datagrams come from or name";
         expect("MGP1-SEA-003", expected)
             .showing(&received)
             .none(received.as_ref(), |received| format!("a {}", received.kind()))?;
-        let changes = |received: &ReceivedDatagram| received.entry("numbers").is_some();
+        let has_entry = |received: &ReceivedDatagram| received.entry("numbers").is_some();
         expect("MGP1-SEA-003", "no entry of a plain datagram")
-            .that(!attacked.watcher.received_since(seen).iter().any(changes), "an entry")?;
+            .that(!attacked.watcher.received_since(seen).iter().any(has_entry), "an entry")?;
         attacked.check_all_alive(harness, "plain datagrams")
     }))
 }
 
+/// A non-member floods the node with datagrams that have the node's key id and a wrong tag. The
+/// node must keep its members ALIVE, and send nothing back.
 pub(super) fn flood() -> Case {
     let case = declare(
         "MGP1-SEA-006/flood",
@@ -352,20 +371,21 @@ pub(super) fn flood() -> Case {
     case.over_udp(|harness| {
         const DATAGRAMS: usize = 20_000;
         let node = harness.start_node(with_keys(&[0, 1]))?;
-        let (peer, other) =
-            (harness.join_member("flood-1", &node)?, harness.join_member("flood-2", &node)?);
+        let peer = harness.join_member("flood-1", &node)?;
+        let other = harness.join_member("flood-2", &node)?;
         let attacker = harness.silent_peer("attacker", node.address)?;
         let pacer = harness.join_member("flood-3", &node)?;
-        let mut datagram = seal(&own_key(0), &vec![b'x'; 1_300]);
+        let mut datagram = sealed(&vec![b'x'; 1_300]);
+        let pause = Duration::from_millis(node.timing.gossip_interval.min(600) / 25);
+
         for count in 0..DATAGRAMS {
-            datagram[11..19].copy_from_slice(&count.to_be_bytes());
+            // A changed salt makes each datagram different, and its tag wrong.
+            datagram[SALT][..8].copy_from_slice(&count.to_be_bytes());
             harness.in_any_order(|| attacker.send_unsealed(&datagram));
             if count % 40 == 0 {
                 // Wait for the node, because a full socket would drop the answers of the members.
                 harness.in_any_order(|| pacer.ping_and_wait())?;
-                std::thread::sleep(Duration::from_millis(
-                    node.timing.gossip_interval.min(600) / 25,
-                ));
+                std::thread::sleep(pause);
             }
             // A busy machine can make a member SUSPECT for a moment, whatever the node receives.
             let are_alive = || Ok(peer.ask_if_alive(&other)? && other.ask_if_alive(&peer)?);
@@ -375,6 +395,7 @@ pub(super) fn flood() -> Case {
                     .that(harness.wait_until(are_alive)?, "an answer without one of them")?;
             }
         }
+
         let reply = attacker.all_received().into_iter().next();
         expect("MGP1-ERR-002", "nothing sent to the attacker")
             .showing(&reply)
@@ -382,6 +403,7 @@ pub(super) fn flood() -> Case {
     })
 }
 
+/// A member sends the node's own sealed probe back unchanged. The node must not answer that probe.
 pub(super) fn reflected_datagram() -> Case {
     let case =
         declare("MGP1-SEA-009/reflected-datagram", "answers its own probe when it is sent back")
@@ -392,15 +414,15 @@ pub(super) fn reflected_datagram() -> Case {
         let probe =
             expect("MGP1-DIS-001", "a GOSSIP with a `pingId` to a member").some(probe, "none")?;
         let seen = peer.received_count();
+
         peer.send_unsealed(&probe.bytes);
         let answer = peer.ping_and_wait().ok();
         expect("MGP1-SEA-009", "an answer to a sealed PING after the reflected datagram")
             .some(answer, "none")?;
+
         let id = probe.get("data/pingId");
-        let pong = peer
-            .received_since(seen)
-            .into_iter()
-            .find(|it| it.kind() == "PONG" && it.get("data/pingId") == id);
+        let is_answer = |it: &ReceivedDatagram| it.kind() == "PONG" && it.get("data/pingId") == id;
+        let pong = peer.received_since(seen).into_iter().find(is_answer);
         expect("MGP1-ENV-006", "no answer to a probe of the node itself")
             .showing(&probe)
             .showing(&pong)
@@ -408,8 +430,9 @@ pub(super) fn reflected_datagram() -> Case {
     })
 }
 
-/// An attacker repeats recorded datagrams: at once and later, from the address of their sender and
-/// from its own, and at a node that did not get them before.
+/// An attacker replays recorded datagrams: at once and later, from their sender's address and from
+/// its own, and at a node that did not get them before. Later writes must remain, and non-members
+/// must get only a few PINGs and PONGs.
 pub(super) fn replayed_datagrams() -> Case {
     let case = declare(
         "MGP1-SEA-009/replayed-datagrams",
@@ -417,88 +440,89 @@ pub(super) fn replayed_datagrams() -> Case {
     )
     .also(&["MGP1-STO-006", "MGP1-DIS-006"]);
     case.over_udp(|harness| {
-        const KEYS: [&str; 2] = ["replayed", "replayed-deleted"];
-        let (node, other_node) = (shared_node(harness)?, harness.start_node(with_keys(&[0, 1]))?);
+        let node = shared_node(harness)?;
+        let other_node = harness.start_node(with_keys(&[0, 1]))?;
         let peer = harness.join_member("replayed", &node)?;
         // At the other node, the sender of the datagrams and the attacker are not members.
         let sender = harness.silent_peer("sender", other_node.address)?;
-        let attackers =
-            [&node, &other_node].map(|node| harness.silent_peer("attacker", node.address));
-        let [attacker, other_attacker] = attackers;
-        let (attacker, other_attacker) = (attacker?, other_attacker?);
+        let attacker = harness.silent_peer("attacker", node.address);
+        let other_attacker = harness.silent_peer("attacker", other_node.address);
+        let [attacker, other_attacker] = [attacker?, other_attacker?];
 
         let started = wall_ms();
-        let entries = |value: u64| {
-            KEYS.map(|key| (key.to_owned(), entry(json!(value), started + value, "replayed")))
-                .into_iter()
-                .collect::<Value>()
-        };
-        let recorded = |peer: &UdpPeer| {
-            [
-                ("PING", json!({"pingId": "replayed-ping"})),
-                ("GOSSIP", json!({"pingId": "replayed-gossip", "localData": entries(1)})),
-                ("GOSSIP", json!({"localData": entries(1)})),
-                ("PONG", json!({"pingId": "replayed-pong", "metadata": {}, "heartbeats": {}})),
-                ("SYNC", json!({"prefix": "", "localData": entries(1)})),
-                ("SYNC", json!({"prefix": "", "digests": {}})),
-                ("MEMBERSHIP", json!({})),
-            ]
-            .map(|(kind, data)| {
-                seal(&own_key(0), peer.build_message(kind, data).to_string().as_bytes())
-            })
-        };
-        let datagrams = recorded(&peer);
+        let datagrams = sealed_messages_of_each_type(&peer, started + 1);
         datagrams.iter().for_each(|datagram| peer.send_unsealed(datagram));
         expect("MGP1-SEA-009", "an answer to the sealed PING when it first arrives")
             .some(peer.wait_for_answer("replayed-ping").ok(), "none")?;
-        // The replayed datagrams must not undo these later writes.
-        let write = || {
-            // The node ignores them if it handles the MEMBERSHIP message only just before.
-            harness.join(&peer)?;
-            peer.send_entries(json!({
-                KEYS[0]: entry(json!(2), started + 2, "replayed"),
-                KEYS[1]: tombstone(started + 2, "replayed"),
-            }));
-            peer.fetch_entry(KEYS[0])
-        };
-        peer.poll_until(write, |held| json!(held)["value"] == 2)?;
-        let check = |when: &str| -> Result<(), CaseError> {
-            harness.join(&peer)?;
-            let (written, deleted) =
-                (json!(peer.fetch_entry(KEYS[0])?), json!(peer.fetch_entry(KEYS[1])?));
-            let expected = format!("no change of entries by datagrams that are repeated {when}");
-            expect("MGP1-STO-006", expected).that(
-                written["value"] == 2 && deleted["deleted"] == true,
-                format!("{written}, {deleted}"),
-            )
-        };
+        write_later(harness, &peer, started + 2)?;
+
         for when in ["at once", "later"] {
-            datagrams.iter().for_each(|datagram| peer.send_unsealed(datagram));
-            check(when)?;
-            datagrams.iter().for_each(|datagram| attacker.send_unsealed(datagram));
-            check(when)?;
+            for source in [&peer, &attacker] {
+                datagrams.iter().for_each(|datagram| source.send_unsealed(datagram));
+                harness.join(&peer)?;
+                check_later_writes_remain(&peer, when)?;
+            }
             harness.sleep_ms(2 * node.timing.gossip_interval);
         }
-
-        recorded(&sender).iter().for_each(|datagram| other_attacker.send_unsealed(datagram));
+        for datagram in sealed_messages_of_each_type(&sender, started + 1) {
+            other_attacker.send_unsealed(&datagram);
+        }
         harness.sleep_ms(4 * node.timing.gossip_interval);
+
         // Each replay of the two probes earns its attacker two answers. The node also probes the
         // sender that the datagrams name.
-        for (name, peer, most) in
-            [("attacker", &attacker, 4), ("attacker", &other_attacker, 2), ("sender", &sender, 7)]
-        {
-            let received = peer.all_received();
-            let is_small = |received: &ReceivedDatagram| matches!(received.kind(), "PING" | "PONG");
-            let kinds: Vec<&str> = received.iter().map(ReceivedDatagram::kind).collect();
-            let expected =
-                format!("at most {most} PINGs and PONGs to the {name} of repeated datagrams");
-            expect("MGP1-DIS-006", expected)
-                .that(received.len() <= most && received.iter().all(is_small), kinds.join(", "))?;
-        }
-        Ok(())
+        check_received_at_most(4, &attacker, "attacker")?;
+        check_received_at_most(2, &other_attacker, "attacker")?;
+        check_received_at_most(7, &sender, "sender")
     })
 }
 
+fn sealed_messages_of_each_type(peer: &UdpPeer, written: u64) -> [Vec<u8>; 7] {
+    let original = entry(json!(1), written, "replayed");
+    let entries = json!({OVERWRITTEN: original, DELETED: original});
+    [
+        ("PING", json!({"pingId": "replayed-ping"})),
+        ("GOSSIP", json!({"pingId": "replayed-gossip", "localData": entries})),
+        ("GOSSIP", json!({"localData": entries})),
+        ("PONG", json!({"pingId": "replayed-pong", "metadata": {}, "heartbeats": {}})),
+        ("SYNC", json!({"prefix": "", "localData": entries})),
+        ("SYNC", json!({"prefix": "", "digests": {}})),
+        ("MEMBERSHIP", json!({})),
+    ]
+    .map(|(kind, data)| sealed(peer.build_message(kind, data).to_string().as_bytes()))
+}
+
+/// Makes the later writes, which the replayed datagrams must not undo.
+fn write_later(harness: &UdpHarness<'_>, peer: &UdpPeer, written: u64) -> Result<(), CaseError> {
+    let write = || {
+        // The node ignores the writes if it handles the MEMBERSHIP message only just before.
+        harness.join(peer)?;
+        let newer = entry(json!(2), written, "replayed");
+        peer.send_entries(json!({OVERWRITTEN: newer, DELETED: tombstone(written, "replayed")}));
+        peer.fetch_entry(OVERWRITTEN)
+    };
+    peer.poll_until(write, |held| json!(held)["value"] == 2).map(drop)
+}
+
+fn check_later_writes_remain(peer: &UdpPeer, when: &str) -> Result<(), CaseError> {
+    let written = json!(peer.fetch_entry(OVERWRITTEN)?);
+    let deleted = json!(peer.fetch_entry(DELETED)?);
+    let expected = format!("no change of entries by datagrams that are repeated {when}");
+    expect("MGP1-STO-006", expected)
+        .that(written["value"] == 2 && deleted["deleted"] == true, format!("{written}, {deleted}"))
+}
+
+fn check_received_at_most(most: usize, peer: &UdpPeer, name: &str) -> Result<(), CaseError> {
+    let received = peer.all_received();
+    let is_small = |received: &ReceivedDatagram| matches!(received.kind(), "PING" | "PONG");
+    let kinds: Vec<&str> = received.iter().map(ReceivedDatagram::kind).collect();
+    let expected = format!("at most {most} PINGs and PONGs to the {name} of repeated datagrams");
+    expect("MGP1-DIS-006", expected)
+        .that(received.len() <= most && received.iter().all(is_small), kinds.join(", "))
+}
+
+/// With `plain` set to `send` or `accept`, a node with keys must answer a plain PING. The traffic
+/// checker checks whether the node seals its own datagrams.
 pub(super) fn plain() -> Case {
     let case = declare(
         "MGP1-SEA-003/plain",
@@ -509,9 +533,9 @@ pub(super) fn plain() -> Case {
         for (plain, name) in [(Plain::Send, "send"), (Plain::Accept, "accept")] {
             let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0, 1]) })?;
             let peer = harness.join_member(name, &node)?;
-            let as_it_is = [datagram_of("a plain datagram", <[u8]>::to_vec)];
-            let answer =
-                peer.poll_until(|| answered(harness, &peer, &as_it_is), Option::is_some)?;
+            let pings = [ping_as("a plain datagram", <[u8]>::to_vec)];
+            let send = || send_and_find_answered(harness, &peer, &pings);
+            let answer = peer.poll_until(send, Option::is_some)?;
             let expected = format!("an answer to a plain PING with `plain` = {name}");
             expect("MGP1-SEA-003", expected).some(answer, "none")?;
         }

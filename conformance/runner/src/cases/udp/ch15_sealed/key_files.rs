@@ -34,6 +34,7 @@ pub(super) fn key_file() -> Case {
         );
         // The key file is the cause of a refusal only if the node starts with a simple key file.
         shared_node(harness)?;
+
         let syntax = "comments, an empty line, CR LF, leading spaces and tabs, upper-case hex digits \
             and no final line feed";
         check_accepted(harness, syntax, &keys)?;
@@ -53,18 +54,6 @@ fn check_accepted(harness: &UdpHarness<'_>, what: &str, text: &str) -> Result<()
     peer.ping_and_wait().map(drop)
 }
 
-/// Checks that the node exits at its start. A crash is not a refusal.
-fn check_refused(
-    harness: &UdpHarness<'_>,
-    requirement: &str,
-    what: &str,
-    settings: NodeSettings,
-) -> Result<(), CaseError> {
-    let is_started = harness.is_started(settings)?;
-    expect(requirement, format!("a program that exits at once with {what}"))
-        .that(!is_started, "it started")
-}
-
 pub(super) fn invalid_key_files() -> Case {
     let case = declare(
         "MGP1-SEA-012/invalid-key-files",
@@ -76,6 +65,7 @@ pub(super) fn invalid_key_files() -> Case {
         let key = key_line(0);
         // A node that may use plaintext is the most likely to continue without keys.
         let mode = |plain| if harness.has_placeholder("plain") { plain } else { Plain::Refuse };
+
         for (what, text, plain) in [
             ("a key file without keys", "# none\n", Plain::Accept),
             ("a key file with half a key", &key[..32], Plain::Refuse),
@@ -87,12 +77,14 @@ pub(super) fn invalid_key_files() -> Case {
             let settings = NodeSettings { key_file, plain: mode(plain), ..NodeSettings::default() };
             check_refused(harness, "MGP1-SEA-012", what, settings)?;
         }
+
         let settings = NodeSettings { plain: mode(Plain::Send), ..with_keys(&[0]) };
         settings.key_file.iter().for_each(KeyFile::delete);
         check_refused(harness, "MGP1-SEA-012", "a key file that is missing", settings)
     })
 }
 
+/// Version 0 is plaintext, so a node with keys and version 0 must exit if it refuses plaintext.
 pub(super) fn legacy() -> Case {
     let case = declare(
         "MGP1-SEA-018/legacy",
@@ -107,36 +99,53 @@ pub(super) fn legacy() -> Case {
     })
 }
 
+/// Checks that the node exits at its start. A crash is not a refusal.
+fn check_refused(
+    harness: &UdpHarness<'_>,
+    requirement: &str,
+    what: &str,
+    settings: NodeSettings,
+) -> Result<(), CaseError> {
+    let is_started = harness.is_started(settings)?;
+    expect(requirement, format!("a program that exits at once with {what}"))
+        .that(!is_started, "it started")
+}
+
+/// The key file gains a second key, swaps the two keys, and loses the old key. The node must follow
+/// each step within 5 s, keep its two members ALIVE, and print no key.
 pub(super) fn key_rotation() -> Case {
-    let case = declare("MGP1-SEA-013/key-rotation", "loses members while its keys change").also(&[
-        "MGP1-SEA-001",
-        "MGP1-SEA-002",
-        "MGP1-SEA-005",
-        "MGP1-SEA-016",
-    ]);
+    let case = declare("MGP1-SEA-013/key-rotation", "loses members while its keys change");
+    let case = case.also(&["MGP1-SEA-001", "MGP1-SEA-002", "MGP1-SEA-005", "MGP1-SEA-016"]);
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
+
         rotation.change_keys(&[0, 1].map(key_line).concat());
-        let opens = rotation.wait(KEY_CHANGE, "a key is added", || rotation.opens(1))?;
+        let opens =
+            rotation.wait_until(KEY_CHANGE, "a key is added", || rotation.ask_if_opens(1))?;
         let expected = "a node that opens datagrams with a key 5 s after it was added to the file";
         expect("MGP1-SEA-013", expected).that(opens, "no answer")?;
+
         rotation.change_keys(&[1, 0].map(key_line).concat());
-        let seals =
-            rotation.wait(KEY_CHANGE, "the first key changes", || rotation.seals_with(1))?;
+        let uses_new_key = || rotation.ask_if_seals_with(1);
+        let seals = rotation.wait_until(KEY_CHANGE, "the first key changes", uses_new_key)?;
         let expected = "a node that seals with the first key 5 s after the file changed";
         expect("MGP1-SEA-013", expected).that(seals, "another key id")?;
-        rotation.seal_with(1);
+
+        rotation.set_key_of_members(1);
         rotation.change_keys(&key_line(1));
-        let is_removed = rotation
-            .wait(KEY_CHANGE, "a key is removed", || rotation.opens(0).map(|opens| !opens))?;
+        let rejects_old_key = || Ok(!rotation.ask_if_opens(0)?);
+        let is_removed = rotation.wait_until(KEY_CHANGE, "a key is removed", rejects_old_key)?;
         let expected = "no answer to datagrams with a key 5 s after it was removed from the file";
         expect("MGP1-SEA-005", expected).that(is_removed, "a PONG")?;
+
         let output = rotation.node.process().log_tail();
         expect("MGP1-SEA-016", "output of the node without its keys")
             .that(!output.contains(HIDDEN_KEY), "a key")
     })
 }
 
+/// The key file is half written, then changes constantly, and is finally corrected. The node must
+/// warn, keep its old key meanwhile, and use the corrected file.
 pub(super) fn unusable_key_file() -> Case {
     let case = declare(
         "MGP1-SEA-014/unusable-key-file",
@@ -147,22 +156,23 @@ pub(super) fn unusable_key_file() -> Case {
         // Far less than the second of MGP1-SEA-013, because a busy machine delays the next version.
         const LIFETIME: Duration = Duration::from_millis(300);
         let rotation = Rotation::start(harness)?;
-        rotation.check_warns("half written", || {
-            rotation.change_keys(&format!("{}{}", key_line(0), &key_line(1)[..40]));
-        })?;
+        let half_written = format!("{}{}", key_line(0), &key_line(1)[..40]);
+        rotation.check_warns("half written", || rotation.change_keys(&half_written))?;
+
         // Each version of the file is valid, but the node must not use any, because no two reads
         // that are a second apart find the same text.
         let write_version = || {
             rotation.change_keys(&format!("{}# {}", key_line(UNKNOWN_KEY), rand::random::<u64>()));
         };
         harness.repeating(LIFETIME, write_version, || {
-            rotation.wait(KEY_CHANGE / 2, "the key file changes all the time", || Ok(false))
+            rotation.check_keeps_key("the key file changes all the time")
         })?;
         rotation.check_recovers()
     })
 }
 
-/// This case has a node of its own, because a node may limit the rate of its warnings.
+/// The key file is deleted and written again. The node must warn, keep its key meanwhile, and use
+/// the new file. The node is not shared, because a node may limit the rate of its warnings.
 pub(super) fn missing_key_file() -> Case {
     let case = declare(
         "MGP1-SEA-014/missing-key-file",
@@ -173,11 +183,13 @@ pub(super) fn missing_key_file() -> Case {
         let rotation = Rotation::start(harness)?;
         rotation
             .check_warns("missing", || rotation.node.key_file.iter().for_each(KeyFile::delete))?;
-        rotation.wait(KEY_CHANGE / 2, "the key file is missing", || Ok(false))?;
+        rotation.check_keeps_key("the key file is missing")?;
         rotation.check_recovers()
     })
 }
 
+/// A key is replaced in a file that keeps its size and is dated an hour back, like a backup. The
+/// node must answer a PING with the new key, and keep gossiping while it reads the file.
 pub(crate) fn restored_key_file() -> Case {
     /// Most of the second between the two reads of MGP1-SEA-013, in milliseconds.
     const MAX_GAP: u64 = 900;
@@ -194,20 +206,21 @@ pub(crate) fn restored_key_file() -> Case {
         let node = harness.start_node(settings)?;
         let peer = harness.join_member("restored", &node)?;
         wait_for_gossip(&peer)?;
+        // The first gap starts at the GOSSIP that has just arrived.
         let seen = peer.received_count() - 1;
+
         harness.change_keys(&node, &[0, 2].map(key_line).concat());
         file.set_modified(SystemTime::now() - Duration::from_secs(3_600));
+
         let has_new_key = harness.wait_longer(KEY_CHANGE, || {
             let ping = peer.build_message("PING", json!({"pingId": "restored"})).to_string();
             peer.send_unsealed(&own_key(2).seal(ping.as_bytes(), wall_ms()));
             let pause = Duration::from_millis(100);
             Ok(peer.wait_within(seen, pause, ReceivedDatagram::answers_handmade_probe).is_some())
         })?;
-        expect(
-            "MGP1-SEA-013",
-            "the keys of a changed file that has the same size and an earlier date",
-        )
-        .that(has_new_key, "no answer to a PING with the new key")?;
+        let expected = "the keys of a changed file that has the same size and an earlier date";
+        expect("MGP1-SEA-013", expected)
+            .that(has_new_key, "no answer to a PING with the new key")?;
         wait_for_gossip(&peer)?;
         let gap = sorted_gaps(&peer.probes_since(seen)).pop().unwrap_or_default();
         expect("MGP1-DIS-001", "a GOSSIP every 100 ms while the node reads its changed key file")

@@ -1,6 +1,6 @@
 //! Chapter 15 (`SEA`): nodes with encryption keys.
 
-pub(crate) mod datagrams;
+mod datagrams;
 pub(crate) mod key_files;
 
 use crate::cases::Case;

@@ -1,14 +1,14 @@
-//! Chapter 15: nodes with encryption keys.
+//! Starts nodes with encryption keys, sends them custom PINGs, and changes their key files.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::implementation::node::key_file::KeyFile;
-use crate::oracle::Key;
 use crate::oracle::sealed::{key_line, own_key};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, Timeout, UdpHarness, UdpPeer};
@@ -16,63 +16,66 @@ use crate::verdict::{CaseError, LoggedDatagram};
 
 /// The key that the node does not have. It has 0 and 1.
 pub(crate) const UNKNOWN_KEY: u8 = 2;
+/// How long a node program may take to use a changed key file: the 5 seconds of MGP1-SEA-013, and a
+/// tick of a node with the default `gossipInterval`.
+pub(crate) const KEY_CHANGE: Duration = Duration::from_millis(5_250);
+/// The bytes of a sealed datagram that hold the key id.
+pub(crate) const KEY_ID: Range<usize> = 1..5;
 
 /// Settings of a node with these keys.
 pub(crate) fn with_keys(keys: &[u8]) -> NodeSettings {
     NodeSettings { key_file: Some(KeyFile::new(keys)), ..NodeSettings::default() }
 }
 
-/// The node that most of these cases share.
+/// The node that most cases of chapter 15 share.
 pub(crate) fn shared_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
     harness.shared_node_with("sealed", with_keys(&[0, 1]))
 }
 
 /// Makes a datagram from the JSON text of a PING.
-pub(crate) type Change = Box<dyn Fn(&[u8]) -> Vec<u8>>;
+type Encode = Box<dyn Fn(&[u8]) -> Vec<u8>>;
 
-/// Sends a PING in each of these datagrams. Returns the description and the datagram of the first
-/// PING that the node answered.
-pub(crate) fn answered(
+/// A valid PING in a datagram that the case encodes itself.
+pub(crate) struct CustomPing {
+    what: String,
+    encode: Encode,
+}
+
+pub(crate) fn ping_as(what: &str, encode: impl Fn(&[u8]) -> Vec<u8> + 'static) -> CustomPing {
+    CustomPing { what: what.to_owned(), encode: Box::new(encode) }
+}
+
+/// Sends these PINGs, and waits for the answer to an ordinary PING. Returns the description and
+/// the datagram of the first custom PING that the node answered.
+pub(crate) fn send_and_find_answered(
     harness: &UdpHarness<'_>,
     peer: &UdpPeer,
-    datagrams: &[(String, Change)],
+    pings: &[CustomPing],
 ) -> Result<Option<(String, LoggedDatagram)>, CaseError> {
     let seen = peer.received_count();
     let token = format!("{:016x}", rand::random::<u64>());
     let mut sent = Vec::new();
-    for (index, (what, change)) in datagrams.iter().enumerate() {
+    for (index, CustomPing { what, encode }) in pings.iter().enumerate() {
         let ping_id = json!(format!("{token}-{index}"));
         let ping = peer.build_message("PING", json!({"pingId": ping_id}));
-        harness.in_any_order(|| peer.send_unsealed(&change(ping.to_string().as_bytes())));
+        harness.in_any_order(|| peer.send_unsealed(&encode(ping.to_string().as_bytes())));
         sent.extend(peer.last_sent().map(|logged| (ping_id, what.clone(), logged)));
     }
+
     // A node that answers nothing must not pass.
     peer.ping_and_wait()?;
     let received = peer.received_since(seen);
-    let is_answered = |ping_id: &Value| {
-        received.iter().any(|it| it.kind() == "PONG" && it.get("data/pingId") == ping_id)
-    };
-    Ok(sent
-        .into_iter()
-        .find(|(ping_id, ..)| is_answered(ping_id))
-        .map(|(_, what, logged)| (what, logged)))
+    for (ping_id, what, logged) in sent {
+        if received.iter().any(|it| it.kind() == "PONG" && it.get("data/pingId") == &ping_id) {
+            return Ok(Some((what, logged)));
+        }
+    }
+    Ok(None)
 }
 
-/// A description, and the datagram that it describes.
-pub(crate) fn datagram_of(
-    what: &str,
-    change: impl Fn(&[u8]) -> Vec<u8> + 'static,
-) -> (String, Change) {
-    (what.to_owned(), Box::new(change))
+pub(crate) fn seal(key: u8, frame: &[u8]) -> Vec<u8> {
+    own_key(key).seal(frame, wall_ms())
 }
-
-pub(crate) fn seal(key: &Key, frame: &[u8]) -> Vec<u8> {
-    key.seal(frame, wall_ms())
-}
-
-/// How long a node program may take to use a changed key file: the 5 seconds of MGP1-SEA-013, and a
-/// tick of a node with the default `gossipInterval`.
-pub(crate) const KEY_CHANGE: Duration = Duration::from_millis(5_250);
 
 pub(crate) fn nine_keys() -> String {
     (0..9).map(|byte| format!("{}\n", hex::encode([byte; 32]))).collect()
@@ -82,7 +85,8 @@ pub(crate) fn nine_keys() -> String {
 pub(crate) struct Rotation<'a> {
     harness: &'a UdpHarness<'a>,
     pub(crate) node: Arc<Node>,
-    pub(crate) peers: [UdpPeer; 2],
+    writer: UdpPeer,
+    other: UdpPeer,
 }
 
 impl<'a> Rotation<'a> {
@@ -91,56 +95,36 @@ impl<'a> Rotation<'a> {
     }
 
     pub(crate) fn of(harness: &'a UdpHarness<'a>, node: &Arc<Node>) -> Result<Self, CaseError> {
-        let peers =
-            [harness.join_member("rotation-1", node)?, harness.join_member("rotation-2", node)?];
-        let rotation = Self { harness, node: Arc::clone(node), peers };
-        rotation.seal_with(0);
+        let writer = harness.join_member("rotation-1", node)?;
+        let other = harness.join_member("rotation-2", node)?;
+        let rotation = Self { harness, node: Arc::clone(node), writer, other };
+        rotation.set_key_of_members(0);
         Ok(rotation)
     }
 
-    pub(crate) fn seal_with(&self, key: u8) {
-        self.peers.iter().for_each(|peer| peer.configure(|behaviour| behaviour.key = Some(key)));
+    pub(crate) fn set_key_of_members(&self, key: u8) {
+        self.writer.configure(|behaviour| behaviour.key = Some(key));
+        self.other.configure(|behaviour| behaviour.key = Some(key));
     }
 
     pub(crate) fn change_keys(&self, text: &str) {
         self.harness.change_keys(&self.node, text);
     }
 
-    /// Waits for a condition while members write all the time, and none may become SUSPECT.
-    pub(crate) fn wait(
+    /// Waits for a condition while a member writes all the time. No member may become SUSPECT.
+    pub(crate) fn wait_until(
         &self,
         time: Duration,
-        while_: &str,
+        situation: &str,
         condition: impl Fn() -> Result<bool, CaseError>,
     ) -> Result<bool, CaseError> {
-        let [peer, other] = &self.peers;
         let timeout = Timeout::after(time);
         loop {
             let now = wall_ms();
             // Long enough to be compressed, which is forbidden here (MGP1-SEA-002).
             let value = json!([now, "x".repeat(300)]);
-            peer.send_entries(json!({"rotation": entry(value, now, "rotation-1")}));
-            let expected = format!("members that stay ALIVE while {while_}");
-            let actual = match peer
-                .ask_if_alive(other)
-                .and_then(|sees| Ok(sees && other.ask_if_alive(peer)?))
-            {
-                Ok(true) => None,
-                Ok(false) => Some("an answer without one of them"),
-                Err(CaseError::Violated(_)) if !self.node.process().is_running() => {
-                    return Err(CaseError::violated(
-                        "MGP1-SEA-014",
-                        expected,
-                        "the process exited",
-                    ));
-                }
-                Err(CaseError::Violated(failure)) if failure.requirement == "MGP1-LIV-001" => {
-                    Some("no answer to datagrams with the key that it had")
-                }
-                Err(other) => return Err(other),
-            };
-
-            expect("MGP1-SEA-013", expected).none(actual, |actual| actual)?;
+            self.writer.send_entries(json!({"rotation": entry(value, now, "rotation-1")}));
+            self.check_members_are_alive(situation)?;
             if condition()? {
                 return Ok(true);
             }
@@ -151,10 +135,33 @@ impl<'a> Rotation<'a> {
         }
     }
 
+    /// Checks that the members, who keep their key, stay ALIVE for half of [`KEY_CHANGE`].
+    pub(crate) fn check_keeps_key(&self, situation: &str) -> Result<(), CaseError> {
+        self.wait_until(KEY_CHANGE / 2, situation, || Ok(false)).map(drop)
+    }
+
+    fn check_members_are_alive(&self, situation: &str) -> Result<(), CaseError> {
+        let Self { writer, other, .. } = self;
+        let are_alive = || Ok(writer.ask_if_alive(other)? && other.ask_if_alive(writer)?);
+        let expected = format!("members that stay ALIVE while {situation}");
+        let problem = match are_alive() {
+            Ok(true) => None,
+            Ok(false) => Some("an answer without one of them"),
+            Err(CaseError::Violated(_)) if !self.node.process().is_running() => {
+                return Err(CaseError::violated("MGP1-SEA-014", expected, "the process exited"));
+            }
+            Err(CaseError::Violated(failure)) if failure.requirement == "MGP1-LIV-001" => {
+                Some("no answer to datagrams with the key that it had")
+            }
+            Err(error) => return Err(error),
+        };
+        expect("MGP1-SEA-013", expected).none(problem, |problem| problem)
+    }
+
     /// Whether the node opens datagrams that are sealed with that key.
-    pub(crate) fn opens(&self, key: u8) -> Result<bool, CaseError> {
-        let datagram = datagram_of("", move |text| seal(&own_key(key), text));
-        answered(self.harness, &self.peers[0], &[datagram]).map(|answered| answered.is_some())
+    pub(crate) fn ask_if_opens(&self, key: u8) -> Result<bool, CaseError> {
+        let ping = ping_as("", move |text| seal(key, text));
+        Ok(send_and_find_answered(self.harness, &self.writer, &[ping])?.is_some())
     }
 
     /// Makes the key file unusable, and checks that the node warns and keeps its keys.
@@ -164,8 +171,8 @@ impl<'a> Rotation<'a> {
         self.harness.pacer(&self.node)?.wait(2 * self.node.timing.gossip_interval)?;
         let before = log();
         spoil();
-        let while_ = format!("the key file is {state}");
-        let warns = self.wait(KEY_CHANGE, &while_, || Ok(log() != before))?;
+        let situation = format!("the key file is {state}");
+        let warns = self.wait_until(KEY_CHANGE, &situation, || Ok(log() != before))?;
         expect("MGP1-SEA-014", format!("a warning about a key file that is {state}"))
             .that(warns, "no output")
     }
@@ -173,13 +180,14 @@ impl<'a> Rotation<'a> {
     /// Checks that the node still follows its key file after an error.
     pub(crate) fn check_recovers(&self) -> Result<(), CaseError> {
         self.change_keys(&[0, 1].map(key_line).concat());
-        let opens = self.wait(KEY_CHANGE, "the key file is corrected", || self.opens(1))?;
+        let opens =
+            self.wait_until(KEY_CHANGE, "the key file is corrected", || self.ask_if_opens(1))?;
         let expected = "a node that uses a new key 5 s after its key file was corrected";
         expect("MGP1-SEA-013", expected).that(opens, "no answer to datagrams with that key")
     }
 
-    pub(crate) fn seals_with(&self, key: u8) -> Result<bool, CaseError> {
-        let pong = self.peers[0].ping_and_wait()?;
-        Ok(pong.bytes.get(1..5) == Some(&own_key(key).id()[..]))
+    pub(crate) fn ask_if_seals_with(&self, key: u8) -> Result<bool, CaseError> {
+        let pong = self.writer.ping_and_wait()?;
+        Ok(pong.bytes.get(KEY_ID) == Some(&own_key(key).id()[..]))
     }
 }

@@ -19,19 +19,12 @@ pub(super) struct KeyChanges {
 }
 
 impl KeyChanges {
-    /// The key 0 is valid throughout, and it is the only key at the start and at the end.
+    /// Installs an invalid key file, adds the key 1 as the first key, and removes it again. The key
+    /// 0 is valid throughout, and it is the only key at the start and at the end.
     pub(super) fn check(&self, deployed: &Deployed<'_>) -> Result<(), CaseError> {
         let rotation = Rotation::of(deployed.harness, &deployed.node)?;
-        let check_settings = |change: &str| {
-            deployed.check_settings().map_err(|mut error| {
-                if let CaseError::Violated(violation) = &mut error {
-                    violation.steps.push(format!("the node passed this check until {change}"));
-                }
-                error
-            })
-        };
         self.check_invalid_file_is_ignored(&rotation)?;
-        check_settings("its key file became invalid")?;
+        check_settings_after(deployed, "its key file became invalid")?;
 
         // The file's syntax must not be stricter than at the start (MGP1-SEA-011).
         let added = format!(
@@ -39,36 +32,45 @@ impl KeyChanges {
             key_line(1).trim().to_uppercase(),
             key_line(0).trim()
         );
-        for (text, change, has_key) in
-            [(added, "a key was added", true), (key_line(0), "a key was removed", false)]
-        {
+        let changes = [(added, "a key was added", 1), (key_line(0), "a key was removed", 0)];
+        for (text, change, first_key) in changes {
             rotation.change_keys(&text);
-            let is_used =
-                rotation.wait(KEY_CHANGE, change, || Ok(rotation.opens(1)? == has_key))?;
+
+            let has_key_1 = first_key == 1;
+            let uses_new_keys = || Ok(rotation.ask_if_opens(1)? == has_key_1);
+            let is_used = rotation.wait_until(KEY_CHANGE, change, uses_new_keys)?;
             let expected = format!("the new keys 5 s after {change} by {}", self.replacement);
             expect("MGP1-SEA-013", expected).that(is_used, "the old keys")?;
             if deployed.node.settings().plain != Plain::Send {
-                let first = u8::from(has_key);
-                let seals = rotation.wait(KEY_CHANGE / 5, change, || rotation.seals_with(first))?;
+                let uses_first_key = || rotation.ask_if_seals_with(first_key);
+                let seals = rotation.wait_until(KEY_CHANGE / 5, change, uses_first_key)?;
                 expect("MGP1-SEA-001", format!("a seal with the first key after {change}"))
                     .that(seals, "another key id")?;
             }
-            check_settings(change)?;
+            check_settings_after(deployed, change)?;
         }
         Ok(())
     }
 
     fn check_invalid_file_is_ignored(&self, rotation: &Rotation<'_>) -> Result<(), CaseError> {
         let (state, text) = self.invalid;
-        let result = rotation.check_warns(state, || rotation.change_keys(&text())).and_then(|()| {
-            rotation.wait(KEY_CHANGE / 2, &format!("the key file is {state}"), || Ok(false))
-        });
+        let result = rotation
+            .check_warns(state, || rotation.change_keys(&text()))
+            .and_then(|()| rotation.check_keeps_key(&format!("the key file is {state}")));
         match result {
             // The members notice that the node has lost its keys.
             Err(CaseError::Violated(lost)) if lost.requirement == "MGP1-SEA-013" => {
                 Err(Violation { requirement: RequirementId::new("MGP1-SEA-014"), ..*lost }.into())
             }
-            result => result.map(drop),
+            result => result,
         }
     }
+}
+
+fn check_settings_after(deployed: &Deployed<'_>, change: &str) -> Result<(), CaseError> {
+    let mut result = deployed.check_settings();
+    if let Err(CaseError::Violated(violation)) = &mut result {
+        violation.steps.push(format!("the node passed this check until {change}"));
+    }
+    result
 }
