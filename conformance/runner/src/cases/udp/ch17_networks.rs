@@ -1,5 +1,5 @@
-//! Chapter 17 over UDP. A second socket imitates NAT: it sends the messages of a member from
-//! another source address.
+//! Chapter 17 (`NET`): the `run` field, members behind NAT, and datagram sizes. A second socket
+//! imitates NAT by sending a member's messages from another source address.
 
 use rand::RngExt;
 use serde_json::{Value, json};
@@ -30,26 +30,53 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     ]
 }
 
-/// A peer with this `run`, and a second socket that sends messages in the peer's name.
-fn with_nat(harness: &UdpHarness<'_>, node: &Node, run: Value) -> Result<[UdpPeer; 2], CaseError> {
-    let member = harness.peer("behind-nat", node.address)?;
-    member.configure(|behaviour| behaviour.run = run);
-    let nat = harness.peer("nat", node.address)?;
-    let original = member.behaviour();
-    nat.configure(|behaviour| *behaviour = original);
-    nat.stop_answering();
-    Ok([member, nat])
+/// A member collects PINGs, PONGs, GOSSIPs and SYNC responses. All must have the same valid `run`.
+fn every_message() -> Case {
+    let case = declare(
+        "MGP1-NET-001/every-message",
+        "leaves the `run` out of some type of message, or changes it while it runs",
+    );
+    case.over_udp(|harness| {
+        let node = harness.shared_node()?;
+        let member = harness.join_member("run", &node)?;
+        let (key, entries) = new_entry(&member, "run");
+        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
+        member.ping_and_wait()?;
+        member.wait_for(|message| message.is_gossip_probe());
+        check_same_run(&member.all_received()).map(drop)
+    })
 }
 
-/// An entry under a key that no other case or attempt uses on the shared node.
-fn new_entry(sender: &UdpPeer, name: &str) -> (String, Value) {
-    let key = format!("nat-{name}-{}-{}", sender.address().port(), wall_ms());
-    let entries = json!({&key: entry(json!(1), wall_ms(), "behind-nat")});
-    (key, entries)
+/// Two node processes must have clearly different `run`s. The second node also shows messages that
+/// the shared node need not send to one member: a broadcast, a SYNC request and the leave message.
+fn each_start() -> Case {
+    let case = declare(
+        "MGP1-NET-001/each-start",
+        "chooses the same `run`, or nearly the same, at each start",
+    );
+    case.over_udp(|harness| {
+        let first =
+            check_same_run(&harness.join_member("run", &*harness.shared_node()?)?.all_received())?;
+
+        let node = harness.start_node(NodeSettings::default())?;
+        let member = harness.join_member("run", &node)?;
+        let (key, entries) = new_entry(&member, "run");
+        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
+        harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
+        node.process().terminate(harness.timeout());
+        member.wait_within(0, harness.timeout() / 4, |message| message.kind() == "MEMBERSHIP");
+        let second = check_same_run(&member.all_received())?;
+
+        let differences = first.chars().zip(second.chars()).filter(|(a, b)| a != b).count();
+        // The chance that two random runs differ in fewer places is below one in a million.
+        let expected = "a new `run` with 64 random bits at each start";
+        expect("MGP1-NET-001", expected)
+            .that(differences >= 7, format!("{first:?} and then {second:?}"))
+    })
 }
 
 /// Returns the `run` of these messages, which must all have the same one.
-fn common_run(messages: &[ReceivedDatagram]) -> Result<String, CaseError> {
+fn check_same_run(messages: &[ReceivedDatagram]) -> Result<String, CaseError> {
     let mut first = None;
     for message in messages {
         let run = message.extensions.run.as_ref();
@@ -65,49 +92,8 @@ fn common_run(messages: &[ReceivedDatagram]) -> Result<String, CaseError> {
     Ok(first.cloned().unwrap_or_default())
 }
 
-fn every_message() -> Case {
-    let case = declare(
-        "MGP1-NET-001/every-message",
-        "leaves the `run` out of some type of message, or changes it while it runs",
-    );
-    case.over_udp(|harness| {
-        let node = harness.shared_node()?;
-        let member = harness.join_member("run", &node)?;
-        let (key, entries) = new_entry(&member, "run");
-        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
-        member.ping_and_wait()?;
-        member.wait_for(|message| message.is_gossip_probe());
-        common_run(&member.all_received()).map(drop)
-    })
-}
-
-/// A node of its own also shows the messages that the shared node need not send to one member: a
-/// broadcast, a SYNC request and the leave message.
-fn each_start() -> Case {
-    let case = declare(
-        "MGP1-NET-001/each-start",
-        "chooses the same `run`, or nearly the same, at each start",
-    );
-    case.over_udp(|harness| {
-        let first =
-            common_run(&harness.join_member("run", &*harness.shared_node()?)?.all_received())?;
-        let node = harness.start_node(NodeSettings::default())?;
-        let member = harness.join_member("run", &node)?;
-        let (key, entries) = new_entry(&member, "run");
-        send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
-        harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
-        node.process().terminate(harness.timeout());
-        member.wait_within(0, harness.timeout() / 4, |message| message.kind() == "MEMBERSHIP");
-        let second = common_run(&member.all_received())?;
-        // The chance that two random runs differ in fewer places is below one in a million.
-        let expected = "a new `run` with 64 random bits at each start";
-        expect("MGP1-NET-001", expected).that(
-            first.chars().zip(second.chars()).filter(|(one, other)| one != other).count() >= 7,
-            format!("{first:?} and then {second:?}"),
-        )
-    })
-}
-
+/// A peer answers a probe, writes an entry and leaves, all from another source address. The node
+/// must accept the PONG because of its `pingId`, and the other messages because of their `run`.
 fn behind_nat() -> Case {
     let case = declare(
         "MGP1-NET-002/behind-nat",
@@ -119,6 +105,7 @@ fn behind_nat() -> Case {
         let _neighbor = harness.join_member("neighbor", &node)?;
         let [member, nat] = with_nat(harness, &node, json!(RUN))?;
         member.stop_answering();
+
         let has_joined = harness.wait_until(|| {
             if let Some(probe) = member.all_probes().last() {
                 nat.send("PONG", json!({"pingId": probe.get("data/pingId")}));
@@ -151,6 +138,8 @@ fn behind_nat() -> Case {
     })
 }
 
+/// A forger sends entries in a member's name from another source address, without the `run` or
+/// `pingId` that would prove the message. The node must store none of the entries.
 fn without_proof() -> Case {
     let case = declare(
         "MGP1-NET-002/without-proof",
@@ -158,46 +147,48 @@ fn without_proof() -> Case {
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
-        let is_ignored = |member: &UdpPeer, forger: &UdpPeer, kind: &str, what: &str| {
-            harness.join(member)?;
-            let (key, entries) = new_entry(forger, kind);
-            let ping_id = (kind == "PONG").then_some("never-sent");
-            forger.send(kind, json!({"pingId": ping_id, "localData": entries}));
-            let is_ignored = member.fetch_entry(&key)?.is_none();
-            let expected =
-                format!("the entries of {what} from another source address to be ignored");
-            expect("MGP1-NET-002", expected).that(is_ignored, "the node stored them")
-        };
         let [other, _] = with_nat(harness, &node, json!("run-of-another-member"))?;
         harness.join(&other)?;
-        for (known, sent, what) in [
+
+        for (run_of_member, sent_run, what) in [
             (Value::Null, Value::Null, "a GOSSIP without a `run`, for a member without one,"),
             (json!("too-short"), json!("too-short"), "a GOSSIP with the member's invalid `run`"),
             (json!(RUN), Value::Null, "a GOSSIP without a `run`"),
             (json!(RUN), json!(RUN.to_uppercase()), "a GOSSIP with a wrong `run`"),
             (json!(RUN), other.behaviour().run, "a GOSSIP with the `run` of another member"),
         ] {
-            let [member, forger] = with_nat(harness, &node, known)?;
-            forger.configure(|behaviour| behaviour.run = sent);
-            is_ignored(&member, &forger, "GOSSIP", what)?;
+            let [member, forger] = with_nat(harness, &node, run_of_member)?;
+            forger.configure(|behaviour| behaviour.run = sent_run);
+            harness.join(&member)?;
+            check_ignored(&member, &forger, "GOSSIP", what)?;
         }
 
         let [member, forger] = with_nat(harness, &node, json!(RUN))?;
-        is_ignored(
-            &member,
-            &forger,
-            "PONG",
-            "a PONG that has the right `run` but answers no probe",
-        )?;
+        let what = "a PONG that has the right `run` but answers no probe";
+        harness.join(&member)?;
+        check_ignored(&member, &forger, "PONG", what)?;
+
         // The member restarts as a node without the profile.
         member.configure(|behaviour| behaviour.run = Value::Null);
-        for peer in [&member, &forger] {
-            peer.configure(|behaviour| behaviour.updated += 1);
-        }
-        is_ignored(&member, &forger, "GOSSIP", "a GOSSIP with the `run` of an earlier answer")
+        member.configure(|behaviour| behaviour.updated += 1);
+        forger.configure(|behaviour| behaviour.updated += 1);
+        let what = "a GOSSIP with the `run` of an earlier answer";
+        harness.join(&member)?;
+        check_ignored(&member, &forger, "GOSSIP", what)
     })
 }
 
+fn check_ignored(member: &UdpPeer, nat: &UdpPeer, kind: &str, what: &str) -> Result<(), CaseError> {
+    let (key, entries) = new_entry(nat, kind);
+    let ping_id = if kind == "PONG" { Some("never-sent") } else { None };
+    nat.send(kind, json!({"pingId": ping_id, "localData": entries}));
+    let is_ignored = member.fetch_entry(&key)?.is_none();
+    let expected = format!("the entries of {what} from another source address to be ignored");
+    expect("MGP1-NET-002", expected).that(is_ignored, "the node stored them")
+}
+
+/// A member sends probes and a SYNC request through NAT. A PONG without heartbeats or entries must
+/// go to the source address. Any other PONG and the SYNC response must go to the member's address.
 fn where_replies_go() -> Case {
     let case = declare(
         "MGP1-NET-003/where-replies-go",
@@ -206,44 +197,12 @@ fn where_replies_go() -> Case {
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let [member, nat] = with_nat(harness, &node, json!(RUN))?;
-        // Sends a probe through NAT, and returns whether its answer had heartbeats.
-        let probe = |kind: &str| {
-            let id = nat.send_probe(kind, json!({}));
-            let answer = |peer: &UdpPeer| {
-                let mut received = peer.all_received().into_iter();
-                received
-                    .find(|message| message.kind() == "PONG" && message.get("data/pingId") == &*id)
-            };
-            harness.wait_until(|| Ok(answer(&nat).or_else(|| answer(&member)).is_some()))?;
-            // An answer that has entries may omit empty `heartbeats`.
-            let is_long = |answer: &ReceivedDatagram| {
-                let entries = answer.get("data/localData").as_object();
-                !answer.get("data/heartbeats").is_null() || entries.is_some_and(|it| !it.is_empty())
-            };
-            let (at_source, at_address) = (answer(&nat), answer(&member));
-            expect("MGP1-LIV-001", format!("a PONG for a {kind}"))
-                .that(at_source.is_some() || at_address.is_some(), "no answer")?;
-            expect("MGP1-NET-003", "a PONG with heartbeats to go to the member's address")
-                .showing(&at_source)
-                .that(
-                    !at_source.as_ref().is_some_and(is_long),
-                    "it went to the source address of the probe",
-                )?;
-            expect(
-                "MGP1-NET-003",
-                format!("the PONG for a {kind} to go to the probe's source address"),
-            )
-            .showing(&at_address)
-            .that(
-                at_address.as_ref().is_none_or(is_long),
-                "it has no heartbeats, but went to the `address`",
-            )?;
-            Ok(at_address.is_some())
-        };
+        let check_pong = |kind: &str| check_pong_destination(harness, &member, &nat, kind);
+
         let is_proved = harness.wait_until(|| {
             harness.join(&member)?;
-            probe("PING")?;
-            probe("GOSSIP")
+            check_pong("PING")?;
+            check_pong("GOSSIP")
         })?;
         let expected = "a PONG with heartbeats for a GOSSIP with the member's `run`";
         expect("MGP1-NET-002", expected).that(is_proved, "only answers without heartbeats")?;
@@ -259,13 +218,48 @@ fn where_replies_go() -> Case {
 
         // The right `run` does not verify a member whose `updated` has changed.
         nat.configure(|behaviour| behaviour.updated += 1);
-        probe("GOSSIP")?;
+        check_pong("GOSSIP")?;
         nat.configure(|behaviour| behaviour.run = json!("run-of-somebody-else"));
-        probe("GOSSIP").map(drop)
+        check_pong("GOSSIP").map(drop)
     })
 }
 
-/// A heartbeat shows the last sign of life of a member long before the member is SUSPECT.
+/// Sends a probe through NAT, and checks where its PONG goes. Returns whether the PONG went to the
+/// member's address, which shows that it had heartbeats or entries.
+fn check_pong_destination(
+    harness: &UdpHarness<'_>,
+    member: &UdpPeer,
+    nat: &UdpPeer,
+    kind: &str,
+) -> Result<bool, CaseError> {
+    let id = nat.send_probe(kind, json!({}));
+    let is_answer = |it: &ReceivedDatagram| it.kind() == "PONG" && it.get("data/pingId") == &*id;
+    let answer_at = |peer: &UdpPeer| peer.all_received().into_iter().find(is_answer);
+    harness.wait_until(|| Ok(answer_at(nat).is_some() || answer_at(member).is_some()))?;
+    let at_source = answer_at(nat);
+    let at_address = answer_at(member);
+
+    expect("MGP1-LIV-001", format!("a PONG for a {kind}"))
+        .that(at_source.is_some() || at_address.is_some(), "no answer")?;
+    let is_large_at_source = at_source.as_ref().is_some_and(is_large);
+    expect("MGP1-NET-003", "a PONG with heartbeats to go to the member's address")
+        .showing(&at_source)
+        .that(!is_large_at_source, "it went to the source address of the probe")?;
+    let is_small_at_address = at_address.as_ref().is_some_and(|answer| !is_large(answer));
+    expect("MGP1-NET-003", format!("the PONG for a {kind} to go to the probe's source address"))
+        .showing(&at_address)
+        .that(!is_small_at_address, "it has no heartbeats, but went to the `address`")?;
+    Ok(at_address.is_some())
+}
+
+/// An answer that has entries may omit empty `heartbeats`.
+fn is_large(answer: &ReceivedDatagram) -> bool {
+    let entries = answer.get("data/localData").as_object();
+    !answer.get("data/heartbeats").is_null() || entries.is_some_and(|it| !it.is_empty())
+}
+
+/// A member stops answering, but keeps sending through NAT. Its heartbeat must keep aging. A
+/// heartbeat shows the last sign of life of a member long before the member is SUSPECT.
 fn heartbeat_keeps_aging() -> Case {
     let case = declare(
         "MGP1-NET-004/heartbeat-keeps-aging",
@@ -284,6 +278,7 @@ fn heartbeat_keeps_aging() -> Case {
         })?;
         let expected = "the entries of a GOSSIP with the member's `run` to be stored";
         expect("MGP1-NET-002", expected).that(is_proved, "no entry")?;
+
         member.stop_answering();
         let mut age = None;
         let has_aged = harness.wait_until(|| {
@@ -295,12 +290,32 @@ fn heartbeat_keeps_aging() -> Case {
             });
             let answer = watcher.fetch_heartbeats()?;
             age = answer.heartbeat(member.address());
-            Ok(age.is_some_and(|age| age > answer.sent_at().saturating_sub(sent) / 100 + 2))
+            // Heartbeats count in units of 100 ms. The margin is two units.
+            let age_of_messages = answer.sent_at().saturating_sub(sent) / 100;
+            Ok(age.is_some_and(|age| age > age_of_messages + 2))
         })?;
         let expected = "the heartbeat of a member to age while it only sends through NAT";
         expect("MGP1-NET-004", expected)
             .that(has_aged, age.map_or("none".to_owned(), |age| format!("it stays at {age}")))
     })
+}
+
+/// A peer with this `run`, and a second socket that sends messages in the peer's name.
+fn with_nat(harness: &UdpHarness<'_>, node: &Node, run: Value) -> Result<[UdpPeer; 2], CaseError> {
+    let member = harness.peer("behind-nat", node.address)?;
+    member.configure(|behaviour| behaviour.run = run);
+    let nat = harness.peer("nat", node.address)?;
+    let original = member.behaviour();
+    nat.configure(|behaviour| *behaviour = original);
+    nat.stop_answering();
+    Ok([member, nat])
+}
+
+/// An entry under a key that no other case or attempt uses on the shared node.
+fn new_entry(sender: &UdpPeer, name: &str) -> (String, Value) {
+    let key = format!("nat-{name}-{}-{}", sender.address().port(), wall_ms());
+    let entries = json!({&key: entry(json!(1), wall_ms(), "behind-nat")});
+    (key, entries)
 }
 
 fn full_datagrams(seed: Seed) -> Case {
@@ -317,7 +332,8 @@ fn full_sealed_datagrams(seed: Seed) -> Case {
     })
 }
 
-/// Gives the node entries of many sizes, so that some datagram of each type is nearly full.
+/// Gives the node entries of many sizes, so that some datagram of each type is nearly full. No
+/// datagram from the node should have more than 1,232 bytes.
 fn check_full_datagrams(
     harness: &UdpHarness<'_>,
     settings: NodeSettings,
@@ -326,6 +342,7 @@ fn check_full_datagrams(
     let node = harness.start_node(settings)?;
     let member = harness.join_member("member", &node)?;
     let mut random = seed.rng("full datagrams");
+
     for batch in 0..24 {
         let entries = (0..12).map(|index| {
             let length = random.random_range(20..60 + 15 * batch);
@@ -333,9 +350,8 @@ fn check_full_datagrams(
             (format!("key-{batch}-{index}"), entry(value, wall_ms(), "member"))
         });
         let entries: Value = entries.collect();
-        send_until_stored(&member, &format!("key-{batch}-0"), || {
-            member.send_entries(entries.clone())
-        })?;
+        let first_key = format!("key-{batch}-0");
+        send_until_stored(&member, &first_key, || member.send_entries(entries.clone()))?;
         member.probe_and_wait("GOSSIP", json!({}))?;
         for prefix in [String::new(), format!("{:x}", batch % 16)] {
             member.fetch_sync_response(|| member.send_sync_request(&prefix, &json!({})))?;
