@@ -1,18 +1,19 @@
-//! Chapter 18 over UDP. A peer cannot see what the node's readers see, but the node says so itself
-//! in the `leases` of its messages.
+//! Chapter 18 (`LEA`): registrations that outlive their writer. A peer cannot see what the node's
+//! readers see, but the `leases` of the node's messages have an item `[time, cutoff]` per writer.
 //!
 //! The timestamps of MGP1-LEA-003 matter only when the clock of the node goes back, so that part of
 //! the requirement needs an adapter.
 //!
 //! Leases that must not expire last an hour, so that a busy machine cannot change a result.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::cases::udp::shared::entries::send_until_stored;
 use crate::cases::udp::shared::leases::{
-    accepts_item, describe_item, item_for, node_and_reader, unsynchronized_node,
+    ask_if_accepted, describe_item, fetch_item_for, node_and_reader, unsynchronized_node,
 };
 use crate::cases::udp::shared::timing::HOUR;
 use crate::cases::{Case, declare};
@@ -35,69 +36,8 @@ pub(crate) fn cases() -> Vec<Case> {
     ]
 }
 
-/// A member with a lease and one registration, whose key is the member's id.
-struct Agent {
-    peer: UdpPeer,
-    id: String,
-    /// The `updated` of its first run, and the `timestamp` of its registration.
-    started: u64,
-}
-
-impl Agent {
-    fn join(harness: &UdpHarness<'_>, node: &Node, lease: Value) -> Result<Self, CaseError> {
-        let peer = harness.peer("agent", node.address)?;
-        let (id, started) =
-            (format!("agent-{:08x}", rand::random::<u32>()), peer.behaviour().updated);
-        peer.configure(|behaviour| (behaviour.id, behaviour.lease) = (id.clone(), lease));
-        harness.join(&peer)?;
-        let entries = json!({&id: registration(json!(1), started, &id)});
-        send_until_stored(&peer, &id, || peer.send_entries(entries.clone()))?;
-        Ok(Self { peer, id, started })
-    }
-
-    /// Makes the agent DEAD after `verifyTimeout`.
-    fn leave(&self) {
-        self.peer.stop_answering();
-        self.peer.send("MEMBERSHIP", json!({}));
-    }
-
-    /// Starts a new run with this lease, and returns its `updated`.
-    fn restart(&self, harness: &UdpHarness<'_>, lease: Value) -> Result<u64, CaseError> {
-        let updated = wall_ms().max(self.peer.behaviour().updated + 1);
-        self.peer.configure(|behaviour| {
-            (behaviour.updated, behaviour.lease, behaviour.answers) = (updated, lease, true);
-        });
-        harness.join(&self.peer).map(|()| updated)
-    }
-}
-
-fn item_of(reader: &UdpPeer, agent: &Agent) -> Result<Option<LeaseItem>, CaseError> {
-    item_for(reader, &agent.id, &agent.id)
-}
-
-/// Reads the agent's item until it passes a check, because the node may still be working on an input.
-fn check_item(
-    reader: &UdpPeer,
-    agent: &Agent,
-    check: impl Fn(Option<LeaseItem>) -> Result<(), CaseError>,
-) -> Result<(), CaseError> {
-    check(reader.poll_until(|| item_of(reader, agent), |item| check(*item).is_ok())?)
-}
-
-fn check_named_in_response(reader: &UdpPeer, agent: &Agent) -> Result<(), CaseError> {
-    check_item(reader, agent, |item| check_named(item, agent, "a SYNC response"))
-}
-
-/// Checks the item of a live agent that has just joined, and whose lease lasts an hour.
-fn check_named(item: Option<LeaseItem>, agent: &Agent, place: &str) -> Result<(), CaseError> {
-    let wanted = LeaseItem { time: HOUR, cutoff: agent.started };
-    // Only the cutoff is wrong if the node shows registrations from before the agent's start.
-    let is_cutoff = item.is_some_and(|item| item.time == HOUR && item.cutoff < agent.started);
-    let expected = format!("the item {wanted} for a live writer in the `leases` of {place}");
-    expect(if is_cutoff { "MGP1-LEA-002" } else { "MGP1-LEA-004" }, expected)
-        .that(item == Some(wanted), describe_item(item))
-}
-
+/// An agent with a lease writes a registration. When the node sends that registration in a SYNC
+/// response, an answer or a probe, it must add an item with the agent's whole lease and `updated`.
 fn live_writer() -> Case {
     let case = declare(
         "MGP1-LEA-004/live-writer",
@@ -106,7 +46,7 @@ fn live_writer() -> Case {
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
-        let (peer, id) = (&agent.peer, &agent.id);
+        let Agent { peer, id, .. } = &agent;
         check_named_in_response(peer, &agent)?;
 
         // With keys, recent entries travel in a GOSSIP that looks like a broadcast (MGP1-SEA-002).
@@ -134,6 +74,8 @@ fn live_writer() -> Case {
     })
 }
 
+/// Two agents leave, one with a long lease and one with a short lease. The long lease must keep
+/// counting down even after the node has removed the DEAD member, and the short lease must expire.
 fn countdown() -> Case {
     let case = declare(
         "MGP1-LEA-001/countdown",
@@ -142,38 +84,33 @@ fn countdown() -> Case {
     .also(&["MGP1-LEA-004"]);
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
-        let times = node.timing;
+        let timing = node.timing;
         let long = Agent::join(harness, &node, json!(HOUR))?;
-        let short = Agent::join(harness, &node, json!(3 * times.gossip_interval))?;
+        let short_lease = 3 * timing.gossip_interval;
+        let short = Agent::join(harness, &node, json!(short_lease))?;
         check_named_in_response(&reader, &long)?;
+
         let left = wall_ms();
         long.leave();
         short.leave();
 
         // A command without {dead_retention_ms} keeps the member for longer than this case waits.
-        let removed = times.dead_retention.min(times.failure_timeout) + 2 * times.gossip_interval;
-        let delay = Duration::from_millis(times.verify_timeout + removed);
+        let removed =
+            timing.dead_retention.min(timing.failure_timeout) + 2 * timing.gossip_interval;
+        let delay = Duration::from_millis(timing.verify_timeout + removed);
         let has_counted_down = harness.wait_longer(delay, || {
-            harness.sleep_ms(times.gossip_interval / 4);
-            let item = item_of(&reader, &long)?;
-            let elapsed = wall_ms() - left;
-            let expected = format!("a running lease with its member's cutoff {}", long.started);
-            expect("MGP1-LEA-001", expected)
-                .that(item.is_none_or(|item| item.cutoff == long.started), describe_item(item))?;
-            let running = item.filter(|item| item.time + elapsed + 10 >= HOUR);
-            let expected = format!("a lease of {HOUR} ms to keep running after its member left");
-            let running = expect("MGP1-LEA-001", expected)
-                .some(running, format!("{} after {elapsed} ms", describe_item(item)))?;
-            Ok(running.time + removed <= HOUR)
+            harness.sleep_ms(timing.gossip_interval / 4);
+            Ok(check_still_running(&reader, &long, left)? + removed <= HOUR)
         })?;
         let expected = "the remaining time of a running lease in `leases`";
         expect("MGP1-LEA-004", expected)
-            .that(has_counted_down, describe_item(item_of(&reader, &long)?))?;
-        let has_expired = harness.wait_until(|| Ok(item_of(&reader, &short)?.is_none()))?;
-        let expected = format!("a lease of {} ms to expire", 3 * times.gossip_interval);
+            .that(has_counted_down, describe_item(fetch_item(&reader, &long)?))?;
+
+        let has_expired = harness.wait_until(|| Ok(fetch_item(&reader, &short)?.is_none()))?;
+        let expected = format!("a lease of {short_lease} ms to expire");
         expect("MGP1-LEA-001", expected)
-            .that(has_expired, describe_item(item_of(&reader, &short)?))?;
-        if times.dead_retention > times.failure_timeout {
+            .that(has_expired, describe_item(fetch_item(&reader, &short)?))?;
+        if timing.dead_retention > timing.failure_timeout {
             // The node has not removed the DEAD member yet, so that part of the lease is unchecked.
             return Err(CaseError::Skipped("the command has no {dead_retention_ms}".to_owned()));
         }
@@ -181,6 +118,23 @@ fn countdown() -> Case {
     })
 }
 
+/// Checks the one-hour lease of an agent that left at the time `left`. Returns the remaining time.
+fn check_still_running(reader: &UdpPeer, agent: &Agent, left: u64) -> Result<u64, CaseError> {
+    const TOLERANCE: u64 = 10;
+    let item = fetch_item(reader, agent)?;
+    let elapsed = wall_ms() - left;
+    let expected = format!("a running lease with its member's cutoff {}", agent.started);
+    expect("MGP1-LEA-001", expected)
+        .that(item.is_none_or(|item| item.cutoff == agent.started), describe_item(item))?;
+    let running = item.filter(|item| item.time + elapsed + TOLERANCE >= HOUR);
+    let expected = format!("a lease of {HOUR} ms to keep running after its member left");
+    let running = expect("MGP1-LEA-001", expected)
+        .some(running, format!("{} after {elapsed} ms", describe_item(item)))?;
+    Ok(running.time)
+}
+
+/// An agent sends a `lease` in a GOSSIP, and then restarts with various `lease`s in its answers.
+/// The node must use only the last answer, and count an absent or invalid `lease` as 0.
 fn last_answer() -> Case {
     let case = declare(
         "MGP1-LEA-001/last-answer",
@@ -191,26 +145,27 @@ fn last_answer() -> Case {
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         let gossip = with(agent.peer.build_message("GOSSIP", json!({})), "lease", json!(2 * HOUR));
         check_named_in_response(&reader, &agent)?;
+
         agent.peer.send_message(&gossip);
-        let item = item_of(&reader, &agent)?;
+        let item = fetch_item(&reader, &agent)?;
         expect("MGP1-LEA-001", "a `lease` in a GOSSIP to be ignored")
             .that(item.is_some_and(|item| item.time <= HOUR), describe_item(item))?;
-        for lease in
-            [json!(HOUR / 2), json!("5000"), json!(HOUR), Value::Null, json!(-1), json!(0.5)]
-        {
+
+        let leases =
+            [json!(HOUR / 2), json!("5000"), json!(HOUR), Value::Null, json!(-1), json!(0.5)];
+        for lease in leases {
             let wanted = lease.as_u64();
             let restarted = agent.restart(harness, lease.clone());
-            if wanted.is_none() && !lease.is_null() {
+            let is_invalid = wanted.is_none() && !lease.is_null();
+            if is_invalid {
                 let is_rejected = matches!(restarted, Err(CaseError::Violated(_)));
                 let expected = format!("a PONG with the invalid `lease` {lease} to be an answer");
                 expect("MGP1-LEA-001", expected)
                     .that(!is_rejected, "its sender is still not verified")?;
             }
             restarted?;
-            let expected = format!(
-                "a lease of {} ms after an answer whose `lease` is {lease}",
-                wanted.unwrap_or(0)
-            );
+            let time = wanted.unwrap_or(0);
+            let expected = format!("a lease of {time} ms after an answer whose `lease` is {lease}");
             check_item(&reader, &agent, |item| {
                 expect("MGP1-LEA-001", &expected)
                     .that(item.map(|item| item.time) == wanted, describe_item(item))
@@ -220,6 +175,8 @@ fn last_answer() -> Case {
     })
 }
 
+/// An agent restarts while it is live, within its lease, and after its lease. Only the restart
+/// after the lease raises the cutoff, to the agent's new `updated`, which hides its registration.
 fn cutoff_after_restart() -> Case {
     let case = declare(
         "MGP1-LEA-002/cutoff-after-restart",
@@ -229,27 +186,30 @@ fn cutoff_after_restart() -> Case {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         check_named_in_response(&reader, &agent)?;
-        let leaves_until = |is_done: fn(Option<LeaseItem>) -> bool| {
+        let leave_and_wait_until = |is_done: fn(Option<LeaseItem>) -> bool| {
             agent.leave();
             let delay = Duration::from_millis(node.timing.verify_timeout);
-            let is_done = harness.wait_longer(delay, || Ok(is_done(item_of(&reader, &agent)?)))?;
+            let is_done =
+                harness.wait_longer(delay, || Ok(is_done(fetch_item(&reader, &agent)?)))?;
             let expected = "the lease of a member that has left to count down and expire";
-            expect("MGP1-LEA-001", expected).that(is_done, describe_item(item_of(&reader, &agent)?))
+            expect("MGP1-LEA-001", expected)
+                .that(is_done, describe_item(fetch_item(&reader, &agent)?))
         };
-        let restarts = |lease: u64, when: &str| {
-            agent.restart(harness, json!(lease))?;
-            let item = item_of(&reader, &agent)?;
+        let check_restart_carries_over = |when: &str| {
+            agent.restart(harness, json!(HOUR))?;
+            let item = fetch_item(&reader, &agent)?;
             let expected =
                 format!("a cutoff of at most {} for a writer that restarts {when}", agent.started);
             expect("MGP1-LEA-002", expected)
                 .that(item.is_some_and(|item| item.cutoff <= agent.started), describe_item(item))
         };
-        restarts(HOUR, "while it is live")?;
-        leaves_until(|item| item.is_some_and(|item| item.time < HOUR))?;
-        restarts(HOUR, "within its lease")?;
+
+        check_restart_carries_over("while it is live")?;
+        leave_and_wait_until(|item| item.is_some_and(|item| item.time < HOUR))?;
+        check_restart_carries_over("within its lease")?;
 
         agent.restart(harness, json!(node.timing.gossip_interval))?;
-        leaves_until(|item| item.is_none())?;
+        leave_and_wait_until(|item| item.is_none())?;
         // The node stops naming a lease at once, but may end it only in its next tick.
         harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
         let updated = agent.restart(harness, json!(HOUR))?;
@@ -267,6 +227,8 @@ fn cutoff_after_restart() -> Case {
     })
 }
 
+/// An agent restarts at a second address with a longer lease. The node must report the longer lease
+/// without raising the cutoff, both before and after the first address leaves.
 fn new_address() -> Case {
     let case = declare(
         "MGP1-LEA-002/new-address",
@@ -277,27 +239,32 @@ fn new_address() -> Case {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         check_named_in_response(&reader, &agent)?;
+
         let moved = harness.peer(&agent.id, node.address)?;
-        moved.configure(|it| (it.updated, it.lease) = (it.updated + 1, json!(2 * HOUR)));
+        moved.configure(|behaviour| behaviour.updated += 1);
+        moved.configure(|behaviour| behaviour.lease = json!(2 * HOUR));
         harness.join(&moved)?;
         let check = |when: &str| {
             let has_longest = |item: &Option<LeaseItem>| item.is_some_and(|it| it.time == 2 * HOUR);
-            let item = reader.poll_until(|| item_of(&reader, &agent), has_longest)?;
+            let item = reader.poll_until(|| fetch_item(&reader, &agent), has_longest)?;
             expect("MGP1-LEA-004", format!("the longest lease of the writer's id {when}"))
                 .that(has_longest(&item), describe_item(item))?;
             expect("MGP1-LEA-002", format!("a cutoff of at most {} {when}", agent.started))
                 .that(item.is_some_and(|item| item.cutoff <= agent.started), describe_item(item))
         };
         check("while the writer is a member at two addresses")?;
+
         // Once the first member is DEAD, its short running lease no longer hides a wrong cutoff.
-        let times = node.timing;
+        let timing = node.timing;
         agent.restart(harness, json!(1))?;
         agent.leave();
-        harness.pacer(&node)?.wait(times.verify_timeout + 2 * times.gossip_interval)?;
+        harness.pacer(&node)?.wait(timing.verify_timeout + 2 * timing.gossip_interval)?;
         check("after the member at the writer's first address has left")
     })
 }
 
+/// A node with a lease receives a registration of its previous run. With a long lease, the node
+/// must keep the registration. With a short lease, the node must soon delete the registration.
 fn own_lease() -> Case {
     let case = declare(
         "MGP1-LEA-001/own-lease",
@@ -306,45 +273,47 @@ fn own_lease() -> Case {
     .also(&["MGP1-LEA-003", "MGP1-LEA-004"])
     .conditional();
     case.over_udp(|harness| {
-        // Starts a node with this lease, and gives it a registration of its previous run.
-        let restarted = |lease: u64| {
-            let settings = NodeSettings { lease_ms: Some(lease), ..NodeSettings::patient() };
-            let node = harness.start_node(settings)?;
-            let member = harness.join_member("member", &node)?;
-            for kind in ["PING", "GOSSIP"] {
-                let announced = member.probe_and_wait(kind, json!({}))?.extensions.lease;
-                let expected = format!("the configured `lease` {lease} in the answer to a {kind}");
-                expect("MGP1-LEA-001", expected)
-                    .that(announced == lease, format!("a lease of {announced} ms"))?;
-            }
-            let entries = json!({"previous": registration(json!(1), wall_ms() - HOUR, "iut")});
-            send_until_stored(&member, "previous", || member.send_entries(entries.clone()))?;
-            Ok::<_, CaseError>((node, member))
-        };
         let is_deleted = |member: &UdpPeer| {
             Ok(member.fetch_entry("previous")?.is_some_and(|entry| entry["deleted"] == true))
         };
 
-        let (node, member) = restarted(HOUR)?;
+        let (node, member) = restarted_node(harness, HOUR)?;
         let interval = node.timing.gossip_interval;
         harness.pacer(&node)?.wait(3 * interval)?;
         let is_gone = is_deleted(&member)?;
         let expected = "a node to keep the registrations of its previous run during its lease";
         expect("MGP1-LEA-003", expected).that(!is_gone, "a tombstone")?;
-        let item = item_for(&member, "previous", "iut")?;
+        let item = fetch_item_for(&member, "previous", "iut")?;
         let expected = "an item with the cutoff 0 for the node itself while it keeps them";
-        expect("MGP1-LEA-004", expected).that(
-            item.is_some_and(|item| item.cutoff == 0 && item.time <= HOUR),
-            describe_item(item),
-        )?;
+        let is_right = item.is_some_and(|item| item.cutoff == 0 && item.time <= HOUR);
+        expect("MGP1-LEA-004", expected).that(is_right, describe_item(item))?;
 
-        let (_node, member) = restarted(3 * interval)?;
+        let (_node, member) = restarted_node(harness, 3 * interval)?;
         let is_gone = harness.wait_until(|| is_deleted(&member))?;
         let expected = "a tombstone for a registration of the previous run after the lease";
         expect("MGP1-LEA-003", expected).that(is_gone, "the registration")
     })
 }
 
+/// Starts a node with this lease, checks that it announces the lease, and gives it a registration
+/// of its previous run.
+fn restarted_node(harness: &UdpHarness<'_>, lease: u64) -> Result<(Arc<Node>, UdpPeer), CaseError> {
+    let settings = NodeSettings { lease_ms: Some(lease), ..NodeSettings::patient() };
+    let node = harness.start_node(settings)?;
+    let member = harness.join_member("member", &node)?;
+    for kind in ["PING", "GOSSIP"] {
+        let announced = member.probe_and_wait(kind, json!({}))?.extensions.lease;
+        let expected = format!("the configured `lease` {lease} in the answer to a {kind}");
+        expect("MGP1-LEA-001", expected)
+            .that(announced == lease, format!("a lease of {announced} ms"))?;
+    }
+    let entries = json!({"previous": registration(json!(1), wall_ms() - HOUR, "iut")});
+    send_until_stored(&member, "previous", || member.send_entries(entries.clone()))?;
+    Ok((node, member))
+}
+
+/// An unsynchronized node must accept `leases` from its seed, but not from a non-member. Soon after
+/// the seed has responded to SYNC, the node must ignore the seed's `leases` too.
 fn new_node() -> Case {
     let case = declare(
         "MGP1-LEA-005/new-node",
@@ -352,20 +321,87 @@ fn new_node() -> Case {
     );
     case.over_udp(|harness| {
         let (node, seed) = unsynchronized_node(harness)?;
-        let is_accepted = accepts_item(&harness.silent_peer("stranger", node.address)?, &seed)?;
+        let is_accepted = ask_if_accepted(&harness.silent_peer("stranger", node.address)?, &seed)?;
         let expected = "the `leases` of an unverified sender to be ignored";
         expect("MGP1-LEA-005", expected).that(!is_accepted, "the node names that writer")?;
+
         // A node without this profile is never synchronized, so it has no deadline.
         if !harness.claims("anti-entropy") {
             return Ok(());
         }
         seed.start_responding_to_sync();
-        let has_stopped =
-            harness.wait_longer(Duration::from_millis(node.timing.sync_interval), || {
-                harness.sleep_ms(node.timing.gossip_interval);
-                Ok(!accepts_item(&seed, &seed)?)
-            })?;
+        let delay = Duration::from_millis(node.timing.sync_interval);
+        let has_stopped = harness.wait_longer(delay, || {
+            harness.sleep_ms(node.timing.gossip_interval);
+            Ok(!ask_if_accepted(&seed, &seed)?)
+        })?;
         let expected = "`leases` to be ignored from one gossipInterval after the first exchange";
         expect("MGP1-LEA-005", expected).that(has_stopped, "the node keeps accepting items")
     })
+}
+
+/// A member with a lease and one registration, whose key is the member's id.
+struct Agent {
+    peer: UdpPeer,
+    id: String,
+    /// The `updated` of its first run, and the `timestamp` of its registration.
+    started: u64,
+}
+
+impl Agent {
+    fn join(harness: &UdpHarness<'_>, node: &Node, lease: Value) -> Result<Self, CaseError> {
+        let peer = harness.peer("agent", node.address)?;
+        let id = format!("agent-{:08x}", rand::random::<u32>());
+        let started = peer.behaviour().updated;
+        peer.configure(|behaviour| behaviour.id.clone_from(&id));
+        peer.configure(|behaviour| behaviour.lease = lease);
+        harness.join(&peer)?;
+        let entries = json!({&id: registration(json!(1), started, &id)});
+        send_until_stored(&peer, &id, || peer.send_entries(entries.clone()))?;
+        Ok(Self { peer, id, started })
+    }
+
+    /// Makes the agent DEAD after `verifyTimeout`.
+    fn leave(&self) {
+        self.peer.stop_answering();
+        self.peer.send("MEMBERSHIP", json!({}));
+    }
+
+    /// Starts a new run with this lease, and returns its `updated`.
+    fn restart(&self, harness: &UdpHarness<'_>, lease: Value) -> Result<u64, CaseError> {
+        let updated = wall_ms().max(self.peer.behaviour().updated + 1);
+        self.peer.configure(|behaviour| {
+            behaviour.updated = updated;
+            behaviour.lease = lease;
+            behaviour.answers = true;
+        });
+        harness.join(&self.peer).map(|()| updated)
+    }
+}
+
+fn fetch_item(reader: &UdpPeer, agent: &Agent) -> Result<Option<LeaseItem>, CaseError> {
+    fetch_item_for(reader, &agent.id, &agent.id)
+}
+
+/// Reads the agent's item until it passes a check, because the node may still be handling an input.
+fn check_item(
+    reader: &UdpPeer,
+    agent: &Agent,
+    check: impl Fn(Option<LeaseItem>) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
+    check(reader.poll_until(|| fetch_item(reader, agent), |item| check(*item).is_ok())?)
+}
+
+fn check_named_in_response(reader: &UdpPeer, agent: &Agent) -> Result<(), CaseError> {
+    check_item(reader, agent, |item| check_named(item, agent, "a SYNC response"))
+}
+
+/// Checks the item of a live agent that has just joined, and whose lease lasts an hour.
+fn check_named(item: Option<LeaseItem>, agent: &Agent, place: &str) -> Result<(), CaseError> {
+    let wanted = LeaseItem { time: HOUR, cutoff: agent.started };
+    // Only the cutoff is wrong if the node shows registrations from before the agent's start.
+    let is_too_early = item.is_some_and(|item| item.time == HOUR && item.cutoff < agent.started);
+    let expected = format!("the item {wanted} for a live writer in the `leases` of {place}");
+    expect(if is_too_early { "MGP1-LEA-002" } else { "MGP1-LEA-004" }, expected)
+        .that(item == Some(wanted), describe_item(item))
 }

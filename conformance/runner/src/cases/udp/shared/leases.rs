@@ -22,7 +22,7 @@ pub(crate) fn node_and_reader(harness: &UdpHarness<'_>) -> Result<(Arc<Node>, Ud
 }
 
 /// The item for `writer` in a SYNC response with the registration `key`, unless its time is 0.
-pub(crate) fn item_for(
+pub(crate) fn fetch_item_for(
     reader: &UdpPeer,
     key: &str,
     writer: &str,
@@ -35,10 +35,11 @@ pub(crate) fn describe_item(item: Option<LeaseItem>) -> String {
     item.map_or("no valid item for it".to_owned(), |item| format!("the item {item}"))
 }
 
-/// Sends the registration of an absent writer with an item of `leases`, beside an invalid item.
+/// Sends the registration of an absent writer with an item of `leases`, between two invalid items.
 /// Returns whether the node has accepted the item: it then names the writer itself (MGP1-LEA-004).
-pub(crate) fn accepts_item(sender: &UdpPeer, member: &UdpPeer) -> Result<bool, CaseError> {
-    let (writer, cutoff) = (format!("away-{:08x}", rand::random::<u32>()), wall_ms());
+pub(crate) fn ask_if_accepted(sender: &UdpPeer, member: &UdpPeer) -> Result<bool, CaseError> {
+    let writer = format!("away-{:08x}", rand::random::<u32>());
+    let cutoff = wall_ms();
     let entries = json!({&writer: registration(json!(1), cutoff, &writer)});
     let gossip = sender.build_message("GOSSIP", json!({"localData": entries}));
     let gossip = with(gossip, "leases", json!({"a": [1], &writer: [HOUR, cutoff], "z": "x"}));
@@ -46,7 +47,8 @@ pub(crate) fn accepts_item(sender: &UdpPeer, member: &UdpPeer) -> Result<bool, C
         sender.send_message(&gossip);
         member.send_entries(entries.clone());
     })?;
-    let item = item_for(member, &writer, &writer)?;
+
+    let item = fetch_item_for(member, &writer, &writer)?;
     let is_right =
         |item: LeaseItem| item.cutoff == cutoff && (HOUR / 2..=HOUR).contains(&item.time);
     let expected = format!("the item [{HOUR}, {cutoff}] that it received, counted down");
@@ -65,7 +67,8 @@ pub(crate) fn unsynchronized_node(
     let node = harness.start_node(settings)?;
     harness.join(&seed)?;
     harness.pacer(&node)?.wait(2 * node.timing.gossip_interval)?;
-    let is_accepted = harness.wait_until(|| accepts_item(&seed, &seed))?;
+
+    let is_accepted = harness.wait_until(|| ask_if_accepted(&seed, &seed))?;
     let expected = "a node that is not synchronized to accept an item of `leases`, and to name \
             that writer itself";
     expect("MGP1-LEA-005", expected).that(is_accepted, "no item for the writer")?;
