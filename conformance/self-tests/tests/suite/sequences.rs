@@ -231,7 +231,20 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 8] = [
+    let saved: [(&str, &[&str]); 10] = [
+        (
+            "dropped-entry-fills-a-broadcast",
+            &[
+                "applies the store's limits after each message",
+                "goes on sending an entry after *",
+                "sends one datagram per broadcast",
+                "judges what fits *",
+            ],
+        ),
+        (
+            "dropped-registration-returns-late",
+            &["drops an expired registration, *", "repairs its registrations in the first *"],
+        ),
         (
             "deletion-makes-room-in-one-message",
             &["applies the store's limits after each message", "goes on sending an entry after *"],

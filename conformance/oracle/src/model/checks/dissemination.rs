@@ -247,8 +247,11 @@ pub fn queue_after(
         node.gossip.is_queued(&entry.key)
             || node.leaving.may_broadcast_again(&node.me, &node.store, entry)
     });
-    let is_small =
-        broadcast.len() == first.entries.len() && fits(node.config(), first, entries_size(queued));
+    let recent = node.gossip.recent().values().map(|recent| &recent.entry);
+    let dropped =
+        recent.filter(|entry| node.gossip.may_broadcast(entry) && !node.store.holds(entry));
+    let size = entries_size(queued.chain(OLD_VERSIONS.allows(dropped)));
+    let is_small = broadcast.len() == first.entries.len() && fits(node.config(), first, size);
     require!(ledger, "DIS-004/complete" => left.is_empty() || SPREAD_BROADCAST.allows(!is_small),
         expected "a broadcast of all new entries", got "one without {left:?}");
     Ok(())

@@ -5,7 +5,9 @@ use serde_json::Value;
 use crate::json_equal;
 use crate::model::duty::Duty;
 use crate::model::finding::{Check, Checked, Finding, Name};
-use crate::model::freedoms::{EITHER_REASON, LATE_TICK, LIMITS_AT_ANY_TIME, REFUSE_FUTURE_WRITE};
+use crate::model::freedoms::{
+    DROP_BEFORE_RENEWAL, EITHER_REASON, LATE_TICK, LIMITS_AT_ANY_TIME, REFUSE_FUTURE_WRITE,
+};
 use crate::model::ledger::{Ledger, require};
 use crate::model::state::deadlines::Due;
 use crate::model::state::node::Node;
@@ -314,7 +316,16 @@ fn due_registrations(ledger: &Ledger, node: &Node) -> Vec<Due> {
                 due.push(Due::within("STO-016/writes-again", what(), with_tick))
             }
             Some(held) if !needs_renewal(me, held, 0) => {}
-            _ => due.push(Due::within("STO-017/renews", what(), interval)),
+            Some(_) => due.push(Due::within("STO-017/renews", what(), interval)),
+            // This is a new duty, so its time counts from the step that dropped the registration.
+            None => {
+                let what = format!("{}, which the node has dropped,", what());
+                due.push(Due::within(
+                    "STO-017/renews",
+                    what,
+                    DROP_BEFORE_RENEWAL.allows(with_tick),
+                ));
+            }
         }
     }
     let ([_, is_holder], keep_until) = (node.members.holds_id(me), node.leases.keep_until());

@@ -27,7 +27,8 @@ impl Counters {
     }
 
     pub fn allow(&mut self, reason: &str, count: usize) {
-        *self.optional.entry(reason.to_owned()).or_default() += count;
+        let allowed = self.optional.entry(reason.to_owned()).or_default();
+        *allowed = allowed.saturating_add(count);
     }
 
     /// Notes a message that the node does not use.
@@ -50,7 +51,7 @@ impl Counters {
     pub fn after(&self, reason: &str) -> RangeInclusive<usize> {
         let of = |counts: &ByReason| counts.get(reason).copied().unwrap_or(0);
         let least = self.before(reason) + of(&self.required);
-        least..=least + of(&self.optional)
+        least..=least.saturating_add(of(&self.optional))
     }
 
     pub fn adopt(&mut self, actual: &ByReason) {

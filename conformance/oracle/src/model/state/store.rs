@@ -8,7 +8,8 @@ use super::registrations::Registrations;
 use crate::model::duty::Duty;
 use crate::model::finding::Name;
 use crate::model::freedoms::{
-    ANY_TIED_TOMBSTONE, CAPACITY_COUNT, DROPPED_AS_NEW, LIMITS_AT_ANY_TIME, OMIT_EXPIRED,
+    ANY_TIED_TOMBSTONE, CAPACITY_COUNT, COUNT_REFUSALS, DROPPED_AS_NEW, LIMITS_AT_ANY_TIME,
+    OMIT_EXPIRED,
 };
 use crate::model::observation::Message;
 use crate::model::stored::{Entries, Stored};
@@ -176,7 +177,11 @@ impl Store {
         let keys = BTreeSet::from_iter(self.entries.keys().chain(actual.keys())).len();
         let lacks = |key: &String| self.get(key).is_none_or(|it| it.deleted || me.is_expired(it));
         let may_refuse = keys >= config.max_entries && mine.keys().any(lacks);
-        if !may_refuse && keys <= config.max_tombstones.min(2 * config.max_entries) {
+        if COUNT_REFUSALS.allows(may_refuse) {
+            // Nothing limits how often a node tries to write a registration again.
+            return usize::MAX;
+        }
+        if keys <= config.max_tombstones.min(2 * config.max_entries) {
             return 0;
         }
         let inputs = changes.merged.len() + changes.outvoted.len() + mine.keys().count();
