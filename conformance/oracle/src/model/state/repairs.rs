@@ -15,6 +15,8 @@ use crate::store::MAX_ENTRY_SIZE;
 #[derive(Clone, Default)]
 pub struct Repairs {
     future: Option<FutureEntries>,
+    /// When earlier entries became future-dated, if the node may still await an exchange for them.
+    earlier: Option<Span>,
     /// When the node last held a future-dated entry.
     had_future: Option<Time>,
     repair: Option<Repair>,
@@ -119,7 +121,10 @@ impl Repairs {
         if digests.is_empty() && !store.had_future_entries(me) {
             // The node remembers that it found such entries until an exchange has ended.
             let is_over = !self.may_be_needed(me, store);
-            self.future.take_if(|known| known.was_repaired && is_over);
+            if let Some(known) = self.future.take_if(|known| known.was_repaired && is_over) {
+                // That exchange did not count if the node found the entries only after its start.
+                self.earlier.get_or_insert(known.since).max = known.since.max;
+            }
             return self.future.iter_mut().for_each(|known| known.digests.clear());
         }
         self.had_future = Some(me.now());
@@ -148,16 +153,20 @@ impl Repairs {
         if TIMERS_FIRST.allows(self.future.is_none()) {
             self.note_store(me, store);
         }
-        let Some(future) = &mut self.future else { return };
         let is_known = !ends.is_empty();
-        if is_known && !ends.iter().flatten().any(|it| it.started() >= future.since.min) {
+        let surely_counts = |since: Span| {
+            let noticed = since.max + me.config().tick();
+            let counts = |it: &Exchange| it.started() > noticed && !it.has_skipped_future();
+            is_known && ends.iter().all(|it| it.as_ref().is_some_and(counts))
+        };
+        let earlier = self.earlier;
+        self.earlier.take_if(|since| surely_counts(*since));
+        let Some(future) = &mut self.future else { return };
+        let found = earlier.unwrap_or(future.since).min;
+        if is_known && !ends.iter().flatten().any(|it| it.started() >= found) {
             return;
         }
-        let noticed = future.since.max + me.config().tick();
-        let counts = |it: &Exchange| it.started() > noticed && !it.has_skipped_future();
-        let is_due = is_known
-            && !future.was_repaired
-            && ends.iter().all(|it| it.as_ref().is_some_and(counts));
+        let is_due = !future.was_repaired && surely_counts(future.since);
         let due =
             store.future_entries(me).filter(|it| is_due && future.digests.contains(&it.digest));
         let (due, was_plausible) = (due.cloned().collect(), is_plausible(me, members));
