@@ -5,12 +5,21 @@ use std::time::Duration;
 use serde_json::Value;
 use simulation::time::Micros;
 
+use crate::cases::Declaration;
 use crate::cluster::Cluster;
 use crate::udp::{Behaviour, Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 #[doc(hidden)]
 impl UdpPeer {
+    pub fn send_bytes(&self, bytes: &[u8]) {
+        self.send_frame(bytes)
+    }
+
+    pub fn send_unsealed(&self, bytes: &[u8]) {
+        self.send_raw(bytes)
+    }
+
     pub fn mark(&self) -> usize {
         self.received_count()
     }
@@ -138,5 +147,16 @@ impl Cluster<'_> {
 
     pub fn run(&mut self, time: Micros) -> Result<(), CaseError> {
         self.run_for(time)
+    }
+}
+
+#[doc(hidden)]
+impl Declaration {
+    pub fn optional(self) -> Self {
+        self.may_skip_or_warn()
+    }
+
+    pub fn conditional(self) -> Self {
+        self.may_skip()
     }
 }

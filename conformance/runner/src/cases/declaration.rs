@@ -81,17 +81,17 @@ impl Declaration {
     }
 
     /// Sets [`Case::watches_slow_timers`].
-    pub(crate) fn watching_slow_timers(self) -> Self {
+    pub(crate) fn tolerating_load(self) -> Self {
         Self { watches_slow_timers: true, ..self }
     }
 
     /// Sets [`Case::is_optional`].
-    pub fn optional(self) -> Self {
+    pub fn may_skip_or_warn(self) -> Self {
         Self { is_optional: true, ..self }
     }
 
     /// Sets [`Case::is_conditional`].
-    pub fn conditional(self) -> Self {
+    pub fn may_skip(self) -> Self {
         Self { is_conditional: true, ..self }
     }
 

@@ -15,6 +15,7 @@
 //! | `expect(requirement, expected).none(found, actual)?` | if something was found |
 //!
 //! `expected` and `actual` are the texts of the report. A `?` ends the case if that step has failed.
+//! `at_level` only orders the cases and their failures, the most basic first.
 //! Times are in milliseconds, and the id of the node under test is `iut`.
 
 mod adapter;
@@ -135,7 +136,7 @@ impl Case {
     /// Returns the id of the adapter case whose timeline this case plays over UDP, if it does.
     pub fn timeline(&self) -> Option<&str> {
         match &self.procedure {
-            Procedure::Timeline(timeline) => Some(&timeline.0.id),
+            Procedure::Timeline(UdpTimeline(vector)) => Some(&vector.id),
             Procedure::Adapter(_) | Procedure::Wire(_) => None,
         }
     }
@@ -143,7 +144,9 @@ impl Case {
     /// Returns how long the case's timeline takes over UDP if no step waits, or zero.
     pub(crate) fn timeline_duration(&self) -> Duration {
         match &self.procedure {
-            Procedure::Timeline(timeline) => Duration::from_millis(timeline.0.data.duration()),
+            Procedure::Timeline(UdpTimeline(vector)) => {
+                Duration::from_millis(vector.data.duration())
+            }
             Procedure::Adapter(_) | Procedure::Wire(_) => Duration::ZERO,
         }
     }

@@ -57,6 +57,16 @@ impl Setup {
         setup.with("suspectTimeout", suspect).with("failureTimeout", failure)
     }
 
+    /// Works like [`Self::new`], with the random seed 0.
+    pub(crate) fn of_nodes(nodes: usize) -> Self {
+        Self::new(nodes, 0)
+    }
+
+    /// Sets the random seed of the network and the nodes.
+    pub(crate) fn random_seed(self, seed: u64) -> Self {
+        Self { seed, ..self }
+    }
+
     /// Makes all times ten times shorter.
     pub fn ten_times_faster(mut self) -> Self {
         for parameter in parameters::all().iter().filter(|parameter| parameter.scales) {

@@ -24,7 +24,7 @@ pub(crate) use nodes::await_late_exit;
 pub use nodes::{Node, Nodes};
 pub use pacer::Pacer;
 pub use peer::{Behaviour, LOCALHOST, ReceivedDatagram, UdpPeer};
-pub(crate) use probe_types::{PROBE_TYPES_CASE, check_probe_types, relying_on_probe_types};
+pub(crate) use probe_types::{PROBE_TYPES_CASE, check_probe_types, excused_if_members_get_pings};
 pub use timeouts::{Timeout, processor_share, slowdown};
 
 // Names from earlier releases.

@@ -20,7 +20,7 @@ pub(crate) const PROBE_TYPES_CASE: &str = "MGP1-LIV-010/leave-and-restart";
 ///
 /// If the body does not pass and the node sends PINGs to live members, the case is skipped. Only one
 /// case reports that violation, so that it is one failure, and the same failure in every run.
-pub(crate) fn relying_on_probe_types(
+pub(crate) fn excused_if_members_get_pings(
     body: impl Fn(&UdpHarness<'_>) -> Result<(), CaseError>,
 ) -> impl Fn(&UdpHarness<'_>) -> Result<(), CaseError> {
     move |harness| {

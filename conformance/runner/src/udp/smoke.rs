@@ -134,7 +134,7 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
         &|received| received.kind() == "GOSSIP" && received.is_probe(),
     )?;
     let entry = json!({"localData": {"smoke": message::entry(json!(1), message::wall_ms(), "p1")}});
-    peer.send_bytes(b"not a message");
+    peer.send_frame(b"not a message");
     peer.send("GOSSIP", entry);
     saw(
         "it relays an entry, even after an invalid datagram",

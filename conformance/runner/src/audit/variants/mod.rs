@@ -234,7 +234,7 @@ pub(crate) fn sequence_cases(seed: u64, count: u64) -> impl Iterator<Item = Case
     (0..count).map(move |number| {
         let seed = Seed(seed).number(&format!("sequence {number}"));
         declare(&format!("{SEQUENCE_PREFIX}{number}"), "departs from the model")
-            .optional()
+            .may_skip_or_warn()
             .through_adapter(Needs::Core, move |adapter| {
                 play(adapter, &fresh_sequence(number, seed))
             })

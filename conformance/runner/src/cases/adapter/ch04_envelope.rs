@@ -30,6 +30,7 @@ pub(crate) fn restarted() -> Case {
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-ENV-007";
         let ping_id = |gossip: &SentDatagram| gossip.message["data"]["pingId"].clone();
+        // The two runs have the random seeds 1 and 2.
         let first = Vec::from_iter(watch_gossips(adapter, RULE, 1)?.iter().map(ping_id));
         let second = Vec::from_iter(watch_gossips(adapter, RULE, 2)?.iter().map(ping_id));
 

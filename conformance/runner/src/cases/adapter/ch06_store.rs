@@ -18,8 +18,11 @@ pub(crate) fn deleted_keys() -> Case {
     .also(&["MGP1-SYN-001"]);
     case.through_adapter(Needs::Cluster, |adapter| {
         const MAX_ENTRIES: usize = 10;
-        let setup =
-            Setup::new(3, 3).ten_times_faster().with("maxEntries", MAX_ENTRIES).with("fanout", 1);
+        let setup = Setup::of_nodes(3)
+            .random_seed(3)
+            .ten_times_faster()
+            .with("maxEntries", MAX_ENTRIES)
+            .with("fanout", 1);
         let mut cluster = Cluster::joined(adapter, setup)?;
 
         for number in 0..10 * MAX_ENTRIES {
@@ -52,7 +55,7 @@ pub(crate) fn deleted_keys() -> Case {
 }
 
 /// Four isolated nodes each write `maxEntries` keys. When the partitions heal, all nodes must keep
-/// the same entries, twice `maxEntries` in number. Keys with the greatest paths are dropped.
+/// the same entries, twice `maxEntries` in number.
 pub(crate) fn full_stores() -> Case {
     let case = declare(
         "MGP1-STO-012/full-stores-become-equal",
@@ -62,7 +65,8 @@ pub(crate) fn full_stores() -> Case {
     case.through_adapter(Needs::Cluster, |adapter| {
         const MAX_ENTRIES: usize = 20;
         const CAPACITY: usize = 2 * MAX_ENTRIES;
-        let setup = Setup::new(4, 4).ten_times_faster().with("maxEntries", MAX_ENTRIES);
+        let setup =
+            Setup::of_nodes(4).random_seed(4).ten_times_faster().with("maxEntries", MAX_ENTRIES);
         let mut cluster = Cluster::joined(adapter, setup)?;
         let all: Vec<usize> = (0..4).collect();
 
@@ -74,6 +78,7 @@ pub(crate) fn full_stores() -> Case {
         }
         cluster.network().heal(&all, &all);
 
+        // This wait ends early on a correct node. Other cases assert which keys remain.
         keys.sort_by_key(|key| path(key));
         cluster.run_until(Micros::seconds(60), |cluster| {
             for node in cluster.up() {
@@ -99,7 +104,7 @@ pub(crate) fn full_stores() -> Case {
     })
 }
 
-/// A writer of each implementation registers a key, which its peers must hide during a partition
+/// Each of three nodes in turn registers a key, which its peers must hide during a partition
 /// and show afterward. Then the writer restarts without registering, and must delete the key.
 pub(crate) fn registrations() -> Case {
     let case = declare(
@@ -110,7 +115,8 @@ pub(crate) fn registrations() -> Case {
     .needs_profile("anti-entropy");
     case.through_adapter(Needs::Cluster, |adapter| {
         const NODES: usize = 4;
-        let mut cluster = Cluster::joined(adapter, Setup::new(NODES, 7).ten_times_faster())?;
+        let mut cluster =
+            Cluster::joined(adapter, Setup::of_nodes(NODES).random_seed(7).ten_times_faster())?;
         for writer in 1..NODES {
             let key = format!("service-{writer}");
             cluster.register(writer, &key, "up")?;

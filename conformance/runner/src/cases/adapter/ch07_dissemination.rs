@@ -18,7 +18,8 @@ pub(crate) fn jitter() -> Case {
     let case = declare("MGP1-DIS-001/jitter", "rounds at an exact interval, in step for ever");
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-DIS-001";
-        let gossips = watch_gossips(adapter, RULE, 1)?;
+        let random_seed = 1;
+        let gossips = watch_gossips(adapter, RULE, random_seed)?;
 
         let mut gaps = Vec::from_iter(gossips.windows(2).map(|pair| pair[1].at - pair[0].at));
         gaps.sort_unstable();
@@ -63,7 +64,7 @@ pub(crate) fn no_amplification() -> Case {
     case.through_adapter(Needs::Cluster, |adapter| {
         // Answers are as large as they can be.
         let metadata = json!({"about": "x".repeat(488)});
-        let setup = Setup::new(12, 6).with("metadata", metadata);
+        let setup = Setup::of_nodes(12).random_seed(6).with("metadata", metadata);
         let mut cluster = Cluster::joined(adapter, setup)?;
         let attacker = SocketAddr::from(([10, 9, 0, 1], 9_100));
         let mut victims = victims();

@@ -16,13 +16,14 @@ pub(crate) fn newcomer() -> Case {
     let case =
         declare("MGP1-SYN-007/newcomer", "reports that it is synchronized too early, or never");
     case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::joined(adapter, Setup::new(2, 9))?;
+        let mut cluster = Cluster::joined(adapter, Setup::of_nodes(2).random_seed(9))?;
         for number in 0..500 {
             cluster.set(number % 2, &format!("key-{number}"), number)?;
         }
         cluster.run_for(Micros::seconds(10))?;
 
-        let node = cluster.join(None, 0)?;
+        let clock_skew = 0;
+        let node = cluster.join(None, clock_skew)?;
         // The exchange starts within one `syncInterval`, and may last for ten (MGP1-SYN-006).
         let within =
             Micros::millis(11 * cluster.parameter("syncInterval")) + cluster.detection_time();

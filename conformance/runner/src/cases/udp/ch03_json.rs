@@ -18,7 +18,7 @@ pub(crate) fn invalid_options() -> Case {
         "MGP1-JSN-009/invalid-options",
         "starts with metadata or an entry that no message can carry, and sends it",
     );
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         let mut options = vec![
             ("metadata", format!("m={}", nested_array(limits::METADATA_DEPTH, 1, 1))),
             ("metadata", format!("m={}", UNPORTABLE[0])),

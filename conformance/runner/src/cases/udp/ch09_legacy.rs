@@ -70,7 +70,7 @@ fn check_vector(
         entries.keys().map(|key| member.fetch_entry(key)).collect::<Result<Vec<_>, _>>()?;
     let old = harness.silent_peer("old", member.node())?;
 
-    old.send_unsealed(&input.datagram);
+    old.send_raw(&input.datagram);
     member.ping_and_wait()?;
 
     let expect = |requirement: &str, expected: &str| {
@@ -130,7 +130,7 @@ fn no_member_from_invalid_messages() -> Case {
 
         let has_joined = harness.wait_until(|| {
             // A member that stayed silent would become DEAD and make room for the peer.
-            harness.in_any_order(|| invalid.iter().for_each(|it| old.send_unsealed(it)));
+            harness.in_any_order(|| invalid.iter().for_each(|it| old.send_raw(it)));
             std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
             peer.ask_if_member()
         })?;

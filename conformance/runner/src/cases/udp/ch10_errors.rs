@@ -30,7 +30,7 @@ pub(crate) fn send_errors() -> Case {
         "MGP1-ERR-004/send-errors",
         "stops, or neglects its other peers, when the system refuses to send a datagram",
     );
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         let [broadcast_address, _] = UNREACHABLE;
         // A node may refuse an unreachable seed as a mistake in its configuration.
         for seeds in [&[broadcast_address][..], &[]] {
@@ -61,7 +61,7 @@ fn check_new_node(
         expect("MGP1-LIV-014", "repeated probes to each silent seed")
             .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
     }
-    check_batches(harness, &node, named)?;
+    check_other_datagrams_arrive(harness, &node, named)?;
 
     // The node keeps probing the addresses in these answers as candidates.
     first.configure(|behaviour| {
@@ -69,12 +69,12 @@ fn check_new_node(
         behaviour.heartbeats = heartbeats(named);
     });
     harness.join(&first)?;
-    check_duties(harness, &node)?;
+    check_keeps_working(harness, &node)?;
     Ok(true)
 }
 
 /// Makes the node send to these addresses in one step with other datagrams, which must arrive.
-fn check_batches(
+fn check_other_datagrams_arrive(
     harness: &UdpHarness<'_>,
     node: &Node,
     unreachable: &[SocketAddr],
@@ -112,7 +112,7 @@ fn check_batches(
 }
 
 /// Checks that a node admits members, gossips, broadcasts and detects a failure.
-fn check_duties(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
+fn check_keeps_working(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
     let reader = harness.join_member("reader", node)?;
     let writer = harness.join_member("writer", node)?;
     let pacer = harness.pacer(node)?;
@@ -174,11 +174,15 @@ fn blame_send_errors(
 pub(crate) fn parts() -> Vec<Case> {
     let batches = |harness: &UdpHarness<'_>| {
         let node = harness.shared_node()?;
-        let without_errors = || check_batches(harness, &node, &[]);
-        blame_send_errors(check_batches(harness, &node, &UNREACHABLE), without_errors)
+        let without_errors = || check_other_datagrams_arrive(harness, &node, &[]);
+        blame_send_errors(
+            check_other_datagrams_arrive(harness, &node, &UNREACHABLE),
+            without_errors,
+        )
     };
     vec![
-        declare(DUTIES, "").over_udp(|harness| check_duties(harness, &*harness.shared_node()?)),
+        declare(DUTIES, "")
+            .over_udp(|harness| check_keeps_working(harness, &*harness.shared_node()?)),
         declare(BATCHES, "").over_udp(batches),
     ]
 }

@@ -21,7 +21,7 @@ use crate::implementation::node::Patience;
 use crate::oracle::store::path;
 use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{
-    Behaviour, Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types,
+    Behaviour, Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings,
 };
 use crate::verdict::CaseError;
 
@@ -52,7 +52,7 @@ fn both_triggers() -> Case {
         "MGP1-REC-001/both-triggers",
         "does not sync with a DEAD member that answers, or with one whose digests differ",
     );
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let cluster = QuietCluster::start(harness, Patience::Long)?;
         let requester = &cluster.members[4];
         let seen = requester.received_count();
@@ -177,7 +177,7 @@ fn probes_after_a_death() -> Case {
         "MGP1-REC-008/probes-after-a-death",
         "probes a member that has just died only every reconnectInterval",
     );
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         const PROBES: u64 = 5;
         let node = harness.start_node(NodeSettings::patient())?;
         let interval = node.timing.gossip_interval;

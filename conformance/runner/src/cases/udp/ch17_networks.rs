@@ -325,7 +325,7 @@ fn full_datagrams(seed: Seed) -> Case {
 
 fn full_sealed_datagrams(seed: Seed) -> Case {
     let case = declare("MGP1-NET-005/with-keys", "does not count the 37 bytes of a seal");
-    case.needs_profile("sealed").conditional().over_udp(move |harness| {
+    case.needs_profile("sealed").may_skip().over_udp(move |harness| {
         let settings =
             NodeSettings { key_file: Some(KeyFile::new(&[0])), ..NodeSettings::patient() };
         check_full_datagrams(harness, settings, seed)

@@ -241,8 +241,10 @@ fn new_address() -> Case {
         check_named_in_response(&reader, &agent)?;
 
         let moved = harness.peer(&agent.id, node.address)?;
-        moved.configure(|behaviour| behaviour.updated += 1);
-        moved.configure(|behaviour| behaviour.lease = json!(2 * HOUR));
+        moved.configure(|behaviour| {
+            behaviour.updated += 1;
+            behaviour.lease = json!(2 * HOUR);
+        });
         harness.join(&moved)?;
         let check = |when: &str| {
             let has_longest = |item: &Option<LeaseItem>| item.is_some_and(|it| it.time == 2 * HOUR);
@@ -271,7 +273,7 @@ fn own_lease() -> Case {
         "does not announce its lease, or does not keep its previous registrations for that long",
     )
     .also(&["MGP1-LEA-003", "MGP1-LEA-004"])
-    .conditional();
+    .may_skip();
     case.over_udp(|harness| {
         let is_deleted = |member: &UdpPeer| {
             Ok(member.fetch_entry("previous")?.is_some_and(|entry| entry["deleted"] == true))
@@ -353,8 +355,10 @@ impl Agent {
         let peer = harness.peer("agent", node.address)?;
         let id = format!("agent-{:08x}", rand::random::<u32>());
         let started = peer.behaviour().updated;
-        peer.configure(|behaviour| behaviour.id.clone_from(&id));
-        peer.configure(|behaviour| behaviour.lease = lease);
+        peer.configure(|behaviour| {
+            behaviour.id.clone_from(&id);
+            behaviour.lease = lease;
+        });
         harness.join(&peer)?;
         let entries = json!({&id: registration(json!(1), started, &id)});
         send_until_stored(&peer, &id, || peer.send_entries(entries.clone()))?;

@@ -203,15 +203,15 @@ impl UdpPeer {
         self.shared.message(kind, data)
     }
 
-    /// Sends bytes, sealed if the node has keys.
-    pub fn send_bytes(&self, bytes: &[u8]) {
+    /// Sends a JSON text or a zlib stream, sealed if the node has keys.
+    pub fn send_frame(&self, bytes: &[u8]) {
         // The seal has the time of sending.
         self.wait_for_turn();
-        self.send_unsealed(&self.shared.seal(bytes));
+        self.send_raw(&self.shared.seal(bytes));
     }
 
     /// Sends bytes as they are. If the system cannot send them, the case ends in an error.
-    pub fn send_unsealed(&self, bytes: &[u8]) {
+    pub fn send_raw(&self, bytes: &[u8]) {
         self.wait_for_turn();
         self.transmit(bytes);
         self.note_input();
@@ -247,7 +247,7 @@ impl UdpPeer {
 
     /// Sends a complete message as JSON text.
     pub(crate) fn send_message(&self, message: &Value) {
-        self.send_bytes(message.to_string().as_bytes());
+        self.send_frame(message.to_string().as_bytes());
     }
 
     /// Sends entries in a GOSSIP without a `pingId`.

@@ -75,7 +75,7 @@ impl UdpPeer {
         self.wait_for_answer(&send())
     }
 
-    /// Sends a plain PING and returns the answer.
+    /// Sends up to four PINGs, and returns the answer.
     pub(crate) fn ping_and_wait(&self) -> Result<ReceivedDatagram, CaseError> {
         self.probe_and_wait("PING", json!({}))
     }

@@ -21,7 +21,8 @@ pub(crate) fn no_eviction() -> Case {
     )
     .also(&["MGP1-LIV-009", "MGP1-LIV-011"]);
     case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::joined(adapter, Setup::new(6, 1).ten_times_faster())?;
+        let mut cluster =
+            Cluster::joined(adapter, Setup::of_nodes(6).random_seed(1).ten_times_faster())?;
 
         for kind in 0..FORGERIES {
             send_forgeries(&mut cluster, Some(kind), 1, Micros::millis(1))?;
@@ -67,7 +68,7 @@ fn check_detected_as_dead(cluster: &Cluster<'_>, dead: usize) -> Result<(), Case
 pub(crate) fn idle_cluster() -> Case {
     let case = declare("MGP1-LIV-012/calm-cluster", "calls healthy members SUSPECT");
     case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::joined(adapter, Setup::new(12, 8))?;
+        let mut cluster = Cluster::joined(adapter, Setup::of_nodes(12).random_seed(8))?;
         cluster.run_for(Micros::seconds(30))?;
 
         let expected = "no healthy member called SUSPECT";
@@ -85,7 +86,7 @@ pub(crate) fn no_impersonation() -> Case {
     )
     .also(&["MGP1-LIV-022"]);
     case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::joined(adapter, Setup::new(5, 2))?;
+        let mut cluster = Cluster::joined(adapter, Setup::of_nodes(5).random_seed(2))?;
         let first = 1;
         let id = cluster.nodes()[first].id.clone();
         let first_address = cluster.nodes()[first].address.to_string();
@@ -148,14 +149,14 @@ fn holders(cluster: &mut Cluster<'_>, id: &str) -> Result<BTreeSet<String>, Case
 }
 
 /// A node joins with a clock that is an hour slow, and another node's clock jumps a minute ahead.
-/// Each node must report every member whose clock differs from its own.
+/// Each node must report every member whose clock is off by more than `clockWarning`.
 pub(crate) fn wrong_clocks() -> Case {
     let case = declare(
         "MGP1-LIV-023/wrong-clocks-are-named",
         "does not report the wrong clock of a member",
     );
     case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::joined(adapter, Setup::new(4, 5))?;
+        let mut cluster = Cluster::joined(adapter, Setup::of_nodes(4).random_seed(5))?;
 
         cluster.join(None, -HOUR)?;
         cluster.step_clock(1, 60_000);

@@ -27,7 +27,7 @@ struct BusyCluster<'a> {
 
 impl<'a> BusyCluster<'a> {
     fn new(adapter: &'a mut dyn Adapter, seed: u64, keys: Option<&str>) -> Result<Self, CaseError> {
-        let mut setup = Setup::new(NODES, seed);
+        let mut setup = Setup::of_nodes(NODES).random_seed(seed);
         setup.link.loss = Probability::new(0.02).unwrap_or_default();
         if let Some(keys) = keys {
             setup = setup.with("keys", keys);
@@ -162,7 +162,7 @@ fn traffic_and_events(
     adapter: &mut dyn Adapter,
     disturb: fn(&mut Cluster<'_>) -> Result<(), CaseError>,
 ) -> Result<(u64, String), CaseError> {
-    let setup = Setup::new(NODES, 17).with("keys", key_line(0));
+    let setup = Setup::of_nodes(NODES).random_seed(17).with("keys", key_line(0));
     let mut cluster = Cluster::joined(adapter, setup)?;
     cluster.set(0, "key", 1)?;
     disturb(&mut cluster)?;

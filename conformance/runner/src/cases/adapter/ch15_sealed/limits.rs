@@ -42,7 +42,7 @@ pub(crate) fn longest_window() -> Case {
         "MGP1-SEA-008/longest-window",
         "shortens a `sealWindow` that is a third of `tombstoneRetention`",
     );
-    case.conditional().through_adapter(Needs::Core, |adapter| {
+    case.may_skip().through_adapter(Needs::Core, |adapter| {
         const LONGEST: u64 = 2_000;
         let retention = WINDOWS_PER_RETENTION.most.unsigned_abs() * LONGEST;
         let peer = one_peer()[0].address;

@@ -20,7 +20,7 @@ macro_rules! scenarios {
     ($id:literal, $fault:literal, $invariant:expr, $($file:literal),+) => {{
         let case = declare($id, $fault);
         // Writes survive their writer only through the optional operation `stop`.
-        let case = if $invariant == Invariant::Survival { case.conditional() } else { case };
+        let case = if $invariant == Invariant::Survival { case.may_skip() } else { case };
         case.through_adapter(Needs::Cluster, |adapter| {
             let files = [$(include_str!(concat!("../../../../../scenarios/recovery/", $file, ".toml"))),+];
             files.into_iter().try_for_each(|file| replay(adapter, $id, $invariant, file))
@@ -137,7 +137,7 @@ fn own_writes_arrive() -> Case {
         "drops an entry or a tombstone that it wrote while its clock was fast",
     );
     case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::joined(adapter, Setup::new(3, 1))?;
+        let mut cluster = Cluster::joined(adapter, Setup::of_nodes(3).random_seed(1))?;
         cluster.run_for(Micros::seconds(2))?;
         for writer in 0..3 {
             let written = format!("written-{writer}");
@@ -183,7 +183,7 @@ fn newest_value_stays() -> Case {
         declare("MGP1-REC-012/values", "loses the newest value of a key when two clocks are wrong");
     case.through_adapter(Needs::Cluster, |adapter| {
         for scenario in [writer_is_gone, writer_goes_on, clocks_are_slow] {
-            let mut cluster = Cluster::new(adapter, Setup::new(4, 1))?;
+            let mut cluster = Cluster::new(adapter, Setup::of_nodes(4).random_seed(1))?;
             cluster.run_for(Micros::seconds(3))?;
 
             scenario(&mut cluster)?;
@@ -257,12 +257,13 @@ fn oldest_is_fast() -> Case {
         "is never synchronized, because it always asks the one member whose clock is fast",
     );
     case.through_adapter(Needs::Cluster, |adapter| {
-        let mut cluster = Cluster::new(adapter, Setup::new(2, 1))?;
+        let mut cluster = Cluster::new(adapter, Setup::of_nodes(2).random_seed(1))?;
         cluster.run_for(Micros::seconds(3))?;
         let oldest = if cluster.nodes()[1].updated < cluster.nodes()[0].updated { 1 } else { 0 };
         cluster.step_clock(oldest, TWO_DAYS);
 
-        let new = cluster.join(None, 0)?;
+        let clock_skew = 0;
+        let new = cluster.join(None, clock_skew)?;
         let done = cluster
             .run_until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
 

@@ -72,12 +72,14 @@ fn wait_for_rebroadcast(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Res
     })
 }
 
+/// After ten writes, one answered round is enough to leave.
 fn one_round() -> Case {
     let case =
         declare("MGP1-REC-010/one-round", "needs more than one answered round for ten writes");
     case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 10, 1))
 }
 
+/// After eleven writes, the node needs two answered rounds.
 fn two_rounds() -> Case {
     let case = declare(
         "MGP1-REC-010/two-rounds",

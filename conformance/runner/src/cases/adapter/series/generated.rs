@@ -189,7 +189,7 @@ fn check_merged(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> Code
 /// A peer sends entries for different keys. The node's digest of each entry must be the oracle's.
 fn hashing(seed: Seed) -> Case {
     let case = declare("MGP1-SYN-003/generated", "computes a wrong digest for an unusual value")
-        .conditional();
+        .may_skip();
     case.through_adapter(Needs::Core, move |adapter| {
         let stores = btree_map(names(), entries(), 0..=60);
         let seed = seed.number("generated: hashes");

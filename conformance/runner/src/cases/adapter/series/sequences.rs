@@ -24,7 +24,7 @@ pub(crate) fn cases() -> Vec<Case> {
 fn case(batch: Batch) -> Case {
     let fault = "departs from the model of the specification in a generated sequence of inputs";
     // A warning of the model must not keep a profile from being conformant.
-    let case = declare(&batch.case_id(), fault).optional();
+    let case = declare(&batch.case_id(), fault).may_skip_or_warn();
     case.through_adapter(Needs::Core, move |adapter| check_batch(adapter, batch))
 }
 

@@ -30,7 +30,7 @@ impl<'a> Decoder<'a> {
         Self { keys: Some(keys), wall, legacy: false }
     }
 
-    /// Returns the adapter's response to `decode`.
+    /// Returns the adapter's response to `decode`, without unknown fields.
     pub(crate) fn decode(
         self,
         adapter: &mut dyn Adapter,

@@ -59,7 +59,7 @@ fn send_and_check_replies<'a>(
     let seen = peer.received_count();
     let mut sent = Vec::new();
     for cell in batch {
-        peer.send_bytes(&cell.datagram);
+        peer.send_frame(&cell.datagram);
         sent.push(SentCell { cell, datagram: peer.last_sent() });
     }
     peer.ping_and_wait()?;
@@ -69,7 +69,7 @@ fn send_and_check_replies<'a>(
         let is_reply = |received: &ReceivedDatagram| reply_id(received) == Some(id);
         let wait_for_reply = || peer.wait_within(seen, harness.timeout() / 4, is_reply).is_some();
         let resend_and_wait = |_attempt| {
-            peer.send_bytes(&cell.datagram);
+            peer.send_frame(&cell.datagram);
             wait_for_reply()
         };
         expect(cell.requirement(), format!("a reply to {}", cell.description))

@@ -62,7 +62,7 @@ pub(crate) fn each_start() -> Case {
         "MGP1-ENV-007/each-start",
         "does not seed its random generator, so that each start repeats the same `pingId`s",
     );
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         // If both nodes start within one second, a random seed such as `time(NULL)` shows too.
         harness.sleep_until(wall_ms().next_multiple_of(1_000) + 10);
         let first_seed = start_with_silent_seed(harness)?;

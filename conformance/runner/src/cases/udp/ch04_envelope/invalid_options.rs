@@ -21,7 +21,7 @@ pub(crate) fn invalid_envelope() -> Case {
         "MGP1-ENV-001/invalid-options",
         "starts with an invalid id, cluster name or address, and puts it into its messages",
     );
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         let usual = NodeSettings::default;
         let too_long = |limit: Limit| name_of_length(limit.size() + 1);
         let nowhere = (Ipv4Addr::UNSPECIFIED, 9);

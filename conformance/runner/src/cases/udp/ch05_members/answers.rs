@@ -33,7 +33,7 @@ pub(crate) fn recent_entries(seed: Seed) -> Case {
         let now = wall_ms();
         recent.check_is_repeated("GOSSIP", "a tombstone", tombstone(now, "w"))?;
         recent.check_is_repeated("GOSSIP", "a registration", registration(json!(1), now, "w"))?;
-        // A node that sends no requests may ignore responses.
+        // A node that sends no requests gets no responses in practice.
         if harness.claims("anti-entropy") {
             recent.check_is_repeated("SYNC", "a synced entry", entry(json!(1), now, "w"))?;
         }
@@ -107,7 +107,7 @@ impl RecentEntries<'_> {
         keys: &[&str],
     ) -> Result<bool, CaseError> {
         let has_entry = keys.iter().any(|key| self.member.wait_for_entry_with(message, key));
-        // An entry is recent for three intervals, of which the last half is a safety margin.
+        // An entry is recent for three intervals. The last half interval is a safety margin.
         if !has_entry && message.sent_at() > sent + 5 * self.node.timing.gossip_interval / 2 {
             return Err(CaseError::disturbed("a message while the entry is still recent"));
         }

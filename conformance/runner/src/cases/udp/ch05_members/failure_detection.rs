@@ -13,7 +13,7 @@ use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::{wall_ms, with};
 use crate::udp::{
     Node, PROBE_TYPES_CASE, ReceivedDatagram, UdpHarness, UdpPeer, check_probe_types,
-    relying_on_probe_types,
+    excused_if_members_get_pings,
 };
 use crate::verdict::CaseError;
 
@@ -99,7 +99,7 @@ impl Signs {
             self.watcher.send("GOSSIP", json!({"heartbeats": {&valid: 1, &invalid: 0}}));
             self.present.send_message(&outdated);
             self.sender.send("GOSSIP", json!({}));
-            self.replayed.send_bytes(copy.as_bytes());
+            self.replayed.send_frame(copy.as_bytes());
             self.stranger.send("GOSSIP", json!({"heartbeats": {&rumored: 1}}));
             let answer = self.watcher.fetch_heartbeats()?;
             if answers_left > 0 && wall_ms() > would_be_suspect {
@@ -285,7 +285,7 @@ fn paused_process() -> Case {
         "MGP1-LIV-013/paused-process",
         "marks all members DEAD when its own process resumes after a pause",
     );
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let members = [harness.join_member("one", &node)?, harness.join_member("other", &node)?];
         let [one, other] = &members;

@@ -14,7 +14,7 @@ use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::wall_ms;
 use crate::spec::requirements::RequirementId;
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::{CaseError, Violation};
 
 /// How many new addresses a node probes at a time (MGP1-LIV-015), and how many an answer names.
@@ -161,7 +161,8 @@ struct Isolation {
 }
 
 impl Isolation {
-    /// Waits for three probes after `removed_at`. A node that sends none violates `if_none`.
+    /// Waits for three probes after `removed_at`. A node that sends none violates `if_none`, or
+    /// MGP1-LIV-017 if it has sent the peer no PING at all since `silent_at`.
     fn check_is_probed(&self, peer: &UdpPeer, name: &str, if_none: &str) -> Result<(), CaseError> {
         let expected =
             format!("a PING to {name} every {} ms while no member answers", self.interval);
@@ -209,7 +210,7 @@ fn candidates() -> Case {
          GOSSIP",
     )
     .also(&["MGP1-MSG-003", "MGP1-ENV-007"]);
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.shared_node()?;
         let Timing { gossip_interval: interval, failure_timeout: limit, .. } = node.timing;
         let member = harness.join_member("member", &node)?;
@@ -400,7 +401,7 @@ fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> 
 /// Sends SIGTERM to a node whose only seed is silent. The node must still exit with status 0.
 fn before_joining() -> Case {
     let case = declare("MGP1-LIV-020/before-joining", "does not exit while no seed has answered");
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         if cfg!(not(unix)) {
             return Err(CaseError::Skipped("this system has no SIGTERM".to_owned()));
         }

@@ -8,7 +8,7 @@ use crate::cases::udp::shared::options::slow_settings;
 use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::spec::message::{entry, wall_ms, with};
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -16,7 +16,8 @@ pub(crate) fn cases() -> Vec<Case> {
 }
 
 /// A peer sends probes that name another peer's `address`. The node must answer to the source, and
-/// probe the `address`. Its answers to a member must have recent entries and newer heartbeats.
+/// probe the `address`. Its answer to a member's GOSSIP must have recent entries and newer
+/// heartbeats, but its answer to a PING must have neither.
 fn answers() -> Case {
     let case = declare(
         "MGP1-LIV-001/answers",
@@ -131,6 +132,7 @@ fn unsolicited_answers() -> Case {
         // A valid `pingId` proves only the address that was probed.
         let impostor = harness.silent_peer("impostor", node.address)?;
         impostor.ping_and_wait()?;
+        // Without a probe, this check is left out. MGP1-LIV-005 has a case of its own.
         if let Some(ping) = impostor.wait_for(ReceivedDatagram::is_probe) {
             impostor.configure(|behaviour| behaviour.address = other.address());
             impostor.send("PONG", json!({"pingId": ping.get("data/pingId"), "heartbeats": {}}));
@@ -195,7 +197,9 @@ fn unverified_senders() -> Case {
     })
 }
 
-/// Sends forged messages in the name of members that keep answering. No member may become DEAD.
+/// Sends 13 forgeries in the name of a member that keeps answering, such as a MEMBERSHIP message or
+/// a GOSSIP with another id. Each comes from the member's own address and from two non-members. No
+/// member may become DEAD, which a PING to that member would show.
 pub(crate) fn forged_datagrams() -> Case {
     let case = declare(
         "MGP1-LIV-003/forged-datagrams",
@@ -203,11 +207,11 @@ pub(crate) fn forged_datagrams() -> Case {
     )
     .also(&["MGP1-LIV-011", "MGP1-DIS-007"])
     .at_level(Level::Flood);
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let attacked = AttackedNode::new(harness, harness.uncrowded_node()?)?;
         for (sender, what, message) in attacked.forged() {
             let seen = attacked.victims.each_ref().map(UdpPeer::received_count);
-            sender.send_bytes(&datagram(&message));
+            sender.send_frame(&datagram(&message));
             for (victim, seen) in attacked.victims.iter().zip(seen) {
                 if !attacked.watcher.ask_if_alive(victim)? {
                     // The next probe shows whether it is DEAD.
@@ -216,7 +220,9 @@ pub(crate) fn forged_datagrams() -> Case {
             }
             let named = &message["address"];
             let source = sender.address();
-            attacked.check_members(&format!("{what} with the address {named} from {source}"))?;
+            attacked.check_no_victim_was_pinged(&format!(
+                "{what} with the address {named} from {source}"
+            ))?;
         }
 
         // Wait until an unverified or silent member would be DEAD.

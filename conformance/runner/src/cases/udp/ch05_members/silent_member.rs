@@ -13,7 +13,7 @@ use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::wall_ms;
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -35,7 +35,7 @@ fn silent_member() -> Case {
         "MGP1-LIV-012",
         "MGP1-LIV-024",
     ]);
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let silence = Silence::observe(harness)?;
         let check_all = || {
             silence.check_heartbeats_age()?;
@@ -312,14 +312,16 @@ fn too_busy() -> CaseError {
 }
 
 /// Six members announce that they leave, and six fall silent. The node must probe each of them
-/// every half interval. A periodic GOSSIP between two slow probes makes them look fast, but at most
+/// every half interval, the silent members once they are SUSPECT.
+///
+/// A periodic GOSSIP between two slow probes makes them look fast, but at most
 /// three fall into a measurement, so more than three members of each group must get fast probes.
 fn probe_rate() -> Case {
     let case = declare(
         "MGP1-LIV-012/probe-rate",
         "probes silent or unverified members less often than every half gossipInterval",
     );
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let node = slow_node(harness)?;
         let times = node.timing;
         let interval = times.gossip_interval;

@@ -1,4 +1,4 @@
-//! Entries that a node writes, replaces or drops. `series/vectors.rs` tests merging in detail.
+//! Entries that a node writes, replaces or drops. `series/vectors` tests merging in detail.
 
 use std::sync::Arc;
 use std::time::Duration;

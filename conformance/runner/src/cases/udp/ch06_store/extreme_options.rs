@@ -31,7 +31,7 @@ pub(crate) fn extreme_options() -> Case {
         "MGP1-STO-008/extreme-options",
         "cuts off or changes a very long, short or deep value of an option",
     );
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         let largest = check_largest_options(harness);
         // The second node starts even if the first refuses its options.
         if matches!(largest, Ok(()) | Err(CaseError::Skipped(_))) {

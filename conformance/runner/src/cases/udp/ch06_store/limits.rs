@@ -154,7 +154,7 @@ pub(crate) fn one_too_many() -> Case {
 pub(crate) fn too_large() -> Case {
     let case =
         declare("MGP1-STO-005/too-large", "does not count `registered` in the size of a write");
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         let empty = Entry::read(&registration(json!(""), wall_ms(), "iut"));
         let room = MAX_ENTRY_SIZE - empty.map_or(0, |it| it.canonical("large").len());
         let register = vec![("large".to_owned(), json!("x".repeat(room + 1)))];
@@ -165,7 +165,7 @@ pub(crate) fn too_large() -> Case {
 
 pub(crate) fn too_many_registrations() -> Case {
     let case = declare("MGP1-STO-011/registrations", "applies maxEntries only to plain values");
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         let register = ["1", "2"].map(|key| (key.to_owned(), json!(1))).to_vec();
         let limits = vec![("max_entries", 1)];
         let settings = NodeSettings { register, limits, ..Default::default() };

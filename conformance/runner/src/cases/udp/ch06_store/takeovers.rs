@@ -40,7 +40,7 @@ fn taken_over() -> Case {
             node => node?,
         };
 
-        let takeover = Takeover::send(harness, &node, TAKEN_OVER_KEYS)?;
+        let takeover = Takeover::send_newer_entries(harness, &node, TAKEN_OVER_KEYS)?;
         takeover.check_stay_gone(READ_INTERVALS, "another node replaced or deleted it")?;
 
         // The node has no registration left to restore, so these entries must not bring one back.
@@ -61,9 +61,10 @@ fn dropped_tombstone() -> Case {
     );
     case.over_udp(|harness| {
         let node = forgetful_node(harness)?;
-        let takeover = Takeover::send(harness, &node, DROPPED_KEYS)?;
+        let takeover = Takeover::send_newer_entries(harness, &node, DROPPED_KEYS)?;
         let cause = "another node replaced or deleted it, even if that entry has been dropped";
-        takeover.check_stay_gone(RETENTION_INTERVALS + 6, cause)
+        // The last reads come after the member's entries have expired.
+        takeover.check_stay_gone(RETENTION_INTERVALS + 2 * READ_INTERVALS, cause)
     })
 }
 
@@ -96,7 +97,8 @@ struct Takeover<'a> {
 }
 
 impl<'a> Takeover<'a> {
-    fn send(
+    /// Sends one GOSSIP with a tombstone, a value and a registration for the three keys.
+    fn send_newer_entries(
         harness: &'a UdpHarness<'a>,
         node: &'a Node,
         keys: [&'static str; 3],

@@ -9,7 +9,7 @@ use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::spec::message::{entry, wall_ms};
-use crate::udp::{Node, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{Node, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
 const DATAGRAMS: usize = 2_000;
@@ -26,7 +26,7 @@ pub(crate) fn flood() -> Case {
     )
     .also(&["MGP1-DIS-005", "MGP1-DIS-007", "MGP1-LIV-011", "MGP1-ERR-004"])
     .at_level(Level::Flood);
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         // If the system has only one host, MGP1-DIS-006 applies only until the first peer joins.
         let has_one_host = harness.lacks_hosts(&HOSTS, &node);
@@ -69,11 +69,11 @@ fn send_flood(harness: &UdpHarness<'_>, attacked: &AttackedNode) -> Result<usize
         }
         let bytes = datagram(&message);
         sent += bytes.len();
-        harness.in_any_order(|| sender.send_bytes(&bytes));
+        harness.in_any_order(|| sender.send_frame(&bytes));
         if (index + 1) % BATCH_SIZE == 0 {
             // Wait until the node has read the batch, because a full socket would drop answers.
             harness.in_any_order(|| attacked.watcher.ping_and_wait())?;
-            attacked.check_members("a flood of forged datagrams")?;
+            attacked.check_no_victim_was_pinged("a flood of forged datagrams")?;
         }
         let due = pause * u32::try_from(index).unwrap_or(0);
         std::thread::sleep(due.saturating_sub(started.elapsed()));

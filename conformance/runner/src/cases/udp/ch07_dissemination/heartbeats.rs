@@ -12,7 +12,7 @@ use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::spec::message::wall_ms;
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
 /// A heartbeat is an age in tenths of a second.
@@ -25,7 +25,7 @@ pub(crate) fn newest_heartbeats(seed: Seed) -> Case {
         "MGP1-DIS-002/newest-heartbeats",
         "leaves out the newest heartbeats when not all of them fit",
     );
-    case.over_udp(relying_on_probe_types(move |harness| {
+    case.over_udp(excused_if_members_get_pings(move |harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let timing = node.timing;
         if timing.suspect_timeout < 3_000 {
@@ -72,10 +72,10 @@ pub(crate) fn newest_heartbeats(seed: Seed) -> Case {
 /// The members of a crowd whose sockets are still open.
 #[derive(Default)]
 struct Crowd {
-    /// Members that keep answering.
-    active: Vec<UdpPeer>,
     /// Members that only receive.
     silent: Vec<UdpPeer>,
+    /// Members that keep answering.
+    active: Vec<UdpPeer>,
 }
 
 /// Adds more members than a GOSSIP has room for.
@@ -200,6 +200,7 @@ pub(crate) fn heartbeat_units() -> Case {
         };
         let nearly_suspect = heard.start() + timing.suspect_timeout - timing.gossip_interval;
         harness.wait_until(|| Ok(find_gossip().is_some() || wall_ms() > nearly_suspect))?;
+        // If no GOSSIP has named the member in time, this check is left out.
         if let Some(gossip) = find_gossip() {
             check_heartbeat("MGP1-DIS-002", &gossip, &quiet, &heard)?;
         }

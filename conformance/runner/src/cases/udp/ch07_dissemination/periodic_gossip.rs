@@ -11,7 +11,7 @@ use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::{entry, wall_ms};
-use crate::udp::{ReceivedDatagram, Timeout, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{ReceivedDatagram, Timeout, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
 /// Four members stay ALIVE for up to 40 rounds. The node sends a GOSSIP to a random member every
@@ -134,7 +134,7 @@ pub(crate) fn six_members() -> Case {
         "probes many members too seldom, or sends its periodic GOSSIPs without content",
     )
     .also(&["MGP1-LIV-012"]);
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let ids = ["first", "second", "third", "fourth", "fifth", "sixth"];
         let peers = harness.join_members(&ids, &node)?;
@@ -234,7 +234,7 @@ pub(crate) fn steady_traffic() -> Case {
         "MGP1-DIS-001/steady-traffic",
         "runs its timers only when no datagram has arrived for a while",
     );
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         let node = harness
             .start_node(NodeSettings { gossip_interval_ms: 400, ..NodeSettings::patient() })?;
         let peer = harness.join_member("steady", &node)?;

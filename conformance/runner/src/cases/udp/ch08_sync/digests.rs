@@ -33,7 +33,8 @@ pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
 }
 
 /// A member sends the entries of the golden vectors, or `only` of one, with their fields reversed.
-/// It then requests each entry with the canonical digest, and the node's response omits the entry.
+/// It then requests each entry with the canonical digest. A node that compares digests omits the
+/// entry from its response.
 fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
     declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
         let peer = harness.join_member("digests", &*harness.shared_node()?)?;
@@ -78,7 +79,7 @@ fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
 /// Sends an entry whose fields are not in the canonical order.
 fn send_reversed(peer: &UdpPeer, key: &str, entry: &Value) {
     let message = peer.build_message("GOSSIP", json!({"localData": {key: entry}}));
-    peer.send_bytes(REVERSED.text(&message).as_bytes());
+    peer.send_frame(REVERSED.text(&message).as_bytes());
 }
 
 /// Starts a node, gives it only this entry, and waits for a SYNC request that shows its digest.

@@ -210,7 +210,7 @@ fn another_partner() -> Case {
         let joined = wall_ms();
         let limit = timing.suspect_timeout;
         let period = timing.sync_interval.max(limit);
-        // The node may give up one and a half intervals late.
+        // The node may give up one and a half `gossipInterval`s late.
         let longest = limit + 3 * timing.gossip_interval / 2;
         // Without the timing placeholders, the case settles for fewer exchanges.
         let end = joined + (70 * timing.gossip_interval).min(20_000).max(3 * period);
@@ -293,7 +293,7 @@ fn endless_exchange() -> Case {
         let is_further = |it: &ReceivedDatagram| is_request(it) && !prefix_of(it).is_empty();
         let last = partner.all_received().into_iter().rfind(is_further);
         let lasted = last.as_ref().map_or(0, |last| last.sent_at().saturating_sub(first.sent_at()));
-        // The last request may be six intervals early, or three intervals late.
+        // The last request may be six `gossipInterval`s early, or three late.
         let is_early = lasted < limit - 6 * timing.gossip_interval;
         let actual = format!("its last request after {lasted} ms");
         let expected = format!("an exchange to continue for {limit} ms while its partner responds");

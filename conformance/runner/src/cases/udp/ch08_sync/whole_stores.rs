@@ -219,7 +219,7 @@ impl Partners {
         let delay = repeated.sent_at().saturating_sub(lost.sent_at());
         let half = self.node.timing.gossip_interval / 2;
         let expected = format!("a request without a response to be repeated after {half} ms");
-        // Any delay passes that is too short for the node to have given up the exchange.
+        // The repeat may be late, until half a `gossipInterval` before the node would give up.
         expect("MGP1-SYN-005", expected)
             .showing(lost)
             .showing(repeated)

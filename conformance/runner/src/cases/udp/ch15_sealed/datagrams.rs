@@ -17,7 +17,7 @@ use crate::oracle::frame::deflate;
 use crate::oracle::sealed::own_key;
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::spec::parameters;
-use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
 /// The period of the warnings of MGP1-SEA-010 and MGP1-SEA-017, in milliseconds.
@@ -39,7 +39,7 @@ pub(super) fn changed_datagrams() -> Case {
     );
     case.over_udp(|harness| {
         let mut datagrams = Vec::new();
-        // Every byte of the header, and some of the frame and the tag.
+        // Every byte of the header, and some of the frame.
         for place in (0..HEADER_LENGTH).chain((HEADER_LENGTH..150).step_by(10)) {
             let what = format!("a datagram with another bit in byte {place}");
             datagrams.push(ping_as(&what, move |text| {
@@ -173,7 +173,7 @@ pub(super) fn time_window() -> Case {
         let other = harness.silent_peer("wrong-clock", node.address)?;
         let ping = other.build_message("PING", json!({"pingId": "late"})).to_string();
         let earlier_log = node.process().log_tail();
-        let send_old_ping = || other.send_unsealed(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
+        let send_old_ping = || other.send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
 
         send_old_ping();
         let outside_window = [SEVEN_HOURS_AGO, -window - 1, window + MARGIN].map(ping_sealed_at);
@@ -227,8 +227,8 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
         let peer = harness.silent_peer("plain-warning", node.address)?;
         let ping =
             || peer.build_message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
-        let send_plain = || peer.send_unsealed(&ping());
-        let send_sealed = || peer.send_unsealed(&sealed(&ping()));
+        let send_plain = || peer.send_raw(&ping());
+        let send_sealed = || peer.send_raw(&sealed(&ping()));
         let logs_any_datagram = count_new_lines(harness, &node, |_| true, send_sealed)? > 1;
 
         let before = node.process().log_tail();
@@ -296,7 +296,7 @@ pub(super) fn message_types() -> Case {
             ("SYNC", json!({"prefix": "", "localData": entries})),
             ("MEMBERSHIP", json!({})),
         ] {
-            peer.send_unsealed(peer.build_message(kind, data).to_string().as_bytes());
+            peer.send_raw(peer.build_message(kind, data).to_string().as_bytes());
         }
 
         let is_member = peer.ask_if_member()?;
@@ -325,24 +325,24 @@ fn check_plain_pong_is_ignored(harness: &UdpHarness<'_>, node: &Node) -> Result<
         expect("MGP1-LIV-005", "a PING to a new sender after its PING").some(probe, "no probe")?;
 
     let data = json!({"pingId": probe.get("data/pingId"), "metadata": {}});
-    newcomer.send_unsealed(newcomer.build_message("PONG", data).to_string().as_bytes());
+    newcomer.send_raw(newcomer.build_message("PONG", data).to_string().as_bytes());
     let is_member = newcomer.ask_if_member()?;
     expect("MGP1-SEA-003", "no member after a plain PONG").that(!is_member, "a member")
 }
 
-/// All forged datagrams of chapter 12 are without effect, because they are plain.
+/// Sends the forgeries of `shared/forgery.rs` in plaintext, so they must have no effect.
 pub(super) fn forged_datagrams() -> Case {
     let case = declare(
         "MGP1-SEA-003/forged-datagrams",
         "answers a host without the key, or believes anything that it sends",
     )
     .at_level(Level::Flood);
-    case.over_udp(relying_on_probe_types(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let attacked = AttackedNode::new(harness, shared_node(harness)?)?;
         let seen = attacked.watcher.received_count();
 
         for (sender, _, message) in attacked.forged() {
-            harness.in_any_order(|| sender.send_unsealed(&datagram(&message)));
+            harness.in_any_order(|| sender.send_raw(&datagram(&message)));
         }
         let timing = attacked.node.timing;
         harness.sleep_ms(timing.failure_timeout + timing.gossip_interval);
@@ -381,7 +381,7 @@ pub(super) fn flood() -> Case {
         for count in 0..DATAGRAMS {
             // A changed salt makes each datagram different, and its tag wrong.
             datagram[SALT][..8].copy_from_slice(&count.to_be_bytes());
-            harness.in_any_order(|| attacker.send_unsealed(&datagram));
+            harness.in_any_order(|| attacker.send_raw(&datagram));
             if count % 40 == 0 {
                 // Wait for the node, because a full socket would drop the answers of the members.
                 harness.in_any_order(|| pacer.ping_and_wait())?;
@@ -415,7 +415,7 @@ pub(super) fn reflected_datagram() -> Case {
             expect("MGP1-DIS-001", "a GOSSIP with a `pingId` to a member").some(probe, "none")?;
         let seen = peer.received_count();
 
-        peer.send_unsealed(&probe.bytes);
+        peer.send_raw(&probe.bytes);
         let answer = peer.ping_and_wait().ok();
         expect("MGP1-SEA-009", "an answer to a sealed PING after the reflected datagram")
             .some(answer, "none")?;
@@ -451,21 +451,21 @@ pub(super) fn replayed_datagrams() -> Case {
 
         let started = wall_ms();
         let datagrams = sealed_messages_of_each_type(&peer, started + 1);
-        datagrams.iter().for_each(|datagram| peer.send_unsealed(datagram));
+        datagrams.iter().for_each(|datagram| peer.send_raw(datagram));
         expect("MGP1-SEA-009", "an answer to the sealed PING when it first arrives")
             .some(peer.wait_for_answer("replayed-ping").ok(), "none")?;
         write_later(harness, &peer, started + 2)?;
 
         for when in ["at once", "later"] {
             for source in [&peer, &attacker] {
-                datagrams.iter().for_each(|datagram| source.send_unsealed(datagram));
+                datagrams.iter().for_each(|datagram| source.send_raw(datagram));
                 harness.join(&peer)?;
                 check_later_writes_remain(&peer, when)?;
             }
             harness.sleep_ms(2 * node.timing.gossip_interval);
         }
         for datagram in sealed_messages_of_each_type(&sender, started + 1) {
-            other_attacker.send_unsealed(&datagram);
+            other_attacker.send_raw(&datagram);
         }
         harness.sleep_ms(4 * node.timing.gossip_interval);
 
@@ -533,7 +533,7 @@ pub(super) fn plain() -> Case {
         for (plain, name) in [(Plain::Send, "send"), (Plain::Accept, "accept")] {
             let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0, 1]) })?;
             let peer = harness.join_member(name, &node)?;
-            let pings = [ping_as("a plain datagram", <[u8]>::to_vec)];
+            let pings = [ping_as("a plain datagram", |text| text.to_vec())];
             let send = || send_and_find_answered(harness, &peer, &pings);
             let answer = peer.poll_until(send, Option::is_some)?;
             let expected = format!("an answer to a plain PING with `plain` = {name}");

@@ -20,6 +20,7 @@ use crate::spec::settings::largest_key_file;
 use crate::udp::{ReceivedDatagram, UdpHarness};
 use crate::verdict::CaseError;
 
+/// The node must start with a key file that uses all permitted syntax, and with a long key file.
 pub(super) fn key_file() -> Case {
     let case = declare(
         "MGP1-SEA-011/key-file",
@@ -54,6 +55,7 @@ fn check_accepted(harness: &UdpHarness<'_>, what: &str, text: &str) -> Result<()
     peer.ping_and_wait().map(drop)
 }
 
+/// The node must refuse to start with an invalid or missing key file.
 pub(super) fn invalid_key_files() -> Case {
     let case = declare(
         "MGP1-SEA-012/invalid-key-files",
@@ -197,7 +199,7 @@ pub(crate) fn restored_key_file() -> Case {
         "MGP1-SEA-013/restored-key-file",
         "notices a changed key file only by its size or a later date, or stands still between two reads",
     );
-    case.conditional().over_udp(|harness| {
+    case.may_skip().over_udp(|harness| {
         let file = KeyFile::new(&[0, 1]);
         // A slower node could spend that second between two of its GOSSIPs.
         let exact_timing = Some(Timing { gossip_interval: 100, ..Timing::scaled(1_000) });
@@ -214,7 +216,7 @@ pub(crate) fn restored_key_file() -> Case {
 
         let has_new_key = harness.wait_longer(KEY_CHANGE, || {
             let ping = peer.build_message("PING", json!({"pingId": "restored"})).to_string();
-            peer.send_unsealed(&own_key(2).seal(ping.as_bytes(), wall_ms()));
+            peer.send_raw(&own_key(2).seal(ping.as_bytes(), wall_ms()));
             let pause = Duration::from_millis(100);
             Ok(peer.wait_within(seen, pause, ReceivedDatagram::answers_handmade_probe).is_some())
         })?;

@@ -15,7 +15,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::spec::message::wall_ms;
 use crate::spec::parameters;
-use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, relying_on_probe_types};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -23,14 +23,14 @@ pub(crate) fn cases() -> Vec<Case> {
 }
 
 /// One seed answers and another stays silent. Once the node has joined, it should probe the silent
-/// seed every `reconnectInterval`.
+/// seed every `reconnectInterval`, within 25%.
 fn reconnect_interval() -> Case {
     let case = declare(
         "MGP1-LIV-017/default-interval",
         "has another default for reconnectInterval than chapter 11",
     )
-    .watching_slow_timers()
-    .optional();
+    .tolerating_load()
+    .may_skip_or_warn();
     case.over_udp(only_warning(|harness| {
         let listen = harness.free_address()?;
         let live = harness.peer("live", listen)?;
@@ -60,14 +60,14 @@ fn reconnect_interval() -> Case {
     }))
 }
 
-/// The node should start an exchange with its only member every `syncInterval`.
+/// The node should start an exchange with its only member every `syncInterval`, within 25%.
 fn sync_interval() -> Case {
     let case = declare(
         "MGP1-SYN-001/default-interval",
         "has another default for syncInterval than chapter 11",
     )
-    .watching_slow_timers()
-    .optional();
+    .tolerating_load()
+    .may_skip_or_warn();
     case.over_udp(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;
         let member = harness.peer("member", node.address)?;
@@ -91,9 +91,9 @@ fn failure_detection() -> Case {
         "has other defaults for failure detection than chapter 11",
     )
     .also(&["MGP1-DIS-001", "MGP1-LIV-008", "MGP1-LIV-010"])
-    .watching_slow_timers()
-    .optional();
-    case.over_udp(relying_on_probe_types(only_warning(|harness| {
+    .tolerating_load()
+    .may_skip_or_warn();
+    case.over_udp(excused_if_members_get_pings(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;
         let watcher = Watcher::new(harness.join_member("watcher", &node)?);
         watcher.check_interval("MGP1-DIS-001", "gossipInterval", &watcher.member, is_gossip)?;

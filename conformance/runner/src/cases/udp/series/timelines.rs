@@ -18,7 +18,7 @@ fn timeline_case(vector: Vector<Script>) -> Case {
     let mut case = declare(&format!("{}{OVER_UDP}", vector.id), fault)
         .of_vector(vector.requirements.clone(), Vec::new())
         .at_level(Level::Timeline)
-        .conditional();
+        .may_skip();
     for profile in vector.data.profiles() {
         case = case.needs_profile(profile);
     }

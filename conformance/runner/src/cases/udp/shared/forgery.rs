@@ -92,7 +92,7 @@ impl AttackedNode {
     }
 
     /// Checks that no victim was DEAD, not even for a moment: a DEAD member gets a PING.
-    pub(crate) fn check_members(&self, after: &str) -> Result<(), CaseError> {
+    pub(crate) fn check_no_victim_was_pinged(&self, after: &str) -> Result<(), CaseError> {
         for (victim, seen) in self.victims.iter().zip(self.seen_at_join) {
             let expected = format!("{} to stay a member after {after}", victim.address());
             let ping = victim.probes_since(seen).into_iter().find(|probe| probe.kind() == "PING");
@@ -110,7 +110,7 @@ impl AttackedNode {
         harness: &UdpHarness<'_>,
         after: &str,
     ) -> Result<(), CaseError> {
-        self.check_members(after)?;
+        self.check_no_victim_was_pinged(after)?;
         for victim in &self.victims {
             let is_alive = harness.wait_until(|| self.watcher.ask_if_alive(victim))?;
             let expected = format!("{} to stay ALIVE after {after}", victim.address());

@@ -58,7 +58,7 @@ pub(crate) fn send_and_find_answered(
     for (index, CustomPing { what, encode }) in pings.iter().enumerate() {
         let ping_id = json!(format!("{token}-{index}"));
         let ping = peer.build_message("PING", json!({"pingId": ping_id}));
-        harness.in_any_order(|| peer.send_unsealed(&encode(ping.to_string().as_bytes())));
+        harness.in_any_order(|| peer.send_raw(&encode(ping.to_string().as_bytes())));
         sent.extend(peer.last_sent().map(|logged| (ping_id, what.clone(), logged)));
     }
 

@@ -48,15 +48,21 @@ fn try_digest(peer: &UdpPeer, key: &str, digest: &str, attempt: usize) -> Result
 
 /// The store of a peer, as the specification describes it and without any index.
 #[derive(Default)]
-pub(crate) struct PeerStore(pub(crate) BTreeMap<String, HashedEntry>);
+pub(crate) struct PeerStore {
+    entries: BTreeMap<String, HashedEntry>,
+}
 
 impl PeerStore {
     pub(crate) fn entries(&self) -> &BTreeMap<String, HashedEntry> {
-        &self.0
+        &self.entries
     }
 
     pub(crate) fn insert(&mut self, key: &str, entry: Entry) {
-        self.0.insert(key.to_owned(), HashedEntry::new(key, entry));
+        self.entries.insert(key.to_owned(), HashedEntry::new(key, entry));
+    }
+
+    pub(crate) fn remove(&mut self, key: &str) {
+        self.entries.remove(key);
     }
 
     /// The `digests` of a request for a prefix.

@@ -141,7 +141,7 @@ const LAST: &str = "MGP1-LIV-019/sigterm";
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     let case = |deployment: &'static Deployment| {
-        let case = declare(deployment.id, deployment.fault).also(deployment.also).conditional();
+        let case = declare(deployment.id, deployment.fault).also(deployment.also).may_skip();
         case.over_udp(move |harness| deployment.check(harness, &repeatable_cases(seed)))
     };
     DEPLOYMENTS.iter().map(case).collect()

@@ -180,7 +180,7 @@ impl<'a> Deployed<'a> {
         is_expected: bool,
     ) -> Result<bool, CaseError> {
         let send = || {
-            peer.send_unsealed(text.as_bytes());
+            peer.send_raw(text.as_bytes());
             self.seed.ping_and_wait().map(|_| peer.received_count() > 0)
         };
         peer.poll_until(send, |is_answered| *is_answered || !is_expected)

@@ -54,7 +54,7 @@ enum Setup {
 pub(crate) fn cases(seed: Seed, steps: u32) -> Vec<Case> {
     let case = |id: &'static str, fault: &str, setup: Setup| {
         let steps = if setup == Setup::Usual { steps } else { steps / 2 };
-        declare(id, fault).watching_slow_timers().over_udp(move |harness| {
+        declare(id, fault).tolerating_load().over_udp(move |harness| {
             let mut node = BusyNode::start(harness, setup, seed, id)?;
             harness.in_any_order(|| node.play(steps)).map_err(|error| node.explain(error))
         })
@@ -217,7 +217,7 @@ impl<'a> BusyNode<'a> {
             }
         }
         self.steps.push(format!("entries in {}", carriers.join(", then in ")));
-        // A node need not broadcast an entry that it has from a SYNC response.
+        // A node does not broadcast an entry that it has from a SYNC response.
         self.unrelayed.retain(|key| !(has_sync_response && keys.contains(key)));
 
         for key in &keys {
@@ -323,7 +323,7 @@ impl<'a> BusyNode<'a> {
         let probe = member.build_message("GOSSIP", data);
         if let Some((datagram, requirement)) = invalid::spoil(&mut self.random, &probe, key) {
             self.steps.push(format!("a datagram that {requirement} rejects"));
-            member.send_unsealed(&datagram);
+            member.send_raw(&datagram);
             self.invalid.insert(id, (requirement, member.last_sent()));
         }
     }
@@ -356,7 +356,7 @@ impl<'a> BusyNode<'a> {
     /// Checks the inboxes, changes one member, and empties the inboxes.
     fn change_members(&mut self) -> Result<(), CaseError> {
         self.check_inboxes()?;
-        self.steps.push(self.crowd.change(&self.run, &mut self.random)?);
+        self.steps.push(self.crowd.change_one_member(&self.run, &mut self.random)?);
         let senders = &self.run.senders;
         for peer in self.crowd.live().chain([&senders.member, &senders.agent, &senders.answerer]) {
             self.dead.remove(&peer.address());

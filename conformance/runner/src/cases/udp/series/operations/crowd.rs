@@ -65,7 +65,7 @@ impl Crowd {
     }
 
     /// Changes one member, and says how.
-    pub(super) fn change(
+    pub(super) fn change_one_member(
         &mut self,
         run: &Run<'_>,
         random: &mut ChaCha8Rng,

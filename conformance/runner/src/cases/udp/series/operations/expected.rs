@@ -37,7 +37,7 @@ impl ExpectedStore {
     }
 
     pub(super) fn entries(&self) -> &BTreeMap<String, HashedEntry> {
-        &self.store.0
+        self.store.entries()
     }
 
     pub(super) fn digests(&self, prefix: &str) -> Map<String, Value> {
@@ -53,7 +53,7 @@ impl ExpectedStore {
                 Effect::Lost
             }
             Ok(entry) => {
-                self.store.0.insert(key.to_owned(), HashedEntry::new(key, entry));
+                self.store.insert(key, entry);
                 Effect::New
             }
         }
@@ -77,7 +77,7 @@ impl ExpectedStore {
             return None;
         };
         let key = key.clone();
-        self.store.0.remove(&key);
+        self.store.remove(&key);
         Some((key, requirement))
     }
 }

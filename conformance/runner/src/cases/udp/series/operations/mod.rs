@@ -178,7 +178,7 @@ impl<'a> Run<'a> {
         self.check_digests(&path(last_key)[..operation.prefix_length], &datagram)
     }
 
-    /// A node that sends no requests may ignore responses, so it gets a broadcast instead.
+    /// A node that sends no requests gets no responses in practice, so it gets a broadcast instead.
     fn supported_carrier(&self, carrier: Carrier) -> Carrier {
         let is_ignored = carrier == Carrier::SyncResponse && !self.harness.claims("anti-entropy");
         if is_ignored { Carrier::Broadcast } else { carrier }

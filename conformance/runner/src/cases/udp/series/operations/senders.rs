@@ -70,7 +70,7 @@ impl Senders {
         let entries = Value::Object(operation.entries.clone());
         let message = with(delayed(message, operation.delay), "data/localData", entries);
         if operation.is_scrambled {
-            sender.send_bytes(&frame::deflate(REVERSED.text(&message).as_bytes(), 6));
+            sender.send_frame(&frame::deflate(REVERSED.text(&message).as_bytes(), 6));
         } else {
             sender.send_message(&message);
         }

@@ -92,7 +92,7 @@ fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
         "MGP1-ERR-004/next-datagram",
         "does not reset its inflater or its parser after a rejected datagram",
     );
-    case.conditional().over_udp(move |harness| {
+    case.may_skip().over_udp(move |harness| {
         // A datagram of another case would meet the stale state first.
         let peer = harness.join_member("next", &*harness.start_node(NodeSettings::patient())?)?;
         expect("MGP1-FRM-009", "an answer to a compressed PING")
@@ -100,7 +100,7 @@ fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
 
         for (index, Vector { id, data, .. }) in vectors.iter().enumerate() {
             let (rejected, is_answered) = harness.in_any_order(|| {
-                peer.send_bytes(&data.datagram);
+                peer.send_frame(&data.datagram);
                 let rejected = peer.last_sent();
                 (rejected, is_compressed_ping_answered(&peer))
             });
@@ -127,7 +127,7 @@ fn is_compressed_ping_answered(peer: &UdpPeer) -> bool {
     let id = format!("{NEXT_PREFIX}{}", unique_time());
     let seen = peer.received_count();
     let ping = peer.build_message("PING", json!({"pingId": id})).to_string();
-    peer.send_bytes(&frame::deflate(ping.as_bytes(), 6));
+    peer.send_frame(&frame::deflate(ping.as_bytes(), 6));
     peer.wait_since(seen, |answer| answer.get("data/pingId") == &*id).is_some()
 }
 
@@ -143,7 +143,7 @@ fn has_answered_vector(peer: &UdpPeer, seen: usize) -> bool {
 fn check_rejected(peer: &UdpPeer, vector: &Vector<Decode>) -> Result<(), CaseError> {
     peer.wait_until_handled();
     let seen = peer.received_count();
-    peer.send_bytes(&vector.data.datagram);
+    peer.send_frame(&vector.data.datagram);
     let sent = SentVector::last_from(peer, vector);
     sent.check_node_answers(peer, "PING")?;
     peer.wait_until_handled();

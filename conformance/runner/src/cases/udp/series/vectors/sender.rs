@@ -133,7 +133,7 @@ impl<'a> VectorSender<'a> {
     /// A probe is answered unless it is rejected.
     fn send_probe<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, CaseError> {
         let seen = self.member.received_count();
-        self.member.send_bytes(&vector.data.datagram);
+        self.member.send_frame(&vector.data.datagram);
         let sent = SentVector::last_from(&self.member, vector);
         Ok(Box::new(move || {
             sent.check_node_answers(&self.member, "PING")?;
@@ -159,7 +159,7 @@ impl<'a> VectorSender<'a> {
             let id = ping.get("data/pingId");
             let id_field = format!("\"pingId\":{id}");
             let bytes = replace(&vector.data.datagram, "\"pingId\":\"q\"", &id_field);
-            peer.send_bytes(&replace(&bytes, P1_ADDRESS, &peer.address().to_string()));
+            peer.send_frame(&replace(&bytes, P1_ADDRESS, &peer.address().to_string()));
             let sent = SentVector::last_from(&peer, vector);
 
             let is_member = self.wait_for_effect(sent.is_accepted(), || peer.ask_if_member())?;
@@ -190,7 +190,7 @@ impl<'a> VectorSender<'a> {
         let key = format!("in-sync-{}", unique_time());
         let original = &vector.data.datagram;
         let datagram = response_with_entry(original, &key).unwrap_or_else(|| original.clone());
-        peer.send_bytes(&replace(&datagram, P1_ADDRESS, &peer.address().to_string()));
+        peer.send_frame(&replace(&datagram, P1_ADDRESS, &peer.address().to_string()));
         let sent = SentVector::last_from(&peer, vector);
         Ok(Box::new(move || {
             sent.check_node_answers(&peer, "GOSSIP")?;
@@ -208,7 +208,7 @@ impl<'a> VectorSender<'a> {
                     |it: &ReceivedDatagram| it.kind() == "SYNC" && !sync::is_request(it);
                 Ok(peer.all_received().iter().any(is_response))
             })?;
-            // A node that sends no requests may ignore responses, so it may lack the entry.
+            // A node that sends no requests gets no responses in practice, so it may lack the entry.
             let is_stored = self.member.fetch_entry(&key)?.is_some();
             if is_stored {
                 return sent.check_effect("new entry of this SYNC response", is_stored);
@@ -239,7 +239,7 @@ impl<'a> VectorSender<'a> {
         changes.sort_by_key(|(_, wanted, before)| wanted != before);
 
         let seen = self.member.received_count();
-        self.member.send_bytes(&datagram);
+        self.member.send_frame(&datagram);
         let sent = SentVector::last_from(&self.member, vector);
         self.harness.in_any_order(|| sent.check_node_answers(&self.member, "PING"))?;
         if !data["pingId"].is_null() {
@@ -339,7 +339,8 @@ impl<'t, D> SentVector<'t, D> {
         held: Option<Value>,
         wanted: Option<Value>,
     ) -> Result<(), CaseError> {
-        let (held, wanted) = (json!(held), json!(wanted));
+        let held = json!(held);
+        let wanted = json!(wanted);
         self.expect(&format!("for the key {key:?} the entry {wanted}"))
             .that(json_equal(&held, &wanted), held.to_string())
     }
