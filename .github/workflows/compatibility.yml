@@ -32,7 +32,6 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/mumbai-compatibility
-          # Each commit can add another release to the cache of `compat`.
-          key: releases-${{ matrix.step }}-${{ runner.os }}-${{ matrix.step == 'compat' && github.sha || hashFiles('tests/support/releases.py') }}
+          key: releases-${{ matrix.step }}-${{ runner.os }}-${{ hashFiles('tests/support/releases.py') }}
           restore-keys: releases-${{ matrix.step }}-${{ runner.os }}-
       - run: .ci/run ${{ matrix.step }}

@@ -1,4 +1,4 @@
-"""The checkout's agent gives scripts and monitoring systems the same output as each released agent.
+"""The checkout's agent gives scripts and monitoring systems the same output as the last release's agent.
 
 The released tests that cover this output also compare messages for people, so some of them cannot run.
 """

@@ -1,4 +1,4 @@
-"""The checkout keeps the public names and signatures of every release."""
+"""The checkout keeps the public names and signatures of the last release."""
 
 import json
 import re

@@ -79,8 +79,8 @@ class Version:
     def jvm(self, *classes: Path) -> list[str]:
         """Returns the command line of a JVM with this version of the Java library, and with further classes.
 
-        It uses the class archive that this version's suite has written, if there is one. Java accepts the archive only
-        if the class path starts with the adapter's jar, which refers to the library.
+        The checkout's JVM uses the suite's class archive. Java accepts that archive only if the class path starts with
+        the adapter's jar, which refers to the library. A release's own node starts too rarely to repay an archive.
         """
         jar, options = self.jar, []
         if archives := sorted(jar.parent.glob("classes-*.jsa"), key=os.path.getmtime):
