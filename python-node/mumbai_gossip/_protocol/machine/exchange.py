@@ -22,6 +22,9 @@ from .state import State
 def tick(node: State) -> None:
     """Starts the exchange that is due, and sends or retries its requests."""
     mono = node.now.mono
+    if node.clock_repair is ClockRepair.IDLE and node.store.may_be_ahead(node.now.wall):
+        # The entry may be long gone, and then this node has found nothing.
+        node.store.find_latest()
     if not node.store.may_be_ahead(node.now.wall):
         node.clock_repair = ClockRepair.IDLE
     elif node.clock_repair is ClockRepair.IDLE:

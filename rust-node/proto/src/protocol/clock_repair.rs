@@ -23,8 +23,12 @@ pub(super) enum ClockRepair {
 impl ClockRepair {
     /// Looks for future-dated entries. Returns true when they first appear: the caller then starts
     /// a new exchange, because an exchange that began earlier does not count.
-    pub(super) fn check(&mut self, store: &Store, wall: Wall) -> bool {
+    pub(super) fn check(&mut self, store: &mut Store, wall: Wall) -> bool {
         let was_idle = *self == Self::Idle;
+        if was_idle && store.may_hold_future_entries(wall) {
+            // The entry may be long gone, and then this node has found nothing.
+            store.find_latest();
+        }
         *self =
             if store.may_hold_future_entries(wall) { Self::AwaitingExchange } else { Self::Idle };
         was_idle && *self == Self::AwaitingExchange
@@ -102,11 +106,11 @@ mod tests {
     #[test]
     fn future_dated_entries_start_one_exchange() {
         let wall = Wall(1_000);
-        let store = store_with([entry("k", (wall + Millis(86_400_001)).0, "own")]);
+        let mut store = store_with([entry("k", (wall + Millis(86_400_001)).0, "own")]);
         let mut repair = ClockRepair::Idle;
-        assert!(repair.check(&store, wall) && !repair.check(&store, wall));
+        assert!(repair.check(&mut store, wall) && !repair.check(&mut store, wall));
         assert_eq!(repair, ClockRepair::AwaitingExchange);
-        repair.check(&store, wall + Millis(1));
+        repair.check(&mut store, wall + Millis(1));
         assert_eq!(repair, ClockRepair::Idle);
     }
 

@@ -111,7 +111,7 @@ impl Machine {
         self.probe_candidates();
         self.report_problems();
         self.repair_registrations();
-        if self.clock_repair.check(&self.store, self.now.wall) {
+        if self.clock_repair.check(&mut self.store, self.now.wall) {
             self.sync.restart(now);
         }
         self.send_sync_requests();

@@ -23,6 +23,10 @@ final class Exchanges {
     /** Starts the exchange that is due, and sends or retries its requests. */
     void tick() {
         Mono now = node.mono();
+        if (node.clockRepair == ClockRepair.IDLE && node.store.mayBeAhead(node.wall())) {
+            // The entry may be long gone, and then this node has found nothing.
+            node.store.findLatest();
+        }
         if (!node.store.mayBeAhead(node.wall())) {
             node.clockRepair = ClockRepair.IDLE;
         } else if (node.clockRepair == ClockRepair.IDLE) {
