@@ -231,7 +231,15 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 10] = [
+    let saved: [(&str, &[&str]); 11] = [
+        (
+            "abandoned-partner-returns",
+            &[
+                "gives up an exchange as soon as *",
+                "does not queue its partner, *",
+                "skips an exchange that is due *",
+            ],
+        ),
         (
             "dropped-entry-fills-a-broadcast",
             &[

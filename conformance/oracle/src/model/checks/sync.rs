@@ -168,7 +168,8 @@ fn first_request(
         |address| members.both().iter().all(|list| list.get(address).is_some_and(Member::is_sound));
     let mut others =
         members.list().keys().filter(|it| *it != avoided && !hypothesis.is_partner(it));
-    if !others.any(is_sound) {
+    // A node that has stopped its exchanges may still ask any member whether it lacks entries.
+    if !others.any(is_sound) || EXCHANGES_WHILE_LEAVING.allows(node.leaving.is_stopping()) {
         return Ok(None);
     }
     let expected = format!("the next exchange with another member than {to}");

@@ -237,6 +237,8 @@ pub struct Hypothesis {
     has_brought: bool,
     /// The last partner, if the next partner has to differ, and the check that fails otherwise.
     avoid: Option<(String, Name)>,
+    /// The last partner, if the node gave up that exchange and may therefore avoid the partner.
+    abandoned: Option<String>,
     /// The check that explains why the last exchange did not make the node synchronized.
     incomplete: Option<Name>,
     /// How many exchanges may start before `syncInterval` has passed.
@@ -275,6 +277,7 @@ impl Hypothesis {
             started: NEVER,
             has_brought: false,
             avoid: None,
+            abandoned: None,
             incomplete: None,
             early_starts: 0,
             preferences: Preferences::default(),
@@ -403,6 +406,7 @@ impl Hypothesis {
             self.preferences.add(me, address, check);
         }
         let avoided = self.avoid.as_ref().map(|(address, _)| address.as_str());
+        let avoided = avoided.or(self.abandoned.as_deref());
         self.preferences.waive(|address, _| {
             avoided == Some(address) || !members.get(address).is_some_and(Member::is_sound)
         });
@@ -429,14 +433,16 @@ impl Hypothesis {
 
     fn start(&mut self, me: &Me, members: &Members, partner: &str, has_repairs: bool) {
         let (now, avoid) = (me.now(), self.avoid.take());
+        let abandoned = self.abandoned.take();
         if self.is_early(me) {
             let may_hurry = HURRIED_EXCHANGE.allows(!self.is_synchronized && avoid.is_none());
             if !may_hurry && !has_repairs && self.early_starts == 0 {
                 self.hurried = Some(now - self.started);
             }
             // A preferred member that the node has to avoid keeps its place in the queue.
+            let avoided = avoid.map(|(address, _)| address).or(abandoned);
             let is_put_off =
-                avoid.is_some_and(|(it, _)| it != partner && self.preferences.may_include(&it));
+                avoided.is_some_and(|it| it != partner && self.preferences.may_include(&it));
             if self.is_synchronized && !is_put_off {
                 self.early_starts = self.early_starts.saturating_sub(1);
             }
@@ -461,6 +467,7 @@ impl Hypothesis {
         let mut next = Self { ended: me.now(), ..self.clone() };
         let exchange = next.running.remove(place);
         next.avoid = avoid.and_then(|check| self.avoiding(&exchange, check));
+        next.abandoned = Some(exchange.partner);
         next.allow_early_start();
         next
     }
