@@ -231,7 +231,8 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 11] = [
+    let saved: [(&str, &[&str]); 12] = [
+        ("value-makes-room-for-a-tombstone", &["applies the store's limits after each message"]),
         (
             "abandoned-partner-returns",
             &[
