@@ -231,7 +231,14 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 12] = [
+    let saved: [(&str, &[&str]); 13] = [
+        (
+            "registration-is-evicted-twice",
+            &[
+                "applies the store's limits after each message",
+                "repairs its registrations as soon as *",
+            ],
+        ),
         ("value-makes-room-for-a-tombstone", &["applies the store's limits after each message"]),
         (
             "abandoned-partner-returns",

@@ -77,6 +77,11 @@ fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) ->
     let held = node.store.get(key).cloned();
     // The node may have written the key and dropped the new entry in the same step.
     let mut unseen = node.own_writes(key, held.as_ref());
+    // It may even have dropped the held entry before that write.
+    let may_drop = |held: &Stored| node.store.may_drop(&node.me, held, actual);
+    if LIMITS_AT_ANY_TIME.allows(held.as_ref().is_some_and(may_drop)) {
+        unseen.extend(node.own_writes(key, None));
+    }
     unseen.retain(|(_, entry)| node.store.may_drop(&node.me, entry, actual));
     for (_, entry) in &unseen {
         node.counters.allow("entry.capacity", 1);
