@@ -1,12 +1,12 @@
 //! The test cases.
 //!
-//! The cases in `udp` talk to node processes, and the cases in `adapter` run protocol code in virtual
-//! time. Both directories follow the chapters of the specification, so `MGP1-STO-010/expiry` is in
-//! `udp/ch06_store`. A procedure that makes cases for several chapters, such as the golden vectors in
-//! `fixtures/`, is in `series`.
+//! The cases in `udp` talk to node processes, and the cases in `adapter` run protocol code in
+//! virtual time. Both directories follow the chapters of the specification, so
+//! `MGP1-STO-010/expiry` is in `udp/ch06_store`. A procedure that makes cases for several chapters,
+//! such as the golden vectors in `fixtures/`, is in `series`.
 //!
-//! A case is a function that [`declare`]s its id and the bug that it detects. Its body sets up a node,
-//! sends something, and asserts with [`expect`](crate::checks::expect):
+//! A case is a function that [`declare`]s its id and the bug that it detects. Its body sets up a
+//! node, sends something, and asserts with [`expect`](crate::checks::expect):
 //!
 //! | code | the case fails |
 //! |---|---|
@@ -14,9 +14,9 @@
 //! | `expect(requirement, expected).some(found, actual)?` | if nothing was found |
 //! | `expect(requirement, expected).none(found, actual)?` | if something was found |
 //!
-//! `expected` and `actual` are the texts of the report. A `?` ends the case if that step has failed.
-//! `at_level` only orders the cases and their failures, the most basic first.
-//! Times are in milliseconds, and the id of the node under test is `iut`.
+//! `expected` and `actual` are the texts of the report. A `?` ends the case if that step has
+//! failed. `at_level` only orders the cases and their failures, the most basic first. Times are in
+//! milliseconds, and the id of the node under test is `iut`.
 
 mod adapter;
 mod datagram_size;

@@ -1,12 +1,12 @@
 //! Test cases that check any node over UDP, without an adapter.
 //!
-//! The [harness](crate::udp::UdpHarness) starts nodes and creates [peers](crate::udp::UdpPeer). Unless
-//! a case silences a peer, the peer answers the node's probes by itself, and so stays a member.
-//! Whatever a case is about, the [traffic checker](crate::oracle::TrafficChecker) also checks every
-//! datagram that the node sends.
+//! The [harness](crate::udp::UdpHarness) starts nodes and creates [peers](crate::udp::UdpPeer).
+//! Unless a case silences a peer, the peer answers the node's probes by itself, and so stays a
+//! member. Whatever a case is about, the [traffic checker](crate::oracle::TrafficChecker) also
+//! checks every datagram that the node sends.
 //!
-//! To add a case, copy `expiry` in `ch06_store/entries.rs`, and add the copy to [`cases`]. To repeat
-//! a case with other settings, add its id to `series/deployments`.
+//! To add a case, copy `expiry` in `ch06_store/entries.rs`, and add the copy to [`cases`]. To
+//! repeat a case with other settings, add its id to `series/deployments`.
 //!
 //! - Cases run at the same time and share nodes, so each case needs its own peers and keys.
 //! - Peers keep their datagrams in order, even for a concurrent node, except within `in_any_order`.

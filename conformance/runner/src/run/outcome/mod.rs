@@ -136,7 +136,8 @@ impl History {
 }
 
 impl From<Verdict> for Outcome {
-    /// Starts an outcome that [`run_case`](crate::run::run_case) completes with its implementation and test case.
+    /// Starts an outcome that [`run_case`](crate::run::run_case) completes with its implementation
+    /// and test case.
     fn from(verdict: Verdict) -> Self {
         Self::empty("", Needs::Wire, verdict, Duration::ZERO)
     }

@@ -155,8 +155,8 @@ impl UdpPeer {
         self.shared.log.key(self.node()).is_some()
     }
 
-    /// Returns whether the node sent an entry with that message. It waits only for a node with keys,
-    /// which sends the entry right after the message, in a GOSSIP of its own (MGP1-SEA-002).
+    /// Returns whether the node sent an entry with that message. It waits only for a node with
+    /// keys, which sends the entry right after the message, in a GOSSIP of its own (MGP1-SEA-002).
     pub fn wait_for_entry_with(&self, message: &ReceivedDatagram, key: &str) -> bool {
         let follows = |received: &ReceivedDatagram| {
             received.follows(message)

@@ -12,8 +12,8 @@ use crate::oracle::store;
 use crate::spec::message;
 use crate::verdict::CaseError;
 
-/// The start of the `pingId` of every probe that [`UdpPeer::probe_and_wait`] or [`UdpPeer::send_probe`]
-/// sends.
+/// The start of the `pingId` of every probe that [`UdpPeer::probe_and_wait`] or
+/// [`UdpPeer::send_probe`] sends.
 pub(super) const PROBE_PREFIX: &str = "peer-";
 
 impl UdpPeer {
@@ -95,7 +95,8 @@ impl UdpPeer {
         Ok(self.fetch_heartbeats()?.heartbeat(other.address()).is_some())
     }
 
-    /// Requests the entry of one key by SYNC, and returns the prefix for [`UdpPeer::wait_for_entry`].
+    /// Requests the entry of one key by SYNC, and returns the prefix for
+    /// [`UdpPeer::wait_for_entry`].
     pub fn send_entry_request(&self, key: &str) -> String {
         // No other key has such a long prefix in common with this key. Each request uses another
         // length, so that the prefix identifies the response.

@@ -208,7 +208,8 @@ impl<'a> VectorSender<'a> {
                     |it: &ReceivedDatagram| it.kind() == "SYNC" && !sync::is_request(it);
                 Ok(peer.all_received().iter().any(is_response))
             })?;
-            // A node that sends no requests gets no responses in practice, so it may lack the entry.
+            // A node that sends no requests gets no responses in practice, so it may lack the
+            // entry.
             let is_stored = self.member.fetch_entry(&key)?.is_some();
             if is_stored {
                 return sent.check_effect("new entry of this SYNC response", is_stored);
