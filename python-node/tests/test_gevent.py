@@ -26,3 +26,17 @@ STEPS = [
 def test_the_node_works_whenever_gevent_patches(step: int, options: str) -> None:
     lines = ["import gevent.monkey", *STEPS[:step], f"gevent.monkey.patch_all({options})", *STEPS[step:]]
     subprocess.run([sys.executable, "-c", "\n".join(lines)], cwd=NODE, check=True, timeout=60)
+
+
+@pytest.mark.skipif(not find_spec("gevent"), reason="the package gevent is not installed")
+def test_a_slow_import_after_gevent_has_patched_does_not_deadlock_the_process() -> None:
+    lines = [
+        "import sys, time, gevent.monkey",
+        *STEPS[:3],
+        "block, delays = time.sleep, [2]",
+        "gevent.monkey.patch_all()",
+        # The node's thread for seeds wakes while the next module is loading.
+        "sys.addaudithook(lambda event, _: event == 'exec' and delays and block(delays.pop()))",
+        *STEPS[3:],
+    ]
+    subprocess.run([sys.executable, "-c", "\n".join(lines)], cwd=NODE, check=True, timeout=60)
