@@ -9,6 +9,8 @@ from importlib.util import find_spec
 import pytest
 from support import NODE
 
+from mumbai_gossip._runtime.loop import _SHORT_LOOKUP_INTERVAL_SECONDS
+
 STEPS = [
     "from mumbai_gossip import ProductionGossipProtocol",
     "node = ProductionGossipProtocol('a', '127.0.0.1', 0)",
@@ -33,7 +35,7 @@ def test_a_slow_import_after_gevent_has_patched_does_not_deadlock_the_process() 
     lines = [
         "import sys, time, gevent.monkey",
         *STEPS[:3],
-        "block, delays = time.sleep, [2]",
+        f"block, delays = time.sleep, [{2 * _SHORT_LOOKUP_INTERVAL_SECONDS}]",
         "gevent.monkey.patch_all()",
         # The node's thread for seeds wakes while the next module is loading.
         "sys.addaudithook(lambda event, _: event == 'exec' and delays and block(delays.pop()))",
