@@ -151,8 +151,10 @@ def subcommands(text, words):
 @pytest.mark.parametrize("program", [*LANGUAGES, "suite"])
 def test_every_command_keeps_its_flags(release, program):
     def flags(version, *words):
-        for flag in re.findall(OPTION, help_text(version, program, *words), re.MULTILINE):
-            yield " ".join([*words, flag])
+        text = help_text(version, program, *words)
+        # A command must stay listed, or its flags would go unchecked after the next release.
+        for name in (*re.findall(OPTION, text, re.MULTILINE), *subcommands(text, words)):
+            yield " ".join([*words, name])
         for name in subcommands(help_text(release, program, *words), words):
             yield from flags(version, *words, name)
 
