@@ -4,6 +4,7 @@ import fcntl
 import json
 import shutil
 import tomllib
+from hashlib import sha256
 from pathlib import Path
 
 from released_sources import copy_tests, rust_targets_to_run, write_if_changed
@@ -11,6 +12,7 @@ from support import NODE, ROOT, TARGET, run
 from support.releases import RELEASES
 
 PACKAGE = TARGET / "compatibility"
+ROUTER = "examples/fleet/router/src"
 MANIFEST = """
 [workspace]
 
@@ -60,16 +62,32 @@ opt-level = 1
 """
 
 
+def router_target(release):
+    """Returns the name of a release's router. Releases with the same sources share a target."""
+    return "router-" + run("git", "rev-parse", f"{release}:{ROUTER}", cwd=ROOT).stdout[:12]
+
+
+def readme_example(release):
+    [example] = release.code_blocks("rust-node/README.md", "rust")
+    return example
+
+
+def readme_target(release):
+    """Returns the name of a release's README example. Releases with the same text share a target."""
+    return "readme-" + sha256(readme_example(release).encode()).hexdigest()[:12]
+
+
 def released_targets():
-    """Yields the kind, name and source file of every program of the releases."""
+    """Yields the kind, name and source file of every distinct program of the releases."""
     for release in RELEASES:
         tests = copy_tests(release, "rust", PACKAGE / release.name)
         for name in rust_targets_to_run(release):
             file = tests / f"{name}.rs"
             yield "test", f"{name}-{release}", file if file.exists() else tests / name / "main.rs"
-        yield "bin", f"router-{release}", release.source / "examples/fleet/router/src/main.rs"
-        [example] = release.code_blocks("rust-node/README.md", "rust")
-        yield "bin", f"readme-{release}", write_if_changed(PACKAGE / f"readme-{release}.rs", example)
+    for name, release in {router_target(it): it for it in RELEASES}.items():
+        yield "bin", name, release.source / ROUTER / "main.rs"
+    for name, release in {readme_target(it): it for it in RELEASES}.items():
+        yield "bin", name, write_if_changed(PACKAGE / f"{name}.rs", readme_example(release))
 
 
 def compile_all():

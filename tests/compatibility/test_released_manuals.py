@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from rust_programs import readme_target, router_target
 from support import JAR, NODE, PATIENCE, ROOT, SUITE, free_port, get, require, run, wait_until
 from support.releases import CHECKOUT, FIRST, RELEASES, java
 
@@ -67,7 +68,7 @@ def test_the_java_fragments_compile_and_run(release, tmp_path):
 
 
 def test_the_rust_example_reports_the_registration(release, rust_programs):
-    assert run(rust_programs[f"readme-{release}"]).stdout.startswith("service/worli: None -> Some(")
+    assert run(rust_programs[readme_target(release)]).stdout.startswith("service/worli: None -> Some(")
 
 
 @pytest.mark.every_release
@@ -75,7 +76,7 @@ def test_the_fleet_demo_survives_its_failures(release, upgraded, rust_programs):
     skip_if_unchanged(release, lambda version: tree_id(version, "examples/fleet"))
     binaries = upgraded / "target/debug"
     binaries.mkdir(parents=True)
-    (binaries / "fleet-router").symlink_to(rust_programs[f"router-{release}"])
+    (binaries / "fleet-router").symlink_to(rust_programs[router_target(release)])
     (binaries / NODE.name).symlink_to(NODE)
     # The routers use consecutive ports, which are taken from outside the range of `free_port`.
     options = ["--workers", 4, "--port", free_port(), "--gossip-port", 30_100 + 10 * RELEASES.index(release)]
