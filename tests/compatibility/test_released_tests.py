@@ -119,7 +119,6 @@ def test_rust(release, rust_programs, tmp_path, machine_share):
     """These tests cover the library, and the binary with its flags, HTTP API, DNS, `register` and `follow`."""
     suffix = f"-{release}"
     binaries = {name.removesuffix(suffix): path for name, path in rust_programs.items() if name.endswith(suffix)}
-    binaries = {name: path for name, path in binaries.items() if name not in ("router", "readme")}
     if not binaries:
         pytest.skip(NOTHING_TO_RUN)
 
