@@ -32,6 +32,7 @@ COMMITS = (
     "3f27b1404314bd2aed04991a6fc6770b5297a562",
     "a0214a4735d68eee8b518935dd2455a61fb52b67",
     "a47378738f99f7540ad26ea42db496fb3bb0fead",
+    "c30671985cfc8b888d83b159e92246965f4f40e3",
 )
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
