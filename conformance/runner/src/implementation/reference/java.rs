@@ -49,18 +49,29 @@ fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
     let project = build::checkout().map_err(|error| error.to_string())?.join("java-node");
     let target = project.join("target");
     let _lock = build::lock(&target).map_err(|error| error.to_string())?;
-    let jar = target.join("mumbai-gossip-adapter.jar");
+    let jars = ["mumbai-gossip-adapter.jar", "mumbai-gossip.jar"].map(|name| target.join(name));
     let stamp = target.join("mumbai-gossip.sources");
     let sources = hash_sources(&project).map_err(|error| error.to_string())?;
-    if jar.is_file() && std::fs::read_to_string(&stamp).is_ok_and(|built| built == sources) {
-        return Ok(jar);
+    // The stamp covers the jars too, because Maven can replace them with those of other sources.
+    let describe = || hash_files(&project, &jars).map(|jars| format!("{sources} {jars}"));
+    let recorded = std::fs::read_to_string(&stamp).unwrap_or_default();
+    if describe() != Ok(recorded) {
+        jdk.check_compiler().map_err(|error| error.to_string())?;
+        check_maven(jdk, &project)?;
+        eprintln!(
+            "building the Java node with Maven; the first build also downloads its libraries"
+        );
+        // Maven would keep the classes of other sources if those classes are newer than today's sources.
+        for classes in ["classes", "test-classes"] {
+            let _ = std::fs::remove_dir_all(target.join(classes));
+        }
+        package(jdk, &project)?;
+        let built = describe().map_err(|error| error.to_string())?;
+        std::fs::write(&stamp, built)
+            .map_err(|error| BuildError::at(&stamp, &error).to_string())?;
     }
-    jdk.check_compiler().map_err(|error| error.to_string())?;
-    check_maven(jdk, &project)?;
-    eprintln!("building the Java node with Maven; the first build also downloads its libraries");
-    package(jdk, &project)?;
-    std::fs::write(&stamp, sources).map_err(|error| BuildError::at(&stamp, &error).to_string())?;
-    Ok(jar)
+    let [adapter, _] = jars;
+    Ok(adapter)
 }
 
 fn package(jdk: &Jdk, project: &Path) -> Result<(), String> {
@@ -140,10 +151,14 @@ fn hash_sources(project: &Path) -> Result<String, BuildError> {
     collect(&project.join("src/main"), &mut files)?;
     collect(&project.join("src/test/java/mumbai/gossip/adapter"), &mut files)?;
     files.sort();
+    hash_files(project, &files)
+}
+
+fn hash_files(project: &Path, files: &[PathBuf]) -> Result<String, BuildError> {
     let mut hash = Sha256::new();
     for path in files {
-        let content = std::fs::read(&path).map_err(|error| BuildError::at(&path, &error))?;
-        hash.update(path.strip_prefix(project).unwrap_or(&path).to_string_lossy().as_bytes());
+        let content = std::fs::read(path).map_err(|error| BuildError::at(path, &error))?;
+        hash.update(path.strip_prefix(project).unwrap_or(path).to_string_lossy().as_bytes());
         hash.update((content.len() as u64).to_be_bytes());
         hash.update(&content);
     }
