@@ -2,6 +2,8 @@
 # Finds or installs the tools that the steps of .ci/run need.
 
 TARGET=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+# The suite cannot tell its checkout from a target directory in another place.
+if [[ $TARGET != "$(pwd -P)/target" ]]; then export MUMBAI_CONFORMANCE_CHECKOUT=$PWD; fi
 # Binaries that are unpacked or built here instead of being installed on the machine.
 TOOLS=$TARGET/tools
 PATH=$TOOLS:$PATH:/usr/sbin
