@@ -3,14 +3,14 @@
 //!
 //! Filters also match the tags before a name, such as `[jni]` and `[golden fixtures]`.
 //!
-//! If a node's toolchain is missing, its `set-up` test fails with the reason and its other tests
-//! are ignored. `CONFORMANCE_SEED` sets the random seed. Each timeline runs with one random seed
-//! here, and with three in `mumbai-conformance run`.
+//! If a node does not build or start, the first selected test that needs it fails with the reason,
+//! and the later tests are ignored. `CONFORMANCE_SEED` sets the random seed. Each timeline runs with
+//! one random seed here, and with three in `mumbai-conformance run`.
 //!
 //! A skipped case is reported as ignored. If `CONFORMANCE_MAY_SKIP` is set, it fails instead, unless
 //! it matches one of that variable's space-separated patterns.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
@@ -18,24 +18,31 @@ use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use conformance::cases::{self, Case, Needs, Procedure};
 use conformance::checks;
 use conformance::implementation::adapter::preflight;
-use conformance::implementation::{Adapter, Implementation, Transport, built_in};
+use conformance::implementation::reference::Reference;
+use conformance::implementation::{
+    Absent, Adapter, Implementation, NodeSettings, Transport, absent, built_in, test_paths,
+};
 use conformance::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};
 use conformance::report::console;
-use conformance::run::{Outcome, reason_to_skip, run_case, run_udp_case};
+use conformance::run::{Outcome, Results, reason_to_skip, run_case, run_udp_case};
 use conformance::spec::groups;
 use conformance::udp::{Nodes, slowdown};
 use conformance::verdict::Verdict;
 use conformance_allocator as _;
-use libtest_mimic::{Arguments, Completion, Failed, Trial};
+use libtest_mimic::{Arguments, Completion, Failed, FormatSetting, Trial};
+use serde_json::json;
 
 /// Test cases over UDP mostly wait, so one thread for each CPU would be far too few.
 const THREADS: usize = 24;
 /// Test cases that use an adapter keep a CPU busy, so few of them run at once.
 const ADAPTERS_PER_NODE: usize = 2;
 
+const PROPERTIES_ADVICE: &str = "Cargo skips the property tests after a failure. They often show a \
+                                 bug in fewer lines: cargo test -p conformance --test properties";
+
 static SLOWDOWN: LazyLock<u64> = LazyLock::new(slowdown);
-/// The test cases that passed only after a retry. A growing number points to a race.
-static RETRIED: Mutex<Vec<String>> = Mutex::new(Vec::new());
+/// The outcomes that the end of the output sums up: the problems, and the passes after a retry.
+static NOTABLE: Mutex<Vec<Outcome>> = Mutex::new(Vec::new());
 
 fn main() -> ExitCode {
     // libtest-mimic knows only the older spelling of this flag.
@@ -55,45 +62,92 @@ fn main() -> ExitCode {
     let mut cases: Vec<Arc<Case>> = cases.map(Arc::new).collect();
     // The cases that wait start first, so that the other cases can use the CPUs meanwhile.
     cases.sort_by_key(|case| case.needs != Needs::Wire);
-    let subjects: Vec<Arc<Subject>> = built_in().into_iter().map(Subject::new).collect();
-    let mut trials = Vec::new();
+    let present = built_in().into_iter().map(|it| Subject::new(it, OnceLock::new()));
+    let subjects = Vec::from_iter(present.chain(absent().into_iter().map(Subject::absent)));
+    let mut selection = Selection::new(&arguments, &subjects);
     for subject in &subjects {
-        trials.extend([set_up_trial(subject), preflight_trial(subject)].map(|it| (subject, it)));
+        let name = &subject.implementation.name;
+        selection.add(Trial::test(format!("{name}::set-up"), || Ok(())), &[name], Needs::Core);
+        selection.add(preflight_trial(subject), &[name], Needs::Core);
     }
     let nodes = Vec::from_iter(subjects.iter().map(|_| SharedNodes::default()));
     // The implementations take turns, because none of them alone keeps all CPUs busy.
     for case in &cases {
         for (subject, nodes) in subjects.iter().zip(&nodes) {
             if subject.implementation.offers(case.needs) {
-                trials.push((subject, case_trial(subject, nodes, case, seed)));
+                let trial = case_trial(subject, nodes, case, seed);
+                selection.add(trial, &[&subject.implementation.name], case.needs);
             }
         }
     }
     drop(nodes);
-    if let Some(java) = subjects.iter().find(|subject| subject.implementation.name == "java") {
-        trials.extend(interop_trials(java, seed).map(|trial| (java, trial)));
-    }
-    // Build the nodes and measure the load now, before the timing-sensitive cases run.
-    for (subject, trial) in &trials {
-        if !arguments.list && !arguments.is_filtered_out(trial) {
-            subject.prepared();
-        }
-    }
+    interop_trials(seed).for_each(|trial| selection.add(trial, &["rust", "java"], Needs::Wire));
+    // Measure the load now, before the timing-sensitive cases run.
     LazyLock::force(&SLOWDOWN);
-    let trials = trials.into_iter().map(|(_, trial)| trial).collect();
-    let conclusion = libtest_mimic::run(&arguments, trials);
-    if conclusion.num_passed > 0 {
-        let retried = RETRIED.lock().unwrap();
-        println!("test cases of the reference nodes that needed a retry: {}", retried.len());
-        retried.iter().for_each(|line| println!("  {line}"));
+    let conclusion = libtest_mimic::run(&arguments, selection.trials);
+
+    let outcomes = std::mem::take(&mut *NOTABLE.lock().unwrap());
+    let results = Results { outcomes, seed, ..Results::default() };
+    let mut summary = if conclusion.num_passed > 0 { retries(&results) } else { String::new() };
+    if let Some(cause) = console::cause(&results) {
+        summary += &format!("\n{cause}\n{PROPERTIES_ADVICE}\n");
+    }
+    // The reason of a sole failure is already at the end.
+    if conclusion.num_failed > 1 {
+        summary.extend(selection.unreachable.values().map(|why| format!("\n{why}\n")));
+    }
+    match arguments.format {
+        Some(FormatSetting::Json) => eprint!("{summary}"),
+        _ => print!("{summary}"),
     }
     conclusion.exit_code()
 }
 
-fn note_retry(outcome: &Outcome) {
-    if let Some(retry) = &outcome.retry {
-        let line = format!("{}. The first attempt {}.", outcome.title(), retry.first_failure);
-        RETRIED.lock().unwrap().push(line);
+/// Lists the test cases that passed only after a retry. A growing number points to a race.
+fn retries(results: &Results) -> String {
+    let lines = Vec::from_iter(results.retried().map(|(outcome, retry)| {
+        format!("  {}. The first attempt {}.\n", outcome.title(), retry.first_failure)
+    }));
+    let count = lines.len();
+    format!("test cases of the reference nodes that needed a retry: {count}\n{}", lines.concat())
+}
+
+fn note(outcome: &Outcome) {
+    if outcome.is_problem() || outcome.retry.is_some() {
+        NOTABLE.lock().unwrap().push(outcome.clone());
+    }
+}
+
+/// Collects the tests, and makes the command fail if a selected test cannot reach its nodes.
+struct Selection<'a> {
+    arguments: &'a Arguments,
+    subjects: &'a [Arc<Subject>],
+    trials: Vec<Trial>,
+    /// The reason for each node that a selected test cannot reach.
+    unreachable: BTreeMap<&'a str, String>,
+}
+
+impl<'a> Selection<'a> {
+    fn new(arguments: &'a Arguments, subjects: &'a [Arc<Subject>]) -> Self {
+        Self { arguments, subjects, trials: Vec::new(), unreachable: BTreeMap::new() }
+    }
+
+    /// Adds a test of the named nodes. Only the first test that cannot reach a node fails, because
+    /// thousands of equal failures would bury the remedy.
+    fn add(&mut self, trial: Trial, nodes: &[&str], needs: Needs) {
+        let is_selected = !self.arguments.list && !self.arguments.is_filtered_out(&trial);
+        let is_needed = |name| is_selected && (nodes.contains(&name) || nodes == ["mixed"]);
+        let mut needed = self.subjects.iter().filter(|it| is_needed(&*it.implementation.name));
+        let problem = needed.find_map(|it| Some((&it.implementation.name, it.reach(needs).err()?)));
+        let Some((node, problem)) = problem else { return self.trials.push(trial) };
+        let result = if self.unreachable.contains_key(node.as_str()) {
+            Ok(Completion::ignored_with(format!("cannot test {node}; a failed test says why")))
+        } else {
+            let why = format!("cannot test {node}: {problem}");
+            self.unreachable.insert(node, why.clone());
+            Err(why.into())
+        };
+        self.trials.push(Trial::ignorable_test(trial.name(), || result).with_kind(trial.kind()));
     }
 }
 
@@ -101,49 +155,66 @@ fn note_retry(outcome: &Outcome) {
 /// UDP own them, and the last of these tests stops them.
 type SharedNodes = Arc<OnceLock<Result<Nodes, String>>>;
 
+/// A check that runs once, when a selected test first depends on it.
+type Check = OnceLock<Result<(), String>>;
+
 /// An implementation under test, with the adapters that its tests share.
 struct Subject {
     implementation: Implementation,
-    prepared: OnceLock<Result<(), String>>,
+    built: Check,
+    node_starts: Check,
+    adapter_responds: Check,
     /// Starting an adapter for each of thousands of cases would take longer than the cases.
     adapters: [Mutex<Option<Box<dyn Adapter>>>; ADAPTERS_PER_NODE],
     next_adapter: AtomicUsize,
 }
 
 impl Subject {
-    fn new(implementation: Implementation) -> Arc<Self> {
+    fn new(implementation: Implementation, built: Check) -> Arc<Self> {
         Arc::new(Self {
             implementation,
-            prepared: OnceLock::new(),
+            built,
+            node_starts: Check::new(),
+            adapter_responds: Check::new(),
             adapters: Default::default(),
             next_adapter: AtomicUsize::new(0),
         })
     }
 
-    fn prepared(&self) -> &Result<(), String> {
-        self.prepared.get_or_init(|| {
-            let prepared = self.implementation.prepare();
-            if let Err(problem) = &prepared {
-                // A filter may leave out the `set-up` test, so the reason is printed here.
-                eprintln!("{}: {problem}", self.implementation.name);
-            } else if let Some(unavailable) = self.implementation.unavailable_profile() {
-                eprintln!("{}", unavailable.advice);
-            }
-            prepared
-        })
+    /// Stands in for a node that the checkout lacks, so that filters still select its tests.
+    fn absent(Absent { name, why }: Absent) -> Arc<Self> {
+        let rust = built_in().into_iter().find(|it| it.reference == Some(Reference::Rust));
+        Self::new(Implementation { name, ..rust.expect(&why) }, Err(why).into())
     }
 
-    /// Returns a test that is ignored if the implementation could not be set up.
-    fn trial(
-        self: &Arc<Self>,
-        name: String,
-        test: impl FnOnce(&Self) -> Result<Completion, Failed> + Send + 'static,
-    ) -> Trial {
-        let subject = Arc::clone(self);
-        Trial::ignorable_test(name, move || match subject.prepared() {
-            Ok(()) => test(&subject),
-            Err(_) => Ok(Completion::ignored_with("the node could not be set up")),
-        })
+    /// Builds the node, and checks that a test with these needs can reach it.
+    fn reach(&self, needs: Needs) -> Result<(), &String> {
+        self.built.get_or_init(|| self.build()).as_ref()?;
+        let reached = match needs {
+            // Another process can take the port of the first attempt.
+            Needs::Wire => self.node_starts.get_or_init(|| self.start().or_else(|_| self.start())),
+            _ => self.adapter_responds.get_or_init(|| {
+                let hello = self.implementation.adapter()?.request(json!({"op": "hello"}));
+                hello.map(drop).map_err(|error| error.to_string())
+            }),
+        };
+        reached.as_ref().copied()
+    }
+
+    fn build(&self) -> Result<(), String> {
+        self.implementation.prepare()?;
+        if let Some(unavailable) = self.implementation.unavailable_profile() {
+            eprintln!("{}", unavailable.advice);
+        }
+        Ok(())
+    }
+
+    fn start(&self) -> Result<(), String> {
+        if self.implementation.reference == Some(Reference::Rust) {
+            test_paths::find_suite_binary()?;
+        }
+        let nodes = Nodes::with_slowdown(self.implementation.launcher()?.into(), 1);
+        nodes.start(NodeSettings::default()).map(drop).map_err(|error| error.to_string())
     }
 
     fn run_over_udp(&self, case: &Case, nodes: &SharedNodes) -> Result<Outcome, String> {
@@ -167,26 +238,15 @@ impl Subject {
     }
 }
 
-fn set_up_trial(subject: &Arc<Subject>) -> Trial {
-    let subject = Arc::clone(subject);
-    Trial::test(format!("{}::set-up", subject.implementation.name), move || {
-        let advice = "this node was not tested; the reason is printed above the list of tests";
-        subject.prepared().as_ref().copied().map_err(|_| advice.into())
-    })
-}
-
 fn preflight_trial(subject: &Arc<Subject>) -> Trial {
-    subject.trial(format!("{}::adapter-is-sane", subject.implementation.name), |subject| {
-        let mut adapter = match subject.implementation.adapter() {
-            Ok(adapter) => adapter,
-            Err(problem) => return fail_once(problem),
-        };
-        let claimed = preflight::check(adapter.as_mut())?.profiles;
+    let subject = Arc::clone(subject);
+    Trial::test(format!("{}::adapter-is-sane", subject.implementation.name), move || {
+        let claimed = preflight::check(subject.implementation.adapter()?.as_mut())?.profiles;
         let expected = &subject.implementation.profiles;
         if claimed != *expected {
             return Err(format!("the adapter claims {claimed:?} instead of {expected:?}").into());
         }
-        Ok(Completion::Completed)
+        Ok(())
     })
 }
 
@@ -194,7 +254,8 @@ fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, see
     let name = format!("{}::{}::{}", subject.implementation.name, groups::of(&case.id), case.id);
     let (tags, case) = (tags(&subject.implementation, case), Arc::clone(case));
     let nodes = (case.needs == Needs::Wire).then(|| Arc::clone(nodes));
-    let trial = subject.trial(name, move |subject| {
+    let subject = Arc::clone(subject);
+    let trial = Trial::ignorable_test(name, move || {
         if let Some(reason) = case.reason_not_to_apply(&subject.implementation.profiles) {
             return Ok(Completion::ignored_with(reason));
         } else if let Some(reason) = reason_to_skip(&subject.implementation, &case) {
@@ -202,12 +263,9 @@ fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, see
         }
         let outcome = match &nodes {
             Some(nodes) => subject.run_over_udp(&case, nodes)?,
-            None => match subject.run_through_adapter(&case) {
-                Ok(outcome) => outcome,
-                Err(problem) => return fail_once(problem),
-            },
+            None => subject.run_through_adapter(&case)?,
         };
-        note_retry(&outcome);
+        note(&outcome);
         if let Verdict::Skipped(reason) = &outcome.verdict {
             return skip(&case, reason);
         }
@@ -234,16 +292,6 @@ fn tags(implementation: &Implementation, case: &Case) -> Vec<&'static str> {
     tags
 }
 
-/// Fails the first test that gets no adapter for this reason, and ignores the later tests. Thousands
-/// of equal failures would bury the remedy.
-fn fail_once(problem: String) -> Result<Completion, Failed> {
-    static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
-    if REPORTED.lock().unwrap().insert(problem.clone()) {
-        return Err(problem.into());
-    }
-    Ok(Completion::ignored_with("no adapter; a failed test gives the reason"))
-}
-
 fn skip(case: &Case, reason: &str) -> Result<Completion, Failed> {
     match std::env::var("CONFORMANCE_MAY_SKIP") {
         Ok(patterns)
@@ -256,21 +304,21 @@ fn skip(case: &Case, reason: &str) -> Result<Completion, Failed> {
 }
 
 /// Returns one test for each interop scenario, in a cluster of the Rust and the Java node.
-fn interop_trials(java: &Arc<Subject>, seed: u64) -> impl Iterator<Item = Trial> {
+fn interop_trials(seed: u64) -> impl Iterator<Item = Trial> {
     static PAIR: OnceLock<Result<(Vec<Participant>, u64), String>> = OnceLock::new();
     let prepare = move || {
         let pair = built_in().into_iter().filter(|it| ["rust", "java"].contains(&it.name.as_str()));
         Ok((pair.map(Participant::prepare).collect::<Result<_, String>>()?, initial_slowdown()))
     };
     SCENARIOS.iter().map(move |scenario| {
-        java.trial(format!("interop::rust+java::{}", scenario.name), move |_| {
+        Trial::test(format!("interop::rust+java::{}", scenario.name), move || {
             let (pair, slowdown) = PAIR.get_or_init(prepare).as_ref()?;
             let outcome = Lineup::new(pair.iter().collect(), seed, *slowdown).run(scenario);
+            note(&outcome);
             if outcome.verdict != Verdict::Pass {
                 return Err(console::problem(&outcome, seed).unwrap_or(outcome.summary()).into());
             }
-            note_retry(&outcome);
-            Ok(Completion::Completed)
+            Ok(())
         })
     })
 }

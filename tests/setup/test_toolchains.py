@@ -1,14 +1,17 @@
 """The suite finds toolchains on ordinary machines, and says once what is missing without blaming a node."""
 
+import json
 import os
+import re
 import shutil
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
 
-from support import ROOT, SUITE, built, copy_sources, require, run
+from support import JAR, ROOT, SUITE, built, copy_sources, require, run
 
 CODEC_CASE = ["--case", "MGP1-JSN-004/top-level"]
 ENCRYPTED_CASE = ["--case", "MGP1-SEA-011/keys-*"]
@@ -27,6 +30,16 @@ def run_suite(*arguments, suite=SUITE, without=(), **variables):
     )
     print(done.stdout)
     return done.returncode, done.stdout
+
+
+def cargo_test(*arguments, **variables):
+    require("cargo")
+    command = ["cargo", "test", "-p", "conformance", "--test", "conformance", *arguments]
+    return run(*command, cwd=ROOT, status=101, **variables).stdout
+
+
+def last_screen(output):
+    return " ".join(output.splitlines()[-40:])
 
 
 def script(path, text):
@@ -71,15 +84,14 @@ def test_java_home_may_be_a_prefix_with_only_links_to_the_commands_as_homebrew_h
 
 
 def test_a_jvm_that_cannot_be_loaded_fails_one_test_with_a_remedy(tmp_path):
-    require("cargo", "java", "mvn")
+    require("java", "mvn")
     assert run_suite("--impl", "java", *CODEC_CASE)[0] == 0
     # Everything in this JDK works except the library.
     home = Path(shutil.which("java")).resolve().parents[1]
     for name in ("bin", "release"):
         (tmp_path / name).symlink_to(home / name)
     script(tmp_path / "lib/server/libjvm.so", "")
-    command = ["cargo", "test", "-p", "conformance", "--test", "conformance", "jni"]
-    output = run(*command, cwd=ROOT, status=101, JAVA_HOME=str(tmp_path)).stdout
+    output = cargo_test("jni", JAVA_HOME=str(tmp_path))
     assert " 0 passed; 1 failed;" in output
     assert output.count("--no-default-features") == 1
 
@@ -100,24 +112,61 @@ def test_the_java_node_runs_with_the_users_garbage_collector(variable):
     assert status == 0
 
 
-def run_java_node_with(field, directory):
-    """Runs the suite on a copy of the Java node that has one more class, with this field."""
+def test_only_a_jar_of_the_current_sources_is_tested(tmp_path):
     require("java", "mvn")
-    source = copy_sources(directory) / "java-node/src/main/java/mumbai/gossip/Planted.java"
-    source.write_text(f"package mumbai.gossip; class Planted {{ {field} }}")
-    return run_suite("--impl", "java", *CODEC_CASE, MUMBAI_CONFORMANCE_CHECKOUT=str(directory))
+    source = copy_sources(tmp_path) / "java-node/src/main/java/mumbai/gossip/Planted.java"
+    checkout = {"MUMBAI_CONFORMANCE_CHECKOUT": str(tmp_path)}
+
+    def runs_maven():
+        status, output = run_suite("--impl", "java", *CODEC_CASE, **checkout)
+        assert status == 0
+        return "with Maven" in output
+
+    # A warning does not fail the build.
+    source.write_text("package mumbai.gossip; class Planted { java.util.List raw; }")
+    assert [runs_maven(), runs_maven()] == [True, False]
+    with zipfile.ZipFile(tmp_path / "java-node/target/mumbai-gossip.jar", "a") as jar:
+        jar.writestr("from-another-branch", "")
+    assert runs_maven()
+
+    # Maven ignores a change to a file that is older than its class.
+    source.write_text('package mumbai.gossip; class Planted { java.util.List raw; int number = ""; }')
+    os.utime(source, (1, 1))
+    assert run_suite("--impl", "java", *CODEC_CASE, **checkout)[0] == 3
+    output = cargo_test("java::framing", **checkout)
+    for text in (" 0 passed; 1 failed;", "Planted.java", "raw type", "incompatible types"):
+        assert text in last_screen(output)
 
 
-def test_a_warning_of_the_java_compiler_does_not_fail_the_build(tmp_path):
-    status, _ = run_java_node_with("java.util.List raw;", tmp_path)
-    assert status == 0
+@pytest.mark.parametrize("selection", ["python::framing", "python::envelope::MGP1-ENV-001/invalid-options", "mixed::"])
+def test_a_node_that_cannot_start_fails_one_selected_test(selection, tmp_path):
+    copy_sources(tmp_path).joinpath("python-node/mumbai_gossip/__init__.py").write_text("not a program!")
+    (tmp_path / "java-node/target").symlink_to(JAR.parent)
+    output = last_screen(cargo_test(selection, MUMBAI_CONFORMANCE_CHECKOUT=str(tmp_path)))
+    assert " 0 passed; 1 failed;" in output
+    assert "SyntaxError" in output
 
 
-def test_a_failed_java_build_shows_the_warnings_and_errors_of_the_compiler(tmp_path):
-    status, output = run_java_node_with('java.util.List raw; int number = "";', tmp_path)
-    assert status == 3
-    for text in ("Planted.java", "raw type", "incompatible types"):
-        assert text in " ".join(output.split())
+def test_a_missing_node_fails_one_selected_test(tmp_path):
+    shutil.rmtree(copy_sources(tmp_path) / "python-node")
+    assert " 0 passed; 1 failed;" in cargo_test("python::framing", MUMBAI_CONFORMANCE_CHECKOUT=str(tmp_path))
+
+
+def test_only_the_rust_tests_over_udp_need_the_variable_that_names_the_binary():
+    runner = "target.'cfg(unix)'.runner = 'env -u CARGO_BIN_EXE_mumbai-conformance'"
+    output = cargo_test("--config", runner, "rust::framing")
+    assert re.search(r"[1-9]\d* passed; 1 failed;", output)
+    assert "CARGO_BIN_EXE_mumbai-conformance" in last_screen(output)
+
+
+def test_many_failures_end_with_their_cause(tmp_path):
+    source = copy_sources(tmp_path) / "python-node/mumbai_gossip/_wire/message.py"
+    source.write_text(source.read_text().replace("zlib.compress(text)", "zlib.compress(text)[2:]"))
+    arguments, checkout = ["python::leases", "--", "--skip", "udp"], {"MUMBAI_CONFORMANCE_CHECKOUT": str(tmp_path)}
+    output = last_screen(cargo_test(*arguments, **checkout))
+    assert re.search(r"replay .* start with .* MGP1-FRM-001, which \d+ of .* --test properties", output)
+    events = map(json.loads, cargo_test(*arguments, "--format", "json", **checkout).splitlines())
+    assert list(events)[-1]["event"] == "failed"
 
 
 def test_an_old_jdk_is_named_once_and_the_other_nodes_are_still_tested(tmp_path):

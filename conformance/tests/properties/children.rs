@@ -9,7 +9,6 @@ use std::sync::Once;
 use conformance::implementation::command::process_group::Group;
 use conformance::implementation::command::{CommandLine, quote};
 use conformance::implementation::reference::Reference;
-use conformance::implementation::test_paths::suite_binary;
 use conformance::implementation::{Implementation, built_in};
 
 const CLOSE_FILES_AND_RUN: &str = "import os, runpy, sys; os.closerange(3, 16384); \
@@ -34,7 +33,7 @@ pub fn start_helpers() {
         // This can run pip. A test that needs Python reports a failure.
         let _ = Reference::Python.set_up();
         // The first process group starts the watchdog.
-        let mut suite = Command::new(suite_binary());
-        drop(Group::spawn(suite.arg("--version").stdout(Stdio::null())).unwrap());
+        let mut tests = Command::new(std::env::current_exe().unwrap());
+        drop(Group::spawn(tests.arg("--list").stdout(Stdio::null())).unwrap());
     });
 }

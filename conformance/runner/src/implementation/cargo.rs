@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 /// The variables in which Cargo names the suite's binary to an integration test. The package
 /// `conformance-self-tests` builds the copy.
-const BINARY_VARIABLES: [&str; 2] =
+pub(super) const BINARY_VARIABLES: [&str; 2] =
     ["CARGO_BIN_EXE_mumbai-conformance", "CARGO_BIN_EXE_mumbai-conformance-copy"];
 
 /// Returns the workspace in which Cargo has started this process, or else the workspace whose build
@@ -48,12 +48,14 @@ fn is_suite_directory(directory: &Path) -> bool {
     directory.join("case-history.toml").is_file()
 }
 
-/// Returns the suite's binary. In an integration test, Cargo names that binary.
+/// Returns the suite's binary, which is this program unless Cargo names another.
 pub(super) fn suite_binary() -> std::io::Result<PathBuf> {
-    match BINARY_VARIABLES.into_iter().find_map(env::var_os) {
-        Some(binary) if running_workspace().is_some() => Ok(binary.into()),
-        _ => env::current_exe(),
-    }
+    named_binary().map_or_else(env::current_exe, Ok)
+}
+
+/// Returns the binary that Cargo names to an integration test of the suite.
+pub(super) fn named_binary() -> Option<PathBuf> {
+    running_workspace().and(BINARY_VARIABLES.into_iter().find_map(env::var_os)).map(PathBuf::from)
 }
 
 /// Returns the directory of the suite's binary, such as `target/debug`, if Cargo put the binary there.

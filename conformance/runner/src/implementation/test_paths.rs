@@ -16,14 +16,22 @@ pub fn in_checkout(path: &str) -> String {
 
 /// Returns the suite's binary, which Cargo has built for this integration test.
 pub fn suite_binary() -> String {
-    // Otherwise the test would start its own binary.
-    assert!(cargo::running_workspace().is_some(), "{ADVICE}");
-    cargo::suite_binary().expect(ADVICE).display().to_string()
+    find_suite_binary().unwrap_or_else(|problem| panic!("{problem}"))
+}
+
+/// Like [`suite_binary`], but returns the problem instead of panicking.
+pub fn find_suite_binary() -> Result<String, String> {
+    let [variable, in_self_tests] = cargo::BINARY_VARIABLES;
+    let binary = cargo::named_binary().ok_or(format!(
+        "this test needs the variables CARGO_MANIFEST_DIR and {variable} ({in_self_tests} in the \
+         self-tests); {ADVICE}, and without a runner or debugger that drops them"
+    ))?;
+    Ok(binary.display().to_string())
 }
 
 /// Returns `tmp` in the target directory, for files that outlive a test or link to the binary.
 pub fn scratch_directory() -> PathBuf {
-    let binary = PathBuf::from(suite_binary());
+    let binary = cargo::suite_binary().expect(ADVICE);
     let directory = binary.parent().expect(ADVICE).with_file_name("tmp");
     std::fs::create_dir_all(&directory).expect("a writable target directory");
     directory

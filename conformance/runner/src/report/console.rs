@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use console::Style;
 
 use super::block::block;
-use super::cause::second_causes;
+use super::cause::{headlines, second_causes};
 use super::crash::{self, Crash};
 use super::description::{describe, describe_on, heading};
 use super::facts::{self, Depth, clip};
@@ -31,6 +31,12 @@ const MAX_NAMED: usize = 2;
 /// Describes an outcome in full. Returns `None` if the test case passed or was skipped.
 pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
     outcome.is_problem().then(|| describe(outcome, seed, Depth::Full))
+}
+
+/// Describes the problem to start with, and then names the requirements that most failures share.
+pub fn cause(results: &Results) -> Option<String> {
+    let first = describe(problems_of(results).first()?, results.seed, Depth::Normal);
+    Some(first + &Screen::default().fill("", &headlines(results).join("\n")))
 }
 
 /// Renders the whole report for a file or a pipe.
