@@ -9,6 +9,7 @@ use super::edit::Edit;
 use super::spelling::Spelling;
 use crate::oracle::model::Time;
 use crate::read_text;
+use crate::spec::settings;
 
 /// The longest wait, pause or clock step: a year.
 const MAX_TIME: Time = 365 * 86_400_000;
@@ -47,6 +48,12 @@ impl Sequence {
             }
         }
         plain
+    }
+
+    /// Returns the sequence with ordinary settings, unless its extreme settings are its subject.
+    pub(super) fn without_extremes(&self) -> Option<Self> {
+        let config = settings::without_extremes(&self.config).filter(|_| !self.may_be_refused)?;
+        Some(Self { config, ..self.clone() })
     }
 
     /// The contents of the file that replays the sequence.

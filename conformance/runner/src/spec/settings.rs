@@ -1,6 +1,6 @@
 //! What an operator can configure, at the [limits].
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::awkward::{self, depth};
 use super::limits::{self, Limit, MAX_PARAMETER};
@@ -43,9 +43,35 @@ const EXTREME_MINIMUM: [&str; 7] = [
     "lease",
 ];
 
+/// The ranges of these parameters depend on each other, so a default cannot replace one of them.
+const LINKED: [&str; 6] = [
+    "gossipInterval",
+    "suspectTimeout",
+    "failureTimeout",
+    "verifyTimeout",
+    "reconnectInterval",
+    "syncInterval",
+];
+
 /// Returns why a case is skipped if the node refuses this `config`, which names its *extreme*
 /// settings. A node has to accept a `config` without any. `conformance/ADAPTER.md` states the rule.
 pub(crate) fn permitted_refusal(config: &Value) -> Option<String> {
+    let names = extreme_settings(config).into_iter();
+    let settings = Vec::from_iter(names.map(|name| format!("`{name}` of {}", config[name])));
+    let reason = format!("the node refuses an extreme setting: {}", settings.join(" or "));
+    (!settings.is_empty()).then_some(reason)
+}
+
+/// Returns the `config` with defaults in place of its extreme settings, if that makes a difference
+/// and leaves it valid.
+pub(crate) fn without_extremes(config: &Map<String, Value>) -> Option<Map<String, Value>> {
+    let extreme = extreme_settings(&json!(config));
+    let mut ordinary = config.clone();
+    ordinary.retain(|name, _| !extreme.contains(&name.as_str()));
+    (!extreme.is_empty() && !extreme.iter().any(|name| LINKED.contains(name))).then_some(ordinary)
+}
+
+fn extreme_settings(config: &Value) -> Vec<&'static str> {
     let mut extreme = Vec::new();
     for (name, mut range) in limits::PARAMETERS.into_iter().chain([("lease", limits::LEASE)]) {
         let Some(value) = config[name].as_i64() else { continue };
@@ -57,11 +83,10 @@ pub(crate) fn permitted_refusal(config: &Value) -> Option<String> {
         let is_low = value <= range.least + 1 && EXTREME_MINIMUM.contains(&name);
         let is_high = value >= range.most - 1 || value > i64::from(i32::MAX);
         if range.contains(value) && (is_low || is_high) {
-            extreme.push(format!("`{name}` of {value}"));
+            extreme.push(name);
         }
     }
-    let settings = extreme.join(" or ");
-    (!extreme.is_empty()).then(|| format!("the node refuses an extreme setting: {settings}"))
+    extreme
 }
 
 /// The parameter, and the parameters whose range depends on it.

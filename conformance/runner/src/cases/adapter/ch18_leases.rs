@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
+use crate::cases::adapter::shared::timelines::uncompressed_if_possible;
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Needs, declare, noise};
 use crate::implementation::Adapter;
@@ -120,7 +121,7 @@ fn check_single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseE
     let address = format!("[{NETWORK}:7777]:9001");
     let settings = config(json!({
         "nodeId": path("node"), "cluster": cluster, "host": format!("{NETWORK}:6666"),
-        "maxPacketSize": 1_150, "compressionThreshold": 16_384, "seeds": [address],
+        "maxPacketSize": 1_150, "seeds": [address],
     }));
     let empty_entry =
         format!(r#""k":{{"registered":true,"sourceNode":"{id}","timestamp":{LATE},"value":""}}"#);
@@ -128,8 +129,8 @@ fn check_single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseE
     let gossip = json!({"localData": {"k": registration(json!(value), LATE, &id)}});
     let answer = json!({"pingId": {"$pingId": [address, 1]}, "heartbeats": {}});
     let request = json!({"prefix": path("k")[..63], "digests": {}});
-    run_timeline(adapter, "MGP1-SYN-004", &settings, LATE, &[], |runner| {
-        for (kind, data) in [("PONG", answer), ("GOSSIP", gossip), ("SYNC", request)] {
+    let check = |runner: &mut TimelineRunner<'_>| {
+        for (kind, data) in [("PONG", &answer), ("GOSSIP", &gossip), ("SYNC", &request)] {
             let message = json!({
                 "type": kind, "senderId": id, "cluster": cluster, "lease": MAX_INTEGER, "data": data,
             });
@@ -139,5 +140,8 @@ fn check_single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseE
         let response = json!({"type": "SYNC", "data": {"localData": {"k": {"registered": true}}}});
         let expected = json!({"sent": [{"message": response}]});
         runner.play(json!({"at": 100, "requirement": RULE, "expect": expected}))
+    };
+    uncompressed_if_possible(&settings, |settings| {
+        run_timeline(adapter, "MGP1-SYN-004", settings, LATE, &[], check)
     })
 }

@@ -184,6 +184,12 @@ impl Subject<'_> {
         if let End::Violated(finding) = &end {
             played.findings.insert(0, finding.clone());
         }
+        // The refusal of a setting must not hide the bugs that the actions would show.
+        if matches!(end, End::Declined(_))
+            && let Some(ordinary) = sequence.without_extremes()
+        {
+            return self.play_as(implemented, &ordinary, detail);
+        }
         Trial { played, end }
     }
 

@@ -8,6 +8,7 @@ use std::collections::btree_map::{BTreeMap, Entry};
 
 use serde_json::{Map, Value, json};
 
+use crate::cases::adapter::shared::timelines::uncompressed_if_possible;
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Declaration, Needs, declare, noise};
 use crate::checks::expect;
@@ -48,14 +49,14 @@ fn case(declaration: Declaration, seed: Seed, settings: Value) -> Case {
         Some(size) => ("MGP1-FRM-002", size as usize),
         None => ("MGP1-NET-005", SAFE_PACKET.size()),
     };
-    let mut settings = config(settings);
-    // Compression would hide a few bytes too many.
-    settings.insert("compressionThreshold".to_owned(), json!(TEXT.most));
+    let settings = config(settings);
     let text = noise(&mut seed.rng("packing"), TEXT.size());
-    let packing = Packing { rule, limit, settings, text };
     declaration.through_adapter(Needs::Core, move |adapter| {
-        packing.check_largest_entries(adapter)?;
-        if limit < TEXT.size() { packing.check_heartbeats(adapter) } else { Ok(()) }
+        uncompressed_if_possible(&settings, |settings| {
+            let packing = Packing { rule, limit, settings: settings.clone(), text: text.clone() };
+            packing.check_largest_entries(adapter)?;
+            if limit < TEXT.size() { packing.check_heartbeats(adapter) } else { Ok(()) }
+        })
     })
 }
 

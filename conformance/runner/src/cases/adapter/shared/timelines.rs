@@ -4,6 +4,7 @@ use serde_json::{Map, Value, json};
 
 use crate::implementation::Adapter;
 use crate::spec::fixtures::one_peer;
+use crate::spec::limits::TEXT;
 use crate::spec::message;
 use crate::verdict::CaseError;
 use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
@@ -30,6 +31,20 @@ pub(crate) fn watch_gossips(
         runner.expect(expected).that(gossips.len() >= 20, format!("{} in 30 s", gossips.len()))
     })?;
     Ok(gossips)
+}
+
+/// Runs a check on a node that never compresses, because compression can hide a few bytes too many.
+/// That setting is extreme, so a node that refuses it gets the check with its default instead.
+pub(crate) fn uncompressed_if_possible(
+    settings: &Map<String, Value>,
+    mut check: impl FnMut(&Map<String, Value>) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
+    let mut extreme = settings.clone();
+    extreme.insert("compressionThreshold".to_owned(), json!(TEXT.most));
+    match check(&extreme) {
+        Err(CaseError::Adapter(error)) if error.is_refused_config() => check(settings),
+        result => result,
+    }
 }
 
 /// The first peer sends a GOSSIP with `data` as its `localData`.
