@@ -4,6 +4,7 @@ mod command;
 mod generator;
 mod verdicts;
 
+use std::path::Path;
 use std::process::Command;
 
 use conformance::implementation::adapter::in_process::RustInProcess;
@@ -231,7 +232,8 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 13] = [
+    let saved: [(&str, &[&str]); 14] = [
+        ("expired-entry-is-valid-again", &["forgets a recent entry once it has expired"]),
         (
             "registration-is-evicted-twice",
             &[
@@ -280,49 +282,74 @@ fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
         ("rewrite-and-renewal-in-one-step", &["repairs its registrations as soon as *"]),
     ];
     for (name, variants) in saved {
-        replay_on_variants(name, variants, None);
+        replay_on_variants(name, variants, "");
     }
 }
 
-/// Requires that a saved sequence passes on a node with these variants. `script` replaces its adapter.
-fn replay_on_variants(name: &str, variants: &[&str], script: Option<&str>) {
+/// Requires that a saved sequence passes on a node with these variants, after the Python statements
+/// in `change`.
+fn replay_on_variants(name: &str, variants: &[&str], change: &str) {
     let directory = tempfile::tempdir().unwrap();
-    let suite = |arguments: &[&str]| {
-        let mut command = Command::new(suite_binary());
-        let output = command.args(arguments).current_dir(&directory).output().unwrap();
-        assert!(output.status.success(), "{name}: {output:?}");
-        String::from_utf8(output.stdout).unwrap()
-    };
-    let mut write = vec!["audit", "--variants", "--write", "."];
-    write.extend(variants.iter().flat_map(|variant| ["--variant", variant]));
-    assert_eq!(suite(&write).lines().count(), 1, "{name} needs one node with all its variants");
-    let file = in_checkout(&format!("conformance/self-tests/tests/suite/sequences/{name}.json"));
-    let mut adapter = "1/python-node/adapter.py";
-    if let Some(script) = script {
-        adapter = "1/python-node/changed.py";
-        std::fs::write(directory.path().join(adapter), script).unwrap();
-    }
-    // The written implementation file calls `python3`, which may be too old.
-    let adapter = crate::python::python(adapter);
-    let replay = suite(&["sequences", "--replay", &file, "--adapter", &adapter]);
-    assert!(replay.ends_with("The model found nothing.\n"), "{name}: {replay}");
+    let mut write = Command::new(suite_binary());
+    write.args(["audit", "--variants", "--write"]).arg(directory.path());
+    write.args(variants.iter().flat_map(|variant| ["--variant", variant]));
+    let nodes = String::from_utf8(write.output().unwrap().stdout).unwrap();
+    assert_eq!(nodes.lines().count(), 1, "{name} needs one node with all its variants");
+    let output = replay(name, &directory.path().join("1/python-node"), change);
+    assert!(output.ends_with(NOTHING_FOUND), "{name}: {output}");
 }
 
-/// The Python adapter, with a node that checks its timers before each datagram. The permitted variant
-/// checks them after each datagram too, which leaves nothing due for the next datagram.
+const NOTHING_FOUND: &str = "The model found nothing.\n";
+
+/// Returns the output of a saved sequence on the Python node in `node`, after the statements in
+/// `change`.
+fn replay(name: &str, node: &Path, change: &str) -> String {
+    let directory = tempfile::tempdir().unwrap();
+    let serve = "adapter.serve(sys.stdin.buffer, sys.stdout.buffer)";
+    let script = format!("import sys, adapter\n{change}\n{serve}");
+    std::fs::write(directory.path().join("changed.py"), script).unwrap();
+    let file = in_checkout(&format!("conformance/self-tests/tests/suite/sequences/{name}.json"));
+    let output = Command::new(suite_binary())
+        .args(["sequences", "--replay", &file, "--adapter", &crate::python::python("changed.py")])
+        .env("PYTHONPATH", node)
+        .current_dir(&directory)
+        .output();
+    String::from_utf8(output.unwrap().stdout).unwrap()
+}
+
+/// Lets the node check its timers before each datagram, twice because a death can make a removal
+/// due. The permitted variant checks them after each datagram too, which leaves nothing due.
 const TIMERS_FIRST: &str = "
-import sys, adapter
 from mumbai_gossip._protocol.machine import Machine, tick
 def timers_first(self, now, source, datagram, receive=Machine.receive):
     tick._check(self._begin_step(now))
+    tick._check(self._node)
     self._finish_step()
     return receive(self, now, source, datagram)
 Machine.receive = timers_first
-adapter.serve(sys.stdin.buffer, sys.stdout.buffer)
 ";
+
+#[test]
+fn a_python_node_may_remove_a_member_just_before_its_answer() {
+    let node = in_checkout("python-node");
+    let output = replay("member-is-removed-as-it-answers", node.as_ref(), TIMERS_FIRST);
+    assert!(output.ends_with(NOTHING_FOUND), "{output}");
+}
+
+#[test]
+fn a_stopping_python_node_may_not_send_a_deleted_value_in_place_of_its_recent_tombstone() {
+    let repeats_old_writes = "
+import inspect
+from mumbai_gossip._protocol.machine import shutdown
+source = inspect.getsource(shutdown).replace('node.store.get(entry.key) is entry and ', '')
+exec(source, vars(shutdown))";
+    let node = in_checkout("python-node");
+    let output = replay("tombstone-is-recent-while-stopping", node.as_ref(), repeats_old_writes);
+    assert!(output.contains("MGP1-DIS-002/recent"), "{output}");
+}
 
 #[test]
 fn a_python_node_may_send_its_own_deletion_that_the_same_step_replaces() {
     let variants = ["gives up a registration that it has evicted"];
-    replay_on_variants("early-deletion-is-replaced", &variants, Some(TIMERS_FIRST));
+    replay_on_variants("early-deletion-is-replaced", &variants, TIMERS_FIRST);
 }

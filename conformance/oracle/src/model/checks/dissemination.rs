@@ -176,9 +176,12 @@ fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer
         has_room_for_all(node, message) && !RECENT_AGAIN.allows(node.leaving.is_stopping());
     let one_fits = message.entries.is_empty()
         && missing.iter().any(|entry| fits(node.config(), message, entries_size([*entry])));
+    // A lack of room does not explain a losing version of the key.
+    let has_loser = missing.iter().any(|entry| message.entries.contains_key(&*entry.key));
+    let may_lack_room = ANY_SELECTION.allows(!all_fit && !one_fits && !has_loser);
     let keys = Vec::from_iter(missing.iter().map(|entry| &*entry.key));
     let name = if is_answer { "LIV-002/recent" } else { "DIS-002/recent" };
-    require!(ledger, name => missing.is_empty() || ANY_SELECTION.allows(!all_fit && !one_fits),
+    require!(ledger, name => missing.is_empty() || may_lack_room,
         expected "the recent entries that fit", got "a message without {keys:?}");
     Ok(())
 }

@@ -84,11 +84,16 @@ impl Gossip {
     }
 
     /// Stops demanding the broadcast of keys whose entries the node has dropped, or that have
-    /// expired.
+    /// expired. An expired entry need not be repeated either, even if the clock is set back later.
     pub fn waive_dropped(&mut self, me: &Me, actual: &Entries) {
+        let is_expired = |entry: &Stored| OMIT_EXPIRED.allows(me.is_expired(entry));
         for (key, queued) in &mut self.queue {
-            let is_gone = |held| OMIT_EXPIRED.allows(me.is_expired(held));
-            queued.due.take_if(|_| actual.get(key).is_none_or(is_gone));
+            queued.due.take_if(|_| actual.get(key).is_none_or(is_expired));
+        }
+        for recent in self.recent.values_mut() {
+            if recent.repeat == Duty::Must && is_expired(&recent.entry) {
+                recent.repeat = Duty::May;
+            }
         }
     }
 

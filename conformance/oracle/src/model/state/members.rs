@@ -113,6 +113,12 @@ impl Member {
             || self.unverified.is_some_and(|it| me.now() - it.min >= me.config().verify_timeout)
     }
 
+    /// Whether the node's timers may remove the member now.
+    pub fn may_be_removed(&self, me: &Me) -> bool {
+        let dead_for = if self.is_live() { 0 } else { me.now() - self.since };
+        (!self.is_live() || self.may_die(me)) && dead_for >= me.config().dead_retention
+    }
+
     /// Whether the member sent a message from another source address within the last `silence`
     /// milliseconds, not counting pauses.
     pub fn is_relocated_within(&self, me: &Me, silence: Time) -> bool {

@@ -6,7 +6,7 @@ use super::me::Me;
 use super::members::{Member, Members};
 use crate::model::duty::Duty;
 use crate::model::finding::Name;
-use crate::model::freedoms::{LATE_STATE, NEEDLESS_PREFERENCE, SHORT_QUEUE};
+use crate::model::freedoms::{LATE_STATE, NEEDLESS_PREFERENCE, SHORT_QUEUE, TIMERS_FIRST};
 use crate::model::observation::Status;
 use crate::model::time::{NEVER, Span, Time};
 
@@ -45,6 +45,8 @@ impl Triggers {
     pub fn note_answer(&mut self, me: &Me, members: &Members, address: &str, new: &Member) {
         let (duty, check) = match members.get(address) {
             None => (members.is_oldest(me, new), OLDEST),
+            // The node may have removed the member just now, which makes it a new member.
+            Some(old) if TIMERS_FIRST.allows(old.may_be_removed(me)) => (Duty::May, OLDEST),
             Some(old) if old.status == Status::Dead => (Duty::Must, "REC-001/returned"),
             Some(old) if old.status == Status::Suspect => (Duty::Must, "REC-009/returned"),
             Some(old) if LATE_STATE.allows(old.may_be_suspect(me)) => {
