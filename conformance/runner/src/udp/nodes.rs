@@ -10,6 +10,7 @@ use std::time::Duration;
 use super::blockers::{Blockers, Scope};
 use super::timeouts::slowdown;
 use super::{LOCALHOST, Timeout, TrafficCheckers, checker};
+use crate::implementation::command::tail::LineCounter;
 use crate::implementation::node::Exit;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
@@ -58,6 +59,13 @@ impl Node {
     /// Its process.
     pub fn process(&self) -> MutexGuard<'_, Box<dyn NodeProcess>> {
         lock(&self.process)
+    }
+
+    /// Counts the matching lines that the node writes from now on.
+    pub(crate) fn count_lines(&self, is_match: fn(&str) -> bool) -> LineCounter {
+        let counter = LineCounter::new(is_match);
+        self.process().report_lines_to(&counter);
+        counter
     }
 
     /// The settings with which it was started.

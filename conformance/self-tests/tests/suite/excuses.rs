@@ -29,8 +29,8 @@ runpy.run_module('mumbai_gossip', run_name='__main__')
 ";
 
 /// Runs the suite with these options on the changed node, which also gets these flags. Requires an
-/// exit status, and returns the outcomes.
-fn outcomes(change: &str, options: &str, flags: &str, status: i32) -> Vec<Value> {
+/// exit status, and returns the report.
+fn report(change: &str, options: &str, flags: &str, status: i32) -> Value {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("node.py"), NODE).unwrap();
     let usual = "node.py run --id {id} --host {host} --port {port} --seed {seed} \
@@ -47,8 +47,24 @@ fn outcomes(change: &str, options: &str, flags: &str, status: i32) -> Vec<Value>
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(status), "{}", String::from_utf8_lossy(&output.stderr));
-    let report: Value = serde_json::from_slice(&output.stdout).unwrap();
-    report["outcomes"].as_array().unwrap().clone()
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
+fn outcomes(change: &str, options: &str, flags: &str, status: i32) -> Vec<Value> {
+    report(change, options, flags, status)["outcomes"].as_array().unwrap().clone()
+}
+
+#[test]
+fn a_python_node_that_logs_all_the_time_passes_with_a_notice() {
+    let talks = "import threading
+def talk():
+    for _ in range(1200): time.sleep(0.1); print('status', flush=True)
+threading.Thread(target=talk, daemon=True).start()
+runpy.run_module('mumbai_gossip', run_name='__main__')";
+    let flags = "--key-file {key_file} --plain {plain}";
+    let report =
+        report(talks, "--strict --profile core,sealed --case MGP1-SEA-017/warning", flags, 0);
+    assert!(report["warnings"].to_string().contains("could not tell"), "{}", report["warnings"]);
 }
 
 #[test]

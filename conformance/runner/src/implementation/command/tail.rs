@@ -1,13 +1,15 @@
-//! Keeps the first and last lines of a process's output, for reports and error messages.
+//! Reads a process's output. Checks see every line, and reports get the first and last lines.
 
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use crate::implementation::shortage;
 use crate::lock;
 use crate::oracle::sealed::without_keys;
+use crate::spec::limits::KEY_DIGITS;
 
 /// How many lines are kept of each stream. A case can go on long after its failure.
 const KEPT_LINES: usize = 10_000;
@@ -30,6 +32,24 @@ const LINE_BYTES: usize = 400;
 /// stream open.
 const END_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// Counts the matching lines of the streams that [report to it](Tail::report_to). Clones share the
+/// count.
+#[derive(Clone)]
+pub struct LineCounter {
+    is_match: fn(&str) -> bool,
+    count: Arc<AtomicUsize>,
+}
+
+impl LineCounter {
+    pub(crate) fn new(is_match: fn(&str) -> bool) -> Self {
+        Self { is_match, count: Arc::default() }
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.count.load(Ordering::Relaxed)
+    }
+}
+
 /// The last lines of an output stream. Clones read the same stream.
 #[derive(Clone, Default)]
 pub struct Tail(Arc<Mutex<KeptLines>>);
@@ -42,6 +62,8 @@ struct KeptLines {
     /// The number of lines so far, including those that were dropped.
     count: u64,
     is_open: bool,
+    has_had_key: bool,
+    counters: Vec<LineCounter>,
 }
 
 impl KeptLines {
@@ -85,11 +107,19 @@ impl Tail {
             let mut reader = BufReader::new(stream);
             let mut line = Vec::new();
             // A longer line becomes several lines.
-            while let Ok(1..) = {
-                line.clear();
+            while let Ok(read) =
                 reader.by_ref().take(LINE_BYTES as u64).read_until(b'\n', &mut line)
-            } {
-                tail.push(without_keys(String::from_utf8_lossy(&line).trim_end()));
+                && !line.is_empty()
+            {
+                let whole = String::from_utf8_lossy(&line).into_owned();
+                let mut text = without_keys(&whole);
+                tail.kept().has_had_key |= text != whole;
+                // The digits before a cut can be the start of a key, so they go into the next part.
+                let most = if read == LINE_BYTES { KEY_DIGITS.size() } else { 0 };
+                let digits =
+                    text.bytes().rev().take(most).take_while(u8::is_ascii_hexdigit).count();
+                line = text.split_off(text.len() - digits).into_bytes();
+                tail.push(text.trim_end().to_owned());
             }
             tail.kept().is_open = false;
         });
@@ -102,6 +132,9 @@ impl Tail {
     fn push(&self, line: String) {
         let mut kept = self.kept();
         kept.count += 1;
+        for counter in kept.counters.iter().filter(|it| (it.is_match)(&line)) {
+            counter.count.fetch_add(1, Ordering::Relaxed);
+        }
         if kept.first.len() < FIRST_LINES {
             return kept.first.push((Instant::now(), line));
         }
@@ -109,6 +142,16 @@ impl Tail {
             kept.lines.pop_front();
         }
         kept.lines.push_back((Instant::now(), line));
+    }
+
+    /// Shows each further line to the counter.
+    pub(crate) fn report_to(&self, counter: &LineCounter) {
+        self.kept().counters.push(counter.clone());
+    }
+
+    /// Returns whether any line so far has had one of the suite's encryption keys.
+    pub(crate) fn has_had_key(&self) -> bool {
+        self.kept().has_had_key
     }
 
     /// Waits a short time for the end of the stream, after the process has ended.
@@ -194,6 +237,21 @@ mod tests {
                 message.unwrap().replace('\n', " "),
                 "0 1 2 3 4 … 51 52 53 54 55 56 57 58 59"
             );
+        }
+    }
+
+    #[test]
+    fn a_key_is_found_and_hidden_anywhere_in_a_long_log() {
+        let key = crate::oracle::sealed::key_line(0);
+        for indent in [0, LINE_BYTES - 64, LINE_BYTES - 63, LINE_BYTES - 1] {
+            let (tail, hidden) = (Tail::default(), LineCounter::new(|it| it.contains("[key]")));
+            tail.report_to(&hidden);
+            let log = format!("{0}{1}{key}{0}", "x\n".repeat(KEPT_LINES), "x".repeat(indent));
+            tail.follow(Some(std::io::Cursor::new(log)));
+            while tail.kept().is_open {
+                tail.settle();
+            }
+            assert!(tail.has_had_key() && hidden.count() == 1, "{indent}");
         }
     }
 

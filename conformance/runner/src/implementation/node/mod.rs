@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::implementation::command::tail::LineCounter;
 use crate::oracle::{Keyring, Plain};
 use crate::spec::parameters::scaled;
 use crate::spec::settings::permitted_refusal;
@@ -323,6 +324,12 @@ pub trait NodeProcess: Send {
     fn go_on(&mut self) {}
     /// Returns the node's recent output for a message, or a sentence that says there is none.
     fn log_tail(&self) -> String;
+    /// Shows each further line of the node's output to the counter.
+    fn report_lines_to(&self, _counter: &LineCounter) {}
+    /// Returns whether the node has written one of the suite's encryption keys.
+    fn has_logged_key(&self) -> bool {
+        false
+    }
     /// Returns the first and last lines of the node's output, if it wrote anything.
     fn log(&self) -> Option<String> {
         None

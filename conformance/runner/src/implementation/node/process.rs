@@ -16,7 +16,7 @@ use crate::implementation::command::process_group::Group;
 use crate::implementation::command::reach::LEAVE_TIMEOUT;
 use crate::implementation::command::reach::{Reach, SharedReach};
 use crate::implementation::command::subject::Subject;
-use crate::implementation::command::tail::{self, Tail};
+use crate::implementation::command::tail::{self, LineCounter, Tail};
 use crate::implementation::command::template::TemplateError;
 use crate::implementation::command::{CommandLine, show};
 use crate::implementation::shortage::{self, Shortage};
@@ -467,6 +467,15 @@ impl NodeProcess for LaunchedProcess {
         self.is_told_to_exit()
             && !self.is_running()
             && (0..ATTEMPTS).any(|_| answers_now(&self.settings))
+    }
+
+    fn report_lines_to(&self, counter: &LineCounter) {
+        self.output.report_to(counter);
+        self.errors.report_to(counter);
+    }
+
+    fn has_logged_key(&self) -> bool {
+        self.output.has_had_key() || self.errors.has_had_key()
     }
 
     fn log(&self) -> Option<String> {

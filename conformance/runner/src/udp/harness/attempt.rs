@@ -9,7 +9,6 @@ use crate::checks::{self, CheckedRequirements};
 use crate::implementation::node::exit::{Exit, ExitKind};
 use crate::implementation::shortage::Shortage;
 use crate::lock;
-use crate::oracle::sealed;
 use crate::udp::blockers::Scope;
 use crate::udp::datagram_log::violation_of_any_sender;
 use crate::udp::reporting::invalid_reply_to;
@@ -145,9 +144,8 @@ impl UdpHarness<'_> {
         let has_own_crash = own.iter().any(|node| node.process().has_crashed())
             || lock(&self.failed_starts).iter().any(|exit| exit.is_crash());
         attempt.is_crash_shared = attempt.ended.is_some() && !has_own_crash;
-        attempt.has_written_key = used.iter().any(|node| {
-            node.key_file.is_some() && node.process().log_tail().contains(sealed::HIDDEN_KEY)
-        });
+        attempt.has_written_key =
+            used.iter().any(|node| node.key_file.is_some() && node.process().has_logged_key());
     }
 
     fn fatal_shortage(&self) -> Option<Shortage> {

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
+use crate::cases::udp::shared::members::check_stayed_alive;
 use crate::cases::udp::shared::timing::{HOUR, delay_by_pauses, latest_time};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
@@ -29,13 +30,16 @@ fn signs_of_life() -> Case {
         "ignores a sign of life, or counts a message that is none",
     )
     .also(&["MGP1-LIV-006", "MGP1-LIV-008", "MGP1-MSG-003"]);
-    case.over_udp(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.uncrowded_node()?;
         let signs = Signs::join(harness, &node)?;
         signs.watcher.wait_until_handled();
         harness.in_any_order(|| signs.check_valid_signs_count(node.timing))?;
-        signs.check_invalid_signs_do_not_count()
-    })
+        signs.check_invalid_signs_do_not_count()?;
+        // This member answers, so it would return from DEAD between two reads.
+        let after = "copies of an old GOSSIP";
+        check_stayed_alive(harness, "MGP1-LIV-011", &signs.watcher, [&signs.present], after)
+    }))
 }
 
 /// Members of which the node hears in different ways. Only `watcher` and `present` answer probes.
@@ -156,8 +160,11 @@ fn leave_and_restart() -> Case {
         let node = harness.uncrowded_node()?;
         let watcher = harness.join_member("watcher", &node)?;
         for departure in [Departure::Leave, Departure::Restart] {
-            check_answering_member_stays(harness, &node, &watcher, departure)?;
+            let present = check_member_is_probed(harness, &node, departure)?;
+            // This takes until the `verifyTimeout` of `present` would have expired too.
             check_silent_member_dies(harness, &node, &watcher, departure)?;
+            let after = format!("its answer to the probe for {}", departure.name());
+            check_stayed_alive(harness, "MGP1-LIV-011", &watcher, [&present], &after)?;
         }
         Ok(())
     })
@@ -189,12 +196,12 @@ impl Departure {
     }
 }
 
-fn check_answering_member_stays(
+/// Returns a member that has announced its departure, but has answered the probe for it.
+fn check_member_is_probed(
     harness: &UdpHarness<'_>,
     node: &Node,
-    watcher: &UdpPeer,
     departure: Departure,
-) -> Result<(), CaseError> {
+) -> Result<UdpPeer, CaseError> {
     let present = harness.join_member("present", node)?;
     let event = departure.name();
     let seen = present.received_count();
@@ -203,10 +210,7 @@ fn check_answering_member_stays(
     expect("MGP1-LIV-010", format!("a probe to a member after {event}"))
         .showing(&present)
         .some(probe, "no probe")?;
-    harness.join(&present)?;
-    let is_alive = watcher.poll_until(|| watcher.ask_if_alive(&present), |is_alive| *is_alive)?;
-    expect("MGP1-LIV-011", format!("a member that answers after {event} to stay ALIVE"))
-        .that(is_alive, "no heartbeat of it")
+    Ok(present)
 }
 
 fn check_silent_member_dies(
@@ -259,23 +263,15 @@ fn check_silent_member_dies(
 /// Members that share an id, with each other or with the node, must stay ALIVE while they answer.
 fn same_id() -> Case {
     let case = declare("MGP1-LIV-011/same-id", "replaces a member by another one with the same id");
-    case.over_udp(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.uncrowded_node()?;
         let watcher = harness.join_member("watcher", &node)?;
         // The last member has the id of the node itself.
         let twins = harness.join_members(&["twin", "twin", "iut"], &node)?;
         harness.sleep_ms(node.timing.failure_timeout + node.timing.gossip_interval);
-        let are_alive = harness.wait_until(|| {
-            // On a busy machine, a late answer can make a member DEAD. A GOSSIP lets it join again.
-            for twin in &twins {
-                twin.ask_if_member()?;
-            }
-            let answer = watcher.fetch_heartbeats()?;
-            Ok(twins.iter().all(|twin| answer.heartbeat(twin.address()).is_some()))
-        })?;
-        let expected = "members with one id and different addresses to stay ALIVE";
-        expect("MGP1-LIV-011", expected).that(are_alive, "never a heartbeat of all")
-    })
+        let after = "another address has answered with its id";
+        check_stayed_alive(harness, "MGP1-LIV-011", &watcher, &twins, after)
+    }))
 }
 
 /// Pauses the node's process for twice `failureTimeout`. A correct node does not count the pause,

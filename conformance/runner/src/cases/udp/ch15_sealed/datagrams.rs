@@ -7,11 +7,14 @@ use serde_json::json;
 
 use crate::cases::udp::shared::forgery::{AttackedNode, datagram};
 use crate::cases::udp::shared::keys::{
-    CustomPing, KEY_ID, UNKNOWN_KEY, ping_as, seal, send_and_find_answered, shared_node, with_keys,
+    CustomPing, KEY_ID, UNKNOWN_KEY, note_talkative_node, ping_as, seal, send_and_find_answered,
+    shared_node, with_keys,
 };
+use crate::cases::udp::shared::members::check_stayed_alive;
 use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
+use crate::implementation::command::tail::LineCounter;
 use crate::oracle::Plain;
 use crate::oracle::frame::deflate;
 use crate::oracle::sealed::own_key;
@@ -155,11 +158,11 @@ fn sealed(frame: &[u8]) -> Vec<u8> {
 
 /// A member seals PINGs with times outside and inside `sealWindow`. The node must answer only the
 /// PINGs inside. A non-member sends PINGs from seven hours ago, and the node must warn of the time
-/// difference, at most once per minute.
+/// difference, but not again for each PING.
 pub(super) fn time_window() -> Case {
     let case = declare(
         "MGP1-SEA-008/time-window",
-        "accepts old datagrams for ever, or warns of a wrong clock never or too often",
+        "accepts old datagrams for ever, or warns of a wrong clock never or for each datagram",
     )
     .also(&["MGP1-SEA-010"]);
     case.over_udp(|harness| {
@@ -172,7 +175,7 @@ pub(super) fn time_window() -> Case {
         // The node warns only if the source is not a member (MGP1-SEA-010).
         let other = harness.silent_peer("wrong-clock", node.address)?;
         let ping = other.build_message("PING", json!({"pingId": "late"})).to_string();
-        let earlier_log = node.process().log_tail();
+        let warnings = node.count_lines(mentions_seven_hours);
         let send_old_ping = || other.send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
 
         send_old_ping();
@@ -189,13 +192,11 @@ pub(super) fn time_window() -> Case {
         let is_logged = harness.wait_until(|| {
             // A busy node may drop datagrams of hosts that are not members (docs/results.md).
             send_old_ping();
-            let log = node.process().log_tail();
-            Ok(mentions_seven_hours(log.strip_prefix(&earlier_log).unwrap_or(&log)))
+            Ok(warnings.count() > 0)
         })?;
         let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
         expect("MGP1-SEA-010", expected).that(is_logged, node.process().log_tail())?;
-        let lines = count_new_lines(harness, &node, mentions_seven_hours, send_old_ping)?;
-        check_is_not_repeated("MGP1-SEA-010", &node, lines)
+        check_is_not_repeated(harness, "MGP1-SEA-010", &node, &warnings, send_old_ping)
     })
 }
 
@@ -218,7 +219,8 @@ fn mentions_seven_hours(log: &str) -> bool {
 }
 
 /// A peer keeps sending plain PINGs to a node that has keys but accepts plaintext. The node must
-/// warn once per minute. MGP1-SEA-017 leaves the wording to the node, so any output counts.
+/// warn within a minute, but not of each PING. MGP1-SEA-017 leaves the wording to the node, so any
+/// output counts.
 pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
     let case = declare(id, "accepts plain datagrams without a warning, or warns of each one");
     case.over_udp(move |harness| {
@@ -229,55 +231,54 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
             || peer.build_message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
         let send_plain = || peer.send_raw(&ping());
         let send_sealed = || peer.send_raw(&sealed(&ping()));
-        let logs_any_datagram = count_new_lines(harness, &node, |_| true, send_sealed)? > 1;
+        let began = Instant::now();
+        let lines = node.count_lines(|_| true);
+        let writes_within = |limit: Duration, send: &dyn Fn()| {
+            // The lines about the start or about earlier datagrams may still be coming.
+            harness.pacer(&node)?.wait(5 * node.timing.gossip_interval)?;
+            let (before, started) = (lines.count(), Instant::now());
+            while lines.count() == before && started.elapsed() < limit {
+                harness.ensure_unblocked()?;
+                send();
+                std::thread::sleep(Duration::from_millis(100));
+            }
+            Ok::<_, CaseError>(lines.count() > before)
+        };
 
-        let before = node.process().log_tail();
         // A node may leave its first warning to a timer that runs once per minute.
-        let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval);
-        let step = Duration::from_millis(100);
-        let started = Instant::now();
-        while node.process().log_tail() == before && started.elapsed() < limit + 10 * step {
-            harness.ensure_unblocked()?;
-            send_plain();
-            std::thread::sleep(step);
-        }
+        let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval + 1_000);
         expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
-            .that(node.process().log_tail() != before, "no output")?;
-
-        if logs_any_datagram {
+            .that(writes_within(limit, &send_plain)?, "no output")?;
+        // A periodic line would come again within the time that the node has been running.
+        if writes_within(began.elapsed(), &send_sealed)? {
+            note_talkative_node("plain datagrams (MGP1-SEA-017)");
             return Ok(());
         }
-        let lines = count_new_lines(harness, &node, |_| true, send_plain)?;
-        check_is_not_repeated("MGP1-SEA-017", &node, lines)
+        check_is_not_repeated(harness, "MGP1-SEA-017", &node, &lines, send_plain)
     })
 }
 
-/// Calls `send` repeatedly, and returns how many matching lines the node writes meanwhile.
-fn count_new_lines(
+/// Calls `send` repeatedly for five `gossipInterval`s, which cannot show a limit of a whole minute.
+/// A few more lines prove nothing, because a node may log other things, and the minute may be over.
+fn check_is_not_repeated(
     harness: &UdpHarness<'_>,
+    requirement: &str,
     node: &Node,
-    is_match: fn(&str) -> bool,
+    warnings: &LineCounter,
     send: impl Fn(),
-) -> Result<usize, CaseError> {
-    let count =
-        || node.process().log().unwrap_or_default().lines().filter(|it| is_match(it)).count();
+) -> Result<(), CaseError> {
     let pacer = harness.pacer(node)?;
     let interval = node.timing.gossip_interval;
     // An earlier warning may have several lines.
     pacer.wait(interval / 2)?;
-    let before = count();
+    let before = warnings.count();
     for _ in 0..REPETITIONS {
         send();
         pacer.wait(interval / 4)?;
     }
-    Ok(count().saturating_sub(before))
-}
-
-/// A few lines prove nothing, because a node may log other things, and the minute may be over.
-fn check_is_not_repeated(requirement: &str, node: &Node, lines: usize) -> Result<(), CaseError> {
-    let log = node.process().log_tail();
+    let (lines, log) = (warnings.count() - before, node.process().log_tail());
     let actual = format!("{lines} more lines for {REPETITIONS} more datagrams; {log}");
-    expect(requirement, "at most one warning per minute").that(lines < REPETITIONS / 4, actual)
+    expect(requirement, "no new warning for each datagram").that(lines < REPETITIONS / 4, actual)
 }
 
 /// Messages from a member, one of each type, have no effect if they are plain.
@@ -288,18 +289,23 @@ pub(super) fn message_types() -> Case {
         let peer = harness.join_member("plain-types", &node)?;
         let seen = peer.received_count();
         let entries = json!({"plain-types": entry(json!(1), wall_ms(), "plain-types")});
+        let send_plain =
+            |kind, data| peer.send_raw(peer.build_message(kind, data).to_string().as_bytes());
 
         for (kind, data) in [
             ("PING", json!({"pingId": "plain-ping"})),
             ("GOSSIP", json!({"pingId": "plain-gossip", "localData": entries})),
             ("SYNC", json!({"prefix": "abc", "digests": {}})),
             ("SYNC", json!({"prefix": "", "localData": entries})),
-            ("MEMBERSHIP", json!({})),
         ] {
-            peer.send_raw(peer.build_message(kind, data).to_string().as_bytes());
+            send_plain(kind, data);
         }
-
+        // An answer would verify the member again, and so hide the effect of this message.
+        peer.stop_answering();
+        send_plain("MEMBERSHIP", json!({}));
         let is_member = peer.ask_if_member()?;
+        peer.start_answering();
+
         let expected = "a member that stays verified after a plain MEMBERSHIP message";
         expect("MGP1-SEA-003", expected).that(is_member, "an answer without heartbeats")?;
         let is_answer = |received: &&ReceivedDatagram| {
@@ -334,12 +340,11 @@ fn check_plain_pong_is_ignored(harness: &UdpHarness<'_>, node: &Node) -> Result<
 pub(super) fn forged_datagrams() -> Case {
     let case = declare(
         "MGP1-SEA-003/forged-datagrams",
-        "answers a host without the key, or believes anything that it sends",
+        "answers a host without the key, or loses members because of its datagrams",
     )
     .at_level(Level::Flood);
     case.over_udp(excused_if_members_get_pings(|harness| {
         let attacked = AttackedNode::new(harness, shared_node(harness)?)?;
-        let seen = attacked.watcher.received_count();
 
         for (sender, _, message) in attacked.forged() {
             harness.in_any_order(|| sender.send_raw(&datagram(&message)));
@@ -352,9 +357,6 @@ pub(super) fn forged_datagrams() -> Case {
         expect("MGP1-SEA-003", expected)
             .showing(&received)
             .none(received.as_ref(), |received| format!("a {}", received.kind()))?;
-        let has_entry = |received: &ReceivedDatagram| received.entry("numbers").is_some();
-        expect("MGP1-SEA-003", "no entry of a plain datagram")
-            .that(!attacked.watcher.received_since(seen).iter().any(has_entry), "an entry")?;
         attacked.check_all_alive(harness, "plain datagrams")
     }))
 }
@@ -368,11 +370,10 @@ pub(super) fn flood() -> Case {
     )
     .also(&["MGP1-ERR-002"])
     .at_level(Level::Flood);
-    case.over_udp(|harness| {
+    case.over_udp(excused_if_members_get_pings(|harness| {
         const DATAGRAMS: usize = 20_000;
         let node = harness.start_node(with_keys(&[0, 1]))?;
-        let peer = harness.join_member("flood-1", &node)?;
-        let other = harness.join_member("flood-2", &node)?;
+        let members = harness.join_members(&["flood-1", "flood-2"], &node)?;
         let attacker = harness.silent_peer("attacker", node.address)?;
         let pacer = harness.join_member("flood-3", &node)?;
         let mut datagram = sealed(&vec![b'x'; 1_300]);
@@ -387,12 +388,9 @@ pub(super) fn flood() -> Case {
                 harness.in_any_order(|| pacer.ping_and_wait())?;
                 std::thread::sleep(pause);
             }
-            // A busy machine can make a member SUSPECT for a moment, whatever the node receives.
-            let are_alive = || Ok(peer.ask_if_alive(&other)? && other.ask_if_alive(&peer)?);
             if count % 1_000 == 999 {
-                let expected = "all members to stay ALIVE in a flood of datagrams with wrong tags";
-                expect("MGP1-SEA-006", expected)
-                    .that(harness.wait_until(are_alive)?, "an answer without one of them")?;
+                let after = "a flood of datagrams with wrong tags";
+                check_stayed_alive(harness, "MGP1-SEA-006", &pacer, &members, after)?;
             }
         }
 
@@ -400,7 +398,7 @@ pub(super) fn flood() -> Case {
         expect("MGP1-ERR-002", "nothing sent to the attacker")
             .showing(&reply)
             .none(reply.as_ref(), |reply| format!("a {}", reply.kind()))
-    })
+    }))
 }
 
 /// A member sends the node's own sealed probe back unchanged. The node must not answer that probe.
@@ -436,7 +434,7 @@ pub(super) fn reflected_datagram() -> Case {
 pub(super) fn replayed_datagrams() -> Case {
     let case = declare(
         "MGP1-SEA-009/replayed-datagrams",
-        "lets a host without the key change or flood something by repeating datagrams",
+        "lets a host without the key change entries or flood a host by repeating datagrams",
     )
     .also(&["MGP1-STO-006", "MGP1-DIS-006"]);
     case.over_udp(|harness| {

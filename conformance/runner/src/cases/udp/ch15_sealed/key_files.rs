@@ -14,7 +14,7 @@ use crate::checks::expect;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::Plain;
-use crate::oracle::sealed::{HIDDEN_KEY, key_line, own_key};
+use crate::oracle::sealed::{key_line, own_key};
 use crate::spec::message::wall_ms;
 use crate::spec::settings::largest_key_file;
 use crate::udp::{ReceivedDatagram, UdpHarness};
@@ -140,9 +140,8 @@ pub(super) fn key_rotation() -> Case {
         let expected = "no answer to datagrams with a key 5 s after it was removed from the file";
         expect("MGP1-SEA-005", expected).that(is_removed, "a PONG")?;
 
-        let output = rotation.node.process().log_tail();
-        expect("MGP1-SEA-016", "output of the node without its keys")
-            .that(!output.contains(HIDDEN_KEY), "a key")
+        let has_logged_key = rotation.node.process().has_logged_key();
+        expect("MGP1-SEA-016", "output of the node without its keys").that(!has_logged_key, "a key")
     })
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::checks::expect;
+use super::members::{check_stayed_alive, check_was_not_pinged};
 use crate::oracle::frame;
 use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{Node, UdpHarness, UdpPeer};
@@ -30,8 +30,6 @@ pub(crate) struct AttackedNode {
     /// The member that reads the node's state.
     pub(crate) watcher: UdpPeer,
     pub(crate) victims: [UdpPeer; 2],
-    /// How many datagrams each victim had received when both were members.
-    seen_at_join: [usize; 2],
     /// Peers that never answer: [`OUTSIDER_PORTS`] ports of one host, and then the attacker.
     pub(crate) outsiders: Vec<UdpPeer>,
 }
@@ -46,14 +44,13 @@ impl AttackedNode {
         for victim in &victims {
             harness.join(victim)?;
         }
-        let seen_at_join = victims.each_ref().map(UdpPeer::received_count);
         let mut outsiders = Vec::new();
         for host in [outside; OUTSIDER_PORTS].into_iter().chain([attacker]) {
             outsiders.push(peer_on(host, "outsider")?);
         }
         outsiders.iter().for_each(UdpPeer::stop_answering);
 
-        let attacked = Self { node, watcher, victims, seen_at_join, outsiders };
+        let attacked = Self { node, watcher, victims, outsiders };
         // Otherwise the cases would wait in vain for a probe after each forged datagram.
         attacked.check_all_alive(harness, "it joined")?;
         Ok(attacked)
@@ -93,15 +90,7 @@ impl AttackedNode {
 
     /// Checks that no victim was DEAD, not even for a moment: a DEAD member gets a PING.
     pub(crate) fn check_no_victim_was_pinged(&self, after: &str) -> Result<(), CaseError> {
-        for (victim, seen) in self.victims.iter().zip(self.seen_at_join) {
-            let expected = format!("{} to stay a member after {after}", victim.address());
-            let ping = victim.probes_since(seen).into_iter().find(|probe| probe.kind() == "PING");
-            expect("MGP1-LIV-011", expected)
-                .showing(&victim.last_sent())
-                .showing(&ping)
-                .that(ping.is_none(), "a PING to it, as to a DEAD member")?;
-        }
-        Ok(())
+        self.victims.iter().try_for_each(|it| check_was_not_pinged("MGP1-LIV-011", it, after))
     }
 
     /// Checks that all victims have stayed members, and waits until each is ALIVE.
@@ -110,13 +99,7 @@ impl AttackedNode {
         harness: &UdpHarness<'_>,
         after: &str,
     ) -> Result<(), CaseError> {
-        self.check_no_victim_was_pinged(after)?;
-        for victim in &self.victims {
-            let is_alive = harness.wait_until(|| self.watcher.ask_if_alive(victim))?;
-            let expected = format!("{} to stay ALIVE after {after}", victim.address());
-            expect("MGP1-LIV-011", expected).that(is_alive, "no heartbeat of it")?;
-        }
-        Ok(())
+        check_stayed_alive(harness, "MGP1-LIV-011", &self.watcher, &self.victims, after)
     }
 }
 

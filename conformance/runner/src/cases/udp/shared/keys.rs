@@ -13,6 +13,7 @@ use crate::oracle::sealed::{key_line, own_key};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, Timeout, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
+use crate::warnings::warn;
 
 /// The key that the node does not have. It has 0 and 1.
 pub(crate) const UNKNOWN_KEY: u8 = 2;
@@ -79,6 +80,14 @@ pub(crate) fn seal(key: u8, frame: &[u8]) -> Vec<u8> {
 
 pub(crate) fn nine_keys() -> String {
     (0..9).map(|byte| format!("{}\n", hex::encode([byte; 32]))).collect()
+}
+
+/// The wording of a warning is free, so any line passes for it, even a line that has another cause.
+pub(crate) fn note_talkative_node(subject: &str) {
+    warn(&format!(
+        "a node writes to its log without a reason to warn, so the suite could not tell whether it \
+         warns of {subject}; to check that, let the node log only warnings"
+    ));
 }
 
 /// A node with a key file, and two members that must stay ALIVE while the file changes.
@@ -166,13 +175,24 @@ impl<'a> Rotation<'a> {
 
     /// Makes the key file unusable, and checks that the node warns and keeps its keys.
     pub(crate) fn check_warns(&self, state: &str, spoil: impl FnOnce()) -> Result<(), CaseError> {
-        let log = || self.node.process().log_tail();
         // The lines about the new members must not pass for the warning.
         self.harness.pacer(&self.node)?.wait(2 * self.node.timing.gossip_interval)?;
-        let before = log();
+        let lines = self.node.count_lines(|_| true);
+        // The members write nothing meanwhile, because a node may log each new entry.
+        let writes_while = |situation: &str| {
+            let (before, timeout) = (lines.count(), Timeout::after(KEY_CHANGE));
+            while lines.count() == before && !timeout.is_over() {
+                self.check_members_are_alive(situation)?;
+                std::thread::sleep(Duration::from_millis(100));
+            }
+            Ok::<_, CaseError>(lines.count() > before)
+        };
+        if writes_while("the key file is valid")? {
+            note_talkative_node("an unusable key file (MGP1-SEA-014)");
+        }
+
         spoil();
-        let situation = format!("the key file is {state}");
-        let warns = self.wait_until(KEY_CHANGE, &situation, || Ok(log() != before))?;
+        let warns = writes_while(&format!("the key file is {state}"))?;
         expect("MGP1-SEA-014", format!("a warning about a key file that is {state}"))
             .that(warns, "no output")
     }

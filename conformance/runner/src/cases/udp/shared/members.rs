@@ -1,4 +1,4 @@
-//! Steps in which a peer sends signs of life or PINGs, or waits for a GOSSIP.
+//! Steps in which a peer sends signs of life or PINGs, or finds out whether it is a member.
 
 use serde_json::{Value, json};
 
@@ -31,4 +31,43 @@ pub(crate) fn is_ping_answered_with(
 pub(crate) fn wait_for_gossip(peer: &UdpPeer) -> Result<(), CaseError> {
     let gossip = peer.wait_for_next(|it| it.is_gossip_probe());
     expect("MGP1-DIS-001", "a GOSSIP to the only member").some(gossip, "none").map(drop)
+}
+
+/// Checks that these members are ALIVE, and that none has been DEAD since it joined. A busy machine
+/// can make a member SUSPECT for a moment, so the check waits for their heartbeats.
+///
+/// A case that calls this must be [excused](crate::udp::excused_if_members_get_pings).
+pub(crate) fn check_stayed_alive<'a>(
+    harness: &UdpHarness<'_>,
+    requirement: &str,
+    watcher: &UdpPeer,
+    members: impl IntoIterator<Item = &'a UdpPeer>,
+    after: &str,
+) -> Result<(), CaseError> {
+    for member in members {
+        // A member that is DEAD now gets a PING for its GOSSIP.
+        let is_alive =
+            harness.wait_until(|| Ok(member.ask_if_member()? && watcher.ask_if_alive(member)?))?;
+        check_was_not_pinged(requirement, member, after)?;
+        expect(requirement, format!("{} to stay ALIVE after {after}", member.address()))
+            .that(is_alive, "no heartbeat of it")?;
+    }
+    Ok(())
+}
+
+/// Checks that a peer has got no PING since an answer showed that it is a member. A member cannot
+/// return from DEAD without one.
+pub(crate) fn check_was_not_pinged(
+    requirement: &str,
+    member: &UdpPeer,
+    after: &str,
+) -> Result<(), CaseError> {
+    let received = member.all_received();
+    let has_heartbeats = |it: &&ReceivedDatagram| !it.get("data/heartbeats").is_null();
+    let joined = received.iter().find(has_heartbeats).map_or(u64::MAX, ReceivedDatagram::sent_at);
+    let ping = received.iter().find(|it| it.kind() == "PING" && it.sent_at() > joined);
+    expect(requirement, format!("{} to stay a member after {after}", member.address()))
+        .showing(&member.last_sent())
+        .showing(&ping)
+        .that(ping.is_none(), "a PING to it, as to a DEAD member")
 }
