@@ -13,7 +13,7 @@ use crate::verdict::CaseError;
 pub(crate) fn deleted_keys() -> Case {
     let case = declare(
         "MGP1-STO-011/deleted-keys-free-their-space",
-        "keeps deleted keys for ever, or takes them back from a node that was away",
+        "counts deleted keys toward maxEntries, or takes them back from a node that was away",
     )
     .also(&["MGP1-SYN-001"]);
     case.through_adapter(Needs::Cluster, |adapter| {

@@ -69,14 +69,15 @@ pub(crate) fn no_amplification() -> Case {
         let attacker = SocketAddr::from(([10, 9, 0, 1], 9_100));
         let mut victims = victims();
 
-        for node in 0..12 {
+        // Each node hears of two ports of each host, which share the host's limit.
+        for (node, port) in (0..12).chain(0..12).zip(1_024..) {
             for victim in &mut victims {
-                let address = SocketAddr::new(victim.host, 1_024 + node);
+                let address = SocketAddr::new(victim.host, port);
                 let data = json!({"pingId": format!("probe-{node}"), "prefix": "", "digests": {}});
                 let text = envelope(victim.kind, "x", address, 0, cluster.wall(), data).to_string();
                 let from = if victim.is_source_forged { address } else { attacker };
                 victim.forged_bytes += text.len() as u64;
-                cluster.deliver(from, usize::from(node), text.as_bytes())?;
+                cluster.deliver(from, node, text.as_bytes())?;
             }
         }
         cluster.run_for(Micros::seconds(60))?;

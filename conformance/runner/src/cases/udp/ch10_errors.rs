@@ -201,7 +201,7 @@ pub(crate) fn closed_ports() -> Case {
         let end = wall_ms() + node.timing.failure_timeout;
         while wall_ms() < end {
             let is_member = harness.wait_until(|| peer.ask_if_member())?;
-            let expected = "a node that keeps its members while other ports are closed";
+            let expected = "a node that still answers a member while other ports are closed";
             expect("MGP1-ERR-004", expected).that(is_member, "an answer without heartbeats")?;
             std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
         }

@@ -270,7 +270,7 @@ fn new_address() -> Case {
 fn own_lease() -> Case {
     let case = declare(
         "MGP1-LEA-001/own-lease",
-        "does not announce its lease, or does not keep its previous registrations for that long",
+        "does not announce its lease, or deletes its previous registrations at once or never",
     )
     .also(&["MGP1-LEA-003", "MGP1-LEA-004"])
     .may_skip();

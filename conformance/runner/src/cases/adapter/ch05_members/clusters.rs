@@ -78,13 +78,12 @@ pub(crate) fn idle_cluster() -> Case {
 }
 
 /// A second process joins with the id of a node, and its slow clock makes it look older. Both must
-/// report the conflict and stay ALIVE. The second process holds the id until it is killed.
+/// report the conflict and stay ALIVE.
 pub(crate) fn no_impersonation() -> Case {
     let case = declare(
         "MGP1-LIV-021/one-id-twice",
         "lets a second process with the same id replace the first",
-    )
-    .also(&["MGP1-LIV-022"]);
+    );
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::of_nodes(5).random_seed(2))?;
         let first = 1;
@@ -101,51 +100,19 @@ pub(crate) fn no_impersonation() -> Case {
         let expected = "both report the address of the other one within 5 s";
         cluster.expect_that(both.is_some(), "MGP1-LIV-021", expected, "one of them does not")?;
         cluster.expect_all_alive("after a second process has come")?;
-        let held_by = holders(&mut cluster, &id)?;
-        let expected = format!("{second_address} is the holder of {id} at all nodes");
-        let actual = format!("{held_by:?}");
-        cluster.expect_that(
-            held_by == [second_address].into(),
-            "MGP1-LIV-022",
-            &expected,
-            &actual,
-        )?;
         cluster.set(0, "key", 1)?;
         cluster.expect_convergence("MGP1-DIS-003", "key", json!(1))?;
-
-        cluster.kill(second)?;
         cluster.run_for(cluster.detection_time())?;
 
-        let held_by = holders(&mut cluster, &id)?;
-        let expected = format!("{first_address} is the holder of {id} again");
-        let actual = format!("{held_by:?}");
-        cluster.expect_that(held_by == [first_address].into(), "MGP1-LIV-022", &expected, &actual)
+        let mut changes = (0..=second).flat_map(|node| cluster.reports_of(node, "member"));
+        let death = changes.find(|event| event["to"] == "DEAD").map(ToString::to_string);
+        let expected = "no member DEAD at any time";
+        cluster.expect_that(death.is_none(), "MGP1-LIV-011", expected, &death.unwrap_or_default())
     })
 }
 
 fn has_reported_conflict(cluster: &Cluster<'_>, node: usize, address: &str) -> bool {
     cluster.reports_of(node, "idConflict").any(|event| event["address"] == address)
-}
-
-/// The addresses of an id's holder (MGP1-LIV-022), computed from each running node's member list.
-fn holders(cluster: &mut Cluster<'_>, id: &str) -> Result<BTreeSet<String>, CaseError> {
-    let mut holders = BTreeSet::new();
-    for node in cluster.up() {
-        let state = cluster.state(node)?;
-        let mut candidates = Vec::new();
-        for (address, member) in state["members"].as_object().into_iter().flatten() {
-            candidates.push((address.as_str(), member));
-        }
-        if let Some(address) = state["self"]["address"].as_str() {
-            candidates.push((address, &state["self"]));
-        }
-        candidates.retain(|(_, member)| member["id"] == id && member["state"] != "DEAD");
-        let oldest = candidates
-            .iter()
-            .min_by_key(|(address, member)| (member["updated"].as_u64(), *address));
-        holders.extend(oldest.map(|(address, _)| (*address).to_owned()));
-    }
-    Ok(holders)
 }
 
 /// A node joins with a clock that is an hour slow, and another node's clock jumps a minute ahead.

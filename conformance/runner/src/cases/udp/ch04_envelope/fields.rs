@@ -17,7 +17,7 @@ pub(crate) fn cases() -> Vec<Case> {
 /// A node of the cluster "prod" must send its start time as `updated`, and must not answer a PING
 /// with another `cluster` or with none.
 fn clusters() -> Case {
-    let case = declare("MGP1-ENV-004/clusters", "accepts messages of another cluster").also(&[
+    let case = declare("MGP1-ENV-004/clusters", "answers a PING of another cluster").also(&[
         "MGP1-ENV-001",
         "MGP1-ENV-002",
         "MGP1-ENV-007",
@@ -45,7 +45,7 @@ fn clusters() -> Case {
 }
 
 fn own_address() -> Case {
-    let case = declare("MGP1-ENV-006/own-address", "accepts a message with its own address");
+    let case = declare("MGP1-ENV-006/own-address", "answers a PING with its own address");
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let own = node.settings().advertise.unwrap_or(node.address);

@@ -141,7 +141,7 @@ fn dense_noise(random: &mut impl rand::Rng, bytes: usize) -> String {
 pub(crate) fn no_longer_recent() -> Case {
     let case = declare(
         "MGP1-LIV-002/no-longer-recent",
-        "repeats an entry in its answers for longer than three gossipIntervals",
+        "repeats an entry in its answers long after three gossipIntervals",
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;

@@ -111,7 +111,7 @@ fn check_seed_is_reconnected(
 fn no_members_left() -> Case {
     let case = declare(
         "MGP1-LIV-018/no-members-left",
-        "forgets the addresses of former members, so a partition never heals",
+        "forgets the addresses of former members, or probes its seed seldom although it is alone",
     )
     .also(&["MGP1-LIV-016", "MGP1-LIV-017"]);
     case.over_udp(|harness| {
@@ -196,7 +196,7 @@ impl Isolation {
         let expected = format!("a PING to its seed every {interval} ms while no member answers");
         expect("MGP1-LIV-018", expected)
             .showing(&probes)
-            .that(gap <= 4 * interval, format!("mostly {gap} ms apart"))
+            .that(gap <= 2 * interval, format!("mostly {gap} ms apart"))
     }
 }
 

@@ -203,7 +203,7 @@ fn unverified_senders() -> Case {
 pub(crate) fn forged_datagrams() -> Case {
     let case = declare(
         "MGP1-LIV-003/forged-datagrams",
-        "changes or removes a member because of a single forged datagram",
+        "removes a member because of a single forged datagram",
     )
     .also(&["MGP1-LIV-011", "MGP1-DIS-007"])
     .at_level(Level::Flood);

@@ -155,7 +155,7 @@ impl<'a> Writer<'a> {
         let expected = "a tombstone for a registration that the node wrote before it restarted";
         self.check_eventually("MGP1-STO-015", expected, "old", is_deleted)?;
         let expected = "an entry of an earlier start that is not a registration to stay";
-        self.check_now("MGP1-STO-015", expected, "value", |held| !is_deleted(held))
+        self.check_now("MGP1-STO-015", expected, "value", |held| held["value"] == 1)
     }
 
     fn check_own_registration_is_restored(&self) -> Result<(), CaseError> {
@@ -215,7 +215,7 @@ impl<'a> Writer<'a> {
         self.peer.send_entries(json!({"of-holder": previous_registration(before)}));
         self.harness.sleep_ms(3 * self.node.timing.gossip_interval);
         let expected = "a registration to stay while another member is the holder of its id";
-        self.check_now("MGP1-LIV-022", expected, "of-holder", |held| !is_deleted(held))?;
+        self.check_now("MGP1-LIV-022", expected, "of-holder", |held| held["value"] == "old")?;
         let expected = "a registration to stay as another node overwrote it";
         self.check_now("MGP1-STO-016", expected, "service", |held| held["value"] == "theirs")?;
 

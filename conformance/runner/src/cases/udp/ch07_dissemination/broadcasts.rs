@@ -11,32 +11,45 @@ use crate::cases::udp::shared::options::slow_settings;
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
-use crate::spec::message::{entry, wall_ms};
+use crate::spec::message::{entry, wall_ms, with};
 use crate::spec::parameters;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 /// One of twelve members sends new entries. The node broadcasts each entry once, to its four live
-/// neighbors and up to `fanout` random members. It does not broadcast an entry of a SYNC response.
+/// neighbors and to `fanout` random members. It does not broadcast an entry of a SYNC response.
 pub(crate) fn broadcast_recipients() -> Case {
     let case = declare(
         "MGP1-DIS-003/broadcast-recipients",
-        "sends a new entry to all members, to too few, twice, or not to its neighbors",
+        "sends a new entry to all members, to too few, twice, or not to its true neighbors",
     )
-    .also(&["MGP1-DIS-007"]);
+    .also(&["MGP1-DIS-007", "MGP1-LIV-003"]);
     case.over_udp(|harness| {
-        const KEYS: [&str; 4] = ["new-1", "new-2", "new-3", "new-4"];
+        /// A random member can be a neighbor, so a correct node may need several entries to reach
+        /// `fanout` other members at once. It needs more than this in one of 50 million runs.
+        const MAX_KEYS: usize = 60;
         let node = harness.start_node(NodeSettings::default())?;
         let ring = Ring { members: harness.join_members(&Ring::IDS, &node)? };
 
-        for key in KEYS {
-            ring.check_new_entry(harness, key)?;
+        let mut keys = Vec::new();
+        while keys.len() < MAX_KEYS && ring.check_fanout(&keys).is_err() {
+            let key = format!("new-{}", keys.len());
+            ring.check_new_entry(harness, "MGP1-DIS-003", &key)?;
+            keys.push(key);
+        }
+        // A member that took this id would be no neighbor, and get only some entries by chance.
+        for key in ["forged-1", "forged-2", "forged-3", "forged-4", "forged-5"] {
+            let neighbor = ring.member("m2");
+            let gossip = neighbor.build_message("GOSSIP", json!({}));
+            neighbor.send_message(&with(gossip, "senderId", json!("a0")));
+            ring.check_new_entry(harness, "MGP1-LIV-003", key)?;
         }
         let entries = json!({"in-sync": entry(json!(1), wall_ms(), "a1")});
         ring.member("a1").send("SYNC", json!({"prefix": "", "localData": entries}));
         harness.sleep_ms(2 * node.timing.gossip_interval);
 
-        ring.check_recipients(&KEYS)?;
+        ring.check_recipients(&keys)?;
+        ring.check_fanout(&keys)?;
         ring.check_dead_neighbor_is_replaced(harness, node.timing)?;
         let synced = ring.recipients("in-sync");
         expect("MGP1-DIS-003", "no broadcast of an entry that came in a SYNC response")
@@ -70,23 +83,28 @@ impl Ring {
 
     /// Sends a new entry and waits for its broadcast, so that the next entry gets its own random
     /// recipients. Then sends the entry again, which must not cause a second broadcast.
-    fn check_new_entry(&self, harness: &UdpHarness<'_>, key: &str) -> Result<(), CaseError> {
+    fn check_new_entry(
+        &self,
+        harness: &UdpHarness<'_>,
+        requirement: &str,
+        key: &str,
+    ) -> Result<(), CaseError> {
         let entries = json!({key: entry(json!(1), wall_ms(), "a1")});
         self.member("a1").send_entries(entries.clone());
         let is_sent = harness.wait_briefly(|| self.has_reached(key, Self::NEIGHBORS));
         let expected =
             format!("a new entry to be broadcast to the neighbors {:?}", Self::NEIGHBORS);
-        expect("MGP1-DIS-003", expected)
+        expect(requirement, expected)
+            .showing(&self.member("m2").last_sent().filter(|_| requirement == "MGP1-LIV-003"))
             .showing(&self.member("a1").last_sent())
             .that(is_sent, format!("it went to {:?}", self.recipients(key)))?;
         self.member("a1").send_entries(entries);
         Ok(())
     }
 
-    fn check_recipients(&self, keys: &[&str]) -> Result<(), CaseError> {
+    fn check_recipients(&self, keys: &[String]) -> Result<(), CaseError> {
         let neighbors = BTreeSet::from(Self::NEIGHBORS);
-        let fanout = usize::try_from(parameters::default("fanout")).unwrap_or(0);
-        let mut random = BTreeSet::new();
+        let fanout = fanout();
         for key in keys {
             let all = self.recipients(key);
             let distinct: BTreeSet<&str> = all.iter().copied().collect();
@@ -100,10 +118,21 @@ impl Ring {
                  random members of 12"
             );
             expect("MGP1-DIS-003", expected).that(is_right, actual)?;
-            random.extend(distinct.difference(&neighbors).copied());
         }
-        expect("MGP1-DIS-003", "each new entry to be broadcast to other random members")
-            .that(random.len() >= 2, format!("four entries went to {random:?}"))
+        Ok(())
+    }
+
+    /// Checks that some entry has gone to `fanout` members beside the neighbors, and that those
+    /// members vary.
+    fn check_fanout(&self, keys: &[String]) -> Result<(), CaseError> {
+        let mut random = Vec::from_iter(keys.iter().map(|key| self.recipients(key)));
+        random.iter_mut().for_each(|ids| ids.retain(|id| !Self::NEIGHBORS.contains(id)));
+        let most = random.iter().map(Vec::len).max().unwrap_or_default();
+        let all = BTreeSet::from_iter(random.concat());
+        let expected =
+            format!("{} random members for each new entry, beside the neighbors", fanout());
+        let actual = format!("at most {most} for each of {} entries, out of {all:?}", keys.len());
+        expect("MGP1-DIS-003", expected).that(most >= fanout() && all.len() > fanout(), actual)
     }
 
     fn check_dead_neighbor_is_replaced(
@@ -125,6 +154,10 @@ impl Ring {
         let expected = "a broadcast to the neighbors a4, a5, m1 and m2, because a6 is DEAD";
         expect("MGP1-DIS-003", expected).that(is_sent, format!("it went to {recipients:?}"))
     }
+}
+
+fn fanout() -> usize {
+    usize::try_from(parameters::default("fanout")).unwrap_or(0)
 }
 
 fn count_broadcasts(peer: &UdpPeer, key: &str) -> usize {

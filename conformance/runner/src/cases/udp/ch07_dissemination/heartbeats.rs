@@ -23,7 +23,7 @@ pub(super) const HEARTBEAT_UNIT: u64 = 100;
 pub(crate) fn newest_heartbeats(seed: Seed) -> Case {
     let case = declare(
         "MGP1-DIS-002/newest-heartbeats",
-        "leaves out the newest heartbeats when not all of them fit",
+        "sends old heartbeats in place of the newest when not all of them fit",
     );
     case.over_udp(excused_if_members_get_pings(move |harness| {
         let node = harness.start_node(NodeSettings::patient())?;

@@ -20,7 +20,7 @@ use crate::verdict::CaseError;
 
 pub(crate) fn cases() -> Vec<Case> {
     let fault =
-        "hashes entries in a form that is not canonical, so that equal stores seem to differ";
+        "hashes some entries in a form that is not canonical, so equal stores seem to differ";
     vec![canonical_form("MGP1-SYN-003/canonical-form", fault, None)]
 }
 
