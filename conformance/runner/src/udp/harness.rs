@@ -505,6 +505,14 @@ impl<'a> UdpHarness<'a> {
         self.peer_on(host_for(node), id, node)
     }
 
+    /// A peer whose traffic is neither checked nor kept in order, for a case that overloads a node.
+    pub(crate) fn unchecked_peer(&self, id: &str, node: &Node) -> Result<UdpPeer, CaseError> {
+        let log = DatagramLog::new(Arc::default());
+        let peer = self.bind(host_for(node.address), id, node.address, log)?;
+        peer.configure(|behaviour| behaviour.key = node.key_file.is_some().then_some(0));
+        Ok(peer)
+    }
+
     /// A peer that answers no probes.
     pub fn silent_peer(&self, id: &str, node: SocketAddr) -> Result<UdpPeer, CaseError> {
         let peer = self.peer(id, node)?;

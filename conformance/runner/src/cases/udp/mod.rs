@@ -25,6 +25,7 @@ mod ch07_dissemination;
 mod ch08_sync;
 mod ch09_legacy;
 mod ch10_errors;
+mod ch10_races;
 mod ch15_sealed;
 mod ch16_recovery;
 mod ch17_networks;
@@ -102,6 +103,7 @@ pub(super) fn cases(seed: Seed, busy_steps: u32) -> Vec<Case> {
         ch18_leases::cases(),
         series::operations::cases(seed),
         series::operations::busy::cases(seed, busy_steps),
+        vec![ch10_races::stream_of_entries()],
         series::timelines::cases(),
     ]
     .into_iter()

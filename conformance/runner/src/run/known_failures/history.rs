@@ -121,11 +121,12 @@ mod tests {
     }
 
     #[test]
-    fn the_history_names_only_test_cases_that_exist() {
+    fn the_history_names_only_test_cases_and_requirements_that_exist() {
         let cases = cases::quick(1);
         let listed = HISTORY.added.keys().chain(HISTORY.changed.keys());
         for id in listed.filter(|id| !id.starts_with(INTEROP_ID_PREFIX)) {
-            assert!(cases.iter().any(|case| matches(id, &case.id)), "{id} is not a test case");
+            let is_case = cases.iter().any(|case| matches(id, &case.id));
+            assert!(is_case || crate::spec::requirements::find(id).is_some(), "there is no {id}");
         }
     }
 }

@@ -1,0 +1,63 @@
+//! MGP1-ERR-004 under a load that makes the threads of a node meet.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::cases::{Case, Level, declare};
+use crate::checks::expect;
+use crate::implementation::{NodeSettings, Timing};
+use crate::spec::message::{entry, wall_ms};
+use crate::verdict::CaseError;
+
+const STREAM_TIME: Duration = Duration::from_secs(3);
+const PAUSE: Duration = Duration::from_millis(1);
+const ENTRIES_PER_GOSSIP: u32 = 10;
+/// The node's `gossipInterval` and `syncInterval`, so that its timers often run beside a datagram.
+const INTERVAL: u64 = 20;
+/// A slow node may have queued the whole stream.
+const RECOVERY_TIME: Duration = Duration::from_secs(120);
+
+/// A member sends up to 1,000 GOSSIPs per second, each with new entries. The node may drop any of
+/// them, but must keep running, and answer a PING afterward.
+pub(crate) fn stream_of_entries() -> Case {
+    let case = declare(
+        "MGP1-ERR-004/stream-of-entries",
+        "crashes or hangs while entries arrive beside its timers, as after a data race",
+    );
+    case.at_level(Level::Flood).may_skip().over_udp(|harness| {
+        let timing =
+            Timing { gossip_interval: INTERVAL, sync_interval: INTERVAL, ..Timing::scaled(1_000) };
+        let quick = NodeSettings { exact_timing: Some(timing), ..NodeSettings::default() };
+        let node = match harness.start_with_extremes(quick, &json!({"gossipInterval": INTERVAL})) {
+            Err(CaseError::Skipped(_)) => harness
+                .start_node(NodeSettings { sync_intervals: Some(1), ..NodeSettings::patient() })?,
+            node => node?,
+        };
+        let member = harness.unchecked_peer("stream", &node)?;
+        member.start_responding_to_sync();
+        harness.join(&member)?;
+
+        let began = Instant::now();
+        for number in (0..).take_while(|_| began.elapsed() < STREAM_TIME) {
+            member.send_entries(new_entries(number));
+            member.take_received();
+            std::thread::sleep((PAUSE * number).saturating_sub(began.elapsed()));
+        }
+
+        let mut is_answered = false;
+        harness.wait_longer(RECOVERY_TIME, || {
+            is_answered = member.ping_and_wait().is_ok();
+            Ok(is_answered || !node.process().is_running())
+        })?;
+        expect("MGP1-ERR-004", "an answer to a PING within two minutes after a stream of entries")
+            .that(is_answered, "none")
+    })
+}
+
+fn new_entries(gossip: u32) -> Value {
+    let key = |index| format!("stream-{gossip}-{index}");
+    (0..ENTRIES_PER_GOSSIP)
+        .map(|index| (key(index), entry(json!(1), wall_ms(), "stream")))
+        .collect()
+}
