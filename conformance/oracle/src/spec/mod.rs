@@ -6,3 +6,4 @@ pub mod groups;
 pub mod message;
 pub mod parameters;
 pub mod requirements;
+pub mod versions;

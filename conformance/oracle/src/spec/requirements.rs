@@ -196,10 +196,10 @@ pub fn find(id: &str) -> Option<&'static Requirement> {
     all().iter().find(|requirement| requirement.id == id)
 }
 
-/// Returns the names of all profiles, in the order of the specification.
+/// Returns the names of all profiles, in the order of the table of versions.
 pub fn profiles() -> Vec<String> {
-    let mut seen = std::collections::BTreeSet::new();
-    all().iter().map(|it| it.profile.clone()).filter(|it| seen.insert(it.clone())).collect()
+    let profiles = super::versions::all().iter().flat_map(|version| &version.profiles);
+    profiles.map(|name| (*name).to_owned()).collect()
 }
 
 /// Why a requirement does not judge a node that claims these profiles.

@@ -3,9 +3,10 @@
 use super::implementations::ImplementationOptions;
 use super::print;
 use crate::cases;
+use crate::report::about::suite_and_specification;
 use crate::report::console;
 use crate::run;
-use crate::spec::requirements;
+use crate::spec::{requirements, versions};
 use crate::verdict::Verdict;
 
 #[derive(Debug, clap::Args)]
@@ -45,6 +46,9 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
         requirement.title,
         requirement.sentence
     ));
+    if let Some(version) = versions::of_profile(&requirement.profile) {
+        print(&format!("  since version {version}; this is {}\n", suite_and_specification()));
+    }
     if let Some(untested) = requirements::untested_reason(id) {
         print(&format!("  {}: {}\n", untested.kind.name(), untested.reason));
     }

@@ -8,7 +8,7 @@ use crate::cases::Case;
 use crate::files;
 use crate::implementation::Implementation;
 use crate::implementation::command::quote;
-use crate::report::about::About;
+use crate::report::about::{About, suite_and_specification};
 use crate::report::console::{Focus, Layout};
 use crate::report::{Screen, bundle, html, json, junit, summary, timings};
 use crate::run::{Mode, Results, check_known_failures, write_known_failures};
@@ -111,7 +111,7 @@ impl Output {
             text += &timings::render(&results);
         }
         // Standard output starts with the first failure and ends with the totals, for scripts.
-        eprintln!("tested with mumbai-conformance {}", about.suite_version);
+        eprintln!("tested with {}", suite_and_specification());
         if uses_stdout {
             eprintln!("{}", text.trim_end());
         } else {

@@ -365,7 +365,9 @@ pub fn check_profiles(profiles: &[String]) -> Result<(), String> {
     let known = requirements::profiles();
     if let Some(unknown) = profiles.iter().find(|name| !known.contains(name)) {
         return Err(format!(
-            "the specification has no profile `{unknown}`; its profiles are {}",
+            "version {} of the specification has no profile `{unknown}`; its profiles are {}. If a \
+             later version adds that profile, use a newer suite",
+            crate::spec::versions::latest(),
             known.join(", ")
         ));
     }

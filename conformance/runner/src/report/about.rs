@@ -4,11 +4,18 @@ use std::time::SystemTime;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use crate::implementation::jdk::Jdk;
+use crate::spec::versions;
 
 /// The version that every report names, because a later suite can reach another verdict.
 pub(crate) const SUITE_VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// Names the suite's release, and the version of the specification that it checks.
+pub(crate) fn suite_and_specification() -> String {
+    format!("mumbai-conformance {SUITE_VERSION}, specification {}", versions::latest())
+}
 
 /// The circumstances of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -42,6 +49,13 @@ impl About {
             processors: std::thread::available_parallelism().map_or(1, usize::from),
             jdk: jdk(),
         }
+    }
+
+    /// Returns the field `about` of a report.
+    pub(super) fn to_json(&self) -> Value {
+        let mut about = json!(self);
+        about["specificationVersion"] = json!(versions::latest());
+        about
     }
 }
 

@@ -34,7 +34,7 @@ pub fn report(results: &Results, about: &About, cases: &[Case]) -> Value {
         .collect();
     json!({
         "report": 1,
-        "about": about,
+        "about": about.to_json(),
         "seconds": results.took.as_secs_f64(),
         "exitStatus": results.exit_status(),
         "counts": StatusCounts::of(results),
@@ -64,7 +64,7 @@ fn interop_report(results: &Results, about: &About) -> Value {
     });
     json!({
         "interopReport": 1,
-        "about": about,
+        "about": about.to_json(),
         "seconds": results.took.as_secs_f64(),
         "exitStatus": results.exit_status(),
         "counts": StatusCounts::of(results),

@@ -143,6 +143,7 @@ fn suite(name: &str, about: &About) -> TestSuite {
     let mut suite = TestSuite::new(name);
     for (key, value) in [
         ("suite", about.suite_version.as_str()),
+        ("specification", crate::spec::versions::latest()),
         ("seed", &about.seed.to_string()),
         ("platform", &about.platform),
         ("jdk", about.jdk.as_deref().unwrap_or("none")),

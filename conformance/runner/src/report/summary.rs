@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::about::SUITE_VERSION;
+use super::about::suite_and_specification;
 use super::console::{self, MAX_SHOWN};
 use super::description::{describe, heading};
 use super::facts::{self, Depth};
@@ -20,7 +20,7 @@ pub fn markdown(results: &Results) -> String {
     let seed = results.seed;
     let (headline, totals) = (results.headline(), console::totals(results, seed));
     let mut text = format!("### Mumbai Gossip: {headline}\n\n{totals}\n\n");
-    let _ = writeln!(text, "Tested with mumbai-conformance {SUITE_VERSION}.\n");
+    let _ = writeln!(text, "Tested with {}.\n", suite_and_specification());
     for coverage in &results.coverage {
         let facts = facts::of_coverage(coverage).into_iter();
         let facts = String::from_iter(facts.map(|(label, it)| format!("{label:<12}{it}\n")));

@@ -9,7 +9,7 @@ use include_dir::Dir;
 use super::{fixtures, requirements};
 
 /// Name for `spec`, path in the repository, and content.
-const PAGES: [(&str, &str, &str); 15] = [
+const PAGES: [(&str, &str, &str); 16] = [
     (
         "test-your-node",
         "docs/test-your-node.md",
@@ -28,6 +28,7 @@ const PAGES: [(&str, &str, &str); 15] = [
     ),
     ("testing", "docs/how-testing-works.md", include_str!("../../../../docs/how-testing-works.md")),
     ("observe", "docs/observe.md", include_str!("../../../../docs/observe.md")),
+    ("interop", "docs/interop.md", include_str!("../../../../docs/interop.md")),
     ("results", "docs/results.md", include_str!("../../../../docs/results.md")),
     ("retries", "docs/retries.md", include_str!("../../../../docs/retries.md")),
     ("reports", "docs/reports.md", include_str!("../../../../docs/reports.md")),
@@ -57,7 +58,8 @@ const MOVED: [(&str, &str); 3] = [
 ];
 
 /// Files that the texts name.
-const FILES: [(&str, &str); 12] = [
+const FILES: [(&str, &str); 13] = [
+    ("spec/README.md", super::versions::README),
     ("conformance/README.md", include_str!("../../../README.md")),
     ("spec/wireshark/README.md", include_str!("../../../../spec/wireshark/README.md")),
     ("conformance/scenarios/monsoon.toml", include_str!("../../../scenarios/monsoon.toml")),

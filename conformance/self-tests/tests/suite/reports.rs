@@ -125,6 +125,9 @@ fn about() -> About {
 }
 
 fn without_version(report: &str) -> String {
+    let latest = conformance::spec::versions::latest();
+    let report = report.replace(&format!("specification {latest}"), "specification LATEST");
+    let report = report.replace(&format!("value=\"{latest}\""), "value=\"LATEST\"");
     report.replace(env!("CARGO_PKG_VERSION"), "VERSION")
 }
 
@@ -158,7 +161,7 @@ fn the_json_report_decodes_datagrams() {
 #[test]
 fn junit_has_every_verdict_in_its_place() {
     let _snapshots = crate::use_own_snapshots();
-    insta::assert_snapshot!(junit::report(&results(), &about()).unwrap());
+    insta::assert_snapshot!(without_version(&junit::report(&results(), &about()).unwrap()));
 }
 
 #[test]

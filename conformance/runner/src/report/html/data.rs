@@ -72,7 +72,7 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
     let names = implementations.iter().filter_map(|it| it["name"].as_str());
     let standings = Vec::from_iter(names.map(|name| Standing::of(name, results)));
     let data = json!({
-        "about": about,
+        "about": about.to_json(),
         "seconds": results.took.as_secs_f64(),
         "java": about.jdk.as_ref().filter(|_| results.uses_jdk),
         "exitStatus": results.exit_status(),

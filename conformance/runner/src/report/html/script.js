@@ -136,7 +136,8 @@
     }
     const facts = {
       Started: about.started.replace('T', ' ').replace('Z', ' UTC'), Duration: took(data.seconds * 1000), 'Random seed': about.seed,
-      Suite: about.suiteVersion, Machine: `${about.platform}, ${plural(about.processors, 'CPU')}`, ...(data.java && { Java: data.java }),
+      Suite: about.suiteVersion, Specification: about.specificationVersion,
+      Machine: `${about.platform}, ${plural(about.processors, 'CPU')}`, ...(data.java && { Java: data.java }),
     };
     $('summary').append(el('dl', { class: 'about' }, Object.entries(facts).map(([name, value]) => el('div', {}, el('dt', {}, name), el('dd', {}, String(value))))));
   }
