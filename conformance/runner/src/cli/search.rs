@@ -30,9 +30,9 @@ const MAX_JOBS: usize = 1_024;
 #[derive(Debug, Args)]
 pub(super) struct SearchOptions {
     /// Search with your own nodes, through the adapter that this command starts (see `spec adapter`)
-    #[arg(long, value_name = "COMMAND", conflicts_with = "mix", value_parser = CommandLine::parse)]
+    #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse)]
     adapter: Option<CommandLine>,
-    /// Assign these reference nodes in turn, for example rust,java,python [default: all that are available]
+    /// Assign these nodes in turn, for example rust,java or rust,adapter [default: adapter, or else all reference nodes that are available]
     #[arg(long, value_delimiter = ',')]
     mix: Vec<String>,
     /// Stop searching after this long, for example 5m
@@ -54,11 +54,17 @@ pub(super) struct SearchOptions {
 
 pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
     let mix = match (&options.adapter, &options.mix[..]) {
-        (Some(_), _) => vec!["adapter".to_owned()],
+        (Some(_), []) => vec!["adapter".to_owned()],
+        (Some(_), mix) if !mix.iter().any(|name| name == "adapter") => {
+            let mix = mix.join(",");
+            return Err(format!(
+                "--mix leaves out the nodes of --adapter; use --mix {mix},adapter"
+            ));
+        }
         // An installed suite contains only the Rust node.
         (None, []) if checkout().is_err() => vec!["rust".to_owned()],
         (None, []) => repository_nodes(),
-        (None, mix) => mix.to_vec(),
+        (_, mix) => mix.to_vec(),
     };
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let search = Search {

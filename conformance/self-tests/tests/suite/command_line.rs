@@ -143,7 +143,8 @@ fn a_run_in_which_nothing_ran_does_not_end_in_green() {
     let job = Job::new();
     let mut command = job.suite(&["--", "./missing", "{id}", "{port}"]);
     let text = expect(command.env("CLICOLOR_FORCE", "1"), 3);
-    assert!(text.contains(concat!("mumbai-conformance ", env!("CARGO_PKG_VERSION"))), "{text}");
+    let versions = concat!("mumbai-conformance ", env!("CARGO_PKG_VERSION"), ", specification 1.");
+    assert!(text.contains(versions), "{text}");
     let totals = text.lines().find(|line| line.contains("0 passed")).unwrap();
     assert!(totals.starts_with("\x1b[31m") && totals.contains("not tested"), "{totals}");
 }
@@ -358,6 +359,7 @@ fn explain_accepts_the_case_id_of_a_failure() {
     let job = Job::new();
     let text = expect(&mut job.suite(&["explain", "MGP1-JSN-004/datagrams", "--no-run"]), 0);
     assert!(text.starts_with("MGP1-JSN-004 (core)"), "{text}");
+    assert!(text.contains("since version 1.0"), "{text}");
     assert_eq!(text.matches("MGP1-JSN-004/").count(), 1, "{text}");
 }
 
@@ -585,6 +587,16 @@ fn a_broken_adapter_does_not_fail_a_run_that_selects_only_cases_over_udp() {
     let job = Job::new();
     let text = expect(job.ping(&["--adapter", "./missing"]).args(NODE), 0);
     assert!(text.contains("hint: sh: the adapter does not work"), "{text}");
+}
+
+#[test]
+fn search_mixes_the_nodes_of_a_python_adapter_with_reference_nodes() {
+    let (job, adapter) =
+        (Job::new(), python(&format!("'{}'", in_checkout("python-node/adapter.py"))));
+    let search =
+        |mix| job.suite(&["search", "--schedules", "1", "--adapter", &adapter, "--mix", mix]);
+    assert!(expect(&mut search("rust,adapter"), 0).contains("1 schedules (rust, adapter)"));
+    assert!(expect(&mut search("rust"), 2).contains("--mix rust,adapter"));
 }
 
 #[test]
