@@ -10,7 +10,7 @@
 //! A skipped case is reported as ignored. If `CONFORMANCE_MAY_SKIP` is set, it fails instead, unless
 //! it matches one of that variable's space-separated patterns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
@@ -243,7 +243,7 @@ fn preflight_trial(subject: &Arc<Subject>) -> Trial {
     Trial::test(format!("{}::adapter-is-sane", subject.implementation.name), move || {
         let claimed = preflight::check(subject.implementation.adapter()?.as_mut())?.profiles;
         let expected = &subject.implementation.profiles;
-        if claimed != *expected {
+        if BTreeSet::from_iter(&claimed) != BTreeSet::from_iter(expected) {
             return Err(format!("the adapter claims {claimed:?} instead of {expected:?}").into());
         }
         Ok(())

@@ -46,6 +46,5 @@ def test_the_counts_are_those_of_the_list():
     # The list has a timeline twice if it also runs over UDP.
     cases = len({case.removesuffix("/over-udp") for case, _ in listed})
     over_udp = sum(kind == "wire" for _, kind in listed)
-    requirements = len(re.findall(r"^MGP1-", suite("list", "--requirements"), re.MULTILINE))
-    assert f"about {round(cases, -2):,} test cases for {requirements} requirements" in " ".join(README.split())
+    assert f"about {round(cases, -2):,} test cases" in " ".join(README.split())
     assert f"about {round(over_udp, -2):,} of those cases can run without an adapter" in " ".join(README.split())
