@@ -136,7 +136,7 @@ def test_packages_keep_their_names_features_and_commands(release):
 @cache
 def help_text(version, program, *words):
     binary = [version.suite] if program == "suite" else version.command(program)
-    result = run(*binary, *words, "--help", status=None)
+    result = run(*binary, *words, "--help", status=None, NO_COLOR="1", PYTHON_COLORS="0")
     return result.stdout if result.returncode == 0 else ""
 
 
@@ -158,6 +158,7 @@ def test_every_command_keeps_its_flags(release, program):
         for name in subcommands(help_text(release, program, *words), words):
             yield from flags(version, *words, name)
 
+    assert any("--" in name for name in flags(release)), "found no flag in the help text; correct OPTION"
     assert_kept(flags, release)
 
 
