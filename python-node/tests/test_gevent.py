@@ -11,34 +11,58 @@ from support import NODE
 
 from mumbai_gossip._runtime.loop import _SHORT_LOOKUP_INTERVAL_SECONDS
 
+pytestmark = pytest.mark.skipif(not find_spec("gevent"), reason="the package gevent is not installed")
+
+PRELUDE = """
+import gevent.monkey, logging, os, sys, threading, time
+threading.excepthook = lambda failure: (threading.__excepthook__(failure), os._exit(1))
+events, changes, log = [], [], []
+logging.getLogger("mumbai_gossip").setLevel("DEBUG")
+logging.getLogger("mumbai_gossip").addFilter(log.append)
+
+def write_and_wait(node, key):
+    node.set_local_data(key, 1)
+    while not all(key in str(seen) for seen in (events, changes, [it.args for it in log])):
+        time.sleep(0.01)
+    time.sleep(0.1)  # The threads are idle again.
+"""
 STEPS = [
     "from mumbai_gossip import ProductionGossipProtocol",
-    "node = ProductionGossipProtocol('a', '127.0.0.1', 0)",
-    "node.start()",
+    "node = ProductionGossipProtocol('a', '127.0.0.1', 0, on_event=events.append)",
+    "node.start(); node.watch_keys().call(changes.append)",
+    "for key in ('k1', 'k2'): write_and_wait(node, key)",
     "for number in range(50): node.register('k', number)",
     "gevent.spawn(node.set_local_data, 'from a greenlet', 1).get()",
-    "assert (node.get_cluster_data('k'), len(node.entries())) == (49, 2)",
+    "assert (node.get_cluster_data('k'), len(node.entries())) == (49, 4)",
     "node.stop()",
 ]
 
 
-@pytest.mark.skipif(not find_spec("gevent"), reason="the package gevent is not installed")
+def run(*lines: str) -> None:
+    subprocess.run([sys.executable, "-c", "\n".join([PRELUDE, *lines])], cwd=NODE, check=True, timeout=50)
+
+
 @pytest.mark.parametrize("options", ["", "queue=False"])
 @pytest.mark.parametrize("step", range(4), ids=["before import", "before constructor", "before start", "after start"])
 def test_the_node_works_whenever_gevent_patches(step: int, options: str) -> None:
-    lines = ["import gevent.monkey", *STEPS[:step], f"gevent.monkey.patch_all({options})", *STEPS[step:]]
-    subprocess.run([sys.executable, "-c", "\n".join(lines)], cwd=NODE, check=True, timeout=60)
+    run(*STEPS[:step], f"gevent.monkey.patch_all({options})", *STEPS[step:])
 
 
-@pytest.mark.skipif(not find_spec("gevent"), reason="the package gevent is not installed")
+def test_a_consumer_that_started_before_gevent_patched_lets_the_process_exit() -> None:
+    run(
+        *STEPS[:3],
+        "threading.Thread(target=list, args=[node.watch_keys()]).start()",
+        "gevent.monkey.patch_all()",
+        STEPS[3],
+    )
+
+
 def test_a_slow_import_after_gevent_has_patched_does_not_deadlock_the_process() -> None:
-    lines = [
-        "import sys, time, gevent.monkey",
+    run(
         *STEPS[:3],
         f"block, delays = time.sleep, [{2 * _SHORT_LOOKUP_INTERVAL_SECONDS}]",
         "gevent.monkey.patch_all()",
         # The node's thread for seeds wakes while the next module is loading.
         "sys.addaudithook(lambda event, _: event == 'exec' and delays and block(delays.pop()))",
         *STEPS[3:],
-    ]
-    subprocess.run([sys.executable, "-c", "\n".join(lines)], cwd=NODE, check=True, timeout=60)
+    )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import functools
+import threading
 from collections.abc import Iterator
 from typing import Any
 
@@ -77,6 +78,13 @@ def test_get_has_a_timeout_and_with_closes_the_subscription(node: ProductionGoss
     node.set_local_data("k", 1)
     with pytest.raises(NodeStopped):
         changes.get()
+
+
+def test_get_without_a_timeout_keeps_waiting(node: ProductionGossipProtocol, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("mumbai_gossip._api.subscription._IDLE_SECONDS", 0.001)
+    changes = node.watch_keys()
+    threading.Timer(0.1, node.set_local_data, ["k", 1]).start()
+    assert changes.get() == EntryChanged("k", None, 1, False)
 
 
 def test_watch_entries_names_the_writer(node: ProductionGossipProtocol) -> None:

@@ -8,6 +8,7 @@ import os
 import threading
 import time
 import weakref
+from _thread import get_ident
 from collections import deque
 from collections.abc import Callable, Coroutine, Iterator
 from concurrent.futures import Future, wait
@@ -23,6 +24,10 @@ _log = logging.getLogger("mumbai_gossip")
 _CAPACITY = 10_000
 # Limited, so that a listener that is stuck in one run does not silence the next run.
 _PREVIOUS_LISTENER_SECONDS = 5.0
+# Every wait has a timeout. Otherwise gevent would take it for a deadlock, and raise LoopExit, if the
+# event is to come from a thread that started before gevent patched the standard library.
+# From Python 3.13 on, such a thread also notices the exit of the process only after this time.
+_IDLE_SECONDS = 1.0
 
 
 class Subscription(Generic[_T]):
@@ -153,8 +158,8 @@ class Subscription(Generic[_T]):
     def _next(self, deadline: float | None) -> _T | Missed:
         while isinstance(found := self._take(), Future):
             with self._waiting(found):
-                left = None if deadline is None else arguments.seconds(deadline - time.monotonic())
-                if not wait([found], left).done:
+                left = _IDLE_SECONDS if deadline is None else arguments.seconds(deadline - time.monotonic())
+                if not wait([found], left).done and deadline is not None:
                     raise TimeoutError("no event arrived in time")
         return found
 
@@ -204,7 +209,10 @@ class _ProcessExit:
         """Returns whether the exit is waiting for this thread, and wakes the subscription once it is."""
         thread, main = threading.current_thread(), threading.main_thread()
         if thread.daemon or thread is main:
-            return False
+            # A thread that started before gevent patched looks like a daemon, and may not see the main thread exit.
+            # Only private names show that, and a later Python may lack them.
+            native = getattr(threading, "_active", {}).get(get_ident(), thread)
+            return not native.daemon and native is not main and getattr(threading, "_SHUTTING_DOWN", False)
         with self._lock:
             if not main.is_alive():
                 return True
