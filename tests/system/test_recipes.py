@@ -8,18 +8,19 @@ from __future__ import annotations
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from pathlib import Path
+from urllib.request import urlopen
 
 import pytest
 
-from support import PATIENCE, ROOT, free_port, get, require, wait_until
+from support import PATIENCE, ROOT, free_port, require, wait_until
 from support.site import Site
 
 SERVICES = Path(__file__).with_name("services")
-LIBRARY = "gunicorn with the library"
 PAUSE = 0.25
 """Seconds between two requests to a service."""
 REQUESTS = 8
@@ -58,20 +59,34 @@ def start(site: Site, name: str, recipe: str, key: str) -> None:
     site.start(name, site.node, *arguments[:at], f"--http={site.agents[0][1]}", *arguments[at:])
 
 
-def start_with_library(site: Site) -> str:
-    """Runs gunicorn with the hooks that the page shows. Returns its address."""
-    section = (ROOT / "docs/service-recipes.md").read_text().split("\n## A node in each worker\n")[1]
-    hooks = section.split("```python\n")[1].split("```")[0]
-    address = f"127.0.0.1:{free_port()}"
-    seed = f'"127.0.0.1", {site.agents[0][0]}'
-    used = {"192.0.2.10:8000": address, "192.0.2.10": "127.0.0.1", '"gossip.example.org", 9100': seed}
-    for shown, value in used.items():
-        hooks = hooks.replace(shown, value)
-    (site.directory / "hooks.py").write_text(hooks)
-    command = re.findall(r"`(gunicorn .+?)`", section)[0].replace("0.0.0.0:8000", address)
-    site.start(LIBRARY, "env", f"PYTHONPATH={ROOT / 'python-node'}", *shlex.split(command))
-    wait_until("both workers are registered", lambda: list(site.keys(0).values()).count(address) == 2)
-    return address
+def assert_no_request_fails(site: Site, services: dict[str, dict[str, str]], how: signal.Signals) -> None:
+    """Signals each process, which is given with its entries, while it has open requests."""
+    called = dict(services)
+    requests: dict[str, list[Future[bytes]]] = {name: [] for name in services}
+
+    def get_slowly(address: str) -> bytes:
+        with urlopen(f"http://{address}/slow", timeout=PATIENCE) as response:
+            return bytes(response.read())
+
+    with ThreadPoolExecutor(100) as pool:
+
+        def call() -> bool:
+            """Sends a request to each service until its entries are not listed. Returns whether none is."""
+            listed = site.keys(0)
+            for name, entries in list(called.items()):
+                [address] = set(entries.values())
+                requests[name].append(pool.submit(get_slowly, address))
+                if listed.keys().isdisjoint(entries):
+                    del called[name]
+            time.sleep(PAUSE)
+            return not called
+
+        wait_until("the requests are sent", lambda: call() or min(map(len, requests.values())) >= REQUESTS)
+        for name in services:
+            site.processes[name].send_signal(how)
+        wait_until("no service is listed", call)
+    failures = [(name, error) for name, sent in requests.items() for request in sent if (error := request.exception())]
+    assert not failures
 
 
 def test_services_started_by_the_recipes_stop_without_failing_a_request(
@@ -90,27 +105,31 @@ def test_services_started_by_the_recipes_stop_without_failing_a_request(
     for key, name in keys.items():
         start(site, name, commands[name], key)
     wait_until("all services are registered", lambda: site.keys(0).keys() == keys.keys(), 3 * PATIENCE)
-
-    known = {keys[key]: address for key, address in site.keys(0).items()}
-    known[LIBRARY] = start_with_library(site)
-    requests: dict[str, list[Future[str]]] = {name: [] for name in known}
-    with ThreadPoolExecutor(100) as pool:
-
-        def call() -> bool:
-            """Sends a request to each service until it is not listed. Returns whether none is."""
-            listed = site.keys(0).values()
-            for name, address in list(known.items()):
-                requests[name].append(pool.submit(get, f"http://{address}/slow"))
-                if address not in listed:
-                    del known[name]
-            time.sleep(PAUSE)
-            return not known
-
-        wait_until("the requests are sent", lambda: call() or min(map(len, requests.values())) >= REQUESTS)
-        for name in requests:
-            site.processes[name].terminate()
-        wait_until("no service is listed", call)
-    for name in requests:
+    assert_no_request_fails(site, {keys[key]: {key: it} for key, it in site.keys(0).items()}, signal.SIGTERM)
+    for name in commands:
         site.processes[name].wait(PATIENCE)
-    failures = [(name, error) for name, sent in requests.items() for request in sent if (error := request.exception())]
-    assert not failures
+
+
+@pytest.mark.parametrize("worker", ["--threads 8", "--worker-class gevent"])
+@pytest.mark.parametrize("how", [signal.SIGTERM, signal.SIGHUP], ids=["stop", "reload"])
+def test_gunicorn_workers_with_a_node_stop_without_failing_a_request(
+    site: Site, worker: str, how: signal.Signals
+) -> None:
+    require("gunicorn")
+    site.start_agent(0)
+    section = (ROOT / "docs/service-recipes.md").read_text().split("\n## A node in each worker\n")[1]
+    address, seed = f"127.0.0.1:{free_port()}", f'"127.0.0.1", {site.agents[0][0]}'
+    used = {"0.0.0.0": "192.0.2.10", "192.0.2.10:8000": address, "192.0.2.10": "127.0.0.1", "--threads 8": worker}
+    for shown, value in {**used, '"gossip.example.org", 9100': seed}.items():
+        section = section.replace(shown, value)
+    (site.directory / "hooks.py").write_text(section.split("```python\n")[1].split("```")[0])
+    shutil.copy(SERVICES / "wsgi.py", site.directory)
+    command = shlex.split(re.findall(r"`(gunicorn .+?)`", section)[0])
+    site.start("gunicorn", "env", f"PYTHONPATH={ROOT / 'python-node'}", f"XDG_RUNTIME_DIR={site.directory}", *command)
+    wait_until("both workers are registered", lambda: len(site.keys(0)) == 2)
+    assert_no_request_fails(site, {"gunicorn": site.keys(0)}, how)
+    if how == signal.SIGHUP:
+        wait_until("two new workers are registered", lambda: len(site.keys(0)) == 2)
+        site.processes["gunicorn"].terminate()
+    assert site.processes["gunicorn"].wait(PATIENCE) == 0
+    assert "Traceback" not in (site.directory / "gunicorn.log").read_text()
