@@ -7,6 +7,7 @@ mod lines;
 mod refusal;
 mod selection;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -70,7 +71,7 @@ struct Session {
 /// What became of a request to one agent.
 enum Attempt {
     Answered(Session, Response<Body>),
-    /// The agent cannot serve the request, usually because it is stopping, and has applied nothing.
+    /// The agent is stopping, or a proxy has turned the request away. Nothing was applied.
     Refused(ClientError),
     /// The agent may or may not have applied the request.
     Unanswered(ClientError),
@@ -87,6 +88,9 @@ pub(crate) struct Client {
     session: Option<Session>,
     /// The last search found no ready agent, and settled for one that responds.
     has_settled: bool,
+    /// The agents that have failed since the last answered request. They do not count as ready,
+    /// because a proxy may respond to `/ready` in their place.
+    suspects: BTreeSet<String>,
 }
 
 impl Client {
@@ -95,8 +99,8 @@ impl Client {
         token: Option<Token>,
         host_header: Option<String>,
     ) -> Self {
-        let history = Arc::default();
-        Self { agents, token, host_header, history, session: None, has_settled: false }
+        let (history, suspects) = Default::default();
+        Self { agents, token, host_header, history, session: None, has_settled: false, suspects }
     }
 
     /// The address of the agent in use.
@@ -223,25 +227,30 @@ impl Client {
         path: &str,
         body: &str,
     ) -> Result<Attempt, ClientError> {
+        let was_idle = self.session.is_some();
         let mut session = self.connect().await?;
-        // A caller that asks whether this agent is ready needs the 503 itself.
-        let attempt = match self.send_on(&mut session.connection, method, path, body).await {
-            Ok(response)
-                if !is_probe(path) && response.status() == StatusCode::SERVICE_UNAVAILABLE =>
-            {
-                let is_from_agent = Refusal::in_response(&response).is_none();
-                let error = self.error_in(response).await;
-                if is_from_agent { Attempt::Refused(error) } else { Attempt::Unanswered(error) }
-            }
-            Ok(response) => match Refusal::in_response(&response) {
-                // Any site passes the probe, so only this response shows that the agent is missing.
-                Some(refusal @ Refusal::OtherSite(_)) if self.can_fail_over() => {
-                    Attempt::Unanswered(self.failure(refusal))
+        let result = self.send_on(&mut session.connection, method, path, body).await;
+        // Even a healthy agent may have closed the idle connection.
+        let is_suspect = result.is_ok() || !was_idle;
+        let attempt = match result {
+            Ok(response) => {
+                let (status, refusal) = (response.status(), Refusal::in_response(&response));
+                let is_from_agent = matches!(refusal, None | Some(Refusal::ByAgent));
+                let is_final = is_from_agent || !self.can_fail_over();
+                // A caller that asks whether this agent is ready needs the response itself.
+                if is_probe(path) || (is_final && status != StatusCode::SERVICE_UNAVAILABLE) {
+                    self.suspects.clear();
+                    return Ok(Attempt::Answered(session, response));
                 }
-                _ => return Ok(Attempt::Answered(session, response)),
-            },
+                let error = self.error_in(response).await;
+                let is_refused = is_from_agent || status.is_client_error();
+                if is_refused { Attempt::Refused(error) } else { Attempt::Unanswered(error) }
+            }
             Err(error) => Attempt::Unanswered(self.failure(error)),
         };
+        if is_suspect {
+            self.suspects.insert(self.agent().to_owned());
+        }
         self.fail_over();
         Ok(attempt)
     }

@@ -31,14 +31,19 @@ pub(super) enum Refusal {
     /// Another server's 503. Some proxies send it after an agent has got the request.
     #[error("503 Service Unavailable")]
     Unavailable,
+    /// Any other error of another server, such as 502. It says nothing about the host.
+    #[error("{0}")]
+    Failed(StatusCode),
     /// An agent may have applied the request.
     #[error("connection closed")]
     Closed,
 }
 
 impl Refusal {
+    /// The refusal of the host, if the result is one.
     pub(super) fn of(result: &io::Result<Response<Body>>) -> Option<Self> {
-        result.as_ref().map_or(Some(Self::Closed), Self::in_response)
+        let refusal = result.as_ref().map_or(Some(Self::Closed), Self::in_response);
+        refusal.filter(|it| !matches!(it, Self::Failed(_)))
     }
 
     pub(super) fn in_response(response: &Response<Body>) -> Option<Self> {
@@ -61,7 +66,7 @@ pub(super) async fn mark(
         |name: &str| media_type.is_some_and(|it| it.as_bytes().starts_with(name.as_bytes()));
     let other_site = Refusal::OtherSite(status);
     let refusal = match status.as_u16() {
-        204 => return response,
+        204 if is_write => return response,
         // A proxy may respond to a probe itself, and still forward all other requests.
         200..=299 if is_probe(path) => return response,
         200..=299 if has_type("text/html") => return marked(response, Some(other_site)),
@@ -69,12 +74,15 @@ pub(super) async fn mark(
             let is_other = is_port_80 && media_type.is_some() && !has_type("text/event-stream");
             return marked(response, is_other.then_some(other_site));
         }
-        200..=299 if is_write || is_port_80 => other_site,
+        200..=299 if is_write || is_port_80 || !has_type("application/json") => other_site,
+        200..=299 => return response,
         403 | 404 | 421 => Refusal::Denied(status),
         405 | 501 if is_write => Refusal::Denied(status),
         300..=400 => Refusal::Redirected(status),
         503 => Refusal::Unavailable,
-        _ => return response,
+        // No agent sends these, even if the body looks like an agent's.
+        502 | 504 => return marked(response, Some(Refusal::Failed(status))),
+        _ => Refusal::Failed(status),
     };
     let (head, body) = response.into_parts();
     let limit = if status.is_success() { usize::MAX } else { MAX_ERROR };

@@ -95,6 +95,9 @@ impl Client {
                 () = sleep(HEAD_START), if !waiting.is_empty() => continue,
             };
             match finished {
+                Some(Ok((position, Ok(_)))) if self.suspects.contains(&self.agents[position]) => {
+                    errors.insert(position, ClientError::Failed("the last request failed".into()))
+                }
                 Some(Ok((position, Ok(connection)))) => {
                     self.agents.rotate_left(position);
                     self.session = Some(Session { connection, is_ready: true });

@@ -6,26 +6,29 @@ use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::DEADLINE;
 use crate::agent::Agent;
+use crate::process::program;
+use crate::{DEADLINE, until};
 
-/// A ready agent at which `api/1` is `a:1`. Requests that begin with `start` get this `status`, or
-/// lose their connection if there is no status.
-fn mock(start: &'static str, status: Option<u16>) -> Agent {
-    recording_mock(start, status).0
+/// A status and a body, or `None` to close the connection without a response.
+type Reply = Option<(u16, &'static str)>;
+
+const OK: Reply = Some((200, "\"a:1\""));
+const STOPPING: Reply = Some((503, r#"{"error":"503"}"#));
+const CLOSED: Reply = None;
+
+/// A proxy's own response.
+fn page(status: u16) -> Reply {
+    Some((status, "<html>"))
 }
 
-/// A [`mock`], and the first line of each request that it gets.
-fn recording_mock(start: &'static str, status: Option<u16>) -> (Agent, Receiver<String>) {
-    mock_with_error(start, status, r#"{"error":"503"}"#)
+/// A ready agent at which `api/1` is `a:1`, except that requests that begin with `start` get `reply`.
+fn mock(start: &'static str, reply: Reply) -> Agent {
+    stub(move |request| if request.starts_with(start) { reply } else { OK }).0
 }
 
-/// A [`recording_mock`] with this body for its `status`.
-fn mock_with_error(
-    start: &'static str,
-    status: Option<u16>,
-    error: &'static str,
-) -> (Agent, Receiver<String>) {
+/// A server that replies according to the first line of a request, and each such line that it gets.
+fn stub(reply: impl Fn(&str) -> Reply + Copy + Send + 'static) -> (Agent, Receiver<String>) {
     let (record, requests) = channel();
     let serve = move |mut client: &TcpStream| -> Option<()> {
         let mut reader = BufReader::new(client);
@@ -35,10 +38,11 @@ fn mock_with_error(
             let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
             reader.read_exact(&mut vec![0; length.unwrap_or("0").parse().ok()?]).ok()?;
             let _ = record.send(head.first()?.clone());
-            let (status, body) =
-                if head.first()?.starts_with(start) { (status?, error) } else { (200, "\"a:1\"") };
+            let (status, body) = reply(head.first()?)?;
+            let kind = if body.starts_with('<') { "content-type: text/html\r\n" } else { "" };
+            let length = body.len();
             let response =
-                format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+                format!("HTTP/1.1 {status} X\r\n{kind}content-length: {length}\r\n\r\n{body}");
             client.write_all(response.as_bytes()).ok()?;
         }
     };
@@ -51,6 +55,87 @@ fn mock_with_error(
         }
     });
     (agent, requests)
+}
+
+/// Runs a command against servers with these replies to `/ready`, to a read and to a write. Returns
+/// the last server that got the command's own request, or 0 if none did, and the exit status.
+fn outcome(servers: &[[Reply; 3]], method: &str, command: &[&str]) -> (usize, i32) {
+    let stubs = Vec::from_iter(servers.iter().map(|&[ready, read, write]| {
+        stub(move |request| match request {
+            _ if request.starts_with("GET /ready") => ready,
+            _ if request.starts_with("GET") => read,
+            _ => write,
+        })
+    }));
+    let agents = stubs.iter().map(|(agent, _)| format!("--http={}", agent.port));
+    let status = program(command).args(agents).output().unwrap().status;
+    let own = format!("{method} /keys");
+    let last = stubs.iter().rposition(|(_, got)| got.try_iter().any(|it| it.starts_with(&own)));
+    (last.map_or(0, |position| position + 1), status.code().unwrap())
+}
+
+#[test]
+fn a_request_goes_to_the_next_agent_unless_an_agent_has_handled_it() {
+    let no_key = Some((404, r#"{"error":"no such key","reason":"entry.unknown"}"#));
+    let denied = Some((403, r#"{"error":"use an IP address"}"#));
+    let (agent, unready, down) = ([OK; 3], [STOPPING, OK, OK], [CLOSED; 3]);
+    let proxy = |reply| [OK, reply, reply];
+    // The servers, then the `outcome` of `get`, and the `outcome` of `set` and of `delete`.
+    let table: &[(&[_], _, _)] = &[
+        (&[[page(200), OK, OK]], (1, 0), (1, 0)),
+        (&[[page(200), OK, OK], agent], (1, 0), (1, 0)),
+        (&[[page(200); 3], agent], (2, 0), (2, 0)),
+        (&[[page(502); 3], agent], (2, 0), (2, 0)),
+        (&[[page(200), page(301), page(301)], agent], (2, 0), (2, 0)),
+        (&[[page(200), page(401), page(401)], agent], (2, 0), (2, 0)),
+        (&[proxy(Some((200, "welcome"))), agent], (2, 0), (2, 0)),
+        (&[proxy(Some((204, ""))), agent], (2, 0), (2, 0)),
+        (&[proxy(CLOSED), unready], (2, 0), (2, 0)),
+        (&[proxy(page(500)), agent], (2, 0), (2, 0)),
+        (&[proxy(page(502))], (1, 1), (1, 1)),
+        (&[proxy(page(502)), agent], (2, 0), (2, 0)),
+        (&[proxy(page(502)), down], (1, 1), (0, 1)),
+        (&[proxy(page(502)), unready], (2, 0), (2, 0)),
+        (&[proxy(page(502)), proxy(page(503)), agent], (3, 0), (3, 0)),
+        (&[proxy(Some((504, r#"{"error":"timeout"}"#))), agent], (2, 0), (2, 0)),
+        (&[[OK, OK, page(504)], agent], (1, 0), (2, 0)),
+        // These proxies replace an agent's 404 with their own page.
+        (&[[OK, page(404), OK]], (1, 1), (1, 0)),
+        (&[[OK, page(404), OK], agent], (2, 0), (2, 0)),
+        (&[[OK, page(404), OK], [OK, no_key, OK]], (2, 1), (2, 0)),
+        (&[[OK, page(404), OK]; 2], (2, 1), (0, 1)),
+        (&[[OK, OK, page(404)], [OK, no_key, no_key]], (1, 0), (2, 1)),
+        // An agent's own response is final, unless the agent is stopping.
+        (&[[OK, no_key, OK], agent], (1, 1), (1, 0)),
+        (&[proxy(denied), agent], (1, 1), (0, 1)),
+        (&[proxy(STOPPING), unready], (2, 0), (2, 0)),
+        // A write needs no read if no agent is ready.
+        (&[[STOPPING, STOPPING, OK], [STOPPING, STOPPING, OK]], (2, 1), (1, 0)),
+    ];
+    let mut wrong = Vec::new();
+    for &(servers, read, write) in table {
+        for (method, command, expected) in [
+            ("GET", &["get", "k"][..], read),
+            ("PUT", &["set", "k", "1"], write),
+            ("DELETE", &["delete", "k"], write),
+        ] {
+            // On a busy machine, the first server can miss its head start.
+            if !(0..3).any(|_| outcome(servers, method, command) == expected) {
+                wrong
+                    .push(format!("{method} {servers:?}: {:?}", outcome(servers, method, command)));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[tokio::test]
+async fn a_service_registers_at_the_next_agent_if_a_proxy_only_seems_ready() {
+    let ((proxy, _), next) =
+        (stub(|it| page(if it.contains("/ready") { 200 } else { 502 })), Agent::new());
+    let _node = next.start(&[]);
+    let _register = proxy.register_with("a:1", &["--http", &next.port], "exec cat");
+    until("it is registered", async || next.value() == "a:1").await;
 }
 
 #[test]
@@ -87,37 +172,27 @@ fn a_write_that_a_stopping_agent_refuses_goes_to_the_next_agent() {
     let _node = next.start(&[]);
     for (refused, value) in [("GET /keys", "b:1"), ("PUT", "c:1")] {
         assert_eq!(
-            mock(refused, Some(503)).says("set", &["api/1", value, "--http", &next.port]),
+            mock(refused, STOPPING).says("set", &["api/1", value, "--http", &next.port]),
             ""
         );
         assert_eq!(next.value(), value);
     }
-    let stopping = mock("DELETE", Some(503));
+    let stopping = mock("DELETE", STOPPING);
     assert_eq!(stopping.says("delete", &["api/1", "--http", &next.port]), "");
     assert_eq!(next.value(), "");
     assert!(stopping.says("retire", &[&next.port, "--http", &next.port]).starts_with("retired"));
 }
 
 #[test]
-fn a_write_that_a_proxy_fails_with_503_does_not_undo_a_later_value_at_the_next_agent() {
-    let ((proxy, _), next) = (mock_with_error("PUT", Some(503), "upstream reset"), Agent::new());
-    let _node = next.start(&[]);
-    next.set("later:1");
-    let said = proxy.says("set", &["api/1", "b:1", "--http", &next.port]);
-    assert!(said.contains("may have applied the write"), "{said}");
-    assert_eq!(next.value(), "later:1");
-}
-
-#[test]
 fn a_write_fails_if_every_agent_refuses_it() {
-    let [first, second] = [(); 2].map(|()| mock("PUT", Some(503)));
+    let [first, second] = [(); 2].map(|()| mock("PUT", STOPPING));
     assert!(first.says("set", &["api/1", "b:1"]).contains("503"));
     assert!(first.says("set", &["api/1", "b:1", "--http", &second.port]).contains("503"));
 }
 
 #[tokio::test]
 async fn a_service_deregisters_at_the_next_agent_if_its_agent_is_stopping() {
-    let (stopping, next) = (mock("DELETE", Some(503)), Agent::new());
+    let (stopping, next) = (mock("DELETE", STOPPING), Agent::new());
     let _node = next.start(&["--register=api/1=a:1"]);
     let flags = ["--http", &next.port, "--drain=0"];
     let mut register = stopping.register_with("a:1", &flags, "exec cat");
@@ -129,19 +204,21 @@ async fn a_service_deregisters_at_the_next_agent_if_its_agent_is_stopping() {
 
 #[test]
 fn an_unanswered_write_is_repeated_unless_the_key_has_changed_since() {
-    let (crashing, next) = (mock("PUT", None), Agent::new());
+    let next = Agent::new();
     let _node = next.start(&[]);
-    for (found, result) in [("a:1", "b:1"), ("b:1", "b:1"), ("later:1", "later:1")] {
-        next.set(found);
-        let said = crashing.says("set", &["api/1", "b:1", "--http", &next.port]);
-        assert_eq!(next.value(), result);
-        assert_eq!(said.contains("may have applied the write"), result != "b:1", "{said}");
+    for crashing in [CLOSED, page(502), page(503)].map(|reply| mock("PUT", reply)) {
+        for (found, result) in [("a:1", "b:1"), ("b:1", "b:1"), ("later:1", "later:1")] {
+            next.set(found);
+            let said = crashing.says("set", &["api/1", "b:1", "--http", &next.port]);
+            assert_eq!(next.value(), result);
+            assert_eq!(said.contains("may have applied the write"), result != "b:1", "{said}");
+        }
     }
 }
 
 #[test]
 fn an_unanswered_deletion_succeeds_if_the_key_is_gone_and_spares_a_later_value() {
-    let (crashing, next) = (mock("DELETE", None), Agent::new());
+    let (crashing, next) = (mock("DELETE", CLOSED), Agent::new());
     let _node = next.start(&[]);
     let delete = || crashing.says("delete", &["api/1", "--http", &next.port]);
     assert_eq!(delete(), "");
@@ -151,14 +228,9 @@ fn an_unanswered_deletion_succeeds_if_the_key_is_gone_and_spares_a_later_value()
 }
 
 #[test]
-fn a_write_needs_no_read_if_no_agent_is_ready() {
-    let [first, second] = [(); 2].map(|()| mock("GET", Some(503)));
-    assert_eq!(first.says("set", &["api/1", "b:1", "--http", &second.port]), "");
-}
-
-#[test]
 fn renewals_at_an_unready_fallback_do_not_wait_for_a_frozen_agent() {
-    let (frozen, (unready, requests)) = (Agent::new(), recording_mock("GET /ready", Some(503)));
+    let (frozen, (unready, requests)) =
+        (Agent::new(), stub(|it| if it.starts_with("GET /ready") { STOPPING } else { OK }));
     let _listener = TcpListener::bind(frozen.address()).unwrap();
     let _register = frozen.register_with("a:1", &["--http", &unready.port], "exec cat");
     let requests = std::iter::from_fn(|| requests.recv_timeout(DEADLINE).ok());

@@ -229,20 +229,6 @@ fn register_accepts_a_proxys_own_response_to_ready() {
     assert!(log.contains("registered k"), "{log}");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_write_goes_to_the_next_agent_if_a_web_site_only_seems_ready() {
-    // Unlike a `Proxy`, this site keeps the connection open after the probe.
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let web_site = listener.local_addr().unwrap().to_string();
-    let pages = axum::Router::new().fallback(async || axum::response::Html("welcome"));
-    tokio::spawn(axum::serve(listener, pages).into_future());
-    let agent = Agent::new();
-    let _node = agent.start(&["--set=k=1"]);
-    until("a read works", async || says(&agent.port, &["get", "k"]) == "1\n").await;
-    assert_eq!(says(&agent.port, &["set", "k", "2", "--http", &web_site]), "");
-    assert_eq!(says(&agent.port, &["get", "k"]), "2\n");
-}
-
 #[tokio::test]
 async fn an_agent_without_a_token_can_be_used_by_name() {
     let agent = Agent::new();
