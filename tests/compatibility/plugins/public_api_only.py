@@ -23,7 +23,7 @@ class Internal:
     def _skip(self, *_arguments, **_keywords):
         raise unittest.SkipTest(f"uses the internal name {self._name}")
 
-    __call__ = __add__ = __radd__ = __sub__ = __rsub__ = __instancecheck__ = __setitem__ = __iter__ = _skip
+    __call__ = __add__ = __radd__ = __sub__ = __rsub__ = __rmul__ = __instancecheck__ = __setitem__ = __iter__ = _skip
 
     def __getattr__(self, attribute):
         # pytest probes every global of a test module for attributes of its own.
