@@ -221,6 +221,10 @@ final class Receiver {
                             entry, message.type() == Message.Type.SYNC ? Source.SYNC : Source.GOSSIP, node.mono());
                 }
             } catch (RefusedException e) {
+                // The entry won its key before the full store dropped it (chapter 6).
+                if (e.reason() == Reason.ENTRY_CAPACITY) {
+                    node.registrations.received(entry, node.config.nodeId());
+                }
                 skipped.add(new Skip(entry.key(), e.reason()));
             }
         }
