@@ -92,6 +92,10 @@ fn main() -> ExitCode {
     if let Some(cause) = console::cause(&results) {
         summary += &format!("\n{cause}\n{PROPERTIES_ADVICE}\n");
     }
+    let built = subjects.iter().filter(|it| it.built.get() == Some(&Ok(())));
+    for unavailable in built.filter_map(|it| it.implementation.unavailable_profile()) {
+        summary += &format!("\n{}\n", unavailable.advice);
+    }
     // The reason of a sole failure is already at the end.
     if conclusion.num_failed > 1 {
         summary.extend(selection.unreachable.values().map(|why| format!("\n{why}\n")));
@@ -189,7 +193,7 @@ impl Subject {
 
     /// Builds the node, and checks that a test with these needs can reach it.
     fn reach(&self, needs: Needs) -> Result<(), &String> {
-        self.built.get_or_init(|| self.build()).as_ref()?;
+        self.built.get_or_init(|| self.implementation.prepare()).as_ref()?;
         let reached = match needs {
             // Another process can take the port of the first attempt.
             Needs::Wire => self.node_starts.get_or_init(|| self.start().or_else(|_| self.start())),
@@ -199,14 +203,6 @@ impl Subject {
             }),
         };
         reached.as_ref().copied()
-    }
-
-    fn build(&self) -> Result<(), String> {
-        self.implementation.prepare()?;
-        if let Some(unavailable) = self.implementation.unavailable_profile() {
-            eprintln!("{}", unavailable.advice);
-        }
-        Ok(())
     }
 
     fn start(&self) -> Result<(), String> {
