@@ -23,7 +23,7 @@ const RECOVERY_TIME: Duration = Duration::from_secs(120);
 pub(crate) fn stream_of_entries() -> Case {
     let case = declare(
         "MGP1-ERR-004/stream-of-entries",
-        "crashes or hangs while entries arrive beside its timers, as after a data race",
+        "crashes or stops answering while entries arrive beside its timers, as after a data race",
     );
     case.at_level(Level::Flood).may_skip().over_udp(|harness| {
         let timing =

@@ -21,7 +21,7 @@ use crate::verdict::CaseError;
 pub(crate) fn broadcast_recipients() -> Case {
     let case = declare(
         "MGP1-DIS-003/broadcast-recipients",
-        "sends a new entry to all members, to too few, twice, or not to its true neighbors",
+        "sends a new entry to all members, always to too few, twice, or not to its neighbors",
     )
     .also(&["MGP1-DIS-007", "MGP1-LIV-003"]);
     case.over_udp(|harness| {
@@ -43,6 +43,7 @@ pub(crate) fn broadcast_recipients() -> Case {
             let gossip = neighbor.build_message("GOSSIP", json!({}));
             neighbor.send_message(&with(gossip, "senderId", json!("a0")));
             ring.check_new_entry(harness, "MGP1-LIV-003", key)?;
+            keys.push(key.to_owned());
         }
         let entries = json!({"in-sync": entry(json!(1), wall_ms(), "a1")});
         ring.member("a1").send("SYNC", json!({"prefix": "", "localData": entries}));

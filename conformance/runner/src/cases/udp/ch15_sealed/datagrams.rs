@@ -234,8 +234,12 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
         let began = Instant::now();
         let lines = node.count_lines(|_| true);
         let writes_within = |limit: Duration, send: &dyn Fn()| {
-            // The lines about the start or about earlier datagrams may still be coming.
-            harness.pacer(&node)?.wait(5 * node.timing.gossip_interval)?;
+            // Lines about the start, or about a new sender, must not pass for the warning.
+            let pacer = harness.pacer(&node)?;
+            for _ in 0..REPETITIONS {
+                send_sealed();
+                pacer.wait(node.timing.gossip_interval / 4)?;
+            }
             let (before, started) = (lines.count(), Instant::now());
             while lines.count() == before && started.elapsed() < limit {
                 harness.ensure_unblocked()?;
