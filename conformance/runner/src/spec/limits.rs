@@ -204,7 +204,8 @@ mod tests {
             let sentence = QUOTATIONS.iter().fold(whole, |rest, it| rest.replace(it, "…"));
             let needs_reason = sentence.split(' ').any(is_number);
             let has_reason = WITHOUT_LIMIT.iter().any(|(_, ids)| ids.contains(&id));
-            assert_eq!(needs_reason, has_reason, "{id}: {sentence}");
+            let remedy = "quote its number in a limit, or else list it in WITHOUT_LIMIT";
+            assert_eq!(needs_reason, has_reason, "{id}: {sentence}; {remedy}");
         }
     }
 
