@@ -187,8 +187,14 @@ impl<'a> Rotation<'a> {
             }
             Ok::<_, CaseError>(lines.count() > before)
         };
-        if writes_while("the key file is valid")? {
-            note_talkative_node("an unusable key file (MGP1-SEA-014)");
+        // Some lines come only once, as when an earlier peer dies, so the control can start again.
+        let settling = KEY_CHANGE + Duration::from_millis(self.node.timing.failure_timeout);
+        let settling = Timeout::after(settling);
+        while writes_while("the key file is valid")? {
+            if settling.is_over() {
+                note_talkative_node("an unusable key file (MGP1-SEA-014)");
+                break;
+            }
         }
 
         spoil();
