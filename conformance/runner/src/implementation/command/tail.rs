@@ -32,8 +32,7 @@ const LINE_BYTES: usize = 400;
 /// stream open.
 const END_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Counts the matching lines of the streams that [report to it](Tail::report_to). Clones share the
-/// count.
+/// Counts the matching lines of the streams that report to it. Clones share the count.
 #[derive(Clone)]
 pub struct LineCounter {
     is_match: fn(&str) -> bool,
