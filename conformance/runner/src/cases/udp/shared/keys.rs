@@ -187,9 +187,8 @@ impl<'a> Rotation<'a> {
             }
             Ok::<_, CaseError>(lines.count() > before)
         };
-        // Some lines come only once, as when an earlier peer dies, so the control can start again.
-        let settling = KEY_CHANGE + Duration::from_millis(self.node.timing.failure_timeout);
-        let settling = Timeout::after(settling);
+        // Some lines come only once, as at the first reload of the keys, so the control can restart.
+        let settling = Timeout::after(KEY_CHANGE);
         while writes_while("the key file is valid")? {
             if settling.is_over() {
                 note_talkative_node("an unusable key file (MGP1-SEA-014)");

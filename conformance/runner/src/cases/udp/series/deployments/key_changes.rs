@@ -23,6 +23,8 @@ impl KeyChanges {
     /// 0 is valid throughout, and it is the only key at the start and at the end.
     pub(super) fn check(&self, deployed: &Deployed<'_>) -> Result<(), CaseError> {
         let rotation = Rotation::of(deployed.harness, &deployed.node)?;
+        // This comes first, because the peers that check the settings die afterward. The lines about
+        // their death and removal would pass for the warning.
         self.check_invalid_file_is_ignored(&rotation)?;
         check_settings_after(deployed, "its key file became invalid")?;
 
@@ -70,7 +72,7 @@ impl KeyChanges {
 fn check_settings_after(deployed: &Deployed<'_>, change: &str) -> Result<(), CaseError> {
     let mut result = deployed.check_settings();
     if let Err(CaseError::Violated(violation)) = &mut result {
-        violation.steps.push(format!("the node passed this check until {change}"));
+        violation.steps.push(format!("the node failed this check after {change}"));
     }
     result
 }

@@ -205,9 +205,10 @@ impl Deployment {
 
     fn check_setup(&self, deployed: &Deployed<'_>) -> Result<(), CaseError> {
         deployed.check_joining()?;
-        deployed.check_settings()?;
-        let Some(key_changes) = &self.keys else { return Ok(()) };
-        key_changes.check(deployed)
+        match &self.keys {
+            Some(key_changes) => key_changes.check(deployed),
+            None => deployed.check_settings(),
+        }
     }
 }
 
