@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use crate::cases::udp::shared::entries::send_until_stored;
 use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
@@ -37,6 +38,9 @@ pub(crate) fn stream_of_entries() -> Case {
         let member = harness.unchecked_peer("stream", &node)?;
         member.start_responding_to_sync();
         harness.join(&member)?;
+        // A node that ignores entries would pass without any work.
+        let first = json!({"first": entry(json!(1), wall_ms(), "stream")});
+        send_until_stored(&member, "first", || member.send_entries(first.clone()))?;
 
         let began = Instant::now();
         for number in (0..).take_while(|_| began.elapsed() < STREAM_TIME) {
