@@ -151,8 +151,11 @@ impl FaultyNode {
     }
 }
 
+/// Reads the key file twice, because a read during a write can join the halves of two keys.
 fn keys(settings: &NodeSettings) -> Option<Keyring> {
-    Keyring::from_file(settings.key_file.as_ref()?.path()).ok()
+    let read = || std::fs::read_to_string(settings.key_file.as_ref()?.path()).ok();
+    let text = read()?;
+    if read()? == text { text.parse().ok() } else { None }
 }
 
 /// Changes the `data` of the message in a datagram, which may be compressed or encrypted.
