@@ -187,7 +187,7 @@ impl<'a> Rotation<'a> {
             }
             Ok::<_, CaseError>(lines.count() > before)
         };
-        // Some lines come only once, as at the first reload of the keys, so the control can restart.
+        // A node may log a line only once, as at its first reload, so wait for a quiet period.
         let settling = Timeout::after(KEY_CHANGE);
         while writes_while("the key file is valid")? {
             if settling.is_over() {

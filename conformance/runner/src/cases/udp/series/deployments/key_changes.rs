@@ -23,8 +23,8 @@ impl KeyChanges {
     /// 0 is valid throughout, and it is the only key at the start and at the end.
     pub(super) fn check(&self, deployed: &Deployed<'_>) -> Result<(), CaseError> {
         let rotation = Rotation::of(deployed.harness, &deployed.node)?;
-        // This comes first, because the peers that check the settings die afterward. The lines about
-        // their death and removal would pass for the warning.
+        // This comes first, because the peers that check the settings die afterward. Log lines
+        // about their death and removal would pass for the warning.
         self.check_invalid_file_is_ignored(&rotation)?;
         check_settings_after(deployed, "its key file became invalid")?;
 
