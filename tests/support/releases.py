@@ -33,6 +33,7 @@ COMMITS = (
     "a0214a4735d68eee8b518935dd2455a61fb52b67",
     "a47378738f99f7540ad26ea42db496fb3bb0fead",
     "c30671985cfc8b888d83b159e92246965f4f40e3",
+    "bfdc8cc70b06997500216a3948f38aabe0db42c2",
 )
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
