@@ -156,16 +156,37 @@ impl UdpPeer {
     }
 
     /// Returns whether the node sent an entry with that message. It waits only for a node with
-    /// keys, which sends the entry right after the message, in a GOSSIP of its own (MGP1-SEA-002).
+    /// keys, which sends the entry in a follow-up (MGP1-SEA-002).
     pub fn wait_for_entry_with(&self, message: &ReceivedDatagram, key: &str) -> bool {
-        let follows = |received: &ReceivedDatagram| {
-            received.follows(message)
-                && received.kind() == "GOSSIP"
-                && !received.is_probe()
-                && received.entry(key).is_some()
+        let find_follow_up = |inbox: &[ReceivedDatagram]| {
+            let place = inbox.iter().position(|it| it.bytes == message.bytes)?;
+            // Two datagrams that the node has sent together can arrive in either order.
+            let early = inbox[..place].iter().filter(|it| it.is_broadcast() && it.follows(message));
+            (self.count_broadcasts(early.chain(&inbox[place + 1..]), key) > 0).then_some(())
         };
         message.entry(key).is_some()
-            || self.has_keys() && self.wait_within(0, self.timeout / 4, follows).is_some()
+            || self.has_keys() && self.wait_on_inbox(self.timeout / 4, find_follow_up).is_some()
+    }
+
+    /// Counts the broadcasts of a key among these messages, except for one follow-up of each probe
+    /// or answer among them. Only the order counts, because a follow-up has no deadline.
+    pub(crate) fn count_broadcasts<'a>(
+        &self,
+        messages: impl IntoIterator<Item = &'a ReceivedDatagram>,
+        key: &str,
+    ) -> usize {
+        let has_keys = self.has_keys();
+        let (mut broadcasts, mut follow_ups_due) = (0, 0);
+        for message in messages {
+            if has_keys && message.can_have_follow_up() {
+                follow_ups_due += 1;
+            } else if message.is_broadcast_of(key) && follow_ups_due > 0 {
+                follow_ups_due -= 1;
+            } else if message.is_broadcast_of(key) {
+                broadcasts += 1;
+            }
+        }
+        broadcasts
     }
 
     /// A copy of its current behaviour.

@@ -48,9 +48,20 @@ impl ReceivedDatagram {
         self.get("timestamp").as_u64().unwrap_or_default()
     }
 
-    /// Whether the node sent this at the same time as another message, or right after it.
+    /// Whether the node sent this no earlier than another message.
     pub fn follows(&self, other: &Self) -> bool {
-        (other.sent_at()..other.sent_at() + 5).contains(&self.sent_at())
+        self.sent_at() >= other.sent_at()
+    }
+
+    /// Whether recent entries can belong to this message (MGP1-DIS-002, MGP1-LIV-002). A node with
+    /// keys sends those entries in a *follow-up*, a GOSSIP that looks like a broadcast.
+    pub(crate) fn can_have_follow_up(&self) -> bool {
+        self.is_gossip_probe() || self.kind() == "PONG" && !self.get("data/heartbeats").is_null()
+    }
+
+    /// Whether it is a GOSSIP without a `pingId` that has this key.
+    pub(crate) fn is_broadcast_of(&self, key: &str) -> bool {
+        self.is_broadcast() && self.entry(key).is_some()
     }
 
     /// The entry with that key, if the message has it.

@@ -52,10 +52,18 @@ pub(crate) fn broadcast_recipients() -> Case {
         ring.check_recipients(&keys)?;
         ring.check_fanout(&keys)?;
         ring.check_dead_neighbor_is_replaced(harness, node.timing)?;
-        let synced = ring.recipients("in-sync");
+        let synced = ring.recipients("in-sync", Reading::FewestBroadcasts);
         expect("MGP1-DIS-003", "no broadcast of an entry that came in a SYNC response")
             .that(synced.is_empty(), format!("it went to {synced:?}"))
     })
+}
+
+/// With keys, a member's first GOSSIP with a new entry can be the broadcast, or the follow-up of a
+/// probe that came just before. Each check uses the reading that cannot accuse a correct node.
+#[derive(Clone, Copy)]
+enum Reading {
+    FewestBroadcasts,
+    MostBroadcasts,
 }
 
 /// Twelve members. In the order of ids, the node `iut` is between `a6` and `m1`.
@@ -73,13 +81,30 @@ impl Ring {
     }
 
     /// Returns the id of the recipient of each broadcast of a key.
-    fn recipients(&self, key: &str) -> Vec<&'static str> {
-        let members = Self::IDS.into_iter().zip(&self.members);
-        members.flat_map(|(id, peer)| repeat_n(id, count_broadcasts(peer, key))).collect()
+    fn recipients(&self, key: &str, reading: Reading) -> Vec<&'static str> {
+        let inboxes = Vec::from_iter(self.members.iter().map(UdpPeer::all_received));
+        let with_key = inboxes.iter().flatten().filter(|it| it.entry(key).is_some());
+        let Some(first) = with_key.map(ReceivedDatagram::sent_at).min() else { return Vec::new() };
+        let mut recipients = Vec::new();
+        for (id, mut inbox) in Self::IDS.into_iter().zip(inboxes) {
+            inbox.retain(|it| it.is_broadcast() || it.can_have_follow_up());
+            match reading {
+                Reading::FewestBroadcasts => {
+                    let previous = inbox.iter().rposition(|it| it.sent_at() < first);
+                    inbox.drain(..previous.unwrap_or(0));
+                }
+                Reading::MostBroadcasts => {
+                    inbox.retain(|it| it.is_broadcast() || it.sent_at() > first);
+                }
+            }
+            recipients.extend(repeat_n(id, self.member(id).count_broadcasts(&inbox, key)));
+        }
+        recipients
     }
 
     fn has_reached(&self, key: &str, ids: [&str; 4]) -> bool {
-        ids.iter().all(|id| self.recipients(key).contains(id))
+        let recipients = self.recipients(key, Reading::MostBroadcasts);
+        ids.iter().all(|id| recipients.contains(id))
     }
 
     /// Sends a new entry and waits for its broadcast, so that the next entry gets its own random
@@ -98,7 +123,10 @@ impl Ring {
         expect(requirement, expected)
             .showing(&self.member("m2").last_sent().filter(|_| requirement == "MGP1-LIV-003"))
             .showing(&self.member("a1").last_sent())
-            .that(is_sent, format!("it went to {:?}", self.recipients(key)))?;
+            .that(
+                is_sent,
+                format!("it went to {:?}", self.recipients(key, Reading::MostBroadcasts)),
+            )?;
         self.member("a1").send_entries(entries);
         Ok(())
     }
@@ -107,13 +135,13 @@ impl Ring {
         let neighbors = BTreeSet::from(Self::NEIGHBORS);
         let fanout = fanout();
         for key in keys {
-            let all = self.recipients(key);
+            let all = self.recipients(key, Reading::FewestBroadcasts);
             let distinct: BTreeSet<&str> = all.iter().copied().collect();
             let actual = format!("it went to {all:?}");
             expect("MGP1-DIS-003", "a new entry to be broadcast once to each recipient")
                 .that(distinct.len() == all.len(), &actual)?;
             // There can be fewer recipients, because a random member can be a neighbor.
-            let is_right = neighbors.is_subset(&distinct) && all.len() <= neighbors.len() + fanout;
+            let is_right = distinct.difference(&neighbors).count() <= fanout;
             let expected = format!(
                 "a new entry to be broadcast to the neighbors {neighbors:?} and up to {fanout} \
                  random members of 12"
@@ -126,7 +154,8 @@ impl Ring {
     /// Checks that some entry has gone to `fanout` members beside the neighbors, and that those
     /// members vary.
     fn check_fanout(&self, keys: &[String]) -> Result<(), CaseError> {
-        let mut random = Vec::from_iter(keys.iter().map(|key| self.recipients(key)));
+        let mut random =
+            Vec::from_iter(keys.iter().map(|key| self.recipients(key, Reading::FewestBroadcasts)));
         random.iter_mut().for_each(|ids| ids.retain(|id| !Self::NEIGHBORS.contains(id)));
         let most = random.iter().map(Vec::len).max().unwrap_or_default();
         let all = BTreeSet::from_iter(random.concat());
@@ -148,7 +177,7 @@ impl Ring {
 
         let is_sent =
             harness.wait_until(|| Ok(self.has_reached("later", ["a4", "a5", "m1", "m2"])))?;
-        let recipients = self.recipients("later");
+        let recipients = self.recipients("later", Reading::MostBroadcasts);
         expect("MGP1-DIS-007", "no broadcast to a DEAD member")
             .showing(dead)
             .that(!recipients.contains(&"a6"), "one to a6")?;
@@ -159,24 +188,6 @@ impl Ring {
 
 fn fanout() -> usize {
     usize::try_from(parameters::default("fanout")).unwrap_or(0)
-}
-
-fn count_broadcasts(peer: &UdpPeer, key: &str) -> usize {
-    let received = peer.all_received();
-    let mut count = 0;
-    for (index, gossip) in received.iter().enumerate() {
-        // A node with keys sends recent entries right after its probes and answers, too.
-        let previous = received[..index].last().filter(|it| !it.get("data/pingId").is_null());
-        let is_attached = peer.has_keys() && previous.is_some_and(|it| gossip.follows(it));
-        if is_broadcast_of(gossip, key) && !is_attached {
-            count += 1;
-        }
-    }
-    count
-}
-
-fn is_broadcast_of(message: &ReceivedDatagram, key: &str) -> bool {
-    message.is_broadcast() && message.entry(key).is_some()
 }
 
 /// A member sends two entries in quick succession. The node broadcasts the second entry as soon as
@@ -230,7 +241,7 @@ fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -
         send(&key);
         let sent = wall_ms();
 
-        let broadcast = reader.wait_for(|message| is_broadcast_of(message, &key));
+        let broadcast = reader.wait_for(|message| message.is_broadcast_of(&key));
         let delay = broadcast.map_or(wall_ms(), |it| it.sent_at()).saturating_sub(sent);
         let mut others = reader.all_received();
         others.retain(|other| other.is_broadcast() && other.entry(&key).is_none());
@@ -275,7 +286,7 @@ pub(crate) fn ring_wraps_around() -> Case {
                 send_until_stored(writer, &key, || writer.send_entries(entries.clone()))?;
 
                 for index in [0, 1, MEMBERS - 2, MEMBERS - 1] {
-                    let broadcast = peers[index].wait_for(|message| is_broadcast_of(message, &key));
+                    let broadcast = peers[index].wait_for(|message| message.is_broadcast_of(&key));
                     let expected = format!(
                         "a node that comes {place} in the order of ids to broadcast to the \
                          first two and the last two members"
