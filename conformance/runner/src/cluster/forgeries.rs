@@ -14,7 +14,7 @@ use crate::verdict::CaseError;
 pub const FORGERIES: u32 = 8;
 
 /// A forged datagram for one node of the cluster, and its UDP source.
-fn forgery(
+pub(crate) fn forgery(
     cluster: &Cluster<'_>,
     kind: u32,
     target: usize,

@@ -17,6 +17,7 @@ mod support;
 
 pub use crate::implementation::adapter::mixed::{Mixed, adapters, mixed};
 pub use crate::implementation::all_but_mixed as repository_nodes;
+pub(crate) use forgeries::forgery;
 pub use forgeries::{FORGERIES, send_forgeries};
 pub use invariants::{Coverage, Exemption, FailedCheck, Invariant};
 pub use node::ClusterNode;
@@ -563,6 +564,22 @@ impl<'a> Cluster<'a> {
     /// Delivers a datagram from outside the cluster, from any source address.
     pub fn deliver(&mut self, from: SocketAddr, to: usize, bytes: &[u8]) -> Result<(), CaseError> {
         self.arrive(from, to, DatagramInFlight::Foreign(bytes.to_vec()))
+    }
+
+    /// Delivers a datagram to a running node, and returns whether its outcome is `accepted`.
+    pub(crate) fn accepts(
+        &mut self,
+        from: SocketAddr,
+        to: usize,
+        bytes: &[u8],
+    ) -> Result<bool, CaseError> {
+        let mut outcome = None;
+        self.call(to, |machine, adapter, now| {
+            machine
+                .datagram(adapter, now, from, bytes)
+                .inspect(|it| outcome.clone_from(&it.outcome))
+        })?;
+        Ok(outcome.is_some_and(|outcome| outcome["verdict"] == "accepted"))
     }
 
     fn arrive(

@@ -1,19 +1,18 @@
 //! Cases about whole clusters whose nodes have encryption keys (chapter 15).
 
-use simulation::random::Probability;
+use simulation::random::{Probability, Stream};
 use simulation::time::Micros;
 
 use crate::cases::{Case, Needs, declare};
-use crate::checks::expect;
-use crate::cluster::{Cluster, Setup, send_forgeries};
+use crate::cluster::{Cluster, FORGERIES, Setup, forgery};
 use crate::implementation::Adapter;
 use crate::oracle::sealed::key_line;
 use crate::verdict::CaseError;
 
 /// Nodes of a cluster: two of each implementation in a mixed one.
 const NODES: usize = 6;
-const ATTACK_DATAGRAMS: usize = 5_000;
-const ATTACK_DURATION: Micros = Micros::seconds(10);
+const ATTACK_DATAGRAMS: usize = 2_000;
+const ATTACK_PAUSE: Micros = Micros::millis(5);
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![enable(), replace_keys(), attack_without_key()]
@@ -127,45 +126,44 @@ fn replace_keys() -> Case {
     })
 }
 
-/// Runs a sealed cluster twice, once with forged plaintext datagrams. The number of bytes that the
-/// nodes send, and their events, must not differ.
+/// A sealed cluster gets forged plaintext datagrams. Its nodes must accept none of them, send nothing
+/// in reply, and keep their members and entries.
 fn attack_without_key() -> Case {
     let case = declare(
         "MGP1-SEA-003/attacks-change-nothing",
-        "sends anything else because of datagrams from a host without the key",
+        "replies to datagrams from a host without the key, or lets them change members or entries",
     );
     case.through_adapter(Needs::Cluster, |adapter| {
-        let (calm_bytes, calm_events) = traffic_and_events(adapter, send_empty_datagrams)?;
-        let (bytes, events) = traffic_and_events(adapter, |cluster| {
-            send_forgeries(cluster, None, ATTACK_DATAGRAMS, ATTACK_DURATION)
-        })?;
+        const RULE: &str = "MGP1-SEA-003";
+        let setup = Setup::of_nodes(NODES).random_seed(17).with("keys", key_line(0));
+        let mut cluster = Cluster::joined(adapter, setup)?;
+        let mut random = Stream::new(1, "attack");
 
-        let expected = format!("{calm_bytes} bytes sent and the same events as without an attack");
-        let actual = format!("{bytes} bytes, or other events");
-        expect("MGP1-SEA-003", expected).that(bytes == calm_bytes && events == calm_events, actual)
+        for node in (0..NODES).cycle().take(ATTACK_DATAGRAMS) {
+            // A node may run its timers when a datagram arrives, so let it run them first.
+            cluster.deliver(([10, 9, 9, 9], 9_100).into(), node, b"{}")?;
+            cluster.run_for(Micros::ZERO)?;
+            let (from, bytes) = forgery(&cluster, random.below(FORGERIES), node, &mut random);
+            let before = cluster.datagrams;
+            let is_accepted = cluster.accepts(from, node, &bytes)?;
+            let replies = cluster.datagrams - before;
+            let expected = format!("no effect of {} from {from}", String::from_utf8_lossy(&bytes));
+            cluster.expect_that(!is_accepted, RULE, &expected, "the outcome `accepted`")?;
+            cluster.expect_that(replies == 0, RULE, &expected, &format!("{replies} datagrams"))?;
+            cluster.run_for(ATTACK_PAUSE)?;
+        }
+
+        let leaked = &cluster.bytes_to_others;
+        let expected = "no bytes to hosts that only plain datagrams come from or name";
+        cluster.expect_that(leaked.is_empty(), RULE, expected, &format!("{leaked:?}"))?;
+        let changes = cluster.suspicions + cluster.wrong_deaths.len();
+        let expected = "no member SUSPECT or DEAD during the attack";
+        cluster.expect_that(changes == 0, RULE, expected, &format!("{changes} times"))?;
+        (0..NODES).try_for_each(|node| {
+            let state = cluster.state(node)?;
+            let members = state["members"].as_object().map_or(0, |members| members.len());
+            let is_unchanged = members == NODES - 1 && state["entries"]["key"].is_null();
+            cluster.expect_that(is_unchanged, RULE, "no forged member or entry", &state.to_string())
+        })
     })
-}
-
-/// Wakes the nodes at the same times as an attack does, because a node may run its timers whenever
-/// a datagram arrives.
-fn send_empty_datagrams(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
-    let Micros(duration) = ATTACK_DURATION;
-    for number in 0..ATTACK_DATAGRAMS {
-        cluster.deliver(([10, 9, 9, 9], 9_100).into(), number % NODES, &[])?;
-        cluster.run_for(Micros(duration / ATTACK_DATAGRAMS as u64))?;
-    }
-    Ok(())
-}
-
-/// Returns the bytes that the nodes send, and a description of their events.
-fn traffic_and_events(
-    adapter: &mut dyn Adapter,
-    disturb: fn(&mut Cluster<'_>) -> Result<(), CaseError>,
-) -> Result<(u64, String), CaseError> {
-    let setup = Setup::of_nodes(NODES).random_seed(17).with("keys", key_line(0));
-    let mut cluster = Cluster::joined(adapter, setup)?;
-    cluster.set(0, "key", 1)?;
-    disturb(&mut cluster)?;
-    let reports = Vec::from_iter(cluster.reports.iter().map(|it| (it.at, it.node, &it.event)));
-    Ok((cluster.bytes, format!("{} {reports:?}", cluster.suspicions)))
 }
