@@ -4,6 +4,7 @@ pub(super) mod attempt;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::{Duration, Instant};
 
@@ -84,6 +85,7 @@ pub struct UdpHarness<'a> {
     /// The node that stands for all others within [`Self::with_node`].
     only_node: Mutex<Option<Arc<Node>>>,
     timeout: Duration,
+    ignores_stalls: AtomicBool,
 }
 
 impl<'a> UdpHarness<'a> {
@@ -102,6 +104,7 @@ impl<'a> UdpHarness<'a> {
             starting: Mutex::default(),
             only_node: Mutex::default(),
             timeout: nodes.timeout(),
+            ignores_stalls: AtomicBool::new(false),
         }
     }
 
@@ -207,6 +210,12 @@ impl<'a> UdpHarness<'a> {
     /// Returns whether an earlier attempt at this case did not pass.
     pub fn is_retry(&self) -> bool {
         self.nodes.is_retry
+    }
+
+    /// Lets this attempt count even if the suite has stalled. The rest of the case must depend only
+    /// on a [`Timeout`], which a stall extends.
+    pub(crate) fn ignore_stalls(&self) {
+        self.ignores_stalls.store(true, Ordering::Relaxed);
     }
 
     /// Whether all nodes have keys.

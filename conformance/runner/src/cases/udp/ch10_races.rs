@@ -1,14 +1,17 @@
 //! MGP1-ERR-004 under a load that makes the threads of a node meet.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::members::wait_for_gossip;
 use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::{entry, wall_ms};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness};
 use crate::verdict::CaseError;
 
 const STREAM_TIME: Duration = Duration::from_secs(3);
@@ -20,24 +23,18 @@ const INTERVAL: u64 = 20;
 const RECOVERY_TIME: Duration = Duration::from_secs(120);
 
 /// A member sends up to 1,000 GOSSIPs per second, each with new entries. The node may drop any of
-/// them, but must keep running, and answer a PING afterward.
+/// them, but must keep running, and answer a PING and gossip afterward.
 pub(crate) fn stream_of_entries() -> Case {
     let case = declare(
         "MGP1-ERR-004/stream-of-entries",
-        "crashes or stops answering while entries arrive beside its timers, as after a data race",
+        "crashes, or stops answering or gossiping, while entries arrive beside its timers, as after a data race",
     );
     case.at_level(Level::Flood).may_skip().over_udp(|harness| {
-        let timing =
-            Timing { gossip_interval: INTERVAL, sync_interval: INTERVAL, ..Timing::scaled(1_000) };
-        let quick = NodeSettings { exact_timing: Some(timing), ..NodeSettings::default() };
-        let node = match harness.start_with_extremes(quick, &json!({"gossipInterval": INTERVAL})) {
-            Err(CaseError::Skipped(_)) => harness
-                .start_node(NodeSettings { sync_intervals: Some(1), ..NodeSettings::patient() })?,
-            node => node?,
-        };
+        let node = start_node(harness)?;
         let member = harness.unchecked_peer("stream", &node)?;
         member.start_responding_to_sync();
         harness.join(&member)?;
+        wait_for_gossip(&member)?;
         // A node that ignores entries would pass without any work.
         let first = json!({"first": entry(json!(1), wall_ms(), "stream")});
         send_until_stored(&member, "first", || member.send_entries(first.clone()))?;
@@ -49,14 +46,41 @@ pub(crate) fn stream_of_entries() -> Case {
             std::thread::sleep((PAUSE * number).saturating_sub(began.elapsed()));
         }
 
+        // A race rarely repeats, so a short stall within these minutes must not discard its report.
+        harness.ignore_stalls();
         let mut is_answered = false;
         harness.wait_longer(RECOVERY_TIME, || {
             is_answered = member.ping_and_wait().is_ok();
             Ok(is_answered || !node.process().is_running())
         })?;
         expect("MGP1-ERR-004", "an answer to a PING within two minutes after a stream of entries")
-            .that(is_answered, "none")
+            .that(is_answered, "none")?;
+
+        // An answer shows only that the receiving thread is alive.
+        let (seen, mut gossip) = (member.received_count(), None);
+        harness.wait_longer(RECOVERY_TIME, || {
+            // A slow node may have marked the member DEAD, and then probes it because of this PING.
+            member.send_probe("PING", json!({}));
+            gossip = member.wait_since(seen, ReceivedDatagram::is_gossip_probe);
+            Ok(gossip.is_some() || !node.process().is_running())
+        })?;
+        expect("MGP1-ERR-004", "a periodic GOSSIP within two minutes after a stream of entries")
+            .that(gossip.is_some(), "an answer to a PING, but no GOSSIP")
     })
+}
+
+/// Only the first attempt has the short timers, because they can take all of a slow node's time.
+fn start_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
+    if !harness.is_retry() {
+        let timing =
+            Timing { gossip_interval: INTERVAL, sync_interval: INTERVAL, ..Timing::scaled(1_000) };
+        let quick = NodeSettings { exact_timing: Some(timing), ..NodeSettings::default() };
+        match harness.start_with_extremes(quick, &json!({"gossipInterval": INTERVAL})) {
+            Err(CaseError::Skipped(_)) => {}
+            result => return result,
+        }
+    }
+    harness.start_node(NodeSettings { sync_intervals: Some(1), ..NodeSettings::patient() })
 }
 
 fn new_entries(gossip: u32) -> Value {

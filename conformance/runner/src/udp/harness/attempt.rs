@@ -2,6 +2,7 @@
 //! decides what those observations mean.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::UdpHarness;
@@ -102,10 +103,12 @@ impl UdpHarness<'_> {
         let mut attempt = Attempt {
             checked,
             was_machine_busy: load.was_machine_busy(),
-            longest_stall: load.longest_stall().max(self.log.longest_delay()),
             datagrams: self.log.datagrams(),
             ..Attempt::of(result)
         };
+        if !self.ignores_stalls.load(Ordering::Relaxed) {
+            attempt.longest_stall = load.longest_stall().max(self.log.longest_delay());
+        }
         self.observe_processes(&mut attempt);
         self.observe_own_violation(&mut attempt);
         self.observe_traffic(&mut attempt);
