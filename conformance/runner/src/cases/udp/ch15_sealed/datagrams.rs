@@ -1,5 +1,6 @@
 //! Which datagrams a node with keys sends and accepts, and what hosts without the key achieve.
 
+use std::net::Ipv4Addr;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
@@ -157,12 +158,12 @@ fn sealed(frame: &[u8]) -> Vec<u8> {
 }
 
 /// A member seals PINGs with times outside and inside `sealWindow`. The node must answer only the
-/// PINGs inside. A non-member sends PINGs from seven hours ago, and the node must warn of the time
-/// difference, but not again for each PING.
+/// PINGs inside. Non-members send PINGs from seven hours ago, and the node must warn of the time
+/// difference, but not again for each PING or source.
 pub(super) fn time_window() -> Case {
     let case = declare(
         "MGP1-SEA-008/time-window",
-        "accepts old datagrams for ever, or warns of a wrong clock never or for each datagram",
+        "accepts old datagrams for ever, or warns of a wrong clock never, or for each datagram or source",
     )
     .also(&["MGP1-SEA-010"]);
     case.over_udp(|harness| {
@@ -196,7 +197,18 @@ pub(super) fn time_window() -> Case {
         })?;
         let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
         expect("MGP1-SEA-010", expected).that(is_logged, node.process().log_tail())?;
-        check_is_not_repeated(harness, "MGP1-SEA-010", &node, &warnings, send_old_ping)
+
+        let source = |number| {
+            let host = Ipv4Addr::new(127, 0, 0, number).into();
+            // On a system with one loopback address, only the ports differ.
+            (harness.peer_on(host, "wrong-clock", node.address))
+                .or_else(|_| harness.peer("wrong-clock", node.address))
+        };
+        let sources = (2..12).map(source).collect::<Result<Vec<_>, _>>()?;
+        let repeated = count_new_lines(harness, &node, &warnings, |number| {
+            sources[number % sources.len()].send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
+        })?;
+        check_is_not_repeated("MGP1-SEA-010", &node, repeated, 0)
     })
 }
 
@@ -234,12 +246,6 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
         let began = Instant::now();
         let lines = node.count_lines(|_| true);
         let writes_within = |limit: Duration, send: &dyn Fn()| {
-            // Lines about the start, or about a new sender, must not pass for the warning.
-            let pacer = harness.pacer(&node)?;
-            for _ in 0..REPETITIONS {
-                send_sealed();
-                pacer.wait(node.timing.gossip_interval / 4)?;
-            }
             let (before, started) = (lines.count(), Instant::now());
             while lines.count() == before && started.elapsed() < limit {
                 harness.ensure_unblocked()?;
@@ -249,40 +255,55 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
             Ok::<_, CaseError>(lines.count() > before)
         };
 
+        // Lines about the start, or about a new sender, must not pass for the warning.
+        count_new_lines(harness, &node, &lines, |_| send_sealed())?;
         // A node may leave its first warning to a timer that runs once per minute.
         let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval + 1_000);
         expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
             .that(writes_within(limit, &send_plain)?, "no output")?;
-        // A periodic line would come again within the time that the node has been running.
-        if writes_within(began.elapsed(), &send_sealed)? {
+
+        let unrelated = count_new_lines(harness, &node, &lines, |_| send_sealed())?;
+        // A periodic line would come again within the time that the node has been running. After a
+        // minute, however, the next line can be the next required warning.
+        if writes_within(began.elapsed().min(Duration::from_secs(5)), &send_sealed)? {
             note_talkative_node("plain datagrams (MGP1-SEA-017)");
-            return Ok(());
         }
-        check_is_not_repeated(harness, "MGP1-SEA-017", &node, &lines, send_plain)
+        let repeated = count_new_lines(harness, &node, &lines, |_| send_plain())?;
+        check_is_not_repeated("MGP1-SEA-017", &node, repeated, unrelated)
     })
 }
 
-/// Calls `send` repeatedly for five `gossipInterval`s, which cannot show a limit of a whole minute.
-/// A few more lines prove nothing, because a node may log other things, and the minute may be over.
-fn check_is_not_repeated(
+/// Calls `send` [`REPETITIONS`] times in five `gossipInterval`s, and counts the lines in that time.
+fn count_new_lines(
     harness: &UdpHarness<'_>,
-    requirement: &str,
     node: &Node,
-    warnings: &LineCounter,
-    send: impl Fn(),
-) -> Result<(), CaseError> {
+    lines: &LineCounter,
+    send: impl Fn(usize),
+) -> Result<usize, CaseError> {
     let pacer = harness.pacer(node)?;
     let interval = node.timing.gossip_interval;
     // An earlier warning may have several lines.
     pacer.wait(interval / 2)?;
-    let before = warnings.count();
-    for _ in 0..REPETITIONS {
-        send();
+    let before = lines.count();
+    for number in 0..REPETITIONS {
+        send(number);
         pacer.wait(interval / 4)?;
     }
-    let (lines, log) = (warnings.count() - before, node.process().log_tail());
+    Ok(lines.count() - before)
+}
+
+/// Compares the `lines` after datagrams that have a problem with the `unrelated` lines after as many
+/// good datagrams. A few more lines prove nothing, because logs vary, and the minute may be over.
+fn check_is_not_repeated(
+    requirement: &str,
+    node: &Node,
+    lines: usize,
+    unrelated: usize,
+) -> Result<(), CaseError> {
+    let log = node.process().log_tail();
     let actual = format!("{lines} more lines for {REPETITIONS} more datagrams; {log}");
-    expect(requirement, "no new warning for each datagram").that(lines < REPETITIONS / 4, actual)
+    expect(requirement, "no new warning for each datagram or source")
+        .that(lines < 2 * unrelated + REPETITIONS / 4, actual)
 }
 
 /// Messages from a member, one of each type, have no effect if they are plain.
