@@ -32,23 +32,28 @@ pub(crate) fn jitter() -> Case {
     })
 }
 
-/// The node gossips with two members for half a minute. If it chooses at random, as it must, it
-/// sometimes picks the same member twice in a row.
+/// The node gossips with two members for a minute. If it chooses at random, as it must, it picks
+/// each member, and sometimes the same member twice in a row.
 pub(crate) fn order() -> Case {
     let case =
         declare("MGP1-DIS-001/order", "gossips with its members in the same order again and again");
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-DIS-001";
         let peers = numbered_peers(2);
-        run_timeline(adapter, RULE, &Map::new(), WALL, &peers, |runner| {
-            runner.advance(JOINED_AT + WATCH_TIME)?;
+        // With shorter timeouts, the probes of MGP1-LIV-012 would reach a neglected member.
+        let timeouts = [("suspectTimeout", 200_000), ("failureTimeout", 300_000)];
+        let config = Map::from_iter(timeouts.map(|(name, time)| (name.to_owned(), json!(time))));
+        run_timeline(adapter, RULE, &config, WALL, &peers, |runner| {
+            runner.advance(JOINED_AT + 2 * WATCH_TIME)?;
 
             let after_joining = runner.sent.iter().filter(|sent| sent.at > JOINED_AT);
             let rounds = after_joining.filter(|sent| sent.kind() == "GOSSIP" && sent.is_probe());
             let recipients: Vec<_> = rounds.map(|sent| sent.to).collect();
-            let is_random = recipients.windows(2).any(|pair| pair[0] == pair[1]);
+            let repeats = recipients.windows(2).any(|pair| pair[0] == pair[1]);
+            let changes = recipients.windows(2).any(|pair| pair[0] != pair[1]);
             let expected = "a random member in each round";
-            runner.expect(expected).that(is_random, "two members strictly in turn")
+            runner.expect(expected).that(repeats, "two members strictly in turn")?;
+            runner.expect(expected).that(changes, "always the same member")
         })
     })
 }
