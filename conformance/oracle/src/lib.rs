@@ -27,6 +27,7 @@ pub mod pattern;
 mod ping_ids;
 pub mod reasons;
 pub mod sealed;
+pub mod source_files;
 pub mod spec;
 pub mod store;
 mod traffic;

@@ -8,6 +8,8 @@ use std::sync::LazyLock;
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;
 
+use crate::source_files::is_source;
+
 /// The embedded directory `spec/v1`.
 pub static PAGES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/../../spec/v1");
 static REASONS: &str = include_str!("../../../untestable.toml");
@@ -170,11 +172,14 @@ struct Catalogue {
 static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| {
     let mut catalogue =
         Catalogue { requirements: Vec::new(), untested: Vec::new(), faults: Vec::new() };
-    let mut pages: Vec<_> = PAGES.files().collect();
+    let mut pages: Vec<_> = PAGES.files().filter(|page| is_source(page.path(), "md")).collect();
     pages.sort_by_key(|page| page.path());
     for page in pages {
-        let name = page.path().display().to_string();
-        let text = page.contents_utf8().unwrap_or_default();
+        let name = format!("spec/v1/{}", page.path().display());
+        let Some(text) = page.contents_utf8() else {
+            catalogue.faults.push(format!("{name}: the file is not UTF-8"));
+            continue;
+        };
         let (requirements, faults) = read_page(&name, text);
         catalogue.requirements.extend(requirements);
         catalogue.faults.extend(faults);
@@ -187,7 +192,11 @@ static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| {
 });
 
 /// Every requirement, in the order of the specification.
+///
+/// # Panics
+/// If there are [`faults`], because a verdict would then leave out requirements.
 pub fn all() -> &'static [Requirement] {
+    assert!(faults().is_empty(), "cannot read the requirements; correct:\n{}", faults().join("\n"));
     &CATALOGUE.requirements
 }
 

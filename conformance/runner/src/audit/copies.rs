@@ -9,6 +9,7 @@ use crate::cases::glob::matches;
 use crate::implementation::node::placeholders::PLACEHOLDERS;
 use crate::implementation::reference::Reference;
 use crate::implementation::{self, Implementation};
+use crate::oracle::source_files::is_source;
 
 /// A copy of a node in a folder of its own.
 pub struct Copy {
@@ -113,10 +114,9 @@ fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
         let (path, target) = (entry.path(), to.join(entry.file_name()));
-        let ending = path.extension().and_then(|ending| ending.to_str()).unwrap_or_default();
         if entry.file_type()?.is_dir() {
             copy(&path, &target)?;
-        } else if ["py", "pyc", "go", "mod"].contains(&ending) {
+        } else if ["py", "pyc", "go", "mod"].iter().any(|extension| is_source(&path, extension)) {
             std::fs::copy(&path, &target)?;
             let time = entry.metadata()?.modified()?;
             std::fs::File::options().write(true).open(&target)?.set_modified(time)?;

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::cases::{Case, Needs};
+use crate::oracle::source_files::is_source;
 use crate::spec::requirements;
 
 /// The directory of the faults, relative to the repository. It has one file for each chapter.
@@ -98,7 +99,7 @@ pub(super) fn read_directory<T: DeserializeOwned>(
     let mut files: Vec<PathBuf> = std::fs::read_dir(repository.join(directory))
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect())
         .map_err(|e| format!("{directory}: {e}"))?;
-    files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
+    files.retain(|file| is_source(file, "toml"));
     files.sort();
     let parse = |file: PathBuf| {
         let name = file.display();

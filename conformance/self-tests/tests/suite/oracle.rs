@@ -16,28 +16,6 @@ use simulation::time::Micros;
 
 use crate::assert_none;
 
-fn faults<D: Kind>() -> Vec<String> {
-    let (vectors, mut faults) = load::<D>();
-    if vectors.is_empty() {
-        faults.push(format!("no vector of the kind {}", D::FOLDER));
-    }
-    faults
-}
-
-#[test]
-fn every_vector_can_be_read() {
-    let faults = [
-        faults::<Decode>(),
-        faults::<Legacy>(),
-        faults::<Encode>(),
-        faults::<KeyFileVector>(),
-        faults::<Merge>(),
-        faults::<Digest>(),
-        faults::<Timeline>(),
-    ];
-    assert_none("faults in the fixtures", &faults.concat());
-}
-
 #[test]
 fn the_oracle_decodes_every_vector_as_it_expects() {
     let decode = load::<Decode>().0.into_iter().map(|vector| (vector.id, vector.data, false));

@@ -9,7 +9,7 @@ use crate::cases::{Case, OVER_UDP, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::decode_legacy;
-use crate::spec::fixtures::{Legacy, Vector, load};
+use crate::spec::fixtures::{self, Legacy, Vector};
 use crate::udp::{UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
@@ -27,7 +27,7 @@ fn datagrams() -> Case {
     .also(&["MGP1-LEG-002", "MGP1-LEG-003", "MGP1-LEG-005", "MGP1-LEG-006"]);
     case.over_udp(|harness| {
         let member = join_legacy_node(harness)?;
-        let (vectors, _) = load::<Legacy>();
+        let vectors = fixtures::all::<Legacy>();
         for vector in &vectors {
             check_vector(harness, &member, vector)?;
         }
@@ -37,7 +37,7 @@ fn datagrams() -> Case {
 
 /// Returns a case for each vector, which sends only that vector.
 pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
-    let (vectors, _) = load::<Legacy>();
+    let vectors = fixtures::all::<Legacy>();
     vectors.into_iter().map(|vector| {
         let case = declare(&format!("{}{}", vector.id, OVER_UDP), &vector.fault);
         // Not every vector has an assertion about its own requirement.
@@ -121,7 +121,7 @@ fn no_member_from_invalid_messages() -> Case {
         let limits = vec![("max_members", 1)];
         let node =
             harness.start_node(NodeSettings { legacy: true, limits, ..Default::default() })?;
-        let (vectors, _) = load::<Legacy>();
+        let vectors = fixtures::all::<Legacy>();
         let datagrams = vectors.iter().map(|Vector { data: Legacy(input), .. }| &input.datagram);
         let invalid: Vec<_> =
             datagrams.filter(|it| decode_legacy(it).message().is_none()).collect();

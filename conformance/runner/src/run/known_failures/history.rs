@@ -21,7 +21,7 @@ const TIMELINES_OVER_UDP: Revision = 7;
 /// The history of this suite's test cases.
 pub(super) static HISTORY: LazyLock<CaseRevisions> = LazyLock::new(|| {
     CaseRevisions::parse(include_str!("../../../../case-history.toml"))
-        .expect("a test parses the history")
+        .expect("cannot read conformance/case-history.toml")
 });
 
 #[derive(Deserialize)]

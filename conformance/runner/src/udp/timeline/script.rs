@@ -54,8 +54,8 @@ impl From<Value> for Script {
 /// Returns all timelines with their notes.
 pub(super) fn load() -> Vec<Vector<Script>> {
     let notes = serde_json::from_str(include_str!("../../../../../fixtures/over-udp.json"));
-    let mut notes: BTreeMap<String, Notes> = notes.expect("a test loads the timelines");
-    let mut vectors = fixtures::load::<Script>().0;
+    let mut notes: BTreeMap<String, Notes> = notes.expect("cannot read fixtures/over-udp.json");
+    let mut vectors = fixtures::all::<Script>();
     for vector in &mut vectors {
         vector.data.notes = notes.remove(&vector.id).unwrap_or_default();
     }

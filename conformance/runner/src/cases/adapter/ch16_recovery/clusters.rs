@@ -22,7 +22,7 @@ macro_rules! scenarios {
         // Writes survive their writer only through the optional operation `stop`.
         let case = if $invariant == Invariant::Survival { case.may_skip() } else { case };
         case.through_adapter(Needs::Cluster, |adapter| {
-            let files = [$(include_str!(concat!("../../../../../scenarios/recovery/", $file, ".toml"))),+];
+            let files = [$(($file, include_str!(concat!("../../../../../scenarios/recovery/", $file, ".toml")))),+];
             files.into_iter().try_for_each(|file| replay(adapter, $id, $invariant, file))
         })
     }};
@@ -107,10 +107,11 @@ fn replay(
     adapter: &mut dyn Adapter,
     case: &str,
     invariant: Invariant,
-    file: &str,
+    (name, text): (&str, &str),
 ) -> Result<(), CaseError> {
-    let scenario: Scenario =
-        toml::from_str(file).map_err(|error| CaseError::Invalid(error.to_string()))?;
+    let scenario: Scenario = toml::from_str(text).map_err(|error| {
+        CaseError::Invalid(format!("conformance/scenarios/recovery/{name}.toml: {error}"))
+    })?;
     let result = scenario.run(adapter)?;
     let tested = RequirementId::new(case.split('/').next().unwrap_or(case));
     if let Some(mut violation) = result.violation() {

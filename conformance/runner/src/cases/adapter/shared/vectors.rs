@@ -2,13 +2,12 @@
 
 use crate::cases::{Case, Needs, declare};
 use crate::implementation::Adapter;
-use crate::spec::fixtures::{Kind, Vector, load};
+use crate::spec::fixtures::{self, Kind, Vector};
 use crate::verdict::CaseError;
 
 /// Returns the golden vectors of one kind in `fixtures/v1`.
 pub(crate) fn vectors<D: Kind>() -> impl Iterator<Item = Vector<D>> {
-    let (valid, _invalid) = load::<D>();
-    valid.into_iter()
+    fixtures::all().into_iter()
 }
 
 /// Makes a case that must check the vector's first requirement, which `run` gets as its `rule`.

@@ -13,7 +13,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::REVERSED;
 use crate::oracle::store::{Entry, digest, path};
-use crate::spec::fixtures::{Digest, Vector, load};
+use crate::spec::fixtures::{self, Digest, Vector};
 use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
@@ -26,7 +26,7 @@ pub(crate) fn cases() -> Vec<Case> {
 
 /// Returns a case for each vector that has entries.
 pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
-    let (vectors, _) = load::<Digest>();
+    let vectors = fixtures::all::<Digest>();
     let vectors = vectors.into_iter().enumerate().filter(|(_, it)| !it.data.local_data.is_empty());
     vectors
         .map(|(index, it)| canonical_form(&format!("{}{OVER_UDP}", it.id), &it.fault, Some(index)))
@@ -38,7 +38,7 @@ pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
 fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
     declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
         let peer = harness.join_member("digests", &*harness.shared_node()?)?;
-        let (vectors, _) = load::<Digest>();
+        let vectors = fixtures::all::<Digest>();
 
         let mut compares_digests = false;
         for (index, vector) in vectors.iter().enumerate() {

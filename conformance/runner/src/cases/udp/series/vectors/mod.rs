@@ -20,7 +20,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::frame;
 use crate::oracle::sealed::OVERHEAD;
-use crate::spec::fixtures::{Decode, Merge, Vector, load};
+use crate::spec::fixtures::{self, Decode, Merge, Vector};
 use crate::spec::requirements::{self, Requirement, RequirementId};
 use crate::udp::{Node, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, Violation};
@@ -39,8 +39,8 @@ const NEXT_PREFIX: &str = "next-";
 
 /// One case for each requirement that has vectors, and one for what follows a rejected vector.
 pub(crate) fn cases() -> Vec<Case> {
-    let (decode, _) = load::<Decode>();
-    let (merge, _) = load::<Merge>();
+    let decode = fixtures::all::<Decode>();
+    let merge = fixtures::all::<Merge>();
     let mut cases = Vec::new();
     for rule in visible_rules() {
         let vectors = Vectors::of(rule, &decode, &merge);
@@ -56,8 +56,8 @@ pub(crate) fn cases() -> Vec<Case> {
 
 /// Returns a case for each vector that [`cases`] send, which sends only that vector.
 pub(crate) fn single_vectors() -> Vec<Case> {
-    let (decode, _) = load::<Decode>();
-    let (merge, _) = load::<Merge>();
+    let decode = fixtures::all::<Decode>();
+    let merge = fixtures::all::<Merge>();
     let mut cases = Vec::new();
     for rule in visible_rules() {
         let all = Vectors::of(rule, &decode, &merge);
