@@ -115,7 +115,9 @@ def test_the_java_node_runs_with_the_users_garbage_collector(variable):
 def test_only_a_jar_of_the_current_sources_is_tested(tmp_path):
     require("java", "mvn")
     source = copy_sources(tmp_path) / "java-node/src/main/java/mumbai/gossip/Planted.java"
-    checkout = {"MUMBAI_CONFORMANCE_CHECKOUT": str(tmp_path)}
+    # Neither a user's setting nor an editor's lock file may get in the way.
+    checkout = {"MUMBAI_CONFORMANCE_CHECKOUT": str(tmp_path), "MAVEN_OPTS": "-Dmaven.test.skip=true"}
+    source.with_name(".#Planted.java").symlink_to("user@host.1")
 
     def runs_maven():
         status, output = run_suite("--impl", "java", *CODEC_CASE, **checkout)
@@ -145,6 +147,23 @@ def test_a_node_that_cannot_start_fails_one_selected_test(selection, tmp_path):
     output = last_screen(cargo_test(selection, MUMBAI_CONFORMANCE_CHECKOUT=str(tmp_path)))
     assert " 0 passed; 1 failed;" in output
     assert "SyntaxError" in output
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new"),
+    [
+        ("fixtures/v1/decode/inflate.json", b"},\n", b"} \n"),
+        ("fixtures/v1/sealed/timeline.json", b'"steps"', b'"stops"'),
+        ("spec/v1/02-framing.md", b"** (core)", b"** [core]"),
+    ],
+)
+def test_a_damaged_embedded_file_is_named_and_fails_the_run(fresh_suite, file, old, new):
+    text = (ROOT / file).read_bytes()
+    # Changing the binary's copy saves a build.
+    fresh_suite.write_bytes(fresh_suite.read_bytes().replace(text, text.replace(old, new, 1)))
+    status, output = run_suite("--impl", "rust", *CODEC_CASE, suite=fresh_suite)
+    assert status != 0
+    assert file in output
 
 
 def test_a_missing_node_fails_one_selected_test(tmp_path):

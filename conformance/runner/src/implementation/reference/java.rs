@@ -10,6 +10,7 @@ use super::class_archive;
 use crate::implementation::build::{self, BuildError};
 use crate::implementation::command::{CommandLine, spawn};
 use crate::implementation::jdk::Jdk;
+use crate::oracle::source_files::is_hidden;
 
 /// The oldest Maven that the plugins in `pom.xml` support.
 const OLDEST_MAVEN: [u32; 3] = [3, 6, 3];
@@ -65,6 +66,10 @@ fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
         for classes in ["classes", "test-classes"] {
             let _ = std::fs::remove_dir_all(target.join(classes));
         }
+        // If Maven skips a jar, the old jar must not be stamped as current.
+        for jar in &jars {
+            let _ = std::fs::remove_file(jar);
+        }
         package(jdk, &project)?;
         let built = describe().map_err(|error| error.to_string())?;
         std::fs::write(&stamp, built)
@@ -78,6 +83,8 @@ fn package(jdk: &Jdk, project: &Path) -> Result<(), String> {
     let mut command = maven(jdk, project);
     // `--quiet` would hide the compiler's warnings, which a user's settings can turn into errors.
     command.args(["--no-transfer-progress", "-DskipTests", "package"]);
+    // A user's settings can skip compiling, especially of the tests, which include the adapter.
+    command.args(["-Dmaven.main.skip=false", "-Dmaven.test.skip=false"]);
     let output = spawn::output(&mut command)
         .map_err(|error| format!("cannot run `mvn package`: {error}"))?;
     if output.status.success() {
@@ -169,6 +176,9 @@ fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), BuildError>
     let cannot_read = |error| BuildError::at(directory, &error);
     for entry in std::fs::read_dir(directory).map_err(cannot_read)? {
         let path = entry.map_err(cannot_read)?.path();
+        if is_hidden(&path) {
+            continue;
+        }
         if path.is_dir() { collect(&path, files)? } else { files.push(path) }
     }
     Ok(())
