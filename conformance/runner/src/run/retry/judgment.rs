@@ -226,7 +226,15 @@ impl AttemptResult {
             return Self::Expected;
         }
         let requirement = outcome.violated().first().copied();
-        Self::Suspect { status, requirement, step: met.step, is_busy: met.was_machine_busy }
+        // A short pause of the node brings two datagrams closer together, even on an idle machine.
+        // Only the longest timers leave enough slack for that.
+        let is_rate = matches!(&outcome.verdict, Verdict::Fail(it) if it.basis == Basis::Rate);
+        Self::Suspect {
+            status,
+            requirement,
+            step: met.step,
+            is_busy: met.was_machine_busy || is_rate,
+        }
     }
 }
 
@@ -250,6 +258,13 @@ mod tests {
         assert_eq!(count(&failure, 700, 1_000), "void");
         assert_eq!(count(&Verdict::Pass, 4_000, 100), "pass");
         assert_eq!(count(&Verdict::Fail(Box::new(crash(String::new()))), 4_000, 100), "proven");
+    }
+
+    #[test]
+    fn an_exceeded_rate_limit_must_repeat_as_often_as_on_a_busy_machine() {
+        let failure = Verdict::Fail(Box::new(Violation::of_rate("MGP1-DIS-005", "x", "y")));
+        let result = AttemptResult::of(&failure.into(), &Circumstances::default(), None);
+        assert!(matches!(result, AttemptResult::Suspect { is_busy: true, .. }));
     }
 
     #[test]
