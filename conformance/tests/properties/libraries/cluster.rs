@@ -16,13 +16,14 @@ use tempfile::TempDir;
 use super::application::{Applications, Call, Language, Outcome, Settings};
 use super::failure::{Failure, Rule};
 use super::pace::Pace;
-use super::program::{Lease, Program};
+use super::program::{Joining, Lease, Program};
 
+pub const GOSSIP_INTERVAL_MS: u64 = 40;
 pub const FAILURE_TIMEOUT_MS: u64 = 800;
 
 /// In milliseconds, before the slowdown. No rule fails if a node misses a timeout now and then.
 const PARAMETERS: [(&str, u64); 7] = [
-    ("gossipInterval", 40),
+    ("gossipInterval", GOSSIP_INTERVAL_MS),
     ("suspectTimeout", 600),
     ("failureTimeout", FAILURE_TIMEOUT_MS),
     ("verifyTimeout", 600),
@@ -36,13 +37,14 @@ pub struct Cluster<'a> {
     applications: &'a Applications,
     pace: Pace,
     settings: BTreeMap<Language, Settings>,
+    joining: Joining,
     relay: Relay,
     faults: Faults,
     _files: (TempDir, Option<KeyFile>),
 }
 
 impl<'a> Cluster<'a> {
-    /// Creates the program's nodes without starting them. Every node is a seed of its peers.
+    /// Creates the program's nodes without starting them.
     pub fn new(
         program: &Program,
         applications: &'a Applications,
@@ -56,14 +58,17 @@ impl<'a> Cluster<'a> {
             (node, (port, public.port()))
         };
         let ports = BTreeMap::from_iter(program.languages().into_iter().map(ports));
+        let joining = program.joining;
+        let uses_seeds = |node| node != Language::Java || joining == Joining::Seeds;
         let settings = ports.iter().map(|(&node, &(port, advertised_port))| {
-            let peers = ports.values().map(|(_, public)| *public);
+            let is_seed = |peer| peer != node && uses_seeds(peer) && uses_seeds(node);
+            let seeds = ports.iter().filter(|(peer, _)| is_seed(**peer));
             let settings = Settings {
                 node_id: node.node_id(),
                 cluster: "properties".to_owned(),
                 port,
                 advertised_port,
-                seed_ports: peers.filter(|public| *public != advertised_port).collect(),
+                seed_ports: seeds.map(|(_, (_, public))| *public).collect(),
                 state_dir: directory.path().join(node.node_id()),
                 key_file: key_file.as_ref().map(|file| file.path().to_owned()),
                 lease_ms: match program.nodes[&node].lease {
@@ -78,7 +83,7 @@ impl<'a> Cluster<'a> {
         });
         let (settings, faults) = (settings.collect(), Faults::default());
         let _files = (directory, key_file);
-        let cluster = Self { applications, pace, settings, relay, faults, _files };
+        let cluster = Self { applications, pace, settings, joining, relay, faults, _files };
         program.languages().into_iter().try_for_each(|node| cluster.create(node))?;
         Ok(cluster)
     }
@@ -89,7 +94,8 @@ impl<'a> Cluster<'a> {
 
     /// Replaces a node with a new object that has the same state directory, as a new process would.
     pub fn create(&self, node: Language) -> Result<(), Failure> {
-        self.applications.ask(node, &Call::Create(self.settings[&node].clone()))
+        self.applications.ask::<()>(node, &Call::Create(self.settings[&node].clone()))?;
+        self.add_nodes_if(Joining::AddNodeBeforeStart, node)
     }
 
     pub fn start(&self, node: Language) -> Result<(), Failure> {
@@ -99,7 +105,24 @@ impl<'a> Cluster<'a> {
             Outcome::Returned(_) => Ok(()),
             Outcome::PortInUse => Err(Rule::Leftovers.violated(format!("{node:?} keeps its port"))),
             other => Err(Rule::Returns.violated(format!("{node:?} reported {other:?} in start"))),
+        })?;
+        self.add_nodes_if(Joining::AddNodeAfterStart, node)
+    }
+
+    fn add_nodes_if(&self, joining: Joining, node: Language) -> Result<(), Failure> {
+        if node != Language::Java || self.joining != joining {
+            return Ok(());
+        }
+        self.settings.iter().filter(|(peer, _)| **peer != node).try_for_each(|(peer, settings)| {
+            let call = Call::AddNode { id: peer.node_id(), port: settings.advertised_port };
+            self.applications.ask(node, &call)
         })
+    }
+
+    /// Returns the messages of one type that a node has sent so far.
+    pub fn messages(&self, node: Language, kind: &str) -> Vec<Value> {
+        let sent = self.relay.records(|record| record.from == Role::Node(node as usize));
+        sent.iter().filter_map(Record::message).filter(|it| it["type"] == kind).collect()
     }
 
     pub fn isolate(&mut self, node: Language) {

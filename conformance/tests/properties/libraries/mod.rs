@@ -24,6 +24,7 @@ mod failure;
 mod model;
 mod native;
 mod pace;
+pub mod ping_node;
 mod player;
 mod program;
 mod reading;
@@ -35,6 +36,7 @@ use std::sync::{Mutex, OnceLock};
 
 use conformance::implementation::reference::Reference;
 use conformance::implementation::test_paths::in_checkout;
+use conformance::oracle::source_files::is_source;
 use proptest::strategy::ValueTree;
 use serde::de::DeserializeOwned;
 
@@ -91,6 +93,7 @@ pub fn saved_inputs(languages: &[Reference]) {
     let (applications, mut pace) = (Applications::start(languages), Pace::measure());
     let saved = Path::new(&in_checkout("conformance")).join("tests/properties/libraries/saved");
     let files = saved.join("programs").read_dir().unwrap().map(|file| file.unwrap().path());
+    let files = files.filter(|file| is_source(file, "json"));
     let mut programs: Vec<(Program, PathBuf)> = files.map(|file| (load(&file), file)).collect();
     programs.retain(|(program, _)| program.languages() == applications.languages());
     assert!(!programs.is_empty(), "no saved program has the languages {languages:?}");

@@ -17,6 +17,7 @@ use super::cluster::FAILURE_TIMEOUT_MS;
 #[serde(default, deny_unknown_fields)]
 pub struct Program {
     pub nodes: BTreeMap<Language, NodePlan>,
+    pub joining: Joining,
     pub is_encrypted: bool,
     pub metadata: Value,
     pub steps: Vec<Step>,
@@ -28,6 +29,16 @@ pub struct NodePlan {
     /// Whether the node is not running when the program begins.
     pub is_late: bool,
     pub lease: Lease,
+}
+
+/// How the Java node finds its peers. With `addNode`, it is nobody's seed, so only that call can
+/// connect it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub enum Joining {
+    #[default]
+    Seeds,
+    AddNodeBeforeStart,
+    AddNodeAfterStart,
 }
 
 /// How long a node's registrations outlive it.
@@ -113,6 +124,7 @@ impl Display for Program {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let steps = Vec::from_iter(self.steps.iter().map(|step| format!("    {}", json!(step))));
         writeln!(f, "{{\n  \"nodes\": {},", json!(self.nodes))?;
+        writeln!(f, "  \"joining\": {},", json!(self.joining))?;
         writeln!(f, "  \"is_encrypted\": {},", self.is_encrypted)?;
         writeln!(f, "  \"metadata\": {},", self.metadata)?;
         write!(f, "  \"steps\": [\n{}\n  ]\n}}", steps.join(",\n"))
@@ -125,9 +137,11 @@ pub fn programs(languages: Vec<Language>) -> impl Strategy<Value = Program> {
     let plans = vec(plan.prop_map(|(is_late, lease)| NodePlan { is_late, lease }), languages.len());
     let nodes = languages.clone();
     let steps = keys().prop_flat_map(move |keys| Steps { nodes: nodes.clone(), keys }.sequences());
-    (plans, any::<bool>(), names(), steps).prop_map(move |(plans, is_encrypted, name, steps)| {
+    let add_node = select(&[Joining::AddNodeBeforeStart, Joining::AddNodeAfterStart][..]);
+    let parts = (plans, any::<bool>(), names(), steps, prop_oneof![Just(Joining::Seeds), add_node]);
+    parts.prop_map(move |(plans, is_encrypted, name, steps, joining)| {
         let nodes = languages.iter().copied().zip(plans).collect();
-        Program { nodes, is_encrypted, metadata: json!({name.clone(): [name]}), steps }
+        Program { nodes, joining, is_encrypted, metadata: json!({name.clone(): [name]}), steps }
     })
 }
 

@@ -9,7 +9,7 @@ use super::application::Applications;
 use super::failure::Failure;
 use super::pace::Pace;
 use super::player::play;
-use super::program::{NodePlan, Program, Step};
+use super::program::{Joining, NodePlan, Program, Step};
 use crate::runner::SHRINK_TIME;
 
 /// Returns a smaller program that violates the same rule, or else the original.
@@ -47,6 +47,7 @@ fn simplify(mut program: Program, still_fails: impl Fn(&Program) -> bool) -> Pro
             attempt(&mut program, &|it| drop(it.steps.drain(end.saturating_sub(length)..end)));
         }
     }
+    attempt(&mut program, &|it| it.joining = Joining::Seeds);
     attempt(&mut program, &|it| {
         (it.is_encrypted, it.metadata) = (false, Value::Null);
         it.nodes.values_mut().for_each(|plan| *plan = NodePlan::default());

@@ -49,6 +49,15 @@ pub enum Call {
         timeout_ms: u64,
     },
     Kill,
+    /// Only for Java.
+    AddNode {
+        id: String,
+        port: u16,
+    },
+    /// Only for Java. Returns whether the node has this member.
+    PingNode {
+        id: String,
+    },
     Set {
         key: String,
         value: Value,

@@ -69,6 +69,7 @@ public final class Application {
         String key = call.path("key").asText();
         return switch (call.get("op").asText()) {
             case "delete" -> node.deleteLocalData(key);
+            case "ping_node" -> node.pingNode(call.get("id").asText());
             case "get" -> Views.entry(node.getClusterEntry(key));
             case "convert" -> Natives.conversions(node, key, call.get("written"));
             case "read" -> views.read(strings(call.get("keys")), strings(call.get("prefixes")));
@@ -89,6 +90,7 @@ public final class Application {
             case "create" -> create(call);
             case "start" -> node.start();
             case "stop" -> node.stop(Duration.ofMillis(call.get("timeout_ms").asLong()));
+            case "add_node" -> node.addNode(call.get("id").asText(), HOST, call.get("port").asInt());
             case "kill" -> node.kill();
             case "set", "set_native" -> node.setLocalData(key, value);
             case "register" -> node.register(key, value);
