@@ -139,9 +139,9 @@
 #[cfg(feature = "cli")]
 extern crate self as mumbai_gossip;
 
+mod atomic_file;
 // The command line is in the library so that the conformance suite can embed the reference node.
 // It is not part of the supported API.
-mod atomic_file;
 #[cfg(feature = "cli")]
 #[doc(hidden)]
 pub mod cli;

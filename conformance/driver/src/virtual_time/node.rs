@@ -22,7 +22,7 @@ pub struct Now {
     pub mono: u64,
 }
 
-/// A datagram that the node sent. It breaks no MUST if the machine is checked.
+/// A datagram that the node sent. It violates no MUST if the node's traffic is checked.
 #[derive(Debug, Clone)]
 pub struct SentDatagram {
     /// Monotonic time.
@@ -33,9 +33,9 @@ pub struct SentDatagram {
     pub bytes: Vec<u8>,
     /// Its frame.
     pub frame: Frame,
-    /// The message, in the form of chapter 10; null if the machine is not checked.
+    /// The message, in the form of chapter 10; null if the node's traffic is not checked.
     pub message: Value,
-    /// Its `run`, `lease` and `leases`; empty if the machine is not checked.
+    /// Its `run`, `lease` and `leases`; empty if the node's traffic is not checked.
     pub extensions: Extensions,
 }
 
@@ -96,13 +96,13 @@ pub struct AdapterNode {
     /// The monotonic time of its next tick. A node that has left has none.
     pub wake: Option<u64>,
     pub(super) has_left: bool,
-    /// Whether others may lack entries of it, if it says so.
+    /// Whether the node reports that its peers may lack some of its entries.
     pub has_unsent_entries: bool,
-    /// Checks what it sends.
+    /// Checks what the node sends.
     checker: Option<TrafficChecker>,
     has_keys: bool,
     /// The clocks of the last call, if that call was a tick.
-    ticked: Option<Now>,
+    last_tick: Option<Now>,
 }
 
 impl AdapterNode {
@@ -159,23 +159,23 @@ impl AdapterNode {
     ) -> Result<(Self, Effects), CaseError> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let handle = format!("node-{}", NEXT.fetch_add(1, Ordering::Relaxed));
-        let mut machine = Self {
+        let mut node = Self {
             handle,
             wake: None,
             has_left: false,
             has_unsent_entries: false,
             checker,
             has_keys,
-            ticked: None,
+            last_tick: None,
         };
-        let effects = machine.act(adapter, now, "create", json!({"config": config}))?;
-        Ok((machine, effects))
+        let effects = node.call(adapter, now, "create", json!({"config": config}))?;
+        Ok((node, effects))
     }
 
     /// Ticks the node: it does what is due.
     pub fn tick(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, CaseError> {
-        let effects = self.act(adapter, now, "tick", json!({}))?;
-        self.ticked = Some(now);
+        let effects = self.call(adapter, now, "tick", json!({}))?;
+        self.last_tick = Some(now);
         match self.wake {
             Some(wake) if wake <= now.mono => Err(CaseError::Adapter(AdapterError::Garbage {
                 op: "tick".to_owned(),
@@ -204,7 +204,7 @@ impl AdapterNode {
         self.receive(adapter, now, from, bytes)
     }
 
-    /// Delivers a datagram of another machine, without decoding it again.
+    /// Delivers a datagram of another node, without decoding it again.
     pub fn datagram_of(
         &mut self,
         adapter: &mut dyn Adapter,
@@ -231,9 +231,9 @@ impl AdapterNode {
         let body = json!({"from": from.to_string(), "datagram": hex::encode(bytes)});
         // Any call may run the timers that are due, even before `wake`. The datagram is therefore
         // the cause of a probe only if a tick has just run them.
-        let has_run_timers = self.ticked == Some(now);
+        let has_run_timers = self.last_tick == Some(now);
         let is_caused = |sent: &&SentDatagram| sent.is_reply() || has_run_timers && sent.is_probe();
-        let effects = self.act(adapter, now, "datagram", body)?;
+        let effects = self.call(adapter, now, "datagram", body)?;
         let Some(checker) = &mut self.checker else { return Ok(effects) };
         let rejected =
             effects.outcome.as_ref().is_some_and(|outcome| outcome["verdict"] == "rejected");
@@ -249,7 +249,7 @@ impl AdapterNode {
         Ok(effects)
     }
 
-    /// Writes, deletes or leaves: `op` is `set`, `delete` or `leave`, `body` has its members.
+    /// Writes, deletes or leaves: `op` is `set`, `delete` or `leave`, and `body` has its fields.
     ///
     /// # Errors
     /// [`CaseError`]. A refusal is no error; the effects have it.
@@ -260,7 +260,7 @@ impl AdapterNode {
         op: &str,
         body: Value,
     ) -> Result<Effects, CaseError> {
-        let effects = self.act(adapter, now, op, body)?;
+        let effects = self.call(adapter, now, op, body)?;
         if op == "leave"
             && let Some(checker) = &mut self.checker
         {
@@ -269,15 +269,15 @@ impl AdapterNode {
         Ok(effects)
     }
 
-    /// Tells it that it will leave. An adapter need not know this operation.
+    /// Tells the node that it will leave. An adapter need not know this operation.
     pub fn stop(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, CaseError> {
-        match self.act(adapter, now, "stop", json!({})) {
+        match self.call(adapter, now, "stop", json!({})) {
             Err(CaseError::Adapter(error)) if error.is_unknown_op() => Ok(Effects::default()),
             effects => effects,
         }
     }
 
-    /// Gives it other keys, as when its key file changed.
+    /// Gives the node other keys, as when its key file changed.
     pub fn set_keys(
         &mut self,
         adapter: &mut dyn Adapter,
@@ -289,7 +289,7 @@ impl AdapterNode {
         if let Some(checker) = &mut self.checker {
             checker.set_keys(keyring.keys);
         }
-        self.act(adapter, now, "keys", json!({"keys": text}))
+        self.call(adapter, now, "keys", json!({"keys": text}))
     }
 
     /// Reads without effects: `get`, `state` or `digest`.
@@ -311,14 +311,14 @@ impl AdapterNode {
         adapter.request(json!({"op": "destroy", "node": self.handle})).map(drop)
     }
 
-    fn act(
+    fn call(
         &mut self,
         adapter: &mut dyn Adapter,
         now: Now,
         op: &str,
         body: Value,
     ) -> Result<Effects, CaseError> {
-        self.ticked = None;
+        self.last_tick = None;
         let mut answer = self.ask(adapter, now, op, body)?;
         let outcome = answer.get_mut("outcome").map(Value::take);
         if let Some(reason) = answer.get("refused").filter(|reason| !reason.is_null()) {
@@ -350,14 +350,14 @@ impl AdapterNode {
             let (frame, message, extensions) = match &mut self.checker {
                 Some(checker) => {
                     let result = checker.sent(to, &bytes, now.mono, Some(now.wall..=now.wall));
-                    let judged = checks::of_traffic(checker, result).map_err(|violation| {
+                    let checked = checks::of_traffic(checker, result).map_err(|violation| {
                         Violation { evidence: vec![logged(now.mono, to, &bytes)], ..violation }
                     })?;
                     // MGP1-LIV-019 forbids other messages only after the first leave message.
-                    if op == "leave" && judged.message["type"] == "MEMBERSHIP" {
+                    if op == "leave" && checked.message["type"] == "MEMBERSHIP" {
                         checker.leaves();
                     }
-                    (judged.frame, judged.message, judged.extensions)
+                    (checked.frame, checked.message, checked.extensions)
                 }
                 None => (Frame::Raw, Value::Null, Extensions::default()),
             };

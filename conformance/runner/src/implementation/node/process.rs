@@ -126,7 +126,7 @@ impl ProcessLauncher {
         why: &str,
     ) -> NotLaunched {
         let describe = |process: &LaunchedProcess| {
-            process.settle_output();
+            process.wait_for_output();
             let output = process.describe_output().replace('\n', "\n  ");
             // The node's own words are the only sign of a conflict about another port.
             let has_conflict = output.to_lowercase().contains("in use");
@@ -228,7 +228,7 @@ impl LaunchedProcess {
     }
 
     /// Notes that a signal is about to end the process.
-    fn note_stop(&mut self, stage: Stage) {
+    fn expect_exit(&mut self, stage: Stage) {
         self.settings.is_stopping.store(true, std::sync::atomic::Ordering::SeqCst);
         self.stage = stage;
     }
@@ -244,7 +244,7 @@ impl LaunchedProcess {
         // A run asks for thousands of exits, which need no explanation.
         if classify(self.stage, ending, None) != ExitKind::Requested {
             shortage = self.find_shortage(ending);
-            self.settle_output();
+            self.wait_for_output();
             log = self.log();
             message = tail::crash_message(&self.output, &self.errors);
         }
@@ -280,19 +280,23 @@ impl LaunchedProcess {
         }
     }
 
-    fn settle_output(&self) {
+    fn wait_for_output(&self) {
         self.errors.settle();
         self.output.settle();
     }
 
-    /// Sends a signal and waits for the end.
+    /// Sends a signal and waits for the process to exit.
     #[cfg(unix)]
-    fn end_by(&mut self, number: rustix::process::Signal, deadline: Duration) -> Option<i32> {
+    fn signal_and_wait(
+        &mut self,
+        number: rustix::process::Signal,
+        deadline: Duration,
+    ) -> Option<i32> {
         use std::os::unix::process::ExitStatusExt;
-        // It may have ended before; then only its status matters.
+        // If the process has already exited, only its status matters.
         if self.is_running() {
             let is_sigint = number == rustix::process::Signal::INT;
-            self.note_stop(if is_sigint { Stage::Interrupting } else { Stage::Stopping });
+            self.expect_exit(if is_sigint { Stage::Interrupting } else { Stage::Stopping });
             self.child.signal_leader(number);
         }
         let status = self.child.wait_within(deadline)?;
@@ -302,12 +306,12 @@ impl LaunchedProcess {
 
     /// Sends SIGSTOP to the group, and returns whether the node has stopped answering.
     #[cfg(unix)]
-    fn pause(&mut self) -> bool {
+    fn pause_and_confirm(&mut self) -> bool {
         if !self.is_running() || !self.child.pause() {
             return false;
         }
-        // On a busy machine, a process takes a while to stop. A node outside the group, such as one
-        // in a container, never stops.
+        // On a busy machine, a process takes a while to pause. A node outside the group, such as one
+        // in a container, never pauses.
         let began = Instant::now();
         while answers_now(&self.settings) {
             if began.elapsed() > PAUSE_TIMEOUT {
@@ -325,7 +329,7 @@ impl LaunchedProcess {
     #[cfg(unix)]
     fn find_reach(&mut self) -> Reach {
         if self.reach.get() == Reach::Unknown && self.is_running() && answers_now(&self.settings) {
-            if self.pause() {
+            if self.pause_and_confirm() {
                 self.child.learn_reach(Reach::Direct);
             } else if self.is_running() {
                 self.child.learn_reach(Reach::Relayed);
@@ -348,7 +352,7 @@ impl LaunchedProcess {
             self.child.wait_within(LEAVE_TIMEOUT);
         } else {
             self.find_reach();
-            self.note_stop(Stage::Stopping);
+            self.expect_exit(Stage::Stopping);
             self.child.end(LEAVE_TIMEOUT);
         }
         // A crash fails the run, so it needs no warning.
@@ -398,12 +402,12 @@ impl NodeProcess for LaunchedProcess {
 
     #[cfg(unix)]
     fn terminate(&mut self, deadline: Duration) -> Option<i32> {
-        self.end_by(rustix::process::Signal::TERM, deadline)
+        self.signal_and_wait(rustix::process::Signal::TERM, deadline)
     }
 
     #[cfg(unix)]
     fn interrupt(&mut self, deadline: Duration) -> Option<i32> {
-        self.end_by(rustix::process::Signal::INT, deadline)
+        self.signal_and_wait(rustix::process::Signal::INT, deadline)
     }
 
     #[cfg(not(unix))]
@@ -412,15 +416,17 @@ impl NodeProcess for LaunchedProcess {
         self.child.wait_within(Duration::ZERO)?.code()
     }
 
+    /// Pauses the node, and resumes the group if the node keeps answering.
     #[cfg(unix)]
     fn stop(&mut self) -> bool {
-        let is_paused = self.pause();
+        let is_paused = self.pause_and_confirm();
         if !is_paused {
             self.go_on();
         }
         is_paused
     }
 
+    /// Pauses the node without waiting for the effect.
     #[cfg(unix)]
     fn suspend(&mut self) {
         self.child.pause();
@@ -434,7 +440,7 @@ impl NodeProcess for LaunchedProcess {
     fn kill(&mut self) {
         let was_running = self.is_running();
         if was_running {
-            self.note_stop(Stage::BeingKilled);
+            self.expect_exit(Stage::BeingKilled);
         }
         let reach = self.find_reach();
         self.child.end(reach.grace_period());

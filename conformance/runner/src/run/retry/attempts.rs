@@ -1,6 +1,6 @@
 //! The list of attempts at one case, and the outcome that reports show for the whole list.
 
-use super::capacity::Seat;
+use super::capacity::Reservation;
 use super::decision::{Decision, MAX_SHORTAGES, decide};
 use super::judgment::{Circumstances, skip};
 use crate::implementation::shortage::{self, Shortage};
@@ -54,15 +54,15 @@ impl Attempts {
     }
 
     /// Waits until the machine has room for the next attempt.
-    pub(in crate::run) fn take_seat(&self, nodes: usize) -> Seat {
+    pub(in crate::run) fn reserve(&self, nodes: usize) -> Reservation {
         let shortages = self.results().filter(|it| *it == AttemptResult::Void(Cause::Shortage));
-        Seat::take(nodes, shortages.count() + 1 >= MAX_SHORTAGES)
+        Reservation::acquire(nodes, shortages.count() + 1 >= MAX_SHORTAGES)
     }
 
     /// Records an attempt, and returns how it counts.
     pub(in crate::run) fn add(
         &mut self,
-        seat: Seat,
+        reservation: Reservation,
         leniency: Leniency,
         outcome: Outcome,
         met: &Circumstances,
@@ -73,7 +73,7 @@ impl Attempts {
         if outcome.is_problem() && !is_beyond_doubt && !is_late {
             shortage::check_threads();
         }
-        let shortage = seat.leave(is_beyond_doubt);
+        let shortage = reservation.release(is_beyond_doubt);
         self.shortage = shortage.or(self.shortage);
         let result = AttemptResult::of(&outcome, met, shortage);
         self.list.push(RecordedAttempt { leniency, result, outcome });
@@ -97,13 +97,13 @@ impl Attempts {
         Outcome { attempts: self.list.drain(..).map(unsupported).collect(), ..skipped }
     }
 
-    /// Returns the outcome of the case. `objection` says why it gets no further attempt, if the run
+    /// Returns the outcome of the case. `skipped` says why it gets no further attempt, if the run
     /// has prevented one.
-    pub(in crate::run) fn finish(&mut self, objection: Option<Outcome>) -> Outcome {
+    pub(in crate::run) fn finish(&mut self, skipped: Option<Outcome>) -> Outcome {
         let (mut outcome, accepted) = match self.decide(false) {
             Decision::Accept(0) if self.list.len() == 1 => return self.list.remove(0).outcome,
             Decision::Accept(index) => (self.result_of(&self.list[index]), Some(index)),
-            _ => (self.without_result(objection), None),
+            _ => (self.without_result(skipped), None),
         };
         let setback = self.list.iter().position(RecordedAttempt::is_setback);
         let first = setback.map(|index| &self.list[index].outcome);
@@ -132,9 +132,9 @@ impl Attempts {
     }
 
     /// Returns the outcome of a case that no attempt has decided.
-    fn without_result(&self, objection: Option<Outcome>) -> Outcome {
+    fn without_result(&self, skipped: Option<Outcome>) -> Outcome {
         let Some(last) = self.list.iter().rfind(|it| it.outcome.is_problem()) else {
-            return objection
+            return skipped
                 .unwrap_or_else(|| Verdict::Error("the case got no attempt".to_owned()).into());
         };
         if matches!(self.first, Leniency::Patience(_)) {
@@ -142,7 +142,7 @@ impl Attempts {
             if let Some(error) = self.list.iter().find(|it| it.is_suite_error()) {
                 return error.outcome.clone();
             }
-            return last.outcome.replaced_by(objection.unwrap_or_else(|| unmeasured(last)));
+            return last.outcome.replaced_by(skipped.unwrap_or_else(|| unmeasured(last)));
         }
         // A warning does not fail the run, so the lack of its confirmation must not either.
         if let Some(first) = self.list.iter().find(|it| !it.outcome.violated().is_empty())
@@ -150,7 +150,7 @@ impl Attempts {
         {
             return first.outcome.clone();
         }
-        last.outcome.replaced_by(objection.unwrap_or_else(|| undecided(last).into()))
+        last.outcome.replaced_by(skipped.unwrap_or_else(|| undecided(last).into()))
     }
 }
 
@@ -234,14 +234,13 @@ mod tests {
         }
     }
 
-    fn finish(first: Leniency, list: &[Summary], objection: Option<Outcome>) -> Outcome {
+    fn finish(first: Leniency, list: &[Summary], skipped: Option<Outcome>) -> Outcome {
         let record = |&(leniency, result): &Summary| RecordedAttempt {
             leniency,
             result,
             outcome: verdict(result).into(),
         };
-        Attempts { first, list: list.iter().map(record).collect(), shortage: None }
-            .finish(objection)
+        Attempts { first, list: list.iter().map(record).collect(), shortage: None }.finish(skipped)
     }
 
     fn exit_status(outcome: &Outcome, fails_on_retry: bool) -> u8 {
@@ -301,8 +300,8 @@ mod tests {
     #[test]
     fn without_time_for_a_retry_a_failure_is_not_believed_and_a_warning_stays() {
         let [failure, warning] = [BUSY, WARNING].map(|result| {
-            let objection = Outcome::omitted(Omission::OutOfTime, String::new());
-            finish(Leniency::Slowdown(1), &[(Leniency::Slowdown(1), result)], Some(objection))
+            let skipped = Outcome::omitted(Omission::OutOfTime, String::new());
+            finish(Leniency::Slowdown(1), &[(Leniency::Slowdown(1), result)], Some(skipped))
         });
         assert_eq!((failure.omission, failure.unconfirmed().len()), (Some(Omission::OutOfTime), 1));
         assert_eq!(warning.status(), OutcomeStatus::Warning);

@@ -70,16 +70,16 @@ pub(in crate::run) fn is_memory_tight() -> bool {
     !memory::has_room_for(FEW_ATTEMPTS)
 }
 
-/// The permission to run one attempt.
-pub(in crate::run) struct Seat {
+/// The share of the machine's capacity that one attempt holds.
+pub(in crate::run) struct Reservation {
     began: Instant,
     nodes: usize,
     is_alone: bool,
 }
 
-impl Seat {
+impl Reservation {
     /// Waits until the machine has room for an attempt with this many nodes.
-    pub(in crate::run) fn take(nodes: usize, is_alone: bool) -> Self {
+    pub(in crate::run) fn acquire(nodes: usize, is_alone: bool) -> Self {
         let mut usage = lock(&USAGE);
         if is_alone {
             usage.loners += 1;
@@ -101,14 +101,14 @@ impl Seat {
     }
 
     /// Ends an attempt, and returns the shortage that may have kept it from succeeding.
-    pub(in crate::run) fn leave(self, has_succeeded: bool) -> Option<Shortage> {
+    pub(in crate::run) fn release(self, has_succeeded: bool) -> Option<Shortage> {
         let shortage = if has_succeeded { None } else { Shortage::since(self.began) };
         lock(&USAGE).adapt(shortage);
         shortage
     }
 }
 
-impl Drop for Seat {
+impl Drop for Reservation {
     fn drop(&mut self) {
         let mut usage = lock(&USAGE);
         usage.running -= 1;

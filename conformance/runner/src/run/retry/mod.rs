@@ -49,13 +49,13 @@ impl RetryPolicy {
                 let reason = "--run-timeout left no time for a retry".to_owned();
                 return attempts.finish(Some(Outcome::omitted(Omission::OutOfTime, reason)));
             }
-            let seat = attempts.take_seat(nodes);
+            let reservation = attempts.reserve(nodes);
             let new_slowdown = if is_retry { Some(leniency.slowdown()) } else { None };
             let (outcome, met) = attempt(new_slowdown);
             if outcome.is_blocked() {
                 return attempts.finish(Some(outcome));
             }
-            attempts.add(seat, leniency, outcome, &met);
+            attempts.add(reservation, leniency, outcome, &met);
         }
         let outcome = attempts.finish(None);
         if let Some(mut has_failed) = turn {

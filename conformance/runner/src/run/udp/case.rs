@@ -19,7 +19,7 @@ use crate::run::precondition::blame_dependent;
 use crate::run::retry::capacity::is_memory_tight;
 use crate::run::retry::judgment::{Circumstances, judge};
 use crate::spec::requirements::RequirementId;
-use crate::udp::timeline::{Approach, Findings};
+use crate::udp::timeline::{Findings, PlayOptions};
 use crate::udp::{Attempt, Nodes, Obstacle, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
 
@@ -62,23 +62,23 @@ impl<'a> CaseRunner<'a> {
     }
 
     /// Makes one attempt at a timeline, and adds what it has learned about the node's clock to
-    /// `approach`.
+    /// `options`.
     pub(super) fn play(
         &self,
         case: &Case,
-        approach: &mut Approach,
+        options: &mut PlayOptions,
         start: Permit<'_>,
     ) -> (Outcome, Circumstances) {
         self.complete(case, || {
             let mut found = Findings::default();
             let play = |harness: &UdpHarness<'_>| match &case.procedure {
                 Procedure::Timeline(it) => {
-                    timeline::attempt(harness, &it.0, *approach, start, &mut found)
+                    timeline::attempt(harness, &it.0, *options, start, &mut found)
                 }
                 _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
             };
             let (outcome, attempt) = self.observe(case, &self.nodes.for_timeline(), play);
-            approach.clock_lag += found.clock_lag;
+            options.clock_lag += found.clock_lag;
             (outcome, circumstances_of_timeline(&attempt, found))
         })
     }
@@ -285,9 +285,9 @@ mod tests {
         let runner = CaseRunner::new(&implementation, &nodes);
         let mut attempts = Attempts::new(Leniency::Patience(false));
         while let Some(leniency) = attempts.next() {
-            let seat = attempts.take_seat(1);
-            let (outcome, met) = runner.play(case, &mut Approach::default(), STARTS.acquire());
-            attempts.add(seat, leniency, outcome, &met);
+            let reservation = attempts.reserve(1);
+            let (outcome, met) = runner.play(case, &mut PlayOptions::default(), STARTS.acquire());
+            attempts.add(reservation, leniency, outcome, &met);
         }
         let error = Verdict::Error("internal error in the suite: a bug".to_owned());
         assert_eq!(attempts.finish(None).verdict, error);

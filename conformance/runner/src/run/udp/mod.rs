@@ -26,7 +26,7 @@ use super::outcome::status::OutcomeStatus;
 use super::outcome::{Omission, Outcome};
 use super::progress::Progress;
 use super::results::{NotRun, Part, Results};
-use super::retry::capacity::Seat;
+use super::retry::capacity::Reservation;
 use super::retry::decision::MAX_SHORTAGES;
 use super::retry::judgment::Circumstances;
 use super::schedule::{Phase, Scheduler};
@@ -37,7 +37,7 @@ use crate::implementation::{Implementation, NodeSettings, NotLaunched};
 use crate::text::counted;
 use crate::udp::Nodes;
 use crate::udp::blockers::{Blockers, Scope};
-use crate::udp::timeline::Approach;
+use crate::udp::timeline::PlayOptions;
 use crate::verdict::Verdict;
 
 /// After this many failures the remaining cases are cancelled, so that a broken node takes seconds.
@@ -145,12 +145,12 @@ impl<'a> UdpSession<'a> {
         let mut tries = 0;
         loop {
             tries += 1;
-            let seat = Seat::take(1, tries == MAX_SHORTAGES);
+            let reservation = Reservation::acquire(1, tries == MAX_SHORTAGES);
             let Err(error) = nodes.shared("default", NodeSettings::default()) else {
                 return Ok(nodes);
             };
             let mut why = format!("the node did not start: {error}");
-            match seat.leave(matches!(error, NotLaunched::Crashed(_))) {
+            match reservation.release(matches!(error, NotLaunched::Crashed(_))) {
                 Some(_) if tries < MAX_SHORTAGES => continue,
                 // The error names what the node's own process lacked.
                 Some(Shortage::Memory(_) | Shortage::Port(_)) | None => {}
@@ -333,7 +333,7 @@ impl Batch<'_> {
 }
 
 impl TimelineRun for Batch<'_> {
-    fn objection(&self, case: &Case) -> Option<Outcome> {
+    fn skip_outcome(&self, case: &Case) -> Option<Outcome> {
         let reads = matches!(&case.procedure, Procedure::Timeline(it) if it.0.data.reads_state());
         self.run
             .blocked(if reads { Scope::SyncRequests } else { Scope::All })
@@ -343,10 +343,10 @@ impl TimelineRun for Batch<'_> {
     fn attempt(
         &self,
         case: &Case,
-        approach: &mut Approach,
+        options: &mut PlayOptions,
         start: Permit<'_>,
     ) -> (Outcome, Circumstances) {
-        self.runner.play(case, approach, start)
+        self.runner.play(case, options, start)
     }
 
     fn exemption(&self) -> Option<Outcome> {

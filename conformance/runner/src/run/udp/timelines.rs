@@ -17,24 +17,26 @@ use crate::lock;
 use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency};
 use crate::run::outcome::{Omission, Outcome};
 use crate::run::retry::attempts::Attempts;
-use crate::run::retry::capacity::Seat;
+use crate::run::retry::capacity::Reservation;
 use crate::run::retry::judgment::Circumstances;
-use crate::udp::timeline::{Approach, Wakeups, wakeups};
+use crate::udp::timeline::{PlayOptions, Wakeups, wakeups};
 
 /// After this many late replays in a row, further replays would only waste time.
-const HOPELESS: usize = 20;
+const MAX_LATE_REPLAYS: usize = 20;
 /// If other programs make the players late, a longer pause would only make the run slow.
 const MAX_PAUSE: Duration = Duration::from_millis(300);
+const WITH_EXTRA_WAITS: Leniency = Leniency::Patience(true);
+const WITHOUT_EXTRA_WAITS: Leniency = Leniency::Patience(false);
 
 /// What the schedule needs from the run.
 pub(super) trait TimelineRun: Sync {
     /// Returns the outcome of a timeline that must not start.
-    fn objection(&self, case: &Case) -> Option<Outcome>;
+    fn skip_outcome(&self, case: &Case) -> Option<Outcome>;
     /// Makes one attempt, as [`timeline::attempt`](crate::udp::timeline::attempt) describes.
     fn attempt(
         &self,
         case: &Case,
-        approach: &mut Approach,
+        options: &mut PlayOptions,
         start: Permit<'_>,
     ) -> (Outcome, Circumstances);
     /// Returns the outcome of any timeline whose expectations do not apply to the node. This can
@@ -55,18 +57,18 @@ pub(super) struct Schedule<'a, S> {
     late_replays_in_a_row: AtomicUsize,
 }
 
-/// What follows the wait for the machine.
-enum Turn {
-    Play(Leniency, Seat, Permit<'static>),
-    /// The timeline gets no further attempt, with the run's objection if that is the reason.
+/// What a timeline does once the machine has room for it.
+enum NextAction {
+    Play(Leniency, Reservation, Permit<'static>),
+    /// The timeline gets no further attempt, with an outcome if the run has skipped that attempt.
     Finish(Option<Box<Outcome>>),
 }
 
 /// Why a timeline stops playing.
-enum Break {
+enum StopReason {
     /// An attempt was late, so the timeline goes to the end of the queue.
     Late,
-    /// As for [`Turn::Finish`].
+    /// As for [`NextAction::Finish`].
     Finish(Option<Box<Outcome>>),
 }
 
@@ -74,7 +76,7 @@ enum Break {
 struct Entry<'a> {
     case: &'a Case,
     attempts: Attempts,
-    approach: Approach,
+    options: PlayOptions,
     outcome: Option<Outcome>,
 }
 
@@ -102,8 +104,8 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
     /// Returns an outcome for each timeline, in their order.
     pub(super) fn play(&self, cases: &[&Case]) -> Vec<Outcome> {
         let mut entries = Vec::from_iter(cases.iter().map(|case| {
-            let attempts = Attempts::new(Leniency::Patience(false));
-            Entry { case, attempts, approach: Approach::default(), outcome: None }
+            let attempts = Attempts::new(WITHOUT_EXTRA_WAITS);
+            Entry { case, attempts, options: PlayOptions::default(), outcome: None }
         }));
         let mut longest_first = Vec::from_iter(&mut entries);
         longest_first.sort_by_cached_key(|entry| Reverse(entry.case.timeline_duration()));
@@ -115,14 +117,14 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
             for Waiting(entry, back) in queue {
                 // A thread that only waits for its turn would count against the system's limit.
                 let job = self.jobs.acquire();
-                let turn = self.wait_for_turn(entry);
+                let next = self.wait_to_start(entry);
                 let play = move || {
-                    let reason = self.play_until_late(entry, turn);
+                    let reason = self.play_until_late(entry, next);
                     // `finish` can wait for a Rust case, which needs a job too.
                     drop(job);
                     match reason {
-                        Break::Finish(objection) => self.finish(entry, objection),
-                        Break::Late => _ = back.send(Waiting(entry, back.clone())),
+                        StopReason::Finish(skipped) => self.finish(entry, skipped),
+                        StopReason::Late => _ = back.send(Waiting(entry, back.clone())),
                     }
                 };
                 if let Err(error) = thread::Builder::new().spawn_scoped(scope, play) {
@@ -133,48 +135,48 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
         // A timeline without an outcome got no thread, but the other timelines have ended now.
         for entry in &mut entries {
             while entry.outcome.is_none() {
-                let turn = self.wait_for_turn(entry);
-                if let Break::Finish(objection) = self.play_until_late(entry, turn) {
-                    self.finish(entry, objection);
+                let next = self.wait_to_start(entry);
+                if let StopReason::Finish(skipped) = self.play_until_late(entry, next) {
+                    self.finish(entry, skipped);
                 }
             }
         }
         entries.into_iter().filter_map(|entry| entry.outcome).collect()
     }
 
-    fn finish(&self, entry: &mut Entry<'_>, objection: Option<Box<Outcome>>) {
+    fn finish(&self, entry: &mut Entry<'_>, skipped: Option<Box<Outcome>>) {
         let outcome = if entry.attempts.rely_on_expectations()
-            && let Some(skipped) = self.run.exemption()
+            && let Some(exempted) = self.run.exemption()
         {
-            entry.attempts.withdraw(skipped)
+            entry.attempts.withdraw(exempted)
         } else {
-            entry.attempts.finish(objection.map(|it| *it))
+            entry.attempts.finish(skipped.map(|it| *it))
         };
         entry.outcome = Some(self.run.finish(entry.case, outcome));
     }
 
     /// Waits until the timeline's node may start, unless the timeline gets no further attempt.
-    fn wait_for_turn(&self, entry: &Entry<'_>) -> Turn {
-        let is_hopeless = self.late_replays_in_a_row.load(Ordering::Relaxed) >= HOPELESS
+    fn wait_to_start(&self, entry: &Entry<'_>) -> NextAction {
+        let is_hopeless = self.late_replays_in_a_row.load(Ordering::Relaxed) >= MAX_LATE_REPLAYS
             && entry.attempts.results().next_back().is_some_and(is_late);
         if is_hopeless {
-            return Turn::Finish(None);
+            return NextAction::Finish(None);
         }
-        let Some(leniency) = entry.attempts.next() else { return Turn::Finish(None) };
-        if let Some(objection) = self.objection(entry.case) {
-            return Turn::Finish(Some(Box::new(objection)));
+        let Some(leniency) = entry.attempts.next() else { return NextAction::Finish(None) };
+        if let Some(skipped) = self.skip_outcome(entry.case) {
+            return NextAction::Finish(Some(Box::new(skipped)));
         }
-        let (seat, start) = (entry.attempts.take_seat(1), STARTS.acquire());
+        let (reservation, start) = (entry.attempts.reserve(1), STARTS.acquire());
         // The run may have failed or used up its time during that wait.
-        match self.objection(entry.case) {
-            Some(objection) => Turn::Finish(Some(Box::new(objection))),
-            None => Turn::Play(leniency, seat, start),
+        match self.skip_outcome(entry.case) {
+            Some(skipped) => NextAction::Finish(Some(Box::new(skipped))),
+            None => NextAction::Play(leniency, reservation, start),
         }
     }
 
-    fn objection(&self, case: &Case) -> Option<Outcome> {
-        if let Some(objection) = self.run.objection(case) {
-            return Some(objection);
+    fn skip_outcome(&self, case: &Case) -> Option<Outcome> {
+        if let Some(skipped) = self.run.skip_outcome(case) {
+            return Some(skipped);
         }
         if Instant::now() + case.timeline_duration() < self.deadline {
             return None;
@@ -184,30 +186,30 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
     }
 
     /// Makes attempts until they decide, or until one is late.
-    fn play_until_late(&self, entry: &mut Entry<'_>, mut turn: Turn) -> Break {
+    fn play_until_late(&self, entry: &mut Entry<'_>, mut next: NextAction) -> StopReason {
         loop {
-            let (leniency, seat, mut start) = match turn {
-                Turn::Play(leniency, seat, start) => (leniency, seat, start),
-                Turn::Finish(objection) => return Break::Finish(objection),
+            let (leniency, reservation, mut start) = match next {
+                NextAction::Play(leniency, reservation, start) => (leniency, reservation, start),
+                NextAction::Finish(skipped) => return StopReason::Finish(skipped),
             };
             // The more often a timeline has been late, the quieter the machine is for it.
             let late = entry.late_attempts();
             let quiet = MAX_PAUSE / 2 * late.saturating_sub(1);
             start.set_pause(lock(&self.pace).next_pause(wakeups()).max(quiet));
-            entry.approach.is_patient = leniency == Leniency::Patience(true);
-            let (outcome, met) = self.run.attempt(entry.case, &mut entry.approach, start);
-            let result = entry.attempts.add(seat, leniency, outcome, &met);
+            entry.options.is_patient = leniency == WITH_EXTRA_WAITS;
+            let (outcome, circumstances) = self.run.attempt(entry.case, &mut entry.options, start);
+            let result = entry.attempts.add(reservation, leniency, outcome, &circumstances);
             if is_late(result) {
                 if late > 0 {
                     self.late_replays_in_a_row.fetch_add(1, Ordering::Relaxed);
                 }
-                return Break::Late;
+                return StopReason::Late;
             }
             if let AttemptResult::Suspect { step, .. } = result {
-                entry.approach.first_step = step;
+                entry.options.first_step = step;
             }
             self.late_replays_in_a_row.store(0, Ordering::Relaxed);
-            turn = self.wait_for_turn(entry);
+            next = self.wait_to_start(entry);
         }
     }
 }
@@ -250,14 +252,14 @@ mod tests {
     }
 
     impl TimelineRun for Late {
-        fn objection(&self, _: &Case) -> Option<Outcome> {
+        fn skip_outcome(&self, _: &Case) -> Option<Outcome> {
             None
         }
 
         fn attempt(
             &self,
             case: &Case,
-            _: &mut Approach,
+            _: &mut PlayOptions,
             mut start: Permit<'_>,
         ) -> (Outcome, Circumstances) {
             start.set_pause(Duration::ZERO);
@@ -266,8 +268,9 @@ mod tests {
             if attempts.iter().filter(|id| **id == case.id).count() > self.late {
                 return (Verdict::Pass.into(), Circumstances::default());
             }
-            let met = Circumstances { disturbance: Some(Cause::Late), ..Circumstances::default() };
-            (Verdict::inconclusive("x", "y").into(), met)
+            let circumstances =
+                Circumstances { disturbance: Some(Cause::Late), ..Circumstances::default() };
+            (Verdict::inconclusive("x", "y").into(), circumstances)
         }
 
         fn finish(&self, _: &Case, outcome: Outcome) -> Outcome {
@@ -296,7 +299,7 @@ mod tests {
     fn replays_stop_if_all_of_them_are_late() {
         let (outcomes, attempts) = play(usize::MAX, HOUR);
         assert!(outcomes.iter().all(|it| it.omission == Some(Omission::Unmeasured)));
-        assert_eq!(attempts.len(), 30 + HOPELESS);
+        assert_eq!(attempts.len(), 30 + MAX_LATE_REPLAYS);
     }
 
     #[test]

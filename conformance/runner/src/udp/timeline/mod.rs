@@ -139,7 +139,7 @@ struct Play {
 
 /// How the player goes about one attempt.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Approach {
+pub(crate) struct PlayOptions {
     /// The player checks the node only from this step on, so that a retry can rule out the earlier
     /// readings as the cause of a failure.
     pub(crate) first_step: usize,
@@ -165,12 +165,12 @@ pub(crate) struct Findings {
 pub(crate) fn attempt(
     harness: &UdpHarness<'_>,
     vector: &Vector<Script>,
-    approach: Approach,
+    options: PlayOptions,
     start: Permit<'_>,
     found: &mut Findings,
 ) -> Result<(), CaseError> {
     let play = sockets::with_node(harness, vector, start, |layout, script, link| {
-        let mut play = player::play(script, &vector.requirements[0], layout, link, approach);
+        let mut play = player::play(script, &vector.requirements[0], layout, link, options);
         let own = harness.log().own_activity(layout.node);
         if let Err(CaseError::Violated(failure)) = &play.result
             && let Some(reason) = script.interference(play.step, &own)

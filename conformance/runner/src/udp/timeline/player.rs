@@ -11,7 +11,7 @@ use super::eligibility::is_visible;
 use super::reading::{self, Intrusion, Observation, Subject};
 use super::script::Script;
 use super::stage::{self, HANDLING, Stage};
-use super::{Approach, Layout, Link, Play, Signal};
+use super::{Layout, Link, Play, PlayOptions, Signal};
 use crate::checks;
 use crate::spec::fixtures::{Arrival, Expect, PeerSpec, TimelineStep, WaitingTimeline, one_peer};
 use crate::spec::message::without;
@@ -43,7 +43,7 @@ pub(super) fn play(
     requirement: &str,
     layout: &Layout,
     link: &mut dyn Link,
-    approach: Approach,
+    options: PlayOptions,
 ) -> Play {
     let began = first_datagram(layout, link).and_then(|first| {
         let [updated, origin] =
@@ -76,13 +76,13 @@ pub(super) fn play(
     if layout.depends_on_start {
         clock.note_delay(origin.saturating_sub(updated));
     }
-    let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock, approach);
-    stage.take(SentDatagram { at: 0, ..first });
+    let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock, options);
+    stage.receive(SentDatagram { at: 0, ..first });
     let mut player = Player {
         stage,
         vector: &vector,
         requirement,
-        first_read: approach.first_step,
+        first_read: options.first_step,
         untimed_steps: script.untimed_steps(),
         postponed: 0,
         drift: 0,
@@ -93,7 +93,7 @@ pub(super) fn play(
         step: 0,
         failed_window: None,
     };
-    let played = player.run(warm_up, approach.is_patient);
+    let played = player.run(warm_up, options.is_patient);
     let has_failed_regardless = matches!(played, Err(Halt::DespiteDelays(_)));
     let result = played
         .map_err(|(Halt::Ordinary(error) | Halt::DespiteDelays(error))| player.explain(error));
@@ -328,15 +328,15 @@ impl Player<'_> {
 
     fn give_input(&mut self, step: &TimelineStep, at: u64) -> Result<(), CaseError> {
         self.stage.peers.change(step)?;
-        let Stage { peers, steady, .. } = &mut self.stage;
-        steady.retain(|address| peers.get(*address).is_some_and(|peer| peer.answers));
+        let Stage { peers, answering_peers, .. } = &mut self.stage;
+        answering_peers.retain(|address| peers.get(*address).is_some_and(|peer| peer.answers));
         (self.last_input, self.drift) =
             (at, self.drift.max(self.stage.clock().planned().saturating_sub(at)));
         let Some(arrival) = &step.receive else { return Ok(()) };
         if !self.continues_greetings(self.step) {
             self.stage.let_replies_settle();
         }
-        self.stage.measure();
+        self.stage.measure_delay();
         let named = arrival.message.as_ref().and_then(|it| it["address"].as_str()?.parse().ok());
         let (sender, began) = (named.unwrap_or(arrival.from), self.stage.now());
         if self.step < self.untimed_steps
@@ -406,7 +406,7 @@ impl Player<'_> {
                 self.stage.note_answer(address, &message);
             }
             if has_restarted || message["type"] == "PONG" || message["type"] == "MEMBERSHIP" {
-                self.stage.doubted.insert(address);
+                self.stage.uncertain_peers.insert(address);
             }
         }
         Ok(self.stage.layout.datagram(&message))
@@ -491,7 +491,7 @@ impl Player<'_> {
     /// gets GOSSIPs (MGP1-LIV-012).
     fn watch_dead_members(&mut self, expect: &Expect) {
         let is_hidden = |address| {
-            self.stage.doubted.contains(address)
+            self.stage.uncertain_peers.contains(address)
                 && self.stage.peers.get(*address).is_some_and(|it| !it.answers)
         };
         let expectations = reading::expectations(expect);

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use super::stage::{Asked, Stage};
+use super::stage::{SentQuestion, Stage};
 use crate::checks::Evidence;
 use crate::oracle::pattern::{self, short};
 use crate::oracle::store::path;
@@ -107,7 +107,7 @@ pub(super) fn read(
     }
     let prefixes = expectations.iter().flat_map(|(subject, _)| prefixes(subject));
     let reading = ask(stage, &sources, witness.map(|it| (it, prefixes.collect())))?;
-    stage.measure();
+    stage.measure_delay();
     let find = |(subject, wanted): &(Subject, Value)| {
         // A node that leaves during a reading seems to ignore some of its members.
         let values = reading.possible_values(stage, subject).filter(|_| !stage.is_gone());
@@ -143,7 +143,9 @@ fn is_live(member: &Value) -> bool {
 
 /// Returns a member in whose name the stage can read the whole state.
 fn witness(stage: &mut Stage<'_>, intrusion: Intrusion) -> Result<Option<SocketAddr>, CaseError> {
-    let find = |stage: &Stage<'_>| stage.steady.difference(&stage.doubted).next().copied();
+    let find = |stage: &Stage<'_>| {
+        stage.answering_peers.difference(&stage.uncertain_peers).next().copied()
+    };
     if find(stage).is_none()
         && intrusion == Intrusion::Join
         && let Some(observer) = stage.layout.observer
@@ -166,14 +168,14 @@ fn can_ask_as(
     intrusion: Intrusion,
 ) -> bool {
     if address == stage.layout.node
-        || stage.doubted.contains(&address)
+        || stage.uncertain_peers.contains(&address)
         || may_be_legacy(stage, address)
     {
         return false;
     }
     if stage.peers.get(address).is_some_and(|peer| peer.answers) {
         // The hidden probe would take the place of one that makes this peer a member.
-        return stage.steady.contains(&address);
+        return stage.answering_peers.contains(&address);
     }
     is_live(wanted) || intrusion >= Intrusion::Probe
 }
@@ -200,7 +202,7 @@ fn ask(
         tests.push(stage.request(*source, prefix));
         probes.push(stage.probe(*source, "GOSSIP"));
     }
-    let mut asked: BTreeMap<String, Asked> = BTreeMap::new();
+    let mut asked: BTreeMap<String, SentQuestion> = BTreeMap::new();
     if let Some((witness, prefixes)) = requests {
         for prefix in prefixes {
             asked.entry(prefix.clone()).or_insert_with(|| stage.request(witness, prefix));
@@ -218,10 +220,10 @@ fn ask(
     if tests.first().is_some_and(|witness| stage.reply(witness).is_some()) {
         stage.wait_for_replies(&Vec::from_iter(asked.values().cloned()))?;
     }
-    let answer = |((source, probe), test): ((&SocketAddr, &Asked), &Asked)| {
+    let answer = |((source, probe), test): ((&SocketAddr, &SentQuestion), &SentQuestion)| {
         Some((*source, (stage.reply(probe)?.clone(), stage.reply(test).is_some())))
     };
-    let response = |(prefix, it): (String, Asked)| Some((prefix, stage.reply(&it)?.clone()));
+    let response = |(prefix, it): (String, SentQuestion)| Some((prefix, stage.reply(&it)?.clone()));
     let reading = Reading {
         sources: sources.iter().zip(&probes).zip(&tests).filter_map(answer).collect(),
         responses: asked.into_iter().filter_map(response).collect(),

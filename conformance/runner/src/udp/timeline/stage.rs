@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::clock::{Clock, MAX_LATENESS};
-use super::{Approach, Layout, Link, Signal};
+use super::{Layout, Link, PlayOptions, Signal};
 use crate::oracle::{self, Decoded, Extensions, frame, sealed};
 use crate::spec::message::{envelope, with};
 use crate::udp::order::{HANDLING_TIME, barrier_address};
@@ -32,7 +32,7 @@ pub(super) struct Seen {
 
 /// How far the node is with leaving.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Life {
+enum NodeState {
     Running,
     /// It has been sent SIGTERM.
     Stopping,
@@ -41,7 +41,7 @@ enum Life {
 }
 
 /// A probe or a SYNC request of the stage itself: its source, and its `pingId` or `prefix`.
-pub(super) type Question = (SocketAddr, String);
+pub(super) type QuestionId = (SocketAddr, String);
 
 /// The peers of one attempt. Times are milliseconds since the first step, unless they say otherwise.
 pub(super) struct Stage<'a> {
@@ -54,25 +54,25 @@ pub(super) struct Stage<'a> {
     /// The least by which a barrier's answer was dated before that barrier. No delay can cause
     /// that.
     pub(super) further_lag: Option<u64>,
-    life: Life,
+    state: NodeState,
     pub(super) seen: Vec<Seen>,
     /// The last answer from each address, if the node can have accepted it.
     pub(super) answers: BTreeMap<SocketAddr, Value>,
     /// The addresses whose last answer may not be what the node knows of them.
-    pub(super) doubted: BTreeSet<SocketAddr>,
+    pub(super) uncertain_peers: BTreeSet<SocketAddr>,
     /// The peers that have been answering since their last answer, and so are live if they are members.
-    pub(super) steady: BTreeSet<SocketAddr>,
+    pub(super) answering_peers: BTreeSet<SocketAddr>,
     /// The ids that have answered without a lease.
     pub(super) without_lease: BTreeSet<String>,
     /// The sender of the input that the node is handling.
     pub(super) sender: Option<SocketAddr>,
     /// The stage's open questions, and their replies.
-    questions: BTreeMap<Question, Option<SentDatagram>>,
-    asked: u64,
+    questions: BTreeMap<QuestionId, Option<SentDatagram>>,
+    last_id: u64,
     /// The types and the fields of the messages that the node has got.
-    used: BTreeSet<String>,
-    /// Until when the node may be working on a first use, if the stage is patient.
-    first_use_until: Option<u64>,
+    delivered_kinds: BTreeSet<String>,
+    /// Until when the node may be loading code for a new kind of message, if the stage is patient.
+    warm_up_until: Option<u64>,
     /// When a peer last replied to the node.
     last_reply: Option<u64>,
     /// The inputs, which explain a failure.
@@ -97,26 +97,26 @@ impl<'a> Stage<'a> {
         layout: &'a Layout,
         peers: TimelinePeers,
         clock: Clock,
-        approach: Approach,
+        options: PlayOptions,
     ) -> Self {
         Self {
             link,
             layout,
             peers,
             clock,
-            life: Life::Running,
+            state: NodeState::Running,
             seen: Vec::new(),
             answers: BTreeMap::new(),
-            doubted: BTreeSet::new(),
-            steady: BTreeSet::new(),
+            uncertain_peers: BTreeSet::new(),
+            answering_peers: BTreeSet::new(),
             without_lease: BTreeSet::new(),
             sender: None,
             questions: BTreeMap::new(),
-            asked: 0,
-            used: BTreeSet::new(),
-            assumed_lag: approach.clock_lag,
+            last_id: 0,
+            delivered_kinds: BTreeSet::new(),
+            assumed_lag: options.clock_lag,
             further_lag: None,
-            first_use_until: approach.is_patient.then_some(0),
+            warm_up_until: options.is_patient.then_some(0),
             last_reply: None,
             evidence: Vec::new(),
         }
@@ -137,17 +137,17 @@ impl<'a> Stage<'a> {
     pub(super) fn signal(&mut self, signal: Signal) {
         // Many programs take a second SIGTERM as the order to exit at once.
         if signal == Signal::Terminate {
-            if self.life != Life::Running {
+            if self.state != NodeState::Running {
                 return;
             }
-            self.life = Life::Stopping;
+            self.state = NodeState::Stopping;
         }
         self.link.signal(signal);
     }
 
     /// Returns whether the node has left or exited after SIGTERM.
     pub(super) fn is_gone(&self) -> bool {
-        self.life == Life::Left || self.life == Life::Stopping && self.link.has_exited()
+        self.state == NodeState::Left || self.state == NodeState::Stopping && self.link.has_exited()
     }
 
     /// Lets the peers work until a time, or until `is_done`.
@@ -156,7 +156,7 @@ impl<'a> Stage<'a> {
             && let Some((to, bytes)) =
                 self.link.receive(self.clock.origin() + self.assumed_lag + time)
         {
-            decode(to, bytes, self.clock.origin()).into_iter().for_each(|sent| self.take(sent));
+            decode(to, bytes, self.clock.origin()).into_iter().for_each(|sent| self.receive(sent));
             if self.now() > time + REPLY_TIMEOUT {
                 // The node sends faster than the peers can read.
                 break;
@@ -168,17 +168,17 @@ impl<'a> Stage<'a> {
     pub(super) fn wait_until(&mut self, time: u64) {
         self.run_until(time, |stage| stage.clock.is_late());
         self.clock.plan(time);
-        self.measure();
+        self.measure_delay();
     }
 
     /// Gives the node time to finish its work on the datagrams that it has read.
     pub(super) fn wait_for_handling(&mut self) {
         self.run_until(self.now() + HANDLING, |_| false);
         self.clock.plan(self.clock.planned() + HANDLING);
-        self.wait_for_first_uses();
+        self.wait_for_warm_up();
     }
 
-    pub(super) fn measure(&mut self) {
+    pub(super) fn measure_delay(&mut self) {
         if self.link.is_blocked() {
             self.clock.note_delay(u64::MAX);
         }
@@ -198,13 +198,13 @@ impl<'a> Stage<'a> {
         self.questions.clear();
         self.wait_for_handling();
         self.let_replies_settle();
-        self.measure();
+        self.measure_delay();
         Ok(())
     }
 
     /// Waits until the node has had time for the peers' replies, so that nothing overtakes them.
     pub(super) fn let_replies_settle(&mut self) {
-        self.wait_for_first_uses();
+        self.wait_for_warm_up();
         // A node with many members never stops getting replies.
         let limit = self.now() + 2 * HANDLING;
         while let Some(end) =
@@ -215,7 +215,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Sends the last answer of each peer again. A busy node may drop datagrams of non-members
-    /// (chapter 1), and a node that has read an answer rejects its copy (MGP1-LIV-004).
+    /// (chapter 14), and a node that has read an answer rejects its copy (MGP1-LIV-004).
     pub(super) fn repeat_answers(&mut self) -> Result<(), CaseError> {
         for (address, answer) in &self.answers {
             let source = self.peers.get(*address).and_then(|peer| peer.source);
@@ -226,30 +226,30 @@ impl<'a> Stage<'a> {
 
     /// Sends an input of the script.
     pub(super) fn deliver(&mut self, from: SocketAddr, bytes: Vec<u8>) {
-        self.note_use(&bytes);
+        self.note_kind(&bytes);
         self.link.send(from, &bytes);
         let (at_ms, direction) = (self.now(), Direction::Received);
         self.evidence.push(LoggedDatagram { at_ms, direction, peer: Some(from), bytes });
     }
 
-    fn note_use(&mut self, datagram: &[u8]) {
+    fn note_kind(&mut self, datagram: &[u8]) {
         let decoded = oracle::decode(&sealed::readable(datagram));
         let message = decoded.message().unwrap_or(&Value::Null);
-        let (data, known) = (&message["data"], self.used.len());
-        self.used.insert(format!("{} {}", message["type"], data["digests"].is_null()));
+        let (data, known) = (&message["data"], self.delivered_kinds.len());
+        self.delivered_kinds.insert(format!("{} {}", message["type"], data["digests"].is_null()));
         let has_items = |name: &&str| data[name].as_object().is_some_and(|it| !it.is_empty());
-        self.used
+        self.delivered_kinds
             .extend(["heartbeats", "localData"].into_iter().filter(has_items).map(str::to_owned));
-        if self.used.len() > known {
-            self.first_use_until = self.first_use_until.map(|_| self.now() + FIRST_HANDLING);
+        if self.delivered_kinds.len() > known {
+            self.warm_up_until = self.warm_up_until.map(|_| self.now() + FIRST_HANDLING);
         }
     }
 
     /// A concurrent node can answer a barrier while it is still loading the code for an earlier
     /// message.
-    fn wait_for_first_uses(&mut self) {
+    fn wait_for_warm_up(&mut self) {
         while let Some(end) =
-            self.first_use_until.filter(|end| *end > self.now() && !self.link.is_blocked())
+            self.warm_up_until.filter(|end| *end > self.now() && !self.link.is_blocked())
         {
             self.clock.plan(self.clock.planned() + end.saturating_sub(self.now()));
             self.run_until(end, |_| false);
@@ -265,11 +265,11 @@ impl<'a> Stage<'a> {
     }
 
     /// Handles a datagram of the node.
-    pub(super) fn take(&mut self, sent: SentDatagram) {
+    pub(super) fn receive(&mut self, sent: SentDatagram) {
         self.clock.note_delay(self.now().abs_diff(sent.at));
-        let is_leave = self.life != Life::Running && sent.kind() == "MEMBERSHIP";
+        let is_leave = self.state != NodeState::Running && sent.kind() == "MEMBERSHIP";
         if is_leave {
-            self.life = Life::Left;
+            self.state = NodeState::Left;
         }
         let data = &sent.message["data"];
         let is_reply = sent.kind() == "PONG" || sent.kind() == "SYNC" && !sent.is_request();
@@ -293,12 +293,12 @@ impl<'a> Stage<'a> {
         if let Some((from, reply)) = self.peers.receive(&sent, self.clock.origin() + sent.at) {
             let datagram = self.layout.datagram(&reply);
             self.link.send(from, &datagram);
-            self.note_use(&datagram);
+            self.note_kind(&datagram);
             self.last_reply = Some(self.now());
             if sent.is_probe() {
                 self.note_answer(sent.to, &reply);
-                self.doubted.remove(&sent.to);
-                self.steady.insert(sent.to);
+                self.uncertain_peers.remove(&sent.to);
+                self.answering_peers.insert(sent.to);
             }
         }
         // Timers send probes to peers, and they can fire just as a step begins.
@@ -314,43 +314,43 @@ impl<'a> Stage<'a> {
     }
 
     /// Opens a question that is a PING or a GOSSIP.
-    pub(super) fn probe(&mut self, source: SocketAddr, kind: &'static str) -> Asked {
+    pub(super) fn probe(&mut self, source: SocketAddr, kind: &'static str) -> SentQuestion {
         let id = self.new_id();
         self.ask(source, kind, id.clone(), json!({"pingId": id}))
     }
 
     /// Opens a question that is a SYNC request for all entries below a prefix.
-    pub(super) fn request(&mut self, source: SocketAddr, prefix: String) -> Asked {
+    pub(super) fn request(&mut self, source: SocketAddr, prefix: String) -> SentQuestion {
         self.ask(source, "SYNC", prefix.clone(), json!({"prefix": prefix, "digests": {}}))
     }
 
     /// Returns a new `pingId`, which also serves as a SYNC prefix that matches no entry.
     pub(super) fn new_id(&mut self) -> String {
-        self.asked += 1;
-        format!("{QUESTION_PREFIX}{:x}", self.asked)
+        self.last_id += 1;
+        format!("{QUESTION_PREFIX}{:x}", self.last_id)
     }
 
     /// A question repeats the envelope of its source's last answer. The node then takes the source
     /// for verified if it is a member, but sees no new sign of life.
-    fn ask(&mut self, source: SocketAddr, kind: &str, id: String, data: Value) -> Asked {
+    fn ask(&mut self, source: SocketAddr, kind: &str, id: String, data: Value) -> SentQuestion {
         let message = match self.answers.get(&source) {
             Some(answer) => with(with(answer.clone(), "type", json!(kind)), "data", data),
             None => self.layout.own_message(source, kind, self.wall(), data),
         };
         let (question, datagram) = ((source, id), self.layout.datagram(&message));
-        self.note_use(&datagram);
+        self.note_kind(&datagram);
         self.link.send(source, &datagram);
         self.questions.insert(question.clone(), None);
-        Asked { question, datagram, is_probe: kind != "SYNC" }
+        SentQuestion { question, datagram, is_probe: kind != "SYNC" }
     }
 
     /// Waits for the replies to questions that must get one.
     ///
     /// # Errors
     /// The node has ignored a probe, although nothing had been late until then.
-    pub(super) fn wait_for_replies(&mut self, asked: &[Asked]) -> Result<(), CaseError> {
+    pub(super) fn wait_for_replies(&mut self, asked: &[SentQuestion]) -> Result<(), CaseError> {
         let (asked_at, mut is_on_time) = (self.now(), !self.clock.is_late());
-        let is_open = |stage: &Self, it: &Asked| stage.reply(it).is_none();
+        let is_open = |stage: &Self, it: &SentQuestion| stage.reply(it).is_none();
         loop {
             let next = self.now() + REPEAT_AFTER;
             self.run_until(next, |stage| !asked.iter().any(|it| is_open(stage, it)));
@@ -360,7 +360,7 @@ impl<'a> Stage<'a> {
             is_on_time &= self.now() <= next + MAX_LATENESS;
             let open = Vec::from_iter(asked.iter().filter(|it| is_open(self, it)));
             if open.is_empty() || self.is_gone() || self.now() >= asked_at + REPLY_TIMEOUT {
-                let must_answer = is_on_time && self.life == Life::Running;
+                let must_answer = is_on_time && self.state == NodeState::Running;
                 let probe = open.iter().find(|it| it.is_probe && must_answer);
                 return probe.map_or(Ok(()), |probe| Err(probe.ignored(asked_at).into()));
             }
@@ -368,7 +368,7 @@ impl<'a> Stage<'a> {
         }
     }
 
-    pub(super) fn reply(&self, asked: &Asked) -> Option<&SentDatagram> {
+    pub(super) fn reply(&self, asked: &SentQuestion) -> Option<&SentDatagram> {
         self.questions.get(&asked.question)?.as_ref()
     }
 
@@ -383,13 +383,13 @@ const QUESTION_PREFIX: &str = "ffffffffffff";
 
 /// A question, with its datagram in case it has to be repeated.
 #[derive(Clone)]
-pub(super) struct Asked {
-    question: Question,
+pub(super) struct SentQuestion {
+    question: QuestionId,
     datagram: Vec<u8>,
     is_probe: bool,
 }
 
-impl Asked {
+impl SentQuestion {
     fn ignored(&self, at_ms: u64) -> Violation {
         let (peer, bytes) = (Some(self.question.0), self.datagram.clone());
         let probe = LoggedDatagram { at_ms, direction: Direction::Received, peer, bytes };

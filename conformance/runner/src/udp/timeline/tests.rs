@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::{Approach, Layout, Link, Play, Punctuality, Script, Signal, player};
+use super::{Layout, Link, Play, PlayOptions, Punctuality, Script, Signal, player};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
 use crate::oracle::{self, frame, sealed};
@@ -19,25 +19,36 @@ use crate::virtual_time::{AdapterNode, Effects, Now};
 
 /// The wall clock at the node's start. It differs from that of the timelines, as in a real run.
 const START: u64 = 1_800_000_000_000;
+/// How long a stopping node waits for its writes to be confirmed, in milliseconds.
+const STOP_TIMEOUT: u64 = 5_000;
+/// How long a new node may read nothing, in milliseconds. The random seed selects one time.
+const WARM_UPS: [u64; 4] = [0, 0, 150, 350];
+const NO_DELAY: Delays = Delays { max_delay: 0, seed: 0 };
+
+/// The longest delay of a datagram in milliseconds, and the random seed that selects each delay.
+struct Delays {
+    max_delay: u64,
+    seed: u64,
+}
 
 enum Event {
     ToNode(SocketAddr, Vec<u8>),
     FromNode(SocketAddr, Vec<u8>),
 }
 
-/// The datagrams that the node does not read.
+/// The fault that the link injects into the datagrams for the node.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Loss {
+enum Fault {
     None,
-    FirstDatagram,
-    /// Everything that is sent from this time on.
-    From(u64),
-    /// Every answer to a probe that is sent before this time.
-    AnswersUntil(u64),
-    /// Nothing, but the node stalls for this long before it reads entries.
+    DropFirst,
+    /// Drops everything that is sent from this time on.
+    DropFrom(u64),
+    /// Drops every answer to a probe that is sent before this time.
+    DropAnswersUntil(u64),
+    /// The node stalls for this long before it reads entries.
     Stall(u64),
-    /// Every datagram with entries, after the same stall.
-    EntriesAfterStall(u64),
+    /// Drops every datagram with entries, after the same stall.
+    StallAndDropEntries(u64),
 }
 
 /// A network that delays each datagram by up to `max_delay` milliseconds, and so reorders them.
@@ -50,7 +61,7 @@ struct VirtualLink<'a> {
     max_delay: u64,
     /// No datagram arrives before this time.
     warm_up: u64,
-    loss: Loss,
+    fault: Fault,
     /// The datagrams on their way, by their time of arrival and their number.
     queue: BTreeMap<(u64, usize), Event>,
     sent: usize,
@@ -78,7 +89,7 @@ impl VirtualLink<'_> {
         Now { wall: self.wall(), mono: self.mono }
     }
 
-    fn absorb(&mut self, effects: Effects) {
+    fn apply_effects(&mut self, effects: Effects) {
         for sent in effects.sent {
             if self.addresses.contains(&sent.to) {
                 self.post(Event::FromNode(sent.to, sent.bytes));
@@ -90,7 +101,7 @@ impl VirtualLink<'_> {
             self.process = ProcessState::Exited;
             let now = self.now();
             let effects = self.node.command(self.adapter, now, "leave", json!({}));
-            self.absorb(effects.unwrap());
+            self.apply_effects(effects.unwrap());
         }
     }
 }
@@ -101,16 +112,16 @@ impl Link for VirtualLink<'_> {
     }
 
     fn send(&mut self, from: SocketAddr, datagram: &[u8]) {
-        let is_lost = match self.loss {
-            Loss::None => false,
-            Loss::Stall(time) | Loss::EntriesAfterStall(time) => {
+        let is_lost = match self.fault {
+            Fault::None => false,
+            Fault::Stall(time) | Fault::StallAndDropEntries(time) => {
                 let has_entries = datagram.windows(10).any(|it| it == b"sourceNode");
                 self.warm_up = self.warm_up.max(self.mono + time * u64::from(has_entries));
-                has_entries && self.loss != Loss::Stall(time)
+                has_entries && self.fault != Fault::Stall(time)
             }
-            Loss::FirstDatagram => std::mem::replace(&mut self.loss, Loss::None) != Loss::None,
-            Loss::From(time) => self.mono >= time,
-            Loss::AnswersUntil(time) => {
+            Fault::DropFirst => std::mem::replace(&mut self.fault, Fault::None) != Fault::None,
+            Fault::DropFrom(time) => self.mono >= time,
+            Fault::DropAnswersUntil(time) => {
                 let decoded = oracle::decode(&sealed::readable(datagram));
                 self.mono < time && decoded.message().is_some_and(|it| it["type"] == "PONG")
             }
@@ -125,10 +136,10 @@ impl Link for VirtualLink<'_> {
             Signal::Pause => self.process = ProcessState::Paused,
             Signal::Resume => self.process = ProcessState::Running,
             Signal::Terminate => {
-                self.process = ProcessState::Stopping(self.mono + 5_000);
+                self.process = ProcessState::Stopping(self.mono + STOP_TIMEOUT);
                 let now = self.now();
                 let effects = self.node.stop(self.adapter, now);
-                self.absorb(effects.unwrap());
+                self.apply_effects(effects.unwrap());
             }
         }
     }
@@ -158,18 +169,13 @@ impl Link for VirtualLink<'_> {
                     }
                 }
             };
-            self.absorb(effects.unwrap());
+            self.apply_effects(effects.unwrap());
         }
     }
 }
 
-fn play(
-    vector: &Vector<Script>,
-    max_delay: u64,
-    seed: u64,
-    loss: Loss,
-    approach: Approach,
-) -> Play {
+fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOptions) -> Play {
+    let Delays { max_delay, seed } = delays;
     let adapter = &mut RustInProcess::default();
     let moved = BTreeMap::from_iter(vector.data.addresses().into_iter().map(|it| (it, it)));
     let [barrier, observer] =
@@ -201,17 +207,17 @@ fn play(
         mono: 0,
         random,
         max_delay,
-        warm_up: [0, 0, 150, 350][seed as usize % 4],
-        loss,
+        warm_up: WARM_UPS[seed as usize % WARM_UPS.len()],
+        fault,
         queue: BTreeMap::new(),
         sent: 0,
         process: ProcessState::Running,
     };
-    link.absorb(effects);
+    link.apply_effects(effects);
     if layout.seeds.is_empty() {
         link.receive(START + start_time);
     }
-    let play = player::play(&script, &vector.requirements[0], &layout, &mut link, approach);
+    let play = player::play(&script, &vector.requirements[0], &layout, &mut link, options);
     link.node.destroy(link.adapter).unwrap();
     play
 }
@@ -223,7 +229,8 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
     let vectors = playable();
     for vector in &vectors {
         let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
-            let play = play(vector, max_delay, seed, Loss::None, Approach::default());
+            let play =
+                play(vector, Delays { max_delay, seed }, Fault::None, PlayOptions::default());
             if max_delay > 0 && play.punctuality == Punctuality::OnTime {
                 measured.insert(&vector.id);
             }
@@ -249,7 +256,7 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
 #[test]
 fn a_node_that_hangs_fails_instead_of_counting_as_late() {
     let vector = playable().into_iter().find(|it| it.id == "MGP1-LIV-008/suspect").unwrap();
-    let play = play(&vector, 0, 0, Loss::From(1_000), Approach::default());
+    let play = play(&vector, NO_DELAY, Fault::DropFrom(1_000), PlayOptions::default());
     assert!(
         matches!(play.result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-LIV-001")
     );
@@ -259,10 +266,10 @@ fn a_node_that_hangs_fails_instead_of_counting_as_late() {
 /// Chapter 14 advises a busy node to drop datagrams of non-members, which its seeds still are.
 #[test]
 fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
-    let patient = Approach { is_patient: true, ..Approach::default() };
+    let patient = PlayOptions { is_patient: true, ..PlayOptions::default() };
     let problem = |vector: Vector<Script>| {
         let Play { result, punctuality, checks, .. } =
-            play(&vector, 0, 0, Loss::AnswersUntil(1), patient);
+            play(&vector, NO_DELAY, Fault::DropAnswersUntil(1), patient);
         let has_passed = result.is_ok() && punctuality == Punctuality::OnTime && checks > 0;
         (!has_passed)
             .then(|| format!("{}: {result:?}, {punctuality:?}, {checks} checks", vector.id))
@@ -275,7 +282,7 @@ fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
 fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
     let id = "MGP1-LIV-008/heartbeat-in-an-answer";
     let vector = playable().into_iter().find(|it| it.id == id).unwrap();
-    let play = play(&vector, 0, 0, Loss::FirstDatagram, Approach::default());
+    let play = play(&vector, NO_DELAY, Fault::DropFirst, PlayOptions::default());
     let Err(CaseError::Violated(violation)) = play.result else { panic!("{:?}", play.result) };
     assert_eq!(violation.requirement, "MGP1-LIV-012");
 }
@@ -286,13 +293,18 @@ fn no_stall_or_delay_makes_a_correct_node_fail_an_untimed_step() {
     println!("{} timelines have untimed steps", untimed.len());
     assert!(untimed.len() > 10);
     for vector in untimed {
-        for (seed, (delay, stall)) in
+        for (seed, (max_delay, stall)) in
             (0..).zip([(0, 150), (0, 400), (3, 4_000), (100, 0), (900, 0), (3_000, 7_000)])
         {
-            let play = play(&vector, delay, seed, Loss::Stall(stall), Approach::default());
+            let play = play(
+                &vector,
+                Delays { max_delay, seed },
+                Fault::Stall(stall),
+                PlayOptions::default(),
+            );
             assert!(
                 !play.has_failed_regardless,
-                "{} {delay} {stall}: {:?}",
+                "{} {max_delay} {stall}: {:?}",
                 vector.id, play.result
             );
         }
@@ -304,7 +316,8 @@ fn a_node_cannot_void_a_wrong_entry_by_stalling() {
     let vector = playable().into_iter().find(|it| it.id == "MGP1-STO-006/changes-of-kind").unwrap();
     for stall in [100, 400, 2_000] {
         let result =
-            play(&vector, 0, 0, Loss::EntriesAfterStall(stall), Approach::default()).into_result();
+            play(&vector, NO_DELAY, Fault::StallAndDropEntries(stall), PlayOptions::default())
+                .into_result();
         assert!(matches!(result, Err(CaseError::Violated(_))), "{stall}: {result:?}");
     }
 }
