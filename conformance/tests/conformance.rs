@@ -1,6 +1,9 @@
 //! Runs every test case on every reference node as a named test, so that `cargo test -p conformance
 //! -- java::framing` selects a group. The interop scenarios are `interop::rust+java::SCENARIO`.
 //!
+//! This file only schedules the cases. `conformance/README.md` opens with a golden vector and a test
+//! case, and says where the others are.
+//!
 //! Filters also match the tags before a name, such as `[jni]` and `[golden fixtures]`.
 //!
 //! If a node does not build or start, the first selected test that needs it fails with the reason,

@@ -1,5 +1,6 @@
-"""The README's verdict, failure and counts are what the suite prints."""
+"""The README's verdict, failure and counts are what the suite prints, and quoted examples match their sources."""
 
+import json
 import os
 import re
 import shlex
@@ -9,8 +10,7 @@ import pytest
 from samples import is_shown, write_broken_node
 
 from support import ROOT, SUITE, built, run
-
-pytestmark = pytest.mark.binaries
+from support.releases import CHECKOUT
 
 README = (ROOT / "README.md").read_text("utf-8")
 
@@ -22,6 +22,7 @@ def suite(*arguments, **options):
     return run(SUITE.name, *arguments, PATH=path, NO_COLOR="1", **options).stdout
 
 
+@pytest.mark.binaries
 def test_the_run_of_the_rust_node_prints_the_verdict():
     arguments, shown = re.search(r"```console\n\$ cargo conformance (.*?)\n(.*?)```", README, re.DOTALL).groups()
     # A busy machine can make a retry necessary.
@@ -29,6 +30,7 @@ def test_the_run_of_the_rust_node_prints_the_verdict():
     assert is_shown(shown, printed), printed
 
 
+@pytest.mark.binaries
 def test_a_node_that_accepts_duplicate_names_prints_the_failure(tmp_path):
     write_broken_node(tmp_path)
     node = tmp_path / "my-node"
@@ -41,6 +43,7 @@ def test_a_node_that_accepts_duplicate_names_prints_the_failure(tmp_path):
         assert is_shown(shown, printed), f"{page} differs from\n{printed}"
 
 
+@pytest.mark.binaries
 def test_the_counts_are_those_of_the_list():
     listed = re.findall(r"^(MGP1-\S+) +(\w+)", suite("list"), re.MULTILINE)
     # The list has a timeline twice if it also runs over UDP.
@@ -48,3 +51,15 @@ def test_the_counts_are_those_of_the_list():
     over_udp = sum(kind == "wire" for _, kind in listed)
     assert f"about {round(cases, -2):,} test cases" in " ".join(README.split())
     assert f"about {round(over_udp, -2):,} of those cases can run without an adapter" in " ".join(README.split())
+
+
+def test_the_datagram_is_in_the_worked_example() -> None:
+    [shown] = CHECKOUT.code_blocks("README.md", "json")
+    canonical = json.dumps(json.loads(shown), sort_keys=True, separators=(",", ":"))
+    assert canonical in [it.replace("\n", "") for it in CHECKOUT.code_blocks("spec/v1/13-worked-example.md", "json")]
+
+
+def test_the_suites_readme_quotes_a_real_vector_and_test_case() -> None:
+    [vector], [case] = (CHECKOUT.code_blocks("conformance/README.md", language) for language in ("json", "rust"))
+    assert json.loads(vector) in json.loads(CHECKOUT.read("fixtures/v1/decode/framing.json"))["vectors"]
+    assert case in CHECKOUT.read("conformance/runner/src/cases/udp/series/basic_messages.rs")
