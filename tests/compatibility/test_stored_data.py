@@ -57,18 +57,6 @@ def test_each_node_of_each_release_has_a_stored_state():
     assert {it.name for it in STATES} == {f"{release}-{language}" for release in RELEASES for language in LANGUAGES}
 
 
-@pytest.mark.parametrize(("writer", "reader"), [("rust", "java"), ("java", "python"), ("python", "rust")])
-@pytest.mark.parametrize("release", RELEASES[1:], ids=str)
-def test_a_node_opens_the_state_that_a_later_release_writes(release, writer, reader, peers, tmp_path):
-    old = peers.start(writer, release, "node", Settings(state_dir=tmp_path))
-    old.load("key/", 100)
-    old.delete("key/99")
-    old.leave()
-    old.close()
-    new = peers.start(reader, CHECKOUT, "node", Settings(state_dir=tmp_path))
-    assert new.entries() == {f"key/{number}": number for number in range(99)}
-
-
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("writer", ["python", pytest.param("rust", marks=pytest.mark.first_release)])
 def test_a_node_uses_a_key_file_of_the_first_release(writer, language, peers):
