@@ -24,6 +24,7 @@ def eventually_everywhere(nodes, what, condition):
         wait_until(f"{node.id} {what}", lambda node=node: condition(node))
 
 
+@pytest.mark.older_releases
 @pytest.mark.parametrize("key", ["", "1f" * 32], ids=["plaintext", "encrypted"])
 @pytest.mark.parametrize("direction", ["upgrade", "downgrade"])
 def test_nodes_of_two_versions_form_one_cluster(release, direction, key, peers, tmp_path):

@@ -16,18 +16,42 @@ from support.releases import CHECKOUT, FIRST, RELEASES, java
 
 DATA = Path(__file__).with_name("data")
 # The first release has no `follow`, no gunicorn recipe and no implementation file for the Go example.
-since_the_second_release = pytest.mark.parametrize("release", RELEASES[1:], ids=str)
+SINCE_THE_SECOND = RELEASES[1:]
+TEMPLATES = ("deploy/follow/nginx.conf", "deploy/follow/haproxy.cfg", "deploy/follow/prometheus.json")
 
 
-def skip_if_unchanged(release, content_of):
-    """Skips the test if an earlier release, for which the test also runs, has the same example."""
-    for earlier in RELEASES[1 : RELEASES.index(release)]:
-        if content_of(earlier) == content_of(release):
-            pytest.skip(f"the same as in {earlier}")
+def distinct(example_of, releases=RELEASES):
+    """Returns the newest release with each version of an example."""
+    return list({example_of(release): release for release in releases}.values())
 
 
-def tree_id(version, directory):
-    return run("git", "rev-parse", f"{version}:{directory}", cwd=ROOT).stdout
+def for_releases(example_of, releases=RELEASES):
+    """Repeats a test for each release, of which `compat` selects three and `older-releases` the distinct ones."""
+    marks = dict.fromkeys(distinct(example_of, releases), pytest.mark.older_releases)
+    return pytest.mark.parametrize("release", [pytest.param(it, marks=marks.get(it, ())) for it in releases], ids=str)
+
+
+def python_example(version):
+    return version.code_blocks("python-node/README.md", "python")[0]
+
+
+def tutorial_adapter(version):
+    return version.code_blocks("docs/adapter.md", "python")[0]
+
+
+def go_example(version):
+    files = sorted(version.source.glob("examples/minimal-node/*.*"))
+    return tuple(file.read_text() for file in files if not file.name.endswith((".md", "_test.go")))
+
+
+def known_failure(version):
+    pages = (f"docs/{page.name}" for page in version.source.glob("docs/*.md"))
+    [text] = [it for page in pages for it in version.code_blocks(page, "toml") if "MGP1-JSN-004/datagrams" in it]
+    return text
+
+
+def fleet_demo(version):
+    return run("git", "rev-parse", f"{version}:examples/fleet", cwd=ROOT).stdout
 
 
 def gunicorn_hooks(version):
@@ -41,14 +65,16 @@ def with_free_ports(code):
     return re.sub("|".join(ports), lambda shown: str(ports[shown[0]]), code)
 
 
+@for_releases(python_example)
 def test_the_python_example_prints_what_its_comments_say(release):
-    example = with_free_ports(release.code_blocks("python-node/README.md", "python")[0])
+    example = with_free_ports(python_example(release))
     # The first two releases wait for a second, which is not enough on a busy machine.
     example = example.replace("time.sleep(1) ", "while not bkc.get_cluster_data('worli/load'): time.sleep(0.05) ")
     output = run("timeout", PATIENCE, *CHECKOUT.python(), "-c", example).stdout
     assert output.splitlines() == re.findall(r"print\(.*\) +# (.*)", example)
 
 
+@pytest.mark.older_releases
 @pytest.mark.parametrize("release", RELEASES[:2], ids=str)
 def test_the_java_fragments_compile_and_run(release, tmp_path):
     """Later releases have a complete example instead, and run it among their own tests."""
@@ -67,13 +93,15 @@ def test_the_java_fragments_compile_and_run(release, tmp_path):
     run(*java(), "-cp", JAR, tmp_path / "Example.java")
 
 
+@pytest.mark.every_release
+@pytest.mark.parametrize("release", distinct(readme_target), ids=str)
 def test_the_rust_example_reports_the_registration(release, rust_programs):
     assert run(rust_programs[readme_target(release)]).stdout.startswith("service/worli: None -> Some(")
 
 
 @pytest.mark.every_release
+@pytest.mark.parametrize("release", distinct(fleet_demo), ids=str)
 def test_the_fleet_demo_survives_its_failures(release, upgraded, rust_programs):
-    skip_if_unchanged(release, lambda version: tree_id(version, "examples/fleet"))
     binaries = upgraded / "target/debug"
     binaries.mkdir(parents=True)
     (binaries / "fleet-router").symlink_to(rust_programs[router_target(release)])
@@ -84,9 +112,10 @@ def test_the_fleet_demo_survives_its_failures(release, upgraded, rust_programs):
     run(sys.executable, fleet, "--check", *options, CARGO_TARGET_DIR=str(binaries.parent))
 
 
+@for_releases(tutorial_adapter)
 def test_the_tutorial_adapter_passes_once_it_can_decode(release, tmp_path):
     """The tutorial leaves `decode` to the reader, so this adapter passes it on to the Python node's adapter."""
-    tutorial = release.code_blocks("docs/adapter.md", "python")[0]
+    tutorial = tutorial_adapter(release)
     decoder = f"""import subprocess
 decoder = subprocess.Popen({[sys.executable, str(ROOT / "python-node/adapter.py")]}, stdin=-1, stdout=-1, text=True)
 """
@@ -101,7 +130,7 @@ decoder = subprocess.Popen({[sys.executable, str(ROOT / "python-node/adapter.py"
     assert re.search(r"^[1-9]\d* passed, 0 failed", output, re.MULTILINE)
 
 
-@since_the_second_release
+@for_releases(go_example, SINCE_THE_SECOND)
 def test_the_go_example_passes_with_its_implementation_file(release, upgraded):
     require("go")
     implementation = upgraded / "examples/minimal-node/minimal-node.toml"
@@ -109,10 +138,9 @@ def test_the_go_example_passes_with_its_implementation_file(release, upgraded):
     run(SUITE, "run", "--impl", implementation, "--skip", "MGP1-ENV-002/wildcard", GOFLAGS="-buildvcs=false")
 
 
-@since_the_second_release
+@for_releases(known_failure, SINCE_THE_SECOND)
 def test_the_known_failure_of_the_manual_is_accepted(release, tmp_path):
-    pages = (f"docs/{page.name}" for page in release.source.glob("docs/*.md"))
-    [text] = [it for page in pages for it in release.code_blocks(page, "toml") if "MGP1-JSN-004/datagrams" in it]
+    text = known_failure(release)
     # Later manuals show only the entry.
     if "name" not in tomllib.loads(text):
         text = f'name = "my-node"\nwire = "./my-node --id {{id}} --port {{port}}"\n{text}'
@@ -123,11 +151,10 @@ def test_the_known_failure_of_the_manual_is_accepted(release, tmp_path):
     assert "KNOWN my-node" in output
 
 
-@since_the_second_release
 @pytest.mark.every_release
+@pytest.mark.parametrize("release", distinct(gunicorn_hooks, SINCE_THE_SECOND), ids=str)
 @pytest.mark.parametrize("worker", ["--threads=8", "--worker-class=gevent"])
 def test_the_gunicorn_hooks_register_each_worker(release, worker, site):
-    skip_if_unchanged(release, gunicorn_hooks)
     hooks = gunicorn_hooks(release)
     address = f"127.0.0.1:{free_port()}"
     site.start_agent(0)
@@ -155,7 +182,7 @@ ENTRIES = {
 }
 
 
-@since_the_second_release
+@for_releases(lambda version: tuple(map(version.read, TEMPLATES)), SINCE_THE_SECOND)
 def test_the_shipped_templates_render_as_in_the_release(release, site):
     site.start_agent(0, *(f"--set={key}={json.dumps(value)}" for key, value in ENTRIES.items()))
     wait_until("the agent has its entries", lambda: site.keys(0) == ENTRIES)
@@ -167,7 +194,7 @@ def test_the_shipped_templates_render_as_in_the_release(release, site):
         wait_until(f"follow writes {name}", (site.directory / name).exists)
         return (site.directory / name).read_text()
 
-    for name in ("nginx.conf", "haproxy.cfg", "prometheus.json"):
-        template = release.source / "deploy/follow" / name
+    for path in TEMPLATES:
+        template = release.source / path
         assert "127.0.0.2:8002" in (expected := rendered(release, template))
         assert rendered(CHECKOUT, template) == expected

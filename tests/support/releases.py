@@ -14,6 +14,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from functools import cached_property
 from pathlib import Path
 
@@ -38,6 +39,18 @@ COMMITS = (
 
 _USER_CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 CACHE = Path(os.environ.get("COMPAT_CACHE") or _USER_CACHE / "mumbai-compatibility").absolute()
+
+# The Cargo profile for a release's node without its suite. It optimizes only the busiest libraries. It does not inherit
+# from `dev`, whose settings differ between releases, so that the releases can share their compiled dependencies.
+NODE_PROFILE = (
+    'inherits="release"',
+    "opt-level=0",
+    'lto="off"',
+    "debug=false",
+    "codegen-units=16",
+    *(f"package.{name}.opt-level=1" for name in ("aes", "polyval", "serde_json", "sha2", "zlib-rs")),
+    *(f"package.{name}.opt-level=0" for name in ("clap_builder", "minijinja")),
+)
 
 
 class Version:
@@ -121,13 +134,13 @@ class Release(Version):
 
     @cached_property
     def node(self) -> Path:
-        return self.suite.with_name(NODE.name)
+        with tempfile.TemporaryDirectory(dir=self.source.parent) as target:
+            return self.build_node(Path(target))
 
     @cached_property
     def suite(self) -> Path:
         with tempfile.TemporaryDirectory(dir=self.source.parent) as target:
-            self.build_binaries(Path(target))
-        return self.source / "bin" / SUITE.name
+            return self.build_suite(Path(target))
 
     @cached_property
     def jar(self) -> Path:
@@ -143,24 +156,43 @@ class Release(Version):
         self._once("java", build)
         return directory / "target" / JAR.name
 
-    def build_binaries(self, target: Path) -> None:
-        """Builds the Rust binaries. Releases that share a target directory compile their dependencies once."""
-        source = self.source
+    def build_node(self, target: Path) -> Path:
+        """Returns the Rust node that came with the suite if that is in the cache, and otherwise builds the node."""
+        if (self.source / "bin/complete").exists():
+            return self.source / "bin" / NODE.name
+        # A later build of the suite must not overwrite a node that is running.
+        node = self.source / "bin/unoptimized" / NODE.name
 
         def build() -> None:
-            print(f"building release {self} in {source}; this takes a few minutes", file=sys.stderr, flush=True)
+            self._cargo_build(target, "--profile=node", *(f"--config=profile.node.{it}" for it in NODE_PROFILE))
+            node.parent.mkdir(exist_ok=True)
+            shutil.copy(target / "node" / NODE.name, node)
+
+        self._once("node", build)
+        return node
+
+    def build_suite(self, target: Path) -> Path:
+        """Builds the suite along with the Rust node that it embeds, and returns the suite."""
+        binaries = self.source / "bin"
+
+        def build() -> None:
             reuse_dependencies(target)
-            # Cargo would reuse another version's crates unless these files are newer.
-            for file in source.rglob("*.rs"):
-                file.touch()
-            packages = ["-p", "mumbai-gossip", "-p", "conformance"]
             settings = ["--config", "profile.dev.debug=false", "--config", "profile.dev.incremental=false"]
-            command = ["cargo", "build", "--quiet", "--target-dir", str(target), *packages, *settings]
-            subprocess.run(command, cwd=source, check=True)
+            self._cargo_build(target, "-p", "conformance", *settings)
             for binary in (NODE, SUITE):
-                shutil.copy(target / "debug" / binary.name, source / "bin")
+                shutil.copy(target / "debug" / binary.name, binaries)
 
         self._once("complete", build)
+        return binaries / SUITE.name
+
+    def _cargo_build(self, target: Path, *options: str) -> None:
+        """Releases that share a target directory compile their dependencies once."""
+        print(f"building release {self} in {self.source}; this can take minutes", file=sys.stderr, flush=True)
+        # Cargo would reuse another version's crates unless these files are newer.
+        for file in self.source.rglob("*.rs"):
+            file.touch()
+        command = ["cargo", "build", "--quiet", "--target-dir", str(target), "-p", "mumbai-gossip", *options]
+        subprocess.run(command, cwd=self.source, check=True)
 
     def _unpack(self) -> None:
         archive = subprocess.run(["git", "archive", self.name], cwd=ROOT, stdout=subprocess.PIPE, check=False)
@@ -193,10 +225,15 @@ def sampled_release() -> Release:
 
 if __name__ == "__main__":
     CACHE.mkdir(parents=True, exist_ok=True)
-    groups = {"last": [LAST], "sample": [FIRST, sampled_release(), LAST], "middle": MIDDLE}
-    with tempfile.TemporaryDirectory(dir=CACHE) as shared:
-        for release in groups[sys.argv[1]]:
-            release.build_binaries(Path(shared))
-            assert release.jar.exists()
-    # Tests of every group compile a Java application against the first release.
-    assert FIRST.jar.exists()
+    build, group = {
+        "last": (Release.build_suite, [LAST]),
+        "sample": (Release.build_suite, [FIRST, sampled_release(), LAST]),
+        "middle": (Release.build_node, MIDDLE),
+    }[sys.argv[1]]
+    # Cargo often uses only one core, so Maven runs beside it.
+    with tempfile.TemporaryDirectory(dir=CACHE) as shared, ThreadPoolExecutor(1) as maven:
+        # Tests of every group compile a Java application against the first release.
+        jars = maven.map(lambda release: release.jar, [FIRST, *group])
+        for release in group:
+            build(release, Path(shared))
+        assert all(jar.exists() for jar in jars)
