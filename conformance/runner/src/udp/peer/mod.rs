@@ -161,7 +161,9 @@ impl UdpPeer {
         let find_follow_up = |inbox: &[ReceivedDatagram]| {
             let place = inbox.iter().position(|it| it.bytes == message.bytes)?;
             // Two datagrams that the node has sent together can arrive in either order.
-            let early = inbox[..place].iter().filter(|it| it.is_broadcast() && it.follows(message));
+            let early = inbox[..place]
+                .iter()
+                .filter(|it| it.is_broadcast() && it.sent_at() >= message.sent_at());
             (self.count_broadcasts(early.chain(&inbox[place + 1..]), key) > 0).then_some(())
         };
         message.entry(key).is_some()

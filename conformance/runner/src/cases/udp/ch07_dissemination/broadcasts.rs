@@ -7,6 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::members::keep_alive;
 use crate::cases::udp::shared::options::slow_settings;
 use crate::cases::{Case, declare};
 use crate::checks::expect;
@@ -26,13 +27,16 @@ pub(crate) fn broadcast_recipients() -> Case {
     .also(&["MGP1-DIS-007", "MGP1-LIV-003"]);
     case.over_udp(|harness| {
         /// A random member can be a neighbor, so a correct node may need several entries to reach
-        /// `fanout` other members at once. It needs more than this in one of 50 million runs.
+        /// `fanout` other members at once. Without keys, it needs more than this in one of 50 million
+        /// runs.
         const MAX_KEYS: usize = 60;
         let node = harness.start_node(NodeSettings::default())?;
         let ring = Ring { members: harness.join_members(&Ring::IDS, &node)? };
 
         let mut keys = Vec::new();
         while keys.len() < MAX_KEYS && ring.check_fanout(&keys).is_err() {
+            // Silent members get further probes, whose follow-ups are optional.
+            keep_alive(harness, &ring.members);
             let key = format!("new-{}", keys.len());
             ring.check_new_entry(harness, "MGP1-DIS-003", &key)?;
             keys.push(key);
@@ -59,10 +63,12 @@ pub(crate) fn broadcast_recipients() -> Case {
 }
 
 /// With keys, a member's first GOSSIP with a new entry can be the broadcast, or the follow-up of a
-/// probe that came just before. Each check uses the reading that cannot accuse a correct node.
+/// probe that came just before.
 #[derive(Clone, Copy)]
 enum Reading {
+    /// For the upper limits, and for the fanout, which a later entry can still show.
     FewestBroadcasts,
+    /// For the members that each entry must reach.
     MostBroadcasts,
 }
 
@@ -94,7 +100,9 @@ impl Ring {
                     inbox.drain(..previous.unwrap_or(0));
                 }
                 Reading::MostBroadcasts => {
-                    inbox.retain(|it| it.is_broadcast() || it.sent_at() > first);
+                    inbox.retain(|it| {
+                        it.is_broadcast() || it.sent_at() > first && has_heartbeats(it)
+                    });
                 }
             }
             recipients.extend(repeat_n(id, self.member(id).count_broadcasts(&inbox, key)));
@@ -184,6 +192,11 @@ impl Ring {
         let expected = "a broadcast to the neighbors a4, a5, m1 and m2, because a6 is DEAD";
         expect("MGP1-DIS-003", expected).that(is_sent, format!("it went to {recipients:?}"))
     }
+}
+
+/// A probe without heartbeats need not have entries either (chapter 7).
+fn has_heartbeats(message: &ReceivedDatagram) -> bool {
+    message.get("data/heartbeats").as_object().is_some_and(|ages| !ages.is_empty())
 }
 
 fn fanout() -> usize {
