@@ -566,20 +566,27 @@ impl<'a> Cluster<'a> {
         self.arrive(from, to, DatagramInFlight::Foreign(bytes.to_vec()))
     }
 
-    /// Delivers a datagram to a running node, and returns whether its outcome is `accepted`.
-    pub(crate) fn accepts(
+    /// Delivers a datagram to a running node. Describes the node's reaction, unless the node only
+    /// rejects the datagram.
+    pub(crate) fn reaction_to(
         &mut self,
         from: SocketAddr,
         to: usize,
         bytes: &[u8],
-    ) -> Result<bool, CaseError> {
-        let mut outcome = None;
+    ) -> Result<Option<String>, CaseError> {
+        let mut reaction = None;
         self.call(to, |machine, adapter, now| {
-            machine
-                .datagram(adapter, now, from, bytes)
-                .inspect(|it| outcome.clone_from(&it.outcome))
+            let effects = machine.datagram(adapter, now, from, bytes)?;
+            let (outcome, sent, events) =
+                (json!(effects.outcome), effects.sent.len(), json!(effects.events));
+            if outcome["verdict"] == "accepted" || sent > 0 || !effects.events.is_empty() {
+                reaction = Some(format!(
+                    "the outcome {outcome}, {sent} datagrams, and the events {events}"
+                ));
+            }
+            Ok(effects)
         })?;
-        Ok(outcome.is_some_and(|outcome| outcome["verdict"] == "accepted"))
+        Ok(reaction)
     }
 
     fn arrive(

@@ -144,12 +144,14 @@ fn attack_without_key() -> Case {
             cluster.deliver(([10, 9, 9, 9], 9_100).into(), node, b"{}")?;
             cluster.run_for(Micros::ZERO)?;
             let (from, bytes) = forgery(&cluster, random.below(FORGERIES), node, &mut random);
-            let before = cluster.datagrams;
-            let is_accepted = cluster.accepts(from, node, &bytes)?;
-            let replies = cluster.datagrams - before;
+            let reaction = cluster.reaction_to(from, node, &bytes)?;
             let expected = format!("no effect of {} from {from}", String::from_utf8_lossy(&bytes));
-            cluster.expect_that(!is_accepted, RULE, &expected, "the outcome `accepted`")?;
-            cluster.expect_that(replies == 0, RULE, &expected, &format!("{replies} datagrams"))?;
+            cluster.expect_that(
+                reaction.is_none(),
+                RULE,
+                &expected,
+                &reaction.unwrap_or_default(),
+            )?;
             cluster.run_for(ATTACK_PAUSE)?;
         }
 
