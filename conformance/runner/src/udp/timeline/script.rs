@@ -59,6 +59,7 @@ pub(super) fn load() -> Vec<Vector<Script>> {
     for vector in &mut vectors {
         vector.data.notes = notes.remove(&vector.id).unwrap_or_default();
     }
+    assert!(notes.is_empty(), "fixtures/over-udp.json names unknown timelines: {:?}", notes.keys());
     vectors
 }
 
