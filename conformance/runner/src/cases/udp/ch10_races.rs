@@ -46,7 +46,7 @@ pub(crate) fn stream_of_entries() -> Case {
             std::thread::sleep((PAUSE * number).saturating_sub(began.elapsed()));
         }
 
-        // A race rarely repeats, so a short stall within these minutes must not discard its report.
+        // A race rarely repeats, so a stall during the long waits below must not discard its report.
         harness.ignore_stalls();
         let mut is_answered = false;
         harness.wait_longer(RECOVERY_TIME, || {

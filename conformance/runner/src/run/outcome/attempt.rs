@@ -43,7 +43,7 @@ pub enum AttemptResult {
         requirement: Option<&'static str>,
         /// The step of a timeline, or 0.
         step: usize,
-        /// Whether the machine was busy, or the node may have been.
+        /// Whether the machine was busy, or the problem is an exceeded rate limit.
         is_busy: bool,
     },
     /// The attempt says nothing about the behavior that the case checks.
