@@ -44,8 +44,8 @@ granted! {
     CLOSE_PROBE = "If that PONG is rejected because it comes from the wrong source address, the node may \
         close the probe or keep it open.";
     KEEP_PROBE = "The node may keep the probe open, but closing it is recommended.";
-    COUNT_EMPTY_MESSAGE = "If these fields are empty or have only invalid items, the node may count the \
-        message or not.";
+    COUNT_EMPTY_MESSAGE = "The node may also count a message in which these fields are empty or have \
+        only invalid items.";
     OMIT_HEARTBEATS = "If MGP1-LIV-002 leaves no heartbeat to add, the answer may omit `heartbeats`";
     ANY_DEAD_MEMBER = "If the member list is full, a new member replaces a DEAD one";
     IGNORE_CANDIDATES = "If no member is DEAD, the answer adds no member, and the node need not probe \
@@ -62,7 +62,7 @@ granted! {
         pause to within one tick.";
     SHORT_PAUSE = "It may treat any gap of more than a `gossipInterval` as a pause, which is recommended, \
         or only a tick that is more than a `gossipInterval` late.";
-    PAUSE_IN_AGES = "A pause may count or not towards the ages in a node's heartbeats, and towards the \
+    PAUSE_IN_AGES = "A node may subtract its pauses from the ages in its heartbeats, and from the \
         silence of MGP1-LIV-012.";
     PROBE_EACH_SEED = "A node may instead continue with each seed until that seed has sent such an answer.";
     PROBE_FROM_GOSSIP = "A node may also probe an unknown address in the heartbeats of a verified sender's \
@@ -81,7 +81,7 @@ granted! {
         in its next tick at the latest.";
     CAPACITY_COUNT = "The count of `entry.capacity` can therefore differ between nodes.";
     DROPPED_AS_NEW = "A received entry that MGP1-STO-012 drops on arrival may be treated as a new entry \
-        (chapter 7) or not.";
+        (chapter 7).";
     SKIP_REGISTRATION = "A local write that repeats a registration of this run, with the same value, may \
         write nothing.";
     DELETE_AT_STOP = "A node without a lease ([chapter 18](18-leases.md)) may delete its registrations \
@@ -107,7 +107,7 @@ granted! {
         at least one if any fits beside the heartbeats.";
     OLD_VERSIONS = "A node may go on sending a new or recent entry that has since been replaced or \
         dropped, until the entry is no longer recent.";
-    DEAD_AS_STRANGER = "In MGP1-DIS-006, a DEAD member may count as a member or not.";
+    DEAD_AS_STRANGER = "In MGP1-DIS-006, a node may disregard DEAD members.";
 
     // Chapter 8.
     DOUBLED_DIGIT = "A digit that occurs twice in `more` needs only one request.";
@@ -118,8 +118,8 @@ granted! {
     IGNORE_OWN_SEED = "A node may count it as a seed in MGP1-SYN-007, but ignoring it is recommended";
 
     // Chapter 10.
-    COUNT_UNUSED_ITEMS = "The invalid items of a message that is rejected, or that comes from an \
-        unverified sender, may be counted or not.";
+    COUNT_UNUSED_ITEMS = "A node may count the invalid items of a message that is rejected, or that \
+        comes from an unverified sender.";
 
     // Chapter 16.
     SHORT_QUEUE = "A queue of four is enough.";
@@ -149,35 +149,36 @@ granted! {
 
     // Points that no requirement decides, from the Details of several chapters.
     REPLY_FIRST = "A reply may be built before or after the node applies the message that it answers.";
-    ANSWER_WITHOUT_ROOM = "An answer for whose sender the member list has no room may count or not for \
-        reports, for joining, and for the rounds of MGP1-REC-010.";
+    ANSWER_WITHOUT_ROOM = "If the member list has no room for the sender, the node may ignore the answer \
+        for reports, joining or the rounds of MGP1-REC-010.";
     POSTPONED_PROBE = "A probe that a limit of chapter 7 forbids may be dropped or sent later.";
     EMPTY_PROBE = "A probe other than the periodic GOSSIP may have neither heartbeats nor entries.";
     CATCH_UP = "After a pause, the next periodic GOSSIP may go out at once or up to a `gossipInterval` \
         later.";
-    PAUSE_BEFORE_SIGN = "A pause may count or not towards the silence after a sign of life of which the \
-        node learns only after that pause.";
+    PAUSE_BEFORE_SIGN = "If a node learns of a sign of life only after a pause, it may count that pause \
+        as silence.";
     REFUSE_FUTURE_WRITE = "If the held entry is dated exactly `maxFutureSkew` ahead, a local write may \
         get the `timestamp` of MGP1-STO-008, or be refused with `entry.future` under MGP1-STO-005.";
-    COUNT_REFUSALS = "A refused local write may be counted under its reason or not.";
-    HIDE_EXPIRED = "Readers may see an expired registration or not until the tick that drops it.";
+    COUNT_REFUSALS = "A node may count a refused local write under its reason.";
+    HIDE_EXPIRED = "A node may show an expired registration until the tick that drops it.";
     EVICTED_REGISTRATION = "A node may write its own registration again or give it up after \
         MGP1-STO-012 has dropped it.";
     ANY_TIED_TOMBSTONE = "Without the profile `recovery`, tombstones with the same `timestamp` may be \
         dropped in any order.";
-    ITEM_FOR_NAMESAKE = "If another node with a lease has the node's own id, `leases` may have an item \
-        for that id or not.";
+    ITEM_FOR_NAMESAKE = "If another node with a lease has the node's own id, the item for that id is \
+        optional.";
     LEASES_IN_OTHER_TYPES = "The `leases` of a PING or a SYNC request, where this chapter does not define \
         the field, may be used or ignored.";
     OLD_DIGESTS = "A repeated request may have the current digests or those of the first request.";
     MISSED_EXCHANGE = "An exchange that was due while the node had no ALIVE member may be made up for \
         or skipped.";
-    NEEDLESS_PREFERENCE = "A member may lose its place in the queue of MGP1-REC-001 if it is the partner \
-        already, has to be avoided, is no longer ALIVE, or is no longer the longest-running member.";
+    NEEDLESS_PREFERENCE = "A member may lose its place in the queue if it is the partner already, is \
+        ruled out by MGP1-SYN-006 or MGP1-REC-013, is no longer ALIVE, or is no longer the \
+        longest-running member.";
     OWN_UPTIME = "For MGP1-REC-014, a node may measure its own running time with either clock.";
     EXCHANGES_WHILE_LEAVING = "A node that is about to leave may continue or stop its exchanges.";
-    MAINTENANCE_AS_WRITE = "A renewal or a repair may count as a write for MGP1-REC-002 and \
-        MGP1-REC-010 or not.";
+    MAINTENANCE_AS_WRITE = "A node may leave out its automatic writes (MGP1-STO-015 to MGP1-STO-017, \
+        MGP1-REC-007, MGP1-REC-012).";
     MESSAGES_BEFORE_LEAVING = "A node may send other messages directly before its MEMBERSHIP \
         messages.";
 }
