@@ -137,7 +137,7 @@ def requirement_ids(cell):
 
 
 def test_each_overridden_requirement_points_to_the_rule_that_overrides_it():
-    table = (ROOT / "spec/README.md").read_text("utf-8").split("### Where version 1.1 overrides version 1.0")[1]
+    table = (ROOT / "spec/README.md").read_text("utf-8").split("### Overrides")[1]
     chapters = "".join(page.read_text("utf-8") for page in (ROOT / "spec/v1").glob("*.md"))
     notes = dict(re.findall(r"^- \*\*(MGP1-[A-Z]{3}-\d{3})\*\*.*\n((?:  .*\n)*)", chapters, re.MULTILINE))
     overrides = [
