@@ -37,7 +37,8 @@ fn read(top: &Map<String, Value>) -> Option<Decoded> {
     let sender = top.get(names[1])?.as_str().filter(|id| is_name(id, 64))?;
     let timestamp = time(in_seconds, top.get("timestamp"))?;
     let empty = json!({});
-    let data = optional(top, "data").unwrap_or(&empty).as_object()?;
+    // Chapter 9 only recommends this check, so only the vector of a PING may depend on it.
+    let data = top.get("data")?.as_object()?;
     let mut skipped = Vec::new();
     let data = match kind {
         "GOSSIP" => {
