@@ -1,6 +1,7 @@
 package mumbai.gossip.wire;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.node.ObjectNode;
@@ -24,6 +25,12 @@ class CodecTest {
         Body body = Body.gossip("q", Map.of("127.0.0.1:9001", 3L, "[2001:db8::1]:9001", 4L), entries);
         return Codec.encode(
                 new Message(null, "", Type.GOSSIP, "p1", "127.0.0.1:9001", TIME, TIME, body), threshold, 1_400);
+    }
+
+    /** Unlike the golden vectors, this test also runs on the oldest supported Jackson. */
+    @Test
+    void anEscapeHasOnlyAsciiDigits() {
+        assertThrows(RefusedException.class, () -> Json.value("\"\\u004ı\"", 1));
     }
 
     @Test
