@@ -105,7 +105,10 @@ class Members:
         member.unverified_since = None
         member.has_departed = False
         member.clock = ClockOffset(probe_sent, answer.timestamp)
-        member.is_legacy = False
+        if member.is_legacy:
+            # An upgraded node enters the ring, even if its id and state are unchanged.
+            member.is_legacy = False
+            self._index = None
         self._set_state(member, ALIVE, now.mono)
         if member.id == self._me.node_id:
             self._report_rarely(member, IdConflict(member.address), now.mono)
