@@ -64,7 +64,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
-    use crate::wire::{DecodeOptions, decode, decode_extended};
+    use crate::wire::{DecodeOptions, decode, decode_without_shortcuts};
 
     fn text(cluster: &str, heartbeats: &str, rest: &str) -> Vec<u8> {
         let start = format!(r#"{{"address":"10.0.0.1:9"{cluster},"data":{{"heartbeats":"#);
@@ -127,14 +127,7 @@ mod tests {
         #[test]
         fn the_fast_heartbeat_parser_agrees_with_the_json_parser(text in damaged_text(), legacy: bool) {
             let options = DecodeOptions { cluster: None, legacy };
-            let with_shortcut = decode_extended(&text, options, &|_| None).map(|(decoded, _)| decoded);
-            let [found, expected] = [with_shortcut, decode(&text, options)].map(|mut result| {
-                if let Ok(decoded) = &mut result {
-                    decoded.message.data.heartbeats.iter_mut().for_each(|list| list.sort());
-                }
-                result
-            });
-            prop_assert_eq!(found, expected);
+            prop_assert_eq!(decode(&text, options), decode_without_shortcuts(&text, options));
         }
     }
 }

@@ -83,6 +83,15 @@ pub struct TooLarge {
 /// Returns the first reason to reject the datagram, in the order of [chapter
 /// 10](crate#specification).
 pub fn decode(datagram: &[u8], accept: DecodeOptions<'_>) -> Result<Decoded, Reason> {
+    let (mut decoded, _) = decode_extended(datagram, accept, &|_| None)?;
+    if let Some(heartbeats) = &mut decoded.message.data.heartbeats {
+        heartbeats.sort_by_cached_key(|(address, _)| address.to_string());
+    }
+    Ok(decoded)
+}
+
+#[cfg(test)]
+fn decode_without_shortcuts(datagram: &[u8], accept: DecodeOptions<'_>) -> Result<Decoded, Reason> {
     frame::with_text(datagram, |text| read::message(&json::parse(text)?, accept))
 }
 
