@@ -20,6 +20,13 @@ pub fn decode(datagram: &[u8]) -> Decoded {
         .unwrap_or_else(|reason| Decoded::Rejected { reason })
 }
 
+/// Whether a node meant a datagram as version 0. A version 1 message that only lacks its
+/// `protocolVersion` still has an `address`.
+pub(super) fn is_version_0(datagram: &[u8]) -> bool {
+    let parsed = frame::text_of(datagram).and_then(|(_, text)| text::parse(&text));
+    parsed.is_ok_and(|it| it.get("protocolVersion").is_none() && it.get("address").is_none())
+}
+
 /// MGP1-LEG-001 to MGP1-LEG-003.
 fn read(top: &Map<String, Value>) -> Option<Decoded> {
     // The names of type, sender, entries and ping id.

@@ -16,7 +16,7 @@ use super::datagram::{Judged, Sender, check_datagram};
 use super::duplicates::Duplicates;
 use super::ping_ids::PingIds;
 use super::store::path;
-use super::{Extensions, Key, decode, frame, legacy, sealed};
+use super::{Decoded, Extensions, Key, decode, frame, legacy, sealed};
 use crate::model::history::History;
 use crate::verdict::Violation;
 
@@ -38,6 +38,8 @@ pub struct TrafficChecker {
     received_probes: ReceivedProbes,
     /// The PINGs of version 0 that the node has not answered, each after its source.
     legacy_pings: Vec<(SocketAddr, Value)>,
+    /// The sources of invalid version 0 messages.
+    invalid_legacy_sources: BTreeSet<SocketAddr>,
     /// Source and `pingId` of messages that it must reject, and the requirement that demands it.
     rejected: BTreeMap<(SocketAddr, String), &'static str>,
     /// The `pingId`s of probes that had a `run` and came from another source than their `address`,
@@ -175,6 +177,8 @@ impl TrafficChecker {
                 self.through_nat.extend([from.to_string(), address].map(|at| (id.to_owned(), at)));
             }
             self.received_message(from, message);
+        } else if matches!(decoded, Decoded::Rejected { reason: "legacy.invalid" }) {
+            self.invalid_legacy_sources.insert(from);
         }
     }
 
@@ -230,6 +234,13 @@ impl TrafficChecker {
     ) -> Result<Judged, Violation> {
         if let Some(judged) = self.legacy_answer(to, datagram)? {
             return Ok(judged);
+        }
+        if self.legacy && legacy::is_version_0(&sealed::readable(datagram)) {
+            let (rule, expected) = match self.invalid_legacy_sources.contains(&to) {
+                true => ("MGP1-LEG-002", "no answer to an invalid version 0 message"),
+                false => ("MGP1-LEG-006", "no version 0 message except one PONG for each PING"),
+            };
+            return Err(Violation::proven(rule, expected, super::datagram::beginning(datagram)));
         }
         let judged = check_datagram(datagram, &self.sender, wall)
             .inspect_err(|_| self.note_faulty_probe(to, datagram))?;
@@ -655,6 +666,15 @@ mod tests {
             [(MEMBER, legacy("PING", "a")), (MEMBER, gossip(Value::Null))],
             [(MEMBER, legacy("PONG", "a")), (MEMBER, pong(json!({})))],
         );
+    }
+
+    #[test]
+    fn an_unexpected_answer_of_version_0_violates_the_legacy_profile() {
+        for (kind, violated) in [("ping", "MGP1-LEG-002"), ("GOSSIP", "MGP1-LEG-006")] {
+            let mut checker = node_with_a_member();
+            receive(&mut checker, STRANGER, &legacy(kind, "q"));
+            assert_eq!(send(&mut checker, STRANGER, &legacy("PONG", "q")), Some(violated));
+        }
     }
 
     #[test]

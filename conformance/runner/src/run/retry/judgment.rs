@@ -12,7 +12,8 @@ use crate::udp::{Attempt, Obstacle};
 use crate::verdict::{Basis, CaseError, Verdict, Violation, verdict_of};
 
 /// Requirements about answers. A test case explains a wrong answer better than the traffic checker.
-const ANSWER_RULES: [&str; 3] = ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-DIS-007"];
+const ANSWER_RULES: [&str; 5] =
+    ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-DIS-007", "MGP1-LEG-002", "MGP1-LEG-006"];
 
 /// A stall of this length can explain a failure however slow the node's timers are, because some
 /// times are fixed, such as the second between two reads of a key file (MGP1-SEA-013).
