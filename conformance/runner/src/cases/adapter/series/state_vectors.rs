@@ -27,11 +27,13 @@ pub(crate) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
     for vector in vectors::<WaitingTimeline>() {
         let to_check = checked_by_steps(&vector);
         let is_conditional = needs_optional_feature(&vector.data.timeline);
+        let has_keys = vector.data.timeline.config.contains_key("keys");
         let case =
             vector_case_checking(to_check, Needs::Core, vector, move |rule, vector, adapter| {
                 check_timeline(rule, vector, seed, repetitions, adapter)
             });
-        cases.push(Case { is_conditional, ..case });
+        let profiles = Vec::from_iter(has_keys.then_some("sealed"));
+        cases.push(Case { is_conditional, profiles, ..case });
     }
     for vector in vectors::<Digest>() {
         let case = vector_case(Needs::Core, vector, check_digests);

@@ -223,7 +223,11 @@ impl<'a> VectorSender<'a> {
     fn check_entries(&self, vector: &Vector<Decode>, offset: usize) -> Result<(), CaseError> {
         let (head, tail) = vector.data.datagram.split_at(offset);
         let mut datagram = replace(head, P1_ADDRESS, &self.member.address().to_string());
-        datagram.extend(replace(tail, &P1_TIME.to_string(), &unique_time().to_string()));
+        let time = unique_time();
+        let tail = replace(tail, &P1_TIME.to_string(), &time.to_string());
+        // In canonical order, `updated` follows the entries. A new value would look like a restart.
+        let updated = |time| format!("\"updated\":{time}");
+        datagram.extend(replace(&tail, &updated(time), &updated(P1_TIME)));
         let (data, skipped) = match oracle::decode(&datagram) {
             Decoded::Accepted { mut message, skipped } => (message["data"].take(), skipped),
             Decoded::Rejected { .. } => (json!({}), Vec::new()),
