@@ -156,11 +156,11 @@ granted! {
     CATCH_UP = "After a pause, the next periodic GOSSIP may go out at once or up to a `gossipInterval` \
         later.";
     PAUSE_BEFORE_SIGN = "If a node learns of a sign of life only after a pause, it may count that pause \
-        as silence.";
+        as silence or subtract it.";
     REFUSE_FUTURE_WRITE = "If the held entry is dated exactly `maxFutureSkew` ahead, a local write may \
         get the `timestamp` of MGP1-STO-008, or be refused with `entry.future` under MGP1-STO-005.";
     COUNT_REFUSALS = "A node may count a refused local write under its reason.";
-    HIDE_EXPIRED = "A node may show an expired registration until the tick that drops it.";
+    HIDE_EXPIRED = "A node may show or hide an expired registration until the tick that drops it.";
     EVICTED_REGISTRATION = "A node may write its own registration again or give it up after \
         MGP1-STO-012 has dropped it.";
     ANY_TIED_TOMBSTONE = "Without the profile `recovery`, tombstones with the same `timestamp` may be \
@@ -177,7 +177,7 @@ granted! {
         longest-running member.";
     OWN_UPTIME = "For MGP1-REC-014, a node may measure its own running time with either clock.";
     EXCHANGES_WHILE_LEAVING = "A node that is about to leave may continue or stop its exchanges.";
-    MAINTENANCE_AS_WRITE = "A node may leave out its automatic writes (MGP1-STO-015 to MGP1-STO-017, \
+    MAINTENANCE_AS_WRITE = "A node need not count its automatic writes (MGP1-STO-015 to MGP1-STO-017, \
         MGP1-REC-007, MGP1-REC-012).";
     MESSAGES_BEFORE_LEAVING = "A node may send other messages directly before its MEMBERSHIP \
         messages.";
