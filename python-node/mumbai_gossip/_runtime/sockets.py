@@ -48,6 +48,7 @@ class Sockets:
         """Whether the host has the advertised address. IPv6 keeps sending from an address that has left the host."""
         self._next_check = 0.0
         self._selector: selectors.BaseSelector | None = None
+        self._buffer = memoryview(bytearray(_LARGEST))
         self._other: str | None = None
         """The source of the last datagram, if it was sent to another address of this host."""
 
@@ -104,14 +105,17 @@ class Sockets:
         """Reads a datagram; raises BlockingIOError if there is none."""
         if self._advertised is not None:
             with contextlib.suppress(BlockingIOError):
-                datagram, source = self._advertised.recvfrom(_LARGEST)
-                return Datagram(datagram, address_of(source[0], source[1]), time.monotonic(), is_for_other=False)
+                return self._read(self._advertised, is_for_other=False)
         # Only a second socket tells which datagrams were sent to the advertised address.
         is_for_other = self._advertised is not None
         # Register the second socket here, because only the receiving thread may change its selector.
         self._check_source()
-        datagram, source = self._main.recvfrom(_LARGEST)
-        return Datagram(datagram, address_of(source[0], source[1]), time.monotonic(), is_for_other)
+        return self._read(self._main, is_for_other=is_for_other)
+
+    def _read(self, udp: socket.socket, *, is_for_other: bool) -> Datagram:
+        # `recvfrom` allocates the largest size and then shrinks it, so a backlog would fragment the heap.
+        size, source = udp.recvfrom_into(self._buffer)
+        return Datagram(bytes(self._buffer[:size]), address_of(source[0], source[1]), time.monotonic(), is_for_other)
 
     def answering(self, datagram: Datagram) -> None:
         """Makes replies leave from the socket that received this datagram, until `answered`."""
