@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 import sys
 from importlib.util import find_spec
+from pathlib import Path
 
 import pytest
 from support import NODE
@@ -65,4 +66,25 @@ def test_a_slow_import_after_gevent_has_patched_does_not_deadlock_the_process() 
         # The node's thread for seeds wakes while the next module is loading.
         "sys.addaudithook(lambda event, _: event == 'exec' and delays and block(delays.pop()))",
         *STEPS[3:],
+    )
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="this system has no fork")
+@pytest.mark.parametrize("before_fork", ["", "time.sleep(0.1); node.set_local_data('k', 2)", "node.stop()"])
+def test_no_thread_of_the_node_does_anything_in_a_forked_child(before_fork: str, tmp_path: Path) -> None:
+    (tmp_path / "key").write_text("1" * 64)
+    files = {"state_dir": str(tmp_path), **({"key_file": str(tmp_path / "key")} if find_spec("cryptography") else {})}
+    run(
+        "gevent.monkey.patch_all()",
+        STEPS[0],
+        "def listen_slowly(event): log.append(event); time.sleep(0.5)",
+        f"node = ProductionGossipProtocol('a', '127.0.0.1', 0, on_event=listen_slowly, **{files})",
+        "for key in 'abcdefgh': node.set_local_data(key, 1)",
+        "node.start()",
+        before_fork,
+        "if os.fork() == 0:",
+        "    log.clear()",
+        "    sys.addaudithook(lambda event, details: event == 'open' and log.append(details))",
+        "    time.sleep(1.5); print(log, flush=True); os._exit(bool(log))",
+        "os._exit(os.waitpid(-1, 0)[1] != 0)",
     )
