@@ -185,6 +185,17 @@ fn entry(key: &str, value: &str) -> String {
 }
 
 #[tokio::test]
+async fn a_state_may_start_with_white_space() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::create_dir(folder.path().join("a")).unwrap();
+    let text = format!(" \t\r\n{}", state_file(&entry("k", "1"), ""));
+    fs::write(folder.path().join("a/state.json"), text).unwrap();
+    let node = start(folder.path(), "a", &[]).await;
+    assert_eq!(json!(node.entries("").await.unwrap()), json!({"k": 1}));
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn only_the_invalid_entries_and_members_of_a_state_are_skipped() {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("a")).unwrap();

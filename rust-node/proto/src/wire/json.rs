@@ -125,7 +125,7 @@ pub fn parse_value(text: &str, max_depth: u32) -> Result<Json<'_>, Reason> {
 /// text that is not JSON or does not begin with `open`. Parts may break the other rules of
 /// chapter 3, so that [`parse_value`] finds the valid ones.
 pub fn parts(text: &str, open: char) -> Option<Vec<&str>> {
-    let mut rest = text.strip_prefix(open)?;
+    let mut rest = text.trim_ascii_start().strip_prefix(open)?;
     serde_json::from_str::<IgnoredAny>(text).ok()?;
     let mut parts = Vec::new();
     loop {
