@@ -204,17 +204,17 @@ impl Machine {
     /// Broadcasts new entries (MGP1-DIS-003). Returns `None` if there was nothing to do, so that
     /// the next new entry is sent without a pause.
     fn broadcast(&mut self) -> Option<Millis> {
+        let is_stopping = self.shutdown.handoff().is_some();
         let mut pause = None;
         let mut messages = 0;
         while messages < MAX_BURST && !self.broadcasts.is_empty() && !self.members.live().is_empty()
         {
             pause = Some(self.config.parameters.broadcast_interval());
-            let mut entries = self.broadcasts.take();
-            entries.retain(|entry| !self.store.has_newer(entry, self.now.wall));
-            if self.shutdown.handoff().is_some() {
+            let entries = self.broadcasts.take(|it| {
                 // A round must not bring back another writer's evicted tombstone (MGP1-REC-003).
-                entries.retain(|it| it.source_node == self.config.node_id || self.store.holds(it));
-            }
+                let must_be_held = is_stopping && it.source_node != self.config.node_id;
+                !self.store.has_newer(it, self.now.wall) && (!must_be_held || self.store.holds(it))
+            });
             if entries.is_empty() {
                 continue;
             }
@@ -222,7 +222,7 @@ impl Machine {
             let to = self.members.broadcast_targets(&mut self.random);
             let data = Data { local_data: Some(entries.clone()), ..Data::default() };
             let sent = self.send(&to, Type::Gossip, data);
-            self.broadcasts.put_back(entries.into_iter().skip(sent.len()));
+            self.broadcasts.put_back(entries, sent.len());
         }
         pause
     }
