@@ -3,13 +3,13 @@
     set KEY VALUE, register KEY VALUE, delete KEY     writes
     watch                                             from now on, reports also changes of entries
     entries                                           answers `entries KEY=VALUE ...`
-    record                                            from now on, notes when each new value arrives
+    record                                            from now on, notes when each new value (up to a colon) arrives
     arrivals                                          answers `arrivals VALUE=TIME ...`, and forgets them
     collect                                           frees unused memory
     load                                              reports `loaded TIME` once the node is ready (not memberlist)
 
 It reports `member ID STATE TIME` and `entry KEY TIME`, in microseconds since 1970, and ends with its input.
-Except for memberlist, it uses the key file in BENCHMARK_KEY_FILE and the state directory in BENCHMARK_STATE_DIR.
+It uses the key file in BENCHMARK_KEY_FILE and, except for memberlist, the state directory in BENCHMARK_STATE_DIR.
 chitchat has only `set`, `entries`, `record` and `arrivals`, and reads neither variable.
 """
 
@@ -23,6 +23,7 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from statistics import fmean
 from typing import NamedTuple
 
 from kinds import Failure, Kind
@@ -114,6 +115,7 @@ class Cluster:
         """By what the nodes report, such as `member rust-3 DEAD`."""
         self._first_port = first_port
         self._started = 0
+        self._unmeasured: list[Node] = []
         self._answers: dict[str, str] = {}
         self._ended: str | None = None
         self._changed = threading.Condition()
@@ -125,15 +127,20 @@ class Cluster:
         for node in self.nodes.copy():
             self.kill(node)
 
-    def start(self, count: int, environment: Sequence[str] = ()) -> None:
-        """Starts nodes and waits until all nodes list each other. `environment` has items such as `NAME=value`."""
+    def start(self, count: int, environment: Sequence[str] = (), other_kind: Kind | None = None) -> None:
+        """Starts nodes and waits until all nodes list each other.
+
+        `environment` has items such as `NAME=value`. The CPU time and memory of an `other_kind` do not count.
+        """
         old = self.nodes.copy()
         for number in range(self._started, self._started + count):
             node_id, port = f"{self.kind.name}-{number}", self._first_port + number
-            command = ["env", *environment, *self.kind.command, node_id, str(port), str(self._first_port)]
+            command = ["env", *environment, *(other_kind or self.kind).command, node_id, str(port), str(self._first_port)]
             self.nodes.append(Node(command, node_id, self._receive))
         self._started += count
         new = self.nodes[len(old) :]
+        if other_kind:
+            self._unmeasured += new
         deadline = time.monotonic() + START_LIMIT
         for node in self.nodes:
             observers = [other for other in (new if node in old else self.nodes) if other is not node]
@@ -187,16 +194,16 @@ class Cluster:
         """What the nodes use during an action."""
         began, used, traffic = time.monotonic(), self._processor_time(), loopback_traffic()
         action()
-        node_seconds = (time.monotonic() - began) * len(self.nodes)
+        seconds = time.monotonic() - began
         used, traffic = self._processor_time() - used, loopback_traffic() - traffic
-        return Usage(used / node_seconds * 60, self.memory(), traffic / node_seconds)
+        return Usage(used / seconds * 60, self.memory(), traffic / seconds / len(self.nodes))
 
     def memory(self) -> float:
         """Mean resident memory of a node in MB."""
-        return sum(node.memory() for node in self.nodes) / len(self.nodes)
+        return fmean(node.memory() for node in self.nodes if node not in self._unmeasured)
 
     def _processor_time(self) -> float:
-        return sum(node.processor_time() for node in self.nodes)
+        return fmean(node.processor_time() for node in self.nodes if node not in self._unmeasured)
 
     def _wait(self, holds: Callable[[], bool], limit: float) -> bool:
         with self._changed:

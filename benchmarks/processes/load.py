@@ -8,16 +8,19 @@ from __future__ import annotations
 
 import bisect
 import math
+import secrets
 import statistics
+import tempfile
 import time
 from argparse import Namespace
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator, Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import NamedTuple
 
 from cluster import Cluster
-from kinds import KINDS, Failure, Kind
+from kinds import KINDS, Failure, Kind, find
 
 LAG_LIMIT = 3
 """Seconds for which the writes of a run may take to arrive. A longer lag counts as infinite."""
@@ -40,16 +43,21 @@ class Run(NamedTuple):
 
 
 class Writer:
-    """Makes the nodes take turns to write. The value of each write is its serial number."""
+    """Makes the nodes take turns to write."""
 
-    def __init__(self, cluster: Cluster, rate: int, keys: int) -> None:
-        self.cluster, self.rate = cluster, rate
+    def __init__(self, cluster: Cluster, rate: int, keys: int, value_size: int) -> None:
+        self.cluster, self.rate, self.value_size = cluster, rate, value_size
         self.keys = keys * len(cluster.nodes)
         self.sent: list[float] = []
         # For each node and key, the values that have arrived and their times, in ascending order.
         self.arrived: list[dict[int, list[tuple[int, float]]]] = [defaultdict(list) for _ in cluster.nodes]
         for node in cluster.nodes:
             node.tell("record")
+
+    def value(self, number: int) -> str:
+        """A write's serial number, padded to the value size with a colon and random Base64 characters."""
+        text, size = str(number), self.value_size
+        return text if len(text) >= size else f"{text}:{secrets.token_urlsafe(size)}"[:size]
 
     def write(self, seconds: float) -> None:
         """Sends the writes that are due every 5 ms. Takes longer if a node stops reading them."""
@@ -62,7 +70,7 @@ class Writer:
             for offset in range(min(len(nodes), len(due))):
                 node = nodes[due[offset] % len(nodes)]
                 numbers = due[offset :: len(nodes)]
-                node.tell("\n".join(f"set {node.id}/{n % self.keys // len(nodes)} {n}" for n in numbers))
+                node.tell("\n".join(f"set {node.id}/{n % self.keys // len(nodes)} {self.value(n)}" for n in numbers))
 
     def collect(self) -> None:
         """Fetches the arrivals that the nodes have recorded, which frees their memory."""
@@ -100,17 +108,23 @@ class Writer:
         return Run(len(writes) / elapsed, delivered, median, tail, usage.cpu, usage.traffic, first_memory, usage.memory)
 
 
-def measure(kind: Kind, options: Namespace, rate: int, warm_up: int, runs: int) -> list[Run]:
-    """Starts a cluster, warms it up under the load for some seconds, and makes consecutive runs."""
+def measure(kind: Kind, options: Namespace, rates: Sequence[int]) -> Generator[Run, None, None]:
+    """Starts a cluster, warms it up at the first rate, and makes one run at each rate."""
     # All kinds get the same node ids, because ids and keys count as traffic.
-    with Cluster(Kind("node", kind.command), 20_000) as cluster:
-        cluster.start(options.nodes)
+    with tempfile.NamedTemporaryFile("w") as key_file, Cluster(Kind("node", kind.command), 20_000) as cluster:
+        print(secrets.token_hex(32), file=key_file, flush=True)
+        environment = [f"BENCHMARK_KEY_FILE={key_file.name}"] if options.encrypt else []
+        if options.peers:
+            cluster.start(options.nodes - 1, environment, find(options.peers, optimised=not options.quick))
+        cluster.start(options.nodes - len(cluster.nodes), environment)
         first_memory = cluster.memory()
-        writer = Writer(cluster, rate, options.keys)
-        for _ in range(warm_up):
+        writer = Writer(cluster, rates[0], options.keys, options.value_size)
+        for _ in range(options.jvm_warm_up if KINDS[kind.name].program == "java" else 1):
             writer.write(1)
             writer.collect()
-        return [writer.run(options.seconds, first_memory) for _ in range(runs)]
+        for rate in rates:
+            writer.rate = rate
+            yield writer.run(options.seconds, first_memory)
 
 
 def median_run(runs: list[Run]) -> Run:
@@ -137,10 +151,10 @@ def load(kinds: list[Kind], options: Namespace) -> list[str]:
         for kind in kinds:
             try:
                 if KINDS[kind.name].program != "java":
-                    found[kind.name] += measure(kind, options, options.rate, 1, 1)
+                    found[kind.name] += measure(kind, options, [options.rate])
                 elif turn == 0:
                     # JVMs take so long to warm up that their runs share one cluster.
-                    found[kind.name] += measure(kind, options, options.rate, options.jvm_warm_up, options.runs)
+                    found[kind.name] += measure(kind, options, [options.rate] * options.runs)
             except Failure as why:
                 failures.append(f"load: {kind.name}: {why}")
     medians = {name: median_run(runs) for name, runs in found.items() if runs}
@@ -167,17 +181,17 @@ def kept_rate(run: Run, offered: int) -> bool:
 
 def highest_rate(kinds: list[Kind], options: Namespace) -> list[str]:
     """The highest write rate that a cluster sustains, and the next rate that was tried"""
+    rates = range(options.rate, options.rate + options.steps * options.step, options.step)
     rows = []
     for kind in kinds:
-        warm_up = options.jvm_warm_up if KINDS[kind.name].program == "java" else 1
         tried = []
-        for offered in range(options.rate, options.rate + options.steps * options.step, options.step):
-            [run] = measure(kind, options, offered, warm_up, 1)
-            sustained = kept_rate(run, offered) and run.delivered >= 0.999 and run.tail_lag <= SUSTAINED_LAG
-            verdict = "yes" if sustained else "no"
-            tried.append([KINDS[kind.name].label, f"{offered:,}", verdict, *service(run), f"{run.cpu:.1f} s"])
-            if not sustained:
-                break
+        with closing(measure(kind, options, rates)) as runs:
+            for offered, run in zip(rates, runs, strict=True):
+                sustained = kept_rate(run, offered) and run.delivered >= 0.999 and run.tail_lag <= SUSTAINED_LAG
+                verdict = "yes" if sustained else "no"
+                tried.append([KINDS[kind.name].label, f"{offered:,}", verdict, *service(run), f"{run.cpu:.1f} s"])
+                if not sustained:
+                    break
         rows += tried[-1:] if sustained else tried[-2:]
     print_table(["Node", "Writes per second", "Sustained", *SERVICE, "CPU time per minute"], rows)
     return []

@@ -212,12 +212,12 @@ FIGURES: dict[str, Figure | Series] = {
     "load": Series(
         load.load,
         {"nodes": (5, 3), "rate": (2000, 100), "keys": (100, 100), "seconds": (5, 2), "runs": (3, 1),
-         "jvm_warm_up": (60, 1)}, kinds.NAMES,
+         "jvm_warm_up": (60, 1), "value_size": (1, 1)}, kinds.NAMES,
     ),
     "rate": Series(
         load.highest_rate,
         {"nodes": (3, 3), "rate": (20_000, 100), "step": (5000, 100), "steps": (10, 2), "keys": (10_000, 100),
-         "seconds": (5, 2), "jvm_warm_up": (60, 1)}, ("rust",),
+         "seconds": (5, 2), "jvm_warm_up": (60, 1), "value_size": (1, 1)}, ("rust",),
     ),
     "full-store": Figure(
         full_store,
@@ -242,6 +242,7 @@ MEANINGS = {
     "size": "bytes of each entry in canonical form, from 77 to 640",
     "rate": "writes per second, from all nodes of a kind together",
     "keys": "number of keys that each node writes to",
+    "value_size": "bytes to which each value, a serial number, is padded with random characters",
     "jvm_warm_up": "seconds of load before the JVMs are measured",
     "step": "writes per second by which the rate rises from --rate",
     "steps": "number of rates to try at most",
@@ -284,6 +285,7 @@ def measure(name: str, measured: list[Kind], options: Namespace) -> list[str]:
         if getattr(options, option, None) is None:
             setattr(options, option, defaults[options.quick])
     settings = ", ".join(f"{flag(option)} {getattr(options, option):,}" for option in figure.options)
+    settings += (", encrypted" if options.encrypt else "") + (f", peers {options.peers}" if options.peers else "")
     print(f"\n{figure.measure.__doc__} ({settings}):\n")
     if isinstance(figure, Series):
         return figure.measure(measured, options)
@@ -319,9 +321,12 @@ def arguments() -> Namespace:
         command = commands.add_parser(name, parents=[shared], help=figure.measure.__doc__)
         for option, (default, _) in figure.options.items():
             command.add_argument(f"--{flag(option)}", type=int, help=f"{MEANINGS[option]}; default: {default}")
+        if isinstance(figure, Series):
+            command.add_argument("--encrypt", action="store_true", help="give the nodes an encryption key")
+            command.add_argument("--peers", choices=("rust", "rust-200ms"), help="measure one node among such peers")
         if name == "load":
             command.add_argument("--plot", metavar="FILE", help="plot CPU time against lag; needs matplotlib")
-    parser.set_defaults(plot=None)
+    parser.set_defaults(plot=None, encrypt=False, peers=None)
     commands.add_parser("all", parents=[shared], help="all of these")
     options = parser.parse_args()
     figures = FIGURES if options.figure == "all" else [options.figure]
@@ -334,6 +339,10 @@ def arguments() -> Namespace:
             isinstance(FIGURES[name], Series) for name, chosen in options.figures.items() if kind in chosen
         ):
             parser.error(f"only `load` and `rate` can measure {kind}")
+        if options.encrypt and kinds.KINDS[kind].program == "chitchat":
+            parser.error(f"{kind} has no encryption; name other kinds with --kinds")
+        if options.peers and kinds.KINDS[kind].program in ("chitchat", "memberlist"):
+            parser.error(f"{kind} cannot join Rust peers; name other kinds with --kinds")
     if options.plot and not importlib.util.find_spec("matplotlib"):
         parser.error("--plot needs matplotlib; install it for this Python interpreter")
     if options.plot and not Path(options.plot).parent.is_dir():
@@ -353,7 +362,7 @@ def main() -> None:
         if INSIDE in os.environ:
             open_loopback()
         else:
-            programs = dict.fromkeys(kinds.KINDS[name].program for name in options.kinds)
+            programs = dict.fromkeys(kinds.KINDS[name].program for name in [*options.kinds, options.peers] if name)
             for program in programs:
                 kinds.build(program, optimised=not options.quick)
             machine = f"{os.cpu_count()} cores of {cpu_model()}, load {os.getloadavg()[0]:.2f}, Linux {platform.release()}"

@@ -54,7 +54,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             ["record"] => {
                 let recorder = recorder.clone();
                 let listener = node.subscribe_event("", move |change| {
-                    if let Ok(value) = change.value.parse::<u64>() {
+                    if let Some(Ok(value)) = change.value.split(':').next().map(str::parse::<u64>) {
                         recorder.send((value, micros())).ok();
                     }
                 });

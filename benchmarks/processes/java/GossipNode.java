@@ -51,8 +51,9 @@ final class GossipNode {
                     System.out.println(entries);
                 }
                 case "record" -> node.watchKeys("", change -> {
+                    String number = String.valueOf(change.newValue()).split(":", 2)[0];
                     synchronized (arrivals) {
-                        arrivals.append(' ').append(change.newValue()).append('=').append(micros());
+                        arrivals.append(' ').append(number).append('=').append(micros());
                     }
                 });
                 case "arrivals" -> {

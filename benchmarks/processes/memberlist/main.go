@@ -54,7 +54,8 @@ func (n *node) merge(e entry) bool {
 	}
 	n.entries[e.Key] = e
 	if n.recording {
-		n.arrivals = append(n.arrivals, " "+e.Value+"="...)
+		number, _, _ := strings.Cut(e.Value, ":")
+		n.arrivals = append(n.arrivals, " "+number+"="...)
 		n.arrivals = strconv.AppendInt(n.arrivals, time.Now().UnixMicro(), 10)
 	}
 	message, err := json.Marshal(e)
@@ -175,6 +176,15 @@ func main() {
 	config.GossipNodes = setting("BENCHMARK_GOSSIP_NODES", config.GossipNodes)
 	config.UDPBufferSize = setting("BENCHMARK_PACKET_SIZE", config.UDPBufferSize)
 	config.EnableCompression = setting("BENCHMARK_COMPRESS", 1) == 1
+	if path, isSet := os.LookupEnv("BENCHMARK_KEY_FILE"); isSet {
+		text, err := os.ReadFile(path)
+		if err == nil {
+			_, err = fmt.Sscanf(string(text), "%x", &config.SecretKey)
+		}
+		if err != nil {
+			log.Fatalf("cannot read the key in %s: %v", path, err)
+		}
+	}
 	n := &node{id: os.Args[1], entries: map[string]entry{}}
 	n.queue.NumNodes = func() int { return int(n.members.Load()) }
 	n.queue.RetransmitMult = config.RetransmitMult

@@ -8,7 +8,7 @@ import threading
 import time
 from collections import deque
 
-from mumbai_gossip import EntryChanged, MemberChanged, Missed, ProductionGossipProtocol
+from mumbai_gossip import EntryChanged, MemberChanged, Missed, Parameters, ProductionGossipProtocol
 
 
 OUTPUT = threading.Lock()
@@ -37,7 +37,7 @@ def entry(event: EntryChanged | Missed) -> None:
 
 def record(event: EntryChanged | Missed) -> None:
     if isinstance(event, EntryChanged):
-        ARRIVALS.append(f" {event.after}={time.time_ns() // 1000}")
+        ARRIVALS.append(f" {str(event.after).partition(':')[0]}={time.time_ns() // 1000}")
 
 
 def main() -> None:
@@ -45,9 +45,11 @@ def main() -> None:
         sys.exit("usage: node.py ID PORT PORT-OF-SEED")
     node_id, port, seed = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
     logging.disable()
+    interval = os.environ.get("BENCHMARK_BROADCAST_INTERVAL")
     node = ProductionGossipProtocol(
         node_id, "127.0.0.1", port, [] if seed == port else [("127.0.0.1", seed)],
         key_file=os.environ.get("BENCHMARK_KEY_FILE"), state_dir=os.environ.get("BENCHMARK_STATE_DIR"),
+        parameters=Parameters(broadcast_interval=int(interval)) if interval else None,
     )
     node.watch_members().call(member)
     node.start()

@@ -91,7 +91,8 @@ async fn follow(
                 report(&format!("entry {key}"));
             }
             Ok(Event::Entry { after: Some(entry), .. }) if recording.load(Ordering::Relaxed) => {
-                if let Ok(value) = entry.value.as_str().trim_matches('"').parse() {
+                let number = entry.value.as_str().trim_matches('"').split(':').next();
+                if let Some(Ok(value)) = number.map(str::parse) {
                     recorder.send((value, micros())).ok();
                 }
             }
