@@ -63,6 +63,19 @@ def outcome(cluster: Cluster) -> tuple[bool, int]:
     return has_warned(cluster, 0), len(cluster.contents(0).keys() - held)
 
 
+def test_a_broadcast_has_sixteen_datagrams_but_only_four_in_a_stop() -> None:
+    def burst() -> int:
+        cluster.sent.clear()
+        cluster.run(10)
+        return sum(source == address(0) and b"pingId" not in inflate(sent) for source, _, sent in cluster.sent)
+
+    cluster = joined(2)
+    write(cluster, "k", 100, 250)
+    assert burst() == 16
+    begin_stop(cluster, 0)
+    assert burst() == 4
+
+
 class Witnesses(unittest.TestCase):
     def test_the_request_of_a_restarted_peer_confirms_its_restored_entries_despite_later_writes(self) -> None:
         cluster = Cluster(2, sync_interval=600_000)

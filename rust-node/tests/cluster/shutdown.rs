@@ -642,6 +642,22 @@ fn a_write_that_is_not_admitted_does_not_prolong_a_handoff_that_the_caller_drive
 }
 
 #[test]
+fn a_broadcast_has_sixteen_datagrams_but_only_four_in_a_stop() {
+    let mut net = Network::cluster(2, 1, encrypted);
+    net.run(4_000);
+    write(&mut net, "k", 2_000, 500);
+    // The rounded mean of 50 broadcasts, in which each entry takes a datagram.
+    let burst = |net: &mut Network| {
+        let before = lost(net);
+        net.run(480);
+        (before - lost(net) + 25) / 50
+    };
+    assert_eq!(burst(&mut net), 16);
+    begin_stop(&mut net, 0);
+    assert_eq!(burst(&mut net), 4);
+}
+
+#[test]
 fn an_agent_takes_the_time_for_its_backlog_and_refuses_writes_after_a_second() {
     let mut net = Network::cluster(2, 1, encrypted);
     write(&mut net, "k", 4_000, 500);

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use core::time::Duration;
 
 use super::Machine;
-use super::tick::MAX_BURST;
+use super::tick::STOP_BURST;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
@@ -76,8 +76,8 @@ impl Machine {
         }
     }
 
-    /// How long the queued broadcasts take if each entry needs a datagram of its own. Zero if there
-    /// is no member to send them to.
+    /// How long the queued broadcasts take in a stop if each entry needs a datagram of its own.
+    /// Zero if there is no member to send them to.
     #[doc(hidden)]
     pub fn broadcast_backlog(&self) -> Duration {
         Duration::from_millis(self.backlog().0)
@@ -87,7 +87,7 @@ impl Machine {
         if !self.members.has_staying_live_member() {
             return Millis::ZERO;
         }
-        self.config.parameters.broadcast_interval() * (self.broadcasts.len() / MAX_BURST) as u64
+        self.config.parameters.broadcast_interval() * (self.broadcasts.len() / STOP_BURST) as u64
     }
 
     /// Leaves if a stop has been requested and is over.

@@ -12,8 +12,11 @@ use crate::protocol::warnings::Warning;
 use crate::protocol::{Event, Now, Parameters};
 use crate::wire::{Data, Type};
 
-/// The number of broadcast messages that are sent in one `broadcastInterval`.
-pub(super) const MAX_BURST: usize = 4;
+/// The number of broadcast messages that are sent in one `broadcastInterval`. Every node relays
+/// every write, so this limits the whole cluster. More would overflow the buffers of receivers.
+const BURST: usize = 16;
+/// A stopping node sends fewer, because a slow peer cannot fetch later what it drops now.
+pub(super) const STOP_BURST: usize = 4;
 
 /// Timers that are due at the same time run in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -205,10 +208,10 @@ impl Machine {
     /// the next new entry is sent without a pause.
     fn broadcast(&mut self) -> Option<Millis> {
         let is_stopping = self.shutdown.handoff().is_some();
+        let burst = if is_stopping { STOP_BURST } else { BURST };
         let mut pause = None;
         let mut messages = 0;
-        while messages < MAX_BURST && !self.broadcasts.is_empty() && !self.members.live().is_empty()
-        {
+        while messages < burst && !self.broadcasts.is_empty() && !self.members.live().is_empty() {
             pause = Some(self.config.parameters.broadcast_interval());
             let entries = self.broadcasts.take(|it| {
                 // A round must not bring back another writer's evicted tombstone (MGP1-REC-003).

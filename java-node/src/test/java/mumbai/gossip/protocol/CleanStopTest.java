@@ -152,6 +152,21 @@ class CleanStopTest {
         }
     }
 
+    @Test
+    void aBroadcastHasSixteenDatagramsButOnlyFourInAStop() throws RefusedException {
+        Node node = joined(2).get(0);
+        network.loss = 1;
+        network.omits = message -> message.body().pingId() != null;
+        write(node, 400, 250);
+        List<Effects.Outbound> sent = new ArrayList<>();
+        network.observer = sent::add;
+        network.run(50);
+        assertEquals(5 * 16, sent.size());
+        node.beginStop(5_000);
+        network.run(50);
+        assertEquals(5 * (16 + 4), sent.size());
+    }
+
     /** Replaces the running nodes with a new cluster. */
     private List<Node> replaced(int count) {
         network.nodes.values().forEach(Node::kill);
