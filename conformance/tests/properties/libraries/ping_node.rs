@@ -27,11 +27,14 @@ pub fn probes_only_a_member() {
     assert!(!ping("Rust"), "pingNode returns true although the node is not running");
 }
 
-/// Returns whether Rust has answered eight GOSSIPs from five intervals, of which at most six can be
+/// Returns whether Rust has answered 16 GOSSIPs from ten intervals, of which at most 12 can be
 /// periodic.
 fn has_extra_probes(cluster: &Cluster<'_>) -> bool {
-    let (mut probes, answers) = (cluster.messages(Java, "GOSSIP"), cluster.messages(Rust, "PONG"));
+    let mut answers = cluster.messages(Rust, "PONG");
+    // Until an answer has heartbeats, a node sends further probes to its seeds (MGP1-LIV-014).
+    answers.retain(|answer| answer["data"]["heartbeats"].is_object());
+    let mut probes = cluster.messages(Java, "GOSSIP");
     probes.retain(|probe| answers.iter().any(|it| it["data"]["pingId"] == probe["data"]["pingId"]));
     let times = Vec::from_iter(probes.iter().filter_map(|probe| probe["timestamp"].as_u64()));
-    times.windows(8).any(|it| it[7] < it[0] + 5 * Pace::SLOWEST.scale(GOSSIP_INTERVAL_MS))
+    times.windows(16).any(|it| it[15] < it[0] + 10 * Pace::SLOWEST.scale(GOSSIP_INTERVAL_MS))
 }
