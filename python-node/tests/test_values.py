@@ -174,6 +174,16 @@ def test_the_size_limit_in_a_refusal_is_exact(node: ProductionGossipProtocol, me
         getattr(node, method)("k", "x" * (limit - 3))
 
 
+def test_changing_an_event_affects_neither_the_store_nor_other_subscribers(node: ProductionGossipProtocol) -> None:
+    node.start()
+    first, second = node.watch_keys(), node.watch_keys()
+    node.set_local_data("k", [1])
+    event: Any = first.get(5)
+    event.after.clear()
+    event = second.get(5)
+    assert event.after == node.get_cluster_data("k") == [1]
+
+
 def test_a_value_is_copied_at_the_call(node: ProductionGossipProtocol) -> None:
     service = {}
     for name, port in (("web", 80), ("db", 5432)):
