@@ -6,9 +6,7 @@ use conformance::cluster::{Cluster, Setup, mixed};
 use conformance::oracle::pattern::difference;
 use conformance::oracle::sealed::{key_line, own_key};
 use conformance::oracle::{self, Decoded, Keyring, Sender, TrafficChecker};
-use conformance::spec::fixtures::{
-    self, Decode, Digest, Encode, KeyFileVector, Kind, Legacy, Merge, Timeline, load,
-};
+use conformance::spec::fixtures::{self, Decode, Digest, KeyFileVector, Legacy, load};
 use conformance::spec::message;
 use conformance::verdict::Violation;
 use serde_json::{Value, json};

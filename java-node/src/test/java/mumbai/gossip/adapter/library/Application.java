@@ -90,7 +90,8 @@ public final class Application {
             case "create" -> create(call);
             case "start" -> node.start();
             case "stop" -> node.stop(Duration.ofMillis(call.get("timeout_ms").asLong()));
-            case "add_node" -> node.addNode(call.get("id").asText(), HOST, call.get("port").asInt());
+            case "add_node" ->
+                node.addNode(call.get("id").asText(), HOST, call.get("port").asInt());
             case "kill" -> node.kill();
             case "set", "set_native" -> node.setLocalData(key, value);
             case "register" -> node.register(key, value);
