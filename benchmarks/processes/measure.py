@@ -323,7 +323,7 @@ def arguments() -> Namespace:
             command.add_argument(f"--{flag(option)}", type=int, help=f"{MEANINGS[option]}; default: {default}")
         if isinstance(figure, Series):
             command.add_argument("--encrypt", action="store_true", help="give the nodes an encryption key")
-            command.add_argument("--peers", choices=("rust", "rust-200ms"), help="measure one node among such peers")
+            command.add_argument("--peers", choices=("rust", "rust-200ms"), help="measure one node among peers of this kind")
         if name == "load":
             command.add_argument("--plot", metavar="FILE", help="plot CPU time against lag; needs matplotlib")
     parser.set_defaults(plot=None, encrypt=False, peers=None)
