@@ -139,10 +139,12 @@ fn an_older_entry_for_a_failed_stop_covers_a_crash_only_during_a_stop() {
 
 #[test]
 fn a_pass_refutes_an_older_entry_unless_the_check_of_its_requirement_has_changed() {
+    let history = "[[revisions]]\nrevision = 10\nchanged = ['MGP1-ENV-007']\nadded = []";
+    let history = CaseRevisions::parse(history).unwrap();
     let is_refuted = |requirement: &str| {
         let (case, requirement) = ("MGP1-JSN-004/datagrams", Some(requirement.to_owned()));
         let entry = KnownFailure { requirement, revision: Some(9), ..known(case).remove(0) };
-        entry.is_refuted_by(case, &HISTORY)
+        entry.is_refuted_by(case, &history)
     };
     assert!(is_refuted("MGP1-JSN-004"));
     assert!(!is_refuted("MGP1-ENV-007"));
