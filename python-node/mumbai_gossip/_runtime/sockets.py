@@ -48,7 +48,6 @@ class Sockets:
         """Whether the host has the advertised address. IPv6 keeps sending from an address that has left the host."""
         self._next_check = 0.0
         self._selector: selectors.BaseSelector | None = None
-        self._buffer = memoryview(bytearray(_LARGEST))
         self._other: str | None = None
         """The source of the last datagram, if it was sent to another address of this host."""
 
@@ -113,9 +112,9 @@ class Sockets:
         return self._read(self._main, is_for_other=is_for_other)
 
     def _read(self, udp: socket.socket, *, is_for_other: bool) -> Datagram:
-        # `recvfrom` allocates the largest size and then shrinks it, so a backlog would fragment the heap.
-        size, source = udp.recvfrom_into(self._buffer)
-        return Datagram(bytes(self._buffer[:size]), address_of(source[0], source[1]), time.monotonic(), is_for_other)
+        payload, source = udp.recvfrom(_LARGEST)
+        # `recvfrom` allocates the largest size and then shrinks it. Without a copy, a backlog would fragment the heap.
+        return Datagram(bytes(memoryview(payload)), address_of(source[0], source[1]), time.monotonic(), is_for_other)
 
     def answering(self, datagram: Datagram) -> None:
         """Makes replies leave from the socket that received this datagram, until `answered`."""
