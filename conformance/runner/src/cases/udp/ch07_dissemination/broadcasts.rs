@@ -33,12 +33,14 @@ pub(crate) fn broadcast_recipients() -> Case {
         let node = harness.start_node(NodeSettings::default())?;
         let ring = Ring { members: harness.join_members(&Ring::IDS, &node)? };
 
-        let mut keys = Vec::new();
-        while keys.len() < MAX_KEYS && ring.check_fanout(&keys).is_err() {
-            // Silent members get further probes, whose follow-ups are optional.
-            keep_alive(harness, &ring.members);
+        let (mut keys, mut random) = (Vec::new(), Vec::new());
+        while keys.len() < MAX_KEYS && check_fanout(&random).is_err() {
             let key = format!("new-{}", keys.len());
             ring.check_new_entry(harness, "MGP1-DIS-003", &key)?;
+            // Silent members get further probes, whose follow-ups are optional.
+            keep_alive(harness, &ring.members);
+            ring.member("a1").wait_until_handled();
+            random.push(ring.random_recipients(&key));
             keys.push(key);
         }
         // A member that took this id would be no neighbor, and get only some entries by chance.
@@ -54,7 +56,7 @@ pub(crate) fn broadcast_recipients() -> Case {
         harness.sleep_ms(2 * node.timing.gossip_interval);
 
         ring.check_recipients(&keys)?;
-        ring.check_fanout(&keys)?;
+        check_fanout(&Vec::from_iter(keys.iter().map(|key| ring.random_recipients(key))))?;
         ring.check_dead_neighbor_is_replaced(harness, node.timing)?;
         let synced = ring.recipients("in-sync", Reading::FewestBroadcasts);
         expect("MGP1-DIS-003", "no broadcast of an entry that came in a SYNC response")
@@ -159,18 +161,10 @@ impl Ring {
         Ok(())
     }
 
-    /// Checks that some entry has gone to `fanout` members beside the neighbors, and that those
-    /// members vary.
-    fn check_fanout(&self, keys: &[String]) -> Result<(), CaseError> {
-        let mut random =
-            Vec::from_iter(keys.iter().map(|key| self.recipients(key, Reading::FewestBroadcasts)));
-        random.iter_mut().for_each(|ids| ids.retain(|id| !Self::NEIGHBORS.contains(id)));
-        let most = random.iter().map(Vec::len).max().unwrap_or_default();
-        let all = BTreeSet::from_iter(random.concat());
-        let expected =
-            format!("{} random members for each new entry, beside the neighbors", fanout());
-        let actual = format!("at most {most} for each of {} entries, out of {all:?}", keys.len());
-        expect("MGP1-DIS-003", expected).that(most >= fanout() && all.len() > fanout(), actual)
+    fn random_recipients(&self, key: &str) -> Vec<&'static str> {
+        let mut ids = self.recipients(key, Reading::FewestBroadcasts);
+        ids.retain(|id| !Self::NEIGHBORS.contains(id));
+        ids
     }
 
     fn check_dead_neighbor_is_replaced(
@@ -192,6 +186,16 @@ impl Ring {
         let expected = "a broadcast to the neighbors a4, a5, m1 and m2, because a6 is DEAD";
         expect("MGP1-DIS-003", expected).that(is_sent, format!("it went to {recipients:?}"))
     }
+}
+
+/// Checks that some entry has gone to `fanout` members beside the neighbors, and that those members
+/// vary. `random` has those members for each entry.
+fn check_fanout(random: &[Vec<&str>]) -> Result<(), CaseError> {
+    let most = random.iter().map(Vec::len).max().unwrap_or_default();
+    let all = BTreeSet::from_iter(random.concat());
+    let expected = format!("{} random members for each new entry, beside the neighbors", fanout());
+    let actual = format!("at most {most} for each of {} entries, out of {all:?}", random.len());
+    expect("MGP1-DIS-003", expected).that(most >= fanout() && all.len() > fanout(), actual)
 }
 
 /// A probe without heartbeats need not have entries either (chapter 7).
