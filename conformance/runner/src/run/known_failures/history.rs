@@ -38,6 +38,8 @@ struct Changes {
     added: Vec<String>,
     #[serde(default)]
     changed: Vec<String>,
+    #[serde(default)]
+    extended: Vec<String>,
     /// Names of [`Needs`](crate::cases::Needs) or `udp-timeline`, each for all cases of that kind.
     #[serde(default)]
     changed_kinds: Vec<String>,
@@ -49,6 +51,7 @@ pub(super) struct CaseRevisions {
     current: Revision,
     added: BTreeMap<String, Revision>,
     changed: BTreeMap<String, Revision>,
+    extended: BTreeMap<String, Revision>,
 }
 
 impl CaseRevisions {
@@ -56,7 +59,7 @@ impl CaseRevisions {
         let mut history = Self { current: FIRST, ..Self::default() };
         let cases = LazyCell::new(|| cases::quick(1));
         for changes in toml::from_str::<File>(text)?.revisions {
-            let Changes { revision, added, mut changed, changed_kinds } = changes;
+            let Changes { revision, added, mut changed, extended, changed_kinds } = changes;
             for kind in changed_kinds {
                 let before = changed.len();
                 let of_kind = cases.iter().filter(|case| {
@@ -70,6 +73,7 @@ impl CaseRevisions {
                 }
             }
             history.current = revision;
+            history.extended.extend(extended.into_iter().map(|id| (id, revision)));
             history.added.extend(added.into_iter().map(|id| (id, revision)));
             history.changed.extend(changed.into_iter().map(|id| (id, revision)));
         }
@@ -85,6 +89,11 @@ impl CaseRevisions {
     pub(super) fn added(&self, case: &str) -> Revision {
         let earliest = if case.ends_with(cases::OVER_UDP) { TIMELINES_OVER_UDP } else { FIRST };
         latest(&self.added, case).max(earliest)
+    }
+
+    /// Returns whether a test case has gained vectors after a revision.
+    pub(super) fn is_extended(&self, case: &str, revision: Revision) -> bool {
+        latest(&self.extended, case) > revision
     }
 
     /// Returns whether a test case was added or changed after a revision.
@@ -123,7 +132,8 @@ mod tests {
     #[test]
     fn the_history_names_only_test_cases_and_requirements_that_exist() {
         let cases = cases::quick(1);
-        let listed = HISTORY.added.keys().chain(HISTORY.changed.keys());
+        let listed =
+            HISTORY.added.keys().chain(HISTORY.changed.keys()).chain(HISTORY.extended.keys());
         for id in listed.filter(|id| !id.starts_with(INTEROP_ID_PREFIX)) {
             let is_case = cases.iter().any(|case| matches(id, &case.id));
             assert!(is_case || crate::spec::requirements::find(id).is_some(), "there is no {id}");

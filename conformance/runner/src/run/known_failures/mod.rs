@@ -300,6 +300,7 @@ impl<'a> Entry<'a> {
     fn has_check_changed(&self, failure: &Outcome) -> bool {
         // An entry need not name a requirement, so look up the failure's requirements too.
         self.known.predates(&failure.case, self.history)
+            || self.history.is_extended(&failure.case, self.revision)
             || failure.violated().iter().any(|id| self.history.is_newer(id, self.revision))
     }
 

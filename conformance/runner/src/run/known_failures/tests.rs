@@ -150,6 +150,19 @@ fn a_pass_refutes_an_older_entry_unless_the_check_of_its_requirement_has_changed
     assert!(!is_refuted("MGP1-ENV-007"));
 }
 
+#[test]
+fn an_older_entry_covers_its_requirement_in_a_case_that_has_gained_vectors() {
+    let history = format!("[[revisions]]\nrevision = 14\nextended = [{:?}]", IDS[1]);
+    let history = CaseRevisions::parse(&history).unwrap();
+    for (revision, status) in [(13, OutcomeStatus::Known), (14, OutcomeStatus::Fail)] {
+        let (requirement, revision) = (Some("MGP1-FRM-010".to_owned()), Some(revision));
+        let entry = KnownFailure { requirement, revision, ..known(IDS[0]).remove(0) };
+        let mut outcomes = IDS.map(|case| violates(case, "MGP1-FRM-010"));
+        settle(&[entry], "n", &mut outcomes, false, &history);
+        assert_eq!(outcomes[1].status(), status);
+    }
+}
+
 /// Returns the status of `failure` in an unchanged case, if an entry without a requirement lists
 /// the same failure in a case about stops.
 fn status_beside_a_known_stop(revision: Revision, failure: Outcome) -> OutcomeStatus {
