@@ -29,6 +29,8 @@ _CAPACITY = 4 << 20
 _READ_AT_ONCE = 1 << 20
 # Added to the size of each datagram, so that empty datagrams fill the inbox too.
 _OVERHEAD = 512
+# Python keeps objects of up to 512 bytes, including their headers, in pools of its own.
+_PIECE_SIZE = 448
 # All non-members count as this one sender.
 _NON_MEMBERS = ""
 
@@ -59,11 +61,31 @@ class Priority(Enum):
         return priority
 
 
+class _Stored:
+    """A datagram whose payload is split into small objects.
+
+    `recvfrom` allocates 64 KiB and then shrinks that block. A backlog of such blocks fragments the heap, which can
+    double the node's memory. A plain copy does not help, because it reuses the block of the previous datagram.
+    """
+
+    __slots__ = ("_is_for_other", "_pieces", "arrived", "size", "source")
+
+    def __init__(self, datagram: Datagram) -> None:
+        payload, self.source, self.arrived, self._is_for_other = datagram
+        self.size = len(payload) + _OVERHEAD
+        # A slice of `bytes` could be the original object.
+        view = memoryview(payload)
+        self._pieces = [view[start : start + _PIECE_SIZE].tobytes() for start in range(0, len(view), _PIECE_SIZE)]
+
+    def restore(self) -> Datagram:
+        return Datagram(b"".join(self._pieces), self.source, self.arrived, self._is_for_other)
+
+
 class _Queued(NamedTuple):
     # The position in the order of arrival. A coarse clock gives many datagrams the same time.
     number: int
     sender: str
-    datagram: Datagram
+    datagram: _Stored
 
 
 class _Turns:
@@ -100,7 +122,7 @@ class Inbox:
         self._clock = clock
         self._is_member = is_member
         self._priority = priority
-        self._in_order: deque[Datagram] = deque()
+        self._in_order: deque[_Stored] = deque()
         self._unexamined = _Turns()
         self._initial_sync = _Turns()
         self._deferred = _Turns()
@@ -118,8 +140,9 @@ class Inbox:
         """Adds datagrams until `read` has no more, up to a limit."""
         limit = self._size + _READ_AT_ONCE
         while self._size < limit and (datagram := read()) is not None:
-            self._in_order.append(datagram)
-            self._size += _size_of(datagram)
+            stored = _Stored(datagram)
+            self._in_order.append(stored)
+            self._size += stored.size
 
     def take(self) -> Datagram | None:
         """Removes and returns the datagram to handle next."""
@@ -131,9 +154,10 @@ class Inbox:
             datagram = self._find_urgent(now) or self._take_in_turn()
         else:
             datagram = self._in_order.popleft() if self._in_order else None
-        if datagram is not None:
-            self._size -= _size_of(datagram)
-        return datagram
+        if datagram is None:
+            return None
+        self._size -= datagram.size
+        return datagram.restore()
 
     def take_dropped(self) -> int:
         """Returns how many datagrams were dropped since the last call."""
@@ -145,7 +169,7 @@ class Inbox:
             return True
         return bool(self._in_order) and now - self._in_order[0].arrived > _BEHIND_SECONDS
 
-    def _queue_by_sender(self, datagram: Datagram) -> None:
+    def _queue_by_sender(self, datagram: _Stored) -> None:
         sender = datagram.source if self._is_member(datagram.source) else _NON_MEMBERS
         self._unexamined.add(_Queued(next(self._numbers), sender, datagram))
 
@@ -156,7 +180,7 @@ class Inbox:
         self._expire(self._initial_sync, now)
         queues = [queue for turns in self._backlog for queue in turns.queues.values()]
         while self._size > _CAPACITY:
-            self._size -= _size_of(max(queues, key=len).popleft().datagram)
+            self._size -= max(queues, key=len).popleft().datagram.size
             self._dropped += 1
         self._remove_empty_queues()
 
@@ -165,7 +189,7 @@ class Inbox:
         expired = 0
         for queue in turns.queues.values():
             while queue and now - queue[0].datagram.arrived > _EXPIRY_SECONDS:
-                self._size -= _size_of(queue.popleft().datagram)
+                self._size -= queue.popleft().datagram.size
                 expired += 1
         return expired
 
@@ -173,14 +197,14 @@ class Inbox:
         for turns in self._backlog:
             turns.queues = {sender: queue for sender, queue in turns.queues.items() if queue}
 
-    def _find_urgent(self, begin: float) -> Datagram | None:
+    def _find_urgent(self, begin: float) -> _Stored | None:
         """Examines each sender's newest datagram in turn, and sets aside those that are not urgent."""
         while self._unexamined.queues:
             queued = self._unexamined.take_newest()
             try:
-                priority = self._priority(queued.datagram)
+                priority = self._priority(queued.datagram.restore())
             except Exception:
-                self._size -= _size_of(queued.datagram)
+                self._size -= queued.datagram.size
                 raise
             if priority is Priority.URGENT:
                 return queued.datagram
@@ -190,7 +214,7 @@ class Inbox:
                 break
         return None
 
-    def _take_in_turn(self) -> Datagram | None:
+    def _take_in_turn(self) -> _Stored | None:
         """Alternates between the initial sync and deferred datagrams, so that neither starves the other."""
         is_deferred_due = self._last_turn is Priority.INITIAL_SYNC and bool(self._deferred.queues)
         if is_deferred_due or not self._initial_sync.queues:
@@ -199,7 +223,7 @@ class Inbox:
         self._last_turn = Priority.INITIAL_SYNC
         return self._initial_sync.take_newest().datagram
 
-    def _take_oldest(self) -> Datagram | None:
+    def _take_oldest(self) -> _Stored | None:
         """Removes and returns the oldest datagram that can be from the next sender.
 
         That datagram may be unexamined, or may have been queued before its sender became a member.
@@ -211,7 +235,3 @@ class Inbox:
         oldest = min(filter(None, queues), key=lambda queue: queue[0].number).popleft()
         self._remove_empty_queues()
         return oldest.datagram
-
-
-def _size_of(datagram: Datagram) -> int:
-    return len(datagram.payload) + _OVERHEAD

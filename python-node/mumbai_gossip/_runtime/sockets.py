@@ -104,17 +104,14 @@ class Sockets:
         """Reads a datagram; raises BlockingIOError if there is none."""
         if self._advertised is not None:
             with contextlib.suppress(BlockingIOError):
-                return self._read(self._advertised, is_for_other=False)
+                datagram, source = self._advertised.recvfrom(_LARGEST)
+                return Datagram(datagram, address_of(source[0], source[1]), time.monotonic(), is_for_other=False)
         # Only a second socket tells which datagrams were sent to the advertised address.
         is_for_other = self._advertised is not None
         # Register the second socket here, because only the receiving thread may change its selector.
         self._check_source()
-        return self._read(self._main, is_for_other=is_for_other)
-
-    def _read(self, udp: socket.socket, *, is_for_other: bool) -> Datagram:
-        payload, source = udp.recvfrom(_LARGEST)
-        # `recvfrom` allocates the largest size and then shrinks it. Without a copy, a backlog would fragment the heap.
-        return Datagram(bytes(memoryview(payload)), address_of(source[0], source[1]), time.monotonic(), is_for_other)
+        datagram, source = self._main.recvfrom(_LARGEST)
+        return Datagram(datagram, address_of(source[0], source[1]), time.monotonic(), is_for_other)
 
     def answering(self, datagram: Datagram) -> None:
         """Makes replies leave from the socket that received this datagram, until `answered`."""
