@@ -85,6 +85,19 @@ def test_no_thread_of_the_node_does_anything_in_a_forked_child(before_fork: str,
         "if os.fork() == 0:",
         "    log.clear()",
         "    sys.addaudithook(lambda event, details: event == 'open' and log.append(details))",
+        # The node's threads wait a second at a time, and gevent fires their timers first, even on a slow machine.
         "    time.sleep(1.5); print(log, flush=True); os._exit(bool(log))",
+        "os._exit(os.waitpid(-1, 0)[1] != 0)",
+    )
+
+
+@pytest.mark.skipif(sys.platform == "win32", reason="this system has no fork")
+def test_a_listener_from_before_a_fork_gets_the_events_of_a_node_that_starts_in_the_child() -> None:
+    run(
+        "gevent.monkey.patch_all()",
+        *STEPS[:2],
+        "called = threading.Event(); node.watch_keys().call(lambda _: called.set())",
+        "if os.fork() == 0:",
+        "    node.start(); node.set_local_data('k', 1); os._exit(not called.wait(20))",
         "os._exit(os.waitpid(-1, 0)[1] != 0)",
     )

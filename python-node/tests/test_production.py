@@ -443,6 +443,19 @@ class Robustness(unittest.TestCase):
             self.assertEqual(node.get_cluster_data("k"), 1)
 
     @unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")
+    def test_a_forked_child_can_read_the_events_that_were_waiting(self) -> None:
+        with ProductionGossipProtocol("a", "127.0.0.1", 0) as node, node.watch_keys() as changes:
+            node.set_local_data("k", 1)
+            child = os.fork()
+            if child == 0:
+                count = 0
+                try:
+                    count = len(list(changes))
+                finally:
+                    os._exit(count)
+            self.assertEqual(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), 1)
+
+    @unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")
     def test_the_end_of_a_forked_child_is_no_departure(self) -> None:
         code = """if True:
             import os, sys, time
