@@ -132,10 +132,11 @@ class Cluster:
 
         `environment` has items such as `NAME=value`. The CPU time and memory of an `other_kind` do not count.
         """
+        kind = other_kind or self.kind
         old = self.nodes.copy()
         for number in range(self._started, self._started + count):
             node_id, port = f"{self.kind.name}-{number}", self._first_port + number
-            command = ["env", *environment, *(other_kind or self.kind).command, node_id, str(port), str(self._first_port)]
+            command = ["env", *environment, *kind.command, node_id, str(port), str(self._first_port)]
             self.nodes.append(Node(command, node_id, self._receive))
         self._started += count
         new = self.nodes[len(old) :]
