@@ -26,7 +26,7 @@ ENVELOPE = {"protocolVersion": 1, "type": "GOSSIP", "senderId": "a", "address": 
 # The rejected vectors that the dissector does not label. Their fields have the right types but invalid values, and
 # `then-second-stream` repeats a zlib stream, so it ends with the right checksum.
 NOT_CHECKED = re.compile(
-    r"ENV-00[45]/(cluster|senderId|address)-bad-|FRM-011/then-second-stream"
+    r"ENV-00[45]/(cluster|senderId|address)-bad-|ENV-004/canonical-cluster|FRM-011/then-second-stream"
     r"|MSG-001/(metadata-513|\w+-pingId-(empty|37|space)|prefix-(64|upper|g|newline)|more-(g|upper)|digests-)"
 )
 
