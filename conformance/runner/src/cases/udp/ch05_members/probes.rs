@@ -53,20 +53,24 @@ fn check_answer_has_recent_entry(
     writer: &UdpPeer,
 ) -> Result<(), CaseError> {
     let interval = node.timing.gossip_interval;
-    // With keys, entries follow the answers to a member only once per half interval (chapter 15).
-    harness.sleep_ms(interval);
-    let mut written = 0;
-    send_until_stored(writer, "answered", || {
-        written = wall_ms();
-        writer.send_entries(json!({"answered": entry(json!(1), written, "other")}));
-    })?;
-    let answer = member.probe_and_wait("GOSSIP", json!({}))?;
-    let has_entry = member.wait_for_entry_with(&answer, "answered");
-    if !has_entry && answer.sent_at() > written + 2 * interval {
-        return Err(CaseError::disturbed("an answer while the entry is still recent"));
+    // A new process, such as a JVM, can take so long over its first entry that the entry is no longer recent.
+    for key in ["answered", "answered-2", "answered-3"] {
+        // With keys, entries follow the answers to a member only once per half interval (chapter 15).
+        harness.sleep_ms(interval);
+        let mut written = 0;
+        send_until_stored(writer, key, || {
+            written = wall_ms();
+            writer.send_entries(json!({key: entry(json!(1), written, "other")}));
+        })?;
+        let answer = member.probe_and_wait("GOSSIP", json!({}))?;
+        let has_entry = member.wait_for_entry_with(&answer, key);
+        if has_entry || answer.sent_at() <= written + 2 * interval {
+            let expected = "an entry that the node has just received in its answer to a GOSSIP";
+            return expect("MGP1-LIV-002", expected)
+                .that(has_entry, answer.get("data").to_string());
+        }
     }
-    expect("MGP1-LIV-002", "an entry that the node has just received in its answer to a GOSSIP")
-        .that(has_entry, answer.get("data").to_string())
+    Err(CaseError::disturbed("an answer while the entry is still recent"))
 }
 
 fn check_answer_has_newer_heartbeats(
