@@ -12,13 +12,15 @@ use crate::{DEADLINE, until};
 
 #[test]
 fn a_seed_that_never_answers_is_a_warning() {
-    let closed = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let mut process = Process::start(&["--seed", &closed, "--log-format", "json", "--log=warn"]);
+    // The socket stays open, because a node of another test could otherwise get its port and answer.
+    let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let seed = silent.local_addr().unwrap().to_string();
+    let mut process = Process::start(&["--seed", &seed, "--log-format", "json", "--log=warn"]);
     let line = process.log_lines().recv_timeout(DEADLINE).unwrap();
     let line: Value = serde_json::from_str(&line).unwrap();
-    assert_eq!((&line["level"], &line["node"]), (&json!("warn"), &json!("b")));
+    assert_eq!((&line["level"], &line["node"]), (&json!("warn"), &json!("b")), "{line}");
     let message = line["message"].as_str().unwrap();
-    assert!(message.starts_with(&format!("no answer from {closed}: check")), "{line}");
+    assert!(message.starts_with(&format!("no answer from {seed}: check")), "{line}");
     assert!(line["time"].as_str().unwrap().ends_with('Z'));
 }
 
