@@ -2,7 +2,7 @@
 //! -- java::framing` selects a group. The interop scenarios are `interop::rust+java::SCENARIO`.
 //!
 //! This file only schedules the cases. `conformance/README.md` opens with a golden vector and a test
-//! case, and says where the others are.
+//! case, and says where the other cases are.
 //!
 //! Filters also match the tags before a name, such as `[jni]` and `[golden fixtures]`.
 //!
