@@ -190,6 +190,37 @@ async fn renewals_reuse_one_connection() {
     assert_eq!(connections.try_iter().count(), 1);
 }
 
+/// Forwards a client's requests to an agent, and the agent's responses until the first PUT.
+fn withhold_response_to_put(mut client: TcpStream, agent: &str) -> io::Result<u64> {
+    let mut server = TcpStream::connect(agent)?;
+    let (mut from, mut to) = (server.try_clone()?, client.try_clone()?);
+    thread::spawn(move || io::copy(&mut from, &mut to));
+    let mut request = [0; 4_096];
+    while client.peek(&mut request)? > 0 && !request.starts_with(b"PUT ") {
+        let length = client.read(&mut request)?;
+        server.write_all(&request[..length])?;
+    }
+    io::copy(&mut client, &mut TcpStream::connect(agent)?)
+}
+
+#[tokio::test]
+async fn a_service_that_exits_before_its_registration_is_acknowledged_is_deregistered() {
+    let (agent, relay) = (Agent::new(), Agent::new());
+    let _node = agent.start(&[]);
+    let (listener, address) = (TcpListener::bind(relay.address()).unwrap(), agent.address());
+    thread::spawn(move || {
+        for client in listener.incoming().map(Result::unwrap) {
+            let address = address.clone();
+            thread::spawn(move || withhold_response_to_put(client, &address));
+        }
+    });
+    let mut register = relay.register("a:1", "cat; exit 3");
+    until("the agent has the key", async || agent.value() == "a:1").await;
+    drop(register.process.0.stdin.take());
+    assert_eq!(register.status().await, Some(3));
+    assert_eq!(agent.value(), "");
+}
+
 #[tokio::test]
 async fn an_agent_that_is_never_ready_is_passed_over() {
     let [unready, ready, absent] = [(); 3].map(|()| Agent::new());
