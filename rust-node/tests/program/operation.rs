@@ -12,7 +12,7 @@ use crate::{DEADLINE, until};
 
 #[test]
 fn a_seed_that_never_answers_is_a_warning() {
-    // The socket stays open, because a node of another test could otherwise get its port and answer.
+    // The socket stays open, so that another test's node cannot get its port and answer.
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let seed = silent.local_addr().unwrap().to_string();
     let mut process = Process::start(&["--seed", &seed, "--log-format", "json", "--log=warn"]);

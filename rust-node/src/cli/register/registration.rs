@@ -246,8 +246,8 @@ impl Registration {
         // The agent would take a permanent copy of a value without an address for maintenance.
         let has_instance = matches!(holder, Some(Holder::This | Holder::Other))
             && Address::of(&self.value).is_some();
-        // If the service exits or is stopped during the write, this future is dropped. The agent may
-        // have applied the write by then, so `end` must delete the key.
+        // If the service exits or is stopped during the write, this future is dropped. The agent
+        // may have applied the write by then, so `end` must delete the key.
         let before = mem::replace(&mut self.claim, Claim::Registered);
         let written = self.write(has_instance || holder == Some(Holder::Nobody)).await;
         self.claim = before;
