@@ -7,6 +7,7 @@ use crate::cases::{Case, Needs, declare};
 use crate::cluster::{Cluster, Setup};
 use crate::oracle::store::path;
 use crate::verdict::CaseError;
+use crate::virtual_time::claims;
 
 /// The nodes write and delete ten times `maxEntries` keys, and must accept each write. Then two
 /// keys are deleted while a node is partitioned. They must stay deleted when the partition heals.
@@ -18,11 +19,17 @@ pub(crate) fn deleted_keys() -> Case {
     .also(&["MGP1-SYN-001"]);
     case.through_adapter(Needs::Cluster, |adapter| {
         const MAX_ENTRIES: usize = 10;
-        let setup = Setup::of_nodes(3)
+        let mut setup = Setup::of_nodes(3)
             .random_seed(3)
             .ten_times_faster()
             .with("maxEntries", MAX_ENTRIES)
             .with("fanout", 1);
+        // Only `membership` reconnects DEAD members, so other nodes must not get beyond SUSPECT.
+        let can_reconnect = claims(adapter, "profiles", "membership")?;
+        let usual_timeout = setup.parameter("failureTimeout");
+        if !can_reconnect {
+            setup = setup.with("failureTimeout", 3 * usual_timeout);
+        }
         let mut cluster = Cluster::joined(adapter, setup)?;
 
         for number in 0..10 * MAX_ENTRIES {
@@ -43,7 +50,9 @@ pub(crate) fn deleted_keys() -> Case {
         cluster.separate(&[2]);
         cluster.delete(0, "gone")?;
         cluster.delete(1, "gone too")?;
-        cluster.run_for(cluster.detection_time())?;
+        let partition =
+            if can_reconnect { cluster.detection_time() } else { Micros::millis(usual_timeout) };
+        cluster.run_for(partition)?;
         cluster.rejoin(&[2]);
 
         cluster.expect_convergence("MGP1-SYN-001", "gone", Value::Null)?;

@@ -7,7 +7,7 @@ use std::ops::Range;
 use serde_json::{Map, Value, json};
 
 use super::clock::{Clock, Punctuality};
-use super::eligibility::is_visible;
+use super::eligibility::{is_visible, is_wholly_visible};
 use super::reading::{self, Intrusion, Observation, Subject};
 use super::script::Script;
 use super::stage::{self, HANDLING, Stage};
@@ -41,6 +41,7 @@ const SHOWN_STEPS: usize = 8;
 pub(super) fn play(
     script: &Script,
     requirement: &str,
+    applies: &dyn Fn(&str) -> bool,
     layout: &Layout,
     link: &mut dyn Link,
     options: PlayOptions,
@@ -82,6 +83,7 @@ pub(super) fn play(
         stage,
         vector: &vector,
         requirement,
+        applies,
         first_read: options.first_step,
         untimed_steps: script.untimed_steps(),
         postponed: 0,
@@ -90,6 +92,7 @@ pub(super) fn play(
         checked: (0, 0),
         windows: Vec::new(),
         checks: 0,
+        confirmed: 0,
         step: 0,
         failed_window: None,
     };
@@ -152,6 +155,8 @@ struct Player<'a> {
     stage: Stage<'a>,
     vector: &'a WaitingTimeline,
     requirement: &'a str,
+    /// Returns whether the node claims the profile of a requirement.
+    applies: &'a dyn Fn(&str) -> bool,
     /// The first step that is checked.
     first_read: usize,
     /// Up to this step, no delay excuses a wrong entry.
@@ -168,6 +173,8 @@ struct Player<'a> {
     windows: Vec<Window>,
     /// How many expectations were visible enough to fail.
     checks: usize,
+    /// How many of the current step's expectations about the state have been seen to hold.
+    confirmed: usize,
     /// The index of the step that is being played or checked.
     step: usize,
     /// The times of the window whose check has failed.
@@ -243,6 +250,7 @@ impl Player<'_> {
         let vector = self.vector;
         let (step, within) = (&vector.timeline.steps[index], vector.waits[index]);
         let mut at = step.at + self.postponed;
+        self.confirmed = 0;
         let mut pending = step.expect.as_ref().map(reading::expectations).unwrap_or_default();
         if index < self.first_read && within == 0 {
             pending.clear();
@@ -289,10 +297,26 @@ impl Player<'_> {
         let (place, time) =
             std::mem::replace(&mut self.checked, (self.stage.seen.len(), at + waited));
         self.add_window(expect.clone(), place..self.checked.0, time..self.checked.1);
+        if index >= self.first_read && !(self.applies)(self.requirement_of(index)) {
+            self.confirm_precondition(expect)?;
+        }
         if index + 1 == vector.waits.len() {
             self.watch_dead_members(expect);
         }
         Ok(())
+    }
+
+    /// A node need not meet a precondition from a profile that it does not claim, so the player must
+    /// have seen all of it hold. The runner turns a violation of such a profile into a skip.
+    fn confirm_precondition(&self, expect: &Expect) -> Result<(), CaseError> {
+        if !is_wholly_visible(expect, self.stage.layout.has_legacy_members)
+            || self.confirmed < reading::expectations(expect).len()
+        {
+            let requirement = self.requirement_of(self.step);
+            return Err(CaseError::violated(requirement, "a precondition", "no confirmation"));
+        }
+        let mut windows = self.windows.iter().filter(|it| it.step == self.step);
+        windows.try_for_each(|window| self.check_window(window))
     }
 
     fn pause_until(&mut self, at: u64) -> Result<(), CaseError> {
@@ -420,6 +444,7 @@ impl Player<'_> {
         let intrusion = self.intrusion();
         let mut observations = reading::read(&mut self.stage, pending, intrusion)?;
         self.checks += observations.iter().filter(|it| **it != Observation::Invisible).count();
+        self.confirmed += observations.iter().filter(|it| **it == Observation::Holds).count();
         let mut holds = observations.iter().map(|it| *it == Observation::Holds);
         pending.retain(|_| holds.next() == Some(false));
         observations.retain(|it| *it != Observation::Holds);

@@ -217,7 +217,8 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
     if layout.seeds.is_empty() {
         link.receive(START + start_time);
     }
-    let play = player::play(&script, &vector.requirements[0], &layout, &mut link, options);
+    let play =
+        player::play(&script, &vector.requirements[0], &|_| true, &layout, &mut link, options);
     link.node.destroy(link.adapter).unwrap();
     play
 }
