@@ -15,6 +15,7 @@ use serde::Deserialize;
 use super::copies::write_node;
 use super::faults::{locate, read_directory};
 use super::{Base, Copy, Replacement, allow_for_load};
+use crate::cases::glob::matches;
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Needs, declare};
 use crate::checks::expect;
@@ -23,8 +24,7 @@ use crate::sequences::{Detail, Sequence, Subject, Tally, fresh_sequence};
 use crate::spec::requirements::{self, Keyword};
 use crate::verdict::CaseError;
 
-/// The directory of the variants, relative to the repository. It has one file for each chapter, and
-/// one for the adapter protocol.
+/// The directory of the variants, relative to the repository.
 pub(crate) const DIRECTORY: &str = "conformance/audit/variants";
 
 /// The beginning of the id of a test case that plays one generated sequence.
@@ -40,6 +40,7 @@ struct Listed {
     ignores: Vec<String>,
     #[serde(default)]
     conflicts: Vec<String>,
+    extends: Option<String>,
     shown_by: Option<String>,
     demo: Option<String>,
     file: String,
@@ -97,7 +98,7 @@ pub(crate) fn read(repository: &Path) -> Result<Vec<Variant>, String> {
         let stem = file.file_stem().unwrap_or_default().to_string_lossy();
         for listed in chapter.variant {
             let place = format!("{DIRECTORY}/{stem}.toml: `{}`", listed.name);
-            match Variant::new(repository, &stem, listed) {
+            match Variant::new(repository, &stem, listed, &variants) {
                 Ok(variant) => variants.push(variant),
                 Err(why) => problems.push(format!("{place}: {why}")),
             }
@@ -109,7 +110,7 @@ pub(crate) fn read(repository: &Path) -> Result<Vec<Variant>, String> {
     }
     names.extend(variants.iter().map(|variant| &variant.chapter));
     for Variant { name, conflicts, .. } in &variants {
-        let unknown = conflicts.iter().filter(|other| !names.contains(other));
+        let unknown = conflicts.iter().filter(|it| !names.iter().any(|name| matches(it, name)));
         problems.extend(unknown.map(|other| {
             format!("{DIRECTORY}: `{name}` conflicts with `{other}`, which is no variant or file")
         }));
@@ -118,8 +119,13 @@ pub(crate) fn read(repository: &Path) -> Result<Vec<Variant>, String> {
 }
 
 impl Variant {
-    fn new(repository: &Path, chapter: &str, listed: Listed) -> Result<Self, String> {
-        let Listed { name, allowed_by, ignores, conflicts, shown_by, demo, file, old, new, more } =
+    fn new(
+        repository: &Path,
+        chapter: &str,
+        listed: Listed,
+        earlier: &[Self],
+    ) -> Result<Self, String> {
+        let Listed { name, allowed_by, ignores, conflicts, shown_by, demo, file, old, new, .. } =
             listed;
         let is_should = |id: &str| {
             requirements::find(id)
@@ -129,8 +135,14 @@ impl Variant {
             return Err(format!("`ignores` lists {id}, which is not a SHOULD"));
         }
         let mut edits: Vec<Edit> = Vec::new();
+        if let Some(base) = listed.extends {
+            let Some(base) = earlier.iter().find(|it| it.name == base) else {
+                return Err(format!("`extends` names `{base}`, which is not an earlier variant"));
+            };
+            edits.clone_from(&base.edits);
+        }
         for Replacement { file, old, new } in
-            std::iter::once(Replacement { file, old, new }).chain(more)
+            std::iter::once(Replacement { file, old, new }).chain(listed.more)
         {
             let (file, _, start) = locate(repository, Base::Python, &file, &old)?;
             let edit = Edit::new(file, start, &old, &new);
@@ -151,7 +163,10 @@ impl Variant {
 
     fn excludes(&self, other: &Self) -> bool {
         self.name != other.name
-            && self.conflicts.iter().any(|it| *it == other.name || *it == other.chapter)
+            && self
+                .conflicts
+                .iter()
+                .any(|it| matches(it, &other.name) || matches(it, &other.chapter))
     }
 }
 
