@@ -8,8 +8,8 @@ use serde_json::json;
 
 use crate::cases::udp::shared::forgery::{AttackedNode, datagram};
 use crate::cases::udp::shared::keys::{
-    CustomPing, KEY_ID, UNKNOWN_KEY, note_talkative_node, ping_as, seal, send_and_find_answered,
-    shared_node, with_keys,
+    CustomPing, KEY_ID, NO_WARNING, UNKNOWN_KEY, note_talkative_node, ping_as, seal,
+    send_and_find_answered, shared_node, with_keys,
 };
 use crate::cases::udp::shared::members::check_stayed_alive;
 use crate::cases::{Case, Level, declare};
@@ -167,7 +167,10 @@ pub(super) fn time_window() -> Case {
     )
     .also(&["MGP1-SEA-010"]);
     case.over_udp(|harness| {
-        const SEVEN_HOURS_AGO: i64 = -25_200_000;
+        // Slightly more, so that a coarse clock does not make the difference 6 h 59 min.
+        const SEVEN_HOURS_AGO: i64 = -25_200_200;
+        // How far the node's clock may lag because it advances in steps. Vectors check the exact edges.
+        const CLOCK_STEP: i64 = 1_000;
         // The distance from the edge of the window, which is far longer than any delay in sending.
         const MARGIN: i64 = 20_000;
         let node = harness.start_node(with_keys(&[0, 1]))?;
@@ -180,10 +183,11 @@ pub(super) fn time_window() -> Case {
         let send_old_ping = || other.send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
 
         send_old_ping();
-        let outside_window = [SEVEN_HOURS_AGO, -window - 1, window + MARGIN].map(ping_sealed_at);
+        let outside_window =
+            [SEVEN_HOURS_AGO, -window - CLOCK_STEP, window + MARGIN].map(ping_sealed_at);
         check_not_answered(harness, &peer, "MGP1-SEA-008", &outside_window)?;
 
-        for offset in [MARGIN - window, window - 1] {
+        for offset in [MARGIN - window, window - CLOCK_STEP] {
             let send = || send_and_find_answered(harness, &peer, &[ping_sealed_at(offset)]);
             let answer = peer.poll_until(send, Option::is_some)?;
             let expected = format!("an answer to a datagram from {offset} ms after now");
@@ -196,7 +200,8 @@ pub(super) fn time_window() -> Case {
             Ok(warnings.count() > 0)
         })?;
         let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
-        expect("MGP1-SEA-010", expected).that(is_logged, node.process().log_tail())?;
+        expect("MGP1-SEA-010", expected)
+            .that(is_logged, format!("{NO_WARNING}; {}", node.process().log_tail()))?;
 
         let source = |number| {
             let host = Ipv4Addr::new(127, 0, 0, number).into();
@@ -260,7 +265,7 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
         // A node may leave its first warning to a timer that runs once per minute.
         let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval + 1_000);
         expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
-            .that(writes_within(limit, &send_plain)?, "no output")?;
+            .that(writes_within(limit, &send_plain)?, NO_WARNING)?;
 
         let unrelated = count_new_lines(harness, &node, &lines, |_| send_sealed())?;
         // A periodic line would come again within the time that the node has been running. After a

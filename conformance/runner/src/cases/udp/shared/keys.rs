@@ -15,6 +15,9 @@ use crate::udp::{Node, Timeout, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
 use crate::warnings::warn;
 
+/// Describes a missing warning. Many runtimes buffer their output if it goes to a pipe.
+pub(crate) const NO_WARNING: &str = "no warning (if the node buffers its log, flush each line)";
+
 /// The key that the node does not have. It has 0 and 1.
 pub(crate) const UNKNOWN_KEY: u8 = 2;
 /// How long a node program may take to use a changed key file: the 5 seconds of MGP1-SEA-013, and a
@@ -199,7 +202,7 @@ impl<'a> Rotation<'a> {
         spoil();
         let warns = writes_while(&format!("the key file is {state}"))?;
         expect("MGP1-SEA-014", format!("a warning about a key file that is {state}"))
-            .that(warns, "no output")
+            .that(warns, NO_WARNING)
     }
 
     /// Checks that the node still follows its key file after an error.

@@ -142,7 +142,7 @@ impl<'a> BusyNode<'a> {
         let began = Instant::now();
         // A retry must see the same timeouts expire, although its timers are slower.
         let pace = PACE * if harness.is_retry() { harness.slowdown().min(4) as u32 } else { 1 };
-        let limit = MIN_TIME.max(pace * steps * TIME_FACTOR);
+        let limit = MIN_TIME.max(PACE * steps * TIME_FACTOR) * harness.slowdown() as u32;
         if self.run.limits.is_none() {
             self.crowd.lose_members(&self.run)?;
         }
