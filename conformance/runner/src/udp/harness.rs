@@ -218,6 +218,21 @@ impl<'a> UdpHarness<'a> {
         self.ignores_stalls.store(true, Ordering::Relaxed);
     }
 
+    /// Records whether the case's node hangs or is only slow. Load does not explain a hang.
+    pub(crate) fn set_hung(&self, has_hung: bool) {
+        let mut cases = lock(&self.nodes.hung_cases);
+        if has_hung {
+            cases.insert(self.case.to_owned());
+        } else {
+            cases.remove(self.case);
+        }
+    }
+
+    /// Returns the last value of [`Self::set_hung`], even if an earlier attempt has set it.
+    pub(crate) fn has_hung(&self) -> bool {
+        lock(&self.nodes.hung_cases).contains(self.case)
+    }
+
     /// Whether all nodes have keys.
     pub fn has_keys(&self) -> bool {
         self.nodes.have_keys()

@@ -11,16 +11,20 @@ use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::{entry, wall_ms};
-use crate::udp::{Node, ReceivedDatagram, UdpHarness};
+use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 const STREAM_TIME: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(1);
 const ENTRIES_PER_GOSSIP: u32 = 10;
+/// The answers to these PINGs show that a slow node is working through its backlog.
+const GOSSIPS_PER_PING: u32 = 20;
 /// The node's `gossipInterval` and `syncInterval`, so that its timers often run beside a datagram.
 const INTERVAL: u64 = 20;
 /// A slow node may have queued the whole stream.
 const RECOVERY_TIME: Duration = Duration::from_secs(120);
+/// After this many milliseconds, a node that reads nothing has long marked its member DEAD.
+const SETTLING_TIME: u64 = 30_000;
 
 /// A member sends up to 1,000 GOSSIPs per second, each with new entries. The node may drop any of
 /// them, but must keep running, and answer a PING and gossip afterward.
@@ -42,36 +46,57 @@ pub(crate) fn stream_of_entries() -> Case {
         let began = Instant::now();
         for number in (0..).take_while(|_| began.elapsed() < STREAM_TIME) {
             member.send_entries(new_entries(number));
+            if number % GOSSIPS_PER_PING == 0 {
+                member.send("PING", json!({"pingId": format!("stream-{number}")}));
+            }
             member.take_received();
             std::thread::sleep((PAUSE * number).saturating_sub(began.elapsed()));
         }
 
         // A race rarely repeats, so a stall during the long waits below must not discard its report.
         harness.ignore_stalls();
-        let mut is_answered = false;
-        harness.wait_longer(RECOVERY_TIME, || {
-            is_answered = member.ping_and_wait().is_ok();
-            Ok(is_answered || !node.process().is_running())
-        })?;
+        // Timers alone send only PINGs, because the member is soon DEAD.
+        let is_answered =
+            wait_for_recovery(harness, &node, &member, "PING", || member.ping_and_wait().is_ok())?;
         expect("MGP1-ERR-004", "an answer to a PING within two minutes after a stream of entries")
             .that(is_answered, "none")?;
 
         // An answer shows only that the receiving thread is alive.
-        let (seen, mut gossip) = (member.received_count(), None);
-        harness.wait_longer(RECOVERY_TIME, || {
+        let seen = member.received_count();
+        let has_gossiped = wait_for_recovery(harness, &node, &member, "PONG", || {
             // A slow node may have marked the member DEAD, and then probes it because of this PING.
             member.send_probe("PING", json!({}));
-            gossip = member.wait_since(seen, ReceivedDatagram::is_gossip_probe);
-            Ok(gossip.is_some() || !node.process().is_running())
+            member.wait_since(seen, ReceivedDatagram::is_gossip_probe).is_some()
         })?;
         expect("MGP1-ERR-004", "a periodic GOSSIP within two minutes after a stream of entries")
-            .that(gossip.is_some(), "an answer to a PING, but no GOSSIP")
+            .that(has_gossiped, "an answer to a PING, but no GOSSIP")
     })
 }
 
-/// Only the first attempt has the short timers, because they can take all of a slow node's time.
+/// Returns whether the node recovers. If not, it counts as hung unless it is still working, which any
+/// late message shows, except for the `idle_type` that a node sends even with one deadlocked thread.
+fn wait_for_recovery(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    member: &UdpPeer,
+    idle_type: &str,
+    check: impl Fn() -> bool,
+) -> Result<bool, CaseError> {
+    let (late, mut has_recovered) = (wall_ms() + SETTLING_TIME, false);
+    harness.wait_longer(RECOVERY_TIME, || {
+        has_recovered = check();
+        Ok(has_recovered || !node.process().is_running())
+    })?;
+    if !has_recovered {
+        let is_work = |it: &ReceivedDatagram| it.sent_at() > late && it.kind() != idle_type;
+        harness.set_hung(!member.all_received().iter().any(is_work));
+    }
+    Ok(has_recovered)
+}
+
+/// The short timers can take all of a slow node's time, so a retry has them only to repeat a hang.
 fn start_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
-    if !harness.is_retry() {
+    if !harness.is_retry() || harness.has_hung() {
         let timing =
             Timing { gossip_interval: INTERVAL, sync_interval: INTERVAL, ..Timing::scaled(1_000) };
         let quick = NodeSettings { exact_timing: Some(timing), ..NodeSettings::default() };

@@ -108,6 +108,8 @@ impl UdpHarness<'_> {
         };
         if !self.ignores_stalls.load(Ordering::Relaxed) {
             attempt.longest_stall = load.longest_stall().max(self.log.longest_delay());
+        } else if self.has_hung() {
+            attempt.was_machine_busy = false;
         }
         self.observe_processes(&mut attempt);
         self.observe_own_violation(&mut attempt);
