@@ -11,7 +11,7 @@ use super::{DatagramLog, LOCALHOST, ReceivedDatagram, Timeout, UdpPeer};
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::implementation::steps::{Problem, SmokeStep, Steps};
-use crate::implementation::{Launcher, NodeSettings, NotLaunched};
+use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched};
 use crate::spec::message;
 use crate::verdict::CaseError;
 
@@ -38,6 +38,30 @@ fn invalid(datagram: &ReceivedDatagram) -> Option<Problem> {
     let violation = violation_of_any_sender(&datagram.bytes);
     let it = violation.filter(|_| datagram.decoded.message().is_none())?;
     Some(Problem::new(it.actual, &it.expected, it.requirement.as_str()))
+}
+
+/// The steps after the node has started.
+struct NodeSteps<'a> {
+    steps: Steps<'a>,
+    node: Box<dyn NodeProcess>,
+}
+
+impl NodeSteps<'_> {
+    /// Reports a step. A failure shows the node's log, and blames the node's exit if there was one.
+    fn step<T>(
+        &mut self,
+        mut name: &'static str,
+        result: Result<(String, T), Problem>,
+    ) -> Result<T, SmokeStep> {
+        let Err(mut problem) = result else { return self.steps.step(name, result) };
+        if let Some(exit) = self.node.unexpected_exit() {
+            name = "it keeps running";
+            problem.read = format!("{}; {exit}", problem.read);
+            problem.documented = "MGP1-ERR-004";
+        }
+        problem.read = format!("{}; {}", problem.read, self.node.log_tail());
+        self.steps.step(name, Err(problem))
+    }
 }
 
 /// Starts a node with the suite as its seed, waits for its rounds, sends it an entry and an invalid
@@ -69,12 +93,13 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
         settings.seeds.clear();
         launched = launcher.launch(&settings);
     }
-    let mut node = steps.step(
+    let node = steps.step(
         "a node starts and answers a PING",
         launched
             .map(|node| (format!("a PONG from {}", node.address()), node))
             .map_err(|why| failed(why.to_string())),
     )?;
+    let mut steps = NodeSteps { steps, node };
     let answered = peer.probe_and_wait("PING", json!({})).map_err(|error| match error {
         CaseError::Violated(failure) => Problem::new(
             failure.actual,
@@ -89,31 +114,25 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
     )?;
     steps.step("its `timestamp` is the time of this host", is_now(answer.sent_at()))?;
     let interval = launcher.timing(&settings).gossip_interval;
-    let mut saw =
-        |name, expected: &str, documented, predicate: &dyn Fn(&ReceivedDatagram) -> bool| {
-            let timeout = Timeout::after(STEP_TIMEOUT + Duration::from_millis(4 * interval));
-            let mut seen = None;
-            while seen.is_none() && !timeout.is_over() {
-                if let Some(exit) = node.unexpected_exit() {
-                    let read = format!("{exit}; {}", node.log_tail());
-                    return steps.step(name, Err(Problem::new(read, expected, "MGP1-ERR-004")));
-                }
-                seen = peer.wait_within(0, EXIT_CHECK_INTERVAL, |it| {
-                    predicate(it) || it.decoded.message().is_none()
-                });
-            }
-            if let Some(problem) = seen.as_ref().and_then(invalid) {
-                return steps.step(name, Err(problem));
-            }
-            let got = || {
-                Problem::new(
-                    format!("{} other datagrams; {}", peer.received_count(), node.log_tail()),
-                    expected,
-                    documented,
-                )
-            };
-            steps.step(name, seen.map(|seen| (describe(&seen), ())).ok_or_else(got))
+    let mut saw = |name,
+                   expected: &str,
+                   documented,
+                   predicate: &dyn Fn(&ReceivedDatagram) -> bool| {
+        let timeout = Timeout::after(STEP_TIMEOUT + Duration::from_millis(4 * interval));
+        let mut seen = None;
+        while seen.is_none() && !timeout.is_over() && steps.node.unexpected_exit().is_none() {
+            seen = peer.wait_within(0, EXIT_CHECK_INTERVAL, |it| {
+                predicate(it) || it.decoded.message().is_none()
+            });
+        }
+        if let Some(problem) = seen.as_ref().and_then(invalid) {
+            return steps.step(name, Err(problem));
+        }
+        let got = || {
+            Problem::new(format!("{} other datagrams", peer.received_count()), expected, documented)
         };
+        steps.step(name, seen.map(|seen| (describe(&seen), ())).ok_or_else(got))
+    };
     let is_ping = |received: &ReceivedDatagram| received.kind() == "PING";
     if settings.seeds.is_empty() {
         let is_probed = || {
@@ -157,7 +176,7 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
         "MGP1-SYN-002",
         &|received| received.get("data/prefix") == &*prefix,
     )?;
-    let status = if cfg!(unix) { node.terminate(STEP_TIMEOUT) } else { Some(0) };
+    let status = if cfg!(unix) { steps.node.terminate(STEP_TIMEOUT) } else { Some(0) };
     let documented = "`mumbai-conformance spec MGP1-LIV-020`";
     let ended = if status.is_none() {
         let read = format!("it still runs {} s after SIGTERM", STEP_TIMEOUT.as_secs());
@@ -168,6 +187,6 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
     } else {
         Ok((format!("nothing answers on {address}"), ()))
     };
-    node.kill();
+    steps.node.kill();
     steps.step("it exits on SIGTERM", ended)
 }

@@ -157,13 +157,7 @@ impl RunningAdapter {
             Line::Text(line) if line.len() > MAX_VALUES && count_values(&line) > MAX_VALUES => {
                 Err(no_answer(op, &line, &format!("a line with at most {MAX_VALUES} JSON values")))
             }
-            Line::Text(line) => envelope::parse(&line).map_err(|_| {
-                no_answer(
-                    op,
-                    &line,
-                    "one JSON object in one line, and nothing else on standard output (log to standard error)",
-                )
-            }),
+            Line::Text(line) => envelope::parse(&line).map_err(|why| not_json(op, &line, &why)),
             Line::TooLong => Err(no_answer(
                 op,
                 b"(too much)",
@@ -174,10 +168,7 @@ impl RunningAdapter {
                 within,
                 last_words: self.errors.describe("standard error"),
             }),
-            Line::Closed => Err(AdapterError::Died {
-                op: op.to_owned(),
-                why: self.end(),
-            }),
+            Line::Closed => Err(AdapterError::Died { op: op.to_owned(), why: self.end() }),
         }
     }
 
@@ -250,6 +241,18 @@ fn count_values(text: &[u8]) -> usize {
         }
     }
     count
+}
+
+fn not_json(op: &str, line: &[u8], why: &serde_json::Error) -> AdapterError {
+    let line = String::from_utf8_lossy(line);
+    let mark = if line.starts_with('\u{feff}') { ", which is a byte-order mark" } else { "" };
+    let expected =
+        "one JSON object in one line, and nothing else on standard output (log to standard error)";
+    AdapterError::NoAnswer {
+        op: op.to_owned(),
+        got: format!("`{}` (invalid JSON: {why}{mark})", excerpt(&line)),
+        expected: expected.to_owned(),
+    }
 }
 
 fn no_answer(op: &str, got: &[u8], expected: &str) -> AdapterError {

@@ -212,7 +212,7 @@ impl LaunchedProcess {
         let Self { child, size, last_seen, .. } = self;
         let ready = self.probe.wait(&self.settings, within, slow_start, || match child.try_wait() {
             Ok(Some(status)) => Some(format!(
-                "exited immediately ({status}); a node must run until it gets SIGTERM\n  try: run the command in a terminal"
+                "exited immediately ({status}); a node must run until it gets SIGTERM, although its standard input is empty\n  try: run the command in a terminal, with `< /dev/null`"
             )),
             Ok(None) if last_seen.elapsed() < QUICK_START => None,
             Ok(None) => {
