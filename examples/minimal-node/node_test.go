@@ -256,6 +256,15 @@ func TestEntriesSpreadDespiteLoss(t *testing.T) {
 	}
 }
 
+func TestEarlyWriteIsBroadcastAsSoonAsThereIsAMember(t *testing.T) {
+	w := newNetwork(t)
+	w.start("a", 0)
+	b := w.start("b", 0)
+	b.write("k", Entry{Value: 1})
+	w.until(1_000, "b has a member", func() bool { return len(b.live()) > 0 })
+	w.until(1, "b has broadcast its entry", func() bool { return len(b.unsent) == 0 })
+}
+
 func TestNewNodeGetsRecentEntries(t *testing.T) {
 	w := newNetwork(t)
 	a := w.start("a", 0)
