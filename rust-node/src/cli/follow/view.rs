@@ -14,12 +14,11 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::injection;
+use super::stand_ins::{Kind, StandIns};
 use crate::services::{Address, Instance, InstanceState};
 
 /// The time that services get to register again with an agent that has just started.
 pub(super) const RENEWAL: Duration = Duration::from_secs(10);
-/// Registrations that are hidden within this time of each other count as hidden together.
-const TOGETHER: Duration = Duration::from_secs(1);
 
 /// An entry, with everything that can be computed from it alone.
 #[derive(Debug)]
@@ -55,31 +54,19 @@ pub(super) struct View {
     items: BTreeMap<String, Arc<Item>>,
     /// Keys in `items` that the agent did not have when the connection was reestablished.
     unconfirmed: BTreeSet<String>,
-    /// The registrations that were hidden last. They stand in for a list without services.
-    hidden: BTreeMap<String, Arc<Item>>,
-    hidden_at: Option<Instant>,
+    stand_ins: StandIns,
 }
 
 impl View {
     /// The items to render, or `None` while the file must stay as it is.
     pub(super) fn items(&self) -> Option<Vec<Arc<Item>>> {
-        let has_service = self.has_service();
-        let is_needed =
-            |item: &Item| self.items.is_empty() || (item.address.is_some() && !has_service);
-        let mut items: BTreeMap<_, _> =
-            self.hidden.iter().filter(|(_, it)| is_needed(it)).collect();
+        let mut items = self.stand_ins.beside(&self.items);
         items.extend(&self.items);
         (self.freshness == Freshness::Current).then(|| items.into_values().cloned().collect())
     }
 
     fn has_service(&self) -> bool {
-        self.items.values().any(|item| item.address.is_some())
-    }
-
-    /// Drops the stand-ins that a change to `key` makes obsolete. A key that is not a service, such
-    /// as an instance in maintenance, says nothing about the hidden services.
-    fn forget_hidden(&mut self, key: &str, is_service: bool) {
-        self.hidden.retain(|hidden, item| hidden != key && !is_service && item.address.is_some());
+        Kind::of(self.items.values()) == Kind::Service
     }
 
     pub(super) fn is_current(&self) -> bool {
@@ -91,7 +78,7 @@ impl View {
         let item = |(key, value): (String, Value)| (key.clone(), Item::new(key, value));
         self.items = entries.into_iter().map(item).collect();
         if self.has_service() {
-            self.hidden.clear();
+            self.stand_ins.supersede(Kind::Service);
         }
         if self.freshness == Freshness::Empty {
             self.freshness = Freshness::Current;
@@ -116,7 +103,7 @@ impl View {
     /// Whether the file has keys that the agent does not serve, and that [`review`](Self::review)
     /// could change.
     pub(super) fn has_doubts(&self) -> bool {
-        !self.unconfirmed.is_empty() || (!self.hidden.is_empty() && !self.has_service())
+        !self.unconfirmed.is_empty() || (!self.stand_ins.is_empty() && !self.has_service())
     }
 
     /// Compares the keys that the agent does not serve with its catalog. No event tells that an
@@ -132,7 +119,7 @@ impl View {
                 self.hide(key, now);
                 has_changed = true;
             } else if !is_unreachable && !may_return && state != InstanceState::Passing.name() {
-                has_changed |= self.hidden.remove(key).is_some();
+                has_changed |= self.stand_ins.remove(key);
             }
         }
         has_changed
@@ -149,27 +136,27 @@ impl View {
     pub(super) fn set(&mut self, key: String, value: Value) {
         self.unconfirmed.remove(&key);
         let item = Item::new(key.clone(), value);
-        let was_service = self.items.get(&key).is_some_and(|item| item.address.is_some());
-        self.forget_hidden(&key, was_service || item.address.is_some());
+        self.stand_ins.remove(&key);
+        self.stand_ins.supersede(Kind::of(self.items.get(&key).into_iter().chain([&item])));
         self.items.insert(key, item);
     }
 
     pub(super) fn delete(&mut self, key: &str) {
-        let was_service = self.items.remove(key).is_some_and(|item| item.address.is_some());
-        self.forget_hidden(key, was_service);
+        self.stand_ins.remove(key);
+        self.stand_ins.supersede(Kind::of(&self.items.remove(key)));
     }
 
     /// Removes a registration whose node is unreachable. Its service may still be running.
     pub(super) fn hide(&mut self, key: &str, now: Instant) {
-        if self.hidden_at.replace(now).is_some_and(|before| now - before > TOGETHER) {
-            self.hidden.clear();
+        if let Some(item) = self.items.remove(key) {
+            self.stand_ins.add(item, now);
         }
-        self.hidden.extend(self.items.remove_entry(key));
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::stand_ins::TOGETHER;
     use super::*;
 
     fn entries(keys: &str) -> BTreeMap<String, Value> {
@@ -238,6 +225,21 @@ mod tests {
         assert_eq!(keys(&view).unwrap(), "am");
         view.set("b".into(), "b:1".into());
         assert_eq!(keys(&view).unwrap(), "bm");
+    }
+
+    #[test]
+    fn hiding_a_key_without_an_address_neither_replaces_nor_prolongs_the_last_service() {
+        for (hidden_later, listed) in [("m", "am"), ("mb", "bm")] {
+            let (mut view, now) = (View::default(), Instant::now());
+            view.replace(entries("m"));
+            view.set("a".into(), "a:1".into());
+            if hidden_later.contains('b') {
+                view.set("b".into(), "b:1".into());
+            }
+            view.hide("a", now);
+            hidden_later.chars().for_each(|key| view.hide(&key.to_string(), now + 5 * TOGETHER));
+            assert_eq!(keys(&view).unwrap(), listed);
+        }
     }
 
     #[test]
