@@ -29,6 +29,8 @@ final class CleanStop {
     void leaveWithin(long timeout) {
         if (stop == null) {
             stop = new Stop(node.mono());
+            beginHandoffRound();
+            node.broadcast.chooseStopPace(node.mono(), timeout);
         }
         stop.limit(node.mono().plus(timeout));
     }
@@ -44,8 +46,19 @@ final class CleanStop {
 
     /** Leaves if a stop has been requested and is over. */
     void leaveIfStopped() {
-        if (stop != null && stop.isOver(node.mono(), awaiting())) {
+        if (stop == null) {
+            return;
+        }
+        stop.trackProgress(node.mono(), node.witnesses.unconfirmedCount());
+        if (stop.isOver(node.mono(), awaiting())) {
             leave();
+        }
+    }
+
+    /** Records a new entry without a witness. */
+    void onNewEntry() {
+        if (stop != null) {
+            stop.onNewEntry(node.mono());
         }
     }
 
@@ -69,10 +82,10 @@ final class CleanStop {
                 && (state.handoff().isRunning() || awaitsWitness());
     }
 
-    /** Returns whether a staying member has yet to confirm an entry. It may never do so, so overtime ends the wait. */
+    /** Returns whether a staying member has yet to confirm an entry. It may never do so, so a stop can give up. */
     private boolean awaitsWitness() {
-        boolean isInOvertime = stop != null && stop.isInOvertime(node.mono());
-        return !isInOvertime && node.witnesses.awaited().findAny().isPresent() && node.members.hasStayingLiveMember();
+        boolean hasGivenUp = stop != null && stop.hasGivenUp(node.mono());
+        return !hasGivenUp && node.witnesses.awaited().findAny().isPresent() && node.members.hasStayingLiveMember();
     }
 
     /** Queues the pending writes for a broadcast, if a round is due. */

@@ -2,15 +2,20 @@ package mumbai.gossip.protocol;
 
 /**
  * The policy of a clean stop: when the node leaves. {@code docs/guarantees.md} describes it for
- * users. It has no rule for new writes, because the library queues them for the next start.
+ * users. It has no rule for local writes, because the library queues them for the next start.
  */
 final class Stop {
     /** The wait for confirmations that are still in flight when the handoff ends in overtime, in milliseconds. */
     private static final long GRACE = 250;
     /** The five seconds of MGP1-REC-002. With a longer timeout, the node only finishes what it began before then. */
     private static final long OVERTIME_AFTER = 5_000;
+    /** How long the node waits after a confirmation for the next. A busy peer can be ten seconds behind. */
+    private static final long PATIENCE = 15_000;
 
     private final Mono overtime;
+    private Mono givesUp;
+    private int unconfirmed;
+    private boolean hasSteadyWriter;
     private Mono deadline = Mono.NEVER;
     private Mono graceEnd = Mono.NEVER;
 
@@ -25,11 +30,26 @@ final class Stop {
 
     Stop(Mono now) {
         overtime = now.plus(OVERTIME_AFTER);
+        givesUp = overtime;
+    }
+
+    /** Extends the wait if the number of unconfirmed entries has fallen. */
+    void trackProgress(Mono now, int stillUnconfirmed) {
+        if (stillUnconfirmed < unconfirmed && !hasSteadyWriter) {
+            givesUp = now.plus(PATIENCE);
+            graceEnd = Mono.NEVER;
+        }
+        unconfirmed = stillUnconfirmed;
+    }
+
+    /** Records a new entry without a witness. In overtime, it shows that confirmations may never end. */
+    void onNewEntry(Mono now) {
+        hasSteadyWriter = now.hasReached(overtime);
     }
 
     /** Returns whether unconfirmed entries no longer keep the node. */
-    boolean isInOvertime(Mono now) {
-        return now.hasReached(overtime);
+    boolean hasGivenUp(Mono now) {
+        return hasSteadyWriter || now.hasReached(givesUp);
     }
 
     /** Makes the node leave by {@code latest}, unless it has an earlier deadline. */
@@ -52,7 +72,7 @@ final class Stop {
 
     /** Returns the next time at which {@link #isOver} can change without any input. */
     Mono wake(Mono now) {
-        Mono wake = isInOvertime(now) ? deadline : overtime.min(deadline);
+        Mono wake = hasGivenUp(now) ? deadline : givesUp.min(deadline);
         return now.isBefore(graceEnd) ? graceEnd.min(wake) : wake;
     }
 }

@@ -130,6 +130,10 @@ final class Witnesses {
         return unconfirmed.containsKey(entry.key());
     }
 
+    int unconfirmedCount() {
+        return unconfirmed.size();
+    }
+
     /** Returns the entries that are unconfirmed for one of these reasons. */
     Stream<Entry> unconfirmed(Doubt... doubts) {
         List<Doubt> wanted = List.of(doubts);

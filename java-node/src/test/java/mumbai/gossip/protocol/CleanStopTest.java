@@ -17,6 +17,8 @@ import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.RefusedException;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /** A clean stop (chapter 16), in virtual time. */
 class CleanStopTest {
@@ -152,19 +154,54 @@ class CleanStopTest {
         }
     }
 
-    @Test
-    void aBroadcastHasSixteenDatagramsButOnlyFourInAStop() throws RefusedException {
+    @ParameterizedTest
+    @CsvSource({"5000, 4", "500, 16"})
+    void aStopSlowsFromSixteenDatagramsToFourOnlyIfItHasTheTime(long timeout, int pace) throws RefusedException {
         Node node = joined(2).get(0);
         network.loss = 1;
         network.omits = message -> message.body().pingId() != null;
-        write(node, 400, 250);
+        write(node, 800, 250);
         List<Effects.Outbound> sent = new ArrayList<>();
         network.observer = sent::add;
         network.run(50);
         assertEquals(5 * 16, sent.size());
-        node.beginStop(5_000);
+        node.beginStop(timeout);
         network.run(50);
-        assertEquals(5 * (16 + 4), sent.size());
+        assertEquals(5 * (16 + pace), sent.size());
+    }
+
+    @ParameterizedTest
+    @CsvSource({"false", "true"})
+    void aLongStopWaitsWhileConfirmationsArriveUnlessAWriterContinues(boolean hasWriter) throws RefusedException {
+        network.legacy = true;
+        List<Node> nodes = joined(2);
+        Node node = nodes.get(0);
+        // The peer gets only the few entries that each probe carries.
+        network.omits = message -> message.body().pingId() == null;
+        write(node, 100, 250);
+        node.beginStop(60_000);
+        for (int i = 0; i < 60; i++) {
+            if (hasWriter) {
+                String gossip = """
+                        {"type":"GOSSIP","senderId":"old","timestamp":1,
+                         "data":{"localData":{"old%d":{"value":1,"timestamp":1}}}}""".formatted(i);
+                node.receive(Simulation.address(9), gossip.getBytes(UTF_8));
+            }
+            network.run(100);
+        }
+        assertEquals(hasWriter, node.machine.hasLeft());
+        node.stop(60_000);
+        assertEquals(hasWriter, node.events.contains(StopEvents.UNCONFIRMED));
+    }
+
+    @Test
+    void aSlowStopCatchesUpAfterLateTimersUntilItsQueueIsEmpty() {
+        StopPace pace = new StopPace(10);
+        pace.choose(2_000, new Mono(0), 5_000);
+        assertEquals(4, pace.burst(1_000, new Mono(2_510)));
+        assertEquals(16, pace.burst(1_000, new Mono(2_520)));
+        pace.onDrained();
+        assertEquals(4, pace.burst(1_000, new Mono(4_000)));
     }
 
     /** Replaces the running nodes with a new cluster. */
