@@ -642,19 +642,96 @@ fn a_write_that_is_not_admitted_does_not_prolong_a_handoff_that_the_caller_drive
 }
 
 #[test]
-fn a_broadcast_has_sixteen_datagrams_but_only_four_in_a_stop() {
-    let mut net = Network::cluster(2, 1, encrypted);
-    net.run(4_000);
-    write(&mut net, "k", 2_000, 500);
-    // The rounded mean of 50 broadcasts, in which each entry takes a datagram.
-    let burst = |net: &mut Network| {
-        let before = lost(net);
-        net.run(480);
-        (before - lost(net) + 25) / 50
-    };
-    assert_eq!(burst(&mut net), 16);
+fn a_stop_slows_from_sixteen_datagrams_to_four_only_if_it_has_the_time() {
+    for (timeout, pace) in [(5, 4), (2, 16)] {
+        let mut net = Network::cluster(2, 1, encrypted);
+        net.run(4_000);
+        write(&mut net, "k", 2_000, 500);
+        // The rounded mean of 50 broadcasts, in which each entry takes a datagram.
+        let burst = |net: &mut Network| {
+            let before = lost(net);
+            net.run(480);
+            (before - lost(net) + 25) / 50
+        };
+        assert_eq!(burst(&mut net), 16);
+        net.call(host(0), |machine, now| machine.stop(now, Duration::from_secs(timeout)));
+        assert_eq!(burst(&mut net), pace);
+    }
+}
+
+#[test]
+fn a_slow_stop_catches_up_after_late_timers() {
+    let mut net = Network::cluster(2, 1, without_exchanges);
+    net.cut = |_, to| to == host(0);
+    write(&mut net, "k", 300, 500);
     begin_stop(&mut net, 0);
-    assert_eq!(burst(&mut net), 4);
+    net.pause(host(0), 600);
+    net.run(750);
+    assert_eq!(lost(&mut net), 0);
+}
+
+/// Stops node 0 without a time limit, and calls `meanwhile` ten times per second. Returns the whole
+/// seconds that the stop took, and its result.
+fn long_stop(net: &mut Network, mut meanwhile: impl FnMut(&mut Network)) -> (u64, bool) {
+    let began = net.now;
+    net.call(host(0), |machine, now| machine.stop_within(now, Duration::MAX));
+    while !net.machine(host(0)).has_left() && net.now - began < 100_000 {
+        meanwhile(net);
+        net.run(100);
+    }
+    let is_confirmed = net.machine(host(0)).is_stop_confirmed();
+    assert_ne!(warns_when_leaving(net, 0), is_confirmed);
+    ((net.now - began) / 1_000, is_confirmed)
+}
+
+/// Node 0 has 100 writes, and its peer gets only the few that each probe carries.
+fn slowly_confirming() -> Network {
+    let mut net = Network::cluster(2, 1, |config| config.legacy = true);
+    net.omits = Some(|m| m.data.ping_id.is_none());
+    write(&mut net, "k", 100, 500);
+    net
+}
+
+#[test]
+fn a_long_stop_waits_while_confirmations_arrive() {
+    let mut net = slowly_confirming();
+    let (seconds, is_confirmed) = long_stop(&mut net, |_| {});
+    assert!(seconds > 6 && is_confirmed && lost(&mut net) == 0, "{seconds} s");
+}
+
+#[test]
+fn a_long_stop_does_not_wait_for_a_steady_writer_of_either_version() {
+    let local = |net: &mut Network| net.set(host(0), "load", net.now);
+    assert_eq!(long_stop(&mut slowly_confirming(), local), (5, false));
+    let legacy = |net: &mut Network| {
+        let data = json!({"localData": {net.now.to_string(): {"value": 1, "timestamp": 1}}});
+        let gossip = json!({"type": "GOSSIP", "senderId": "old", "timestamp": 1, "data": data});
+        net.send(host(9), host(0), gossip.to_string().into_bytes());
+    };
+    assert_eq!(long_stop(&mut slowly_confirming(), legacy), (5, false));
+    let fast = |net: &mut Network| write(net, &format!("{}-", net.now), 60, 500);
+    assert!(long_stop(&mut Network::cluster(2, 1, encrypted), fast).0 < 20);
+}
+
+#[test]
+fn a_long_stop_is_not_confirmed_if_the_node_is_cut_off() {
+    let mut net = slowly_confirming();
+    net.loss = 1.0;
+    assert!(!long_stop(&mut net, |_| {}).1);
+}
+
+#[test]
+fn a_few_large_values_do_not_slow_the_broadcast_of_small_values() {
+    let mut net = Network::cluster(2, 1, without_exchanges);
+    for number in 0..1_000 {
+        if number % 400 == 0 {
+            write(&mut net, &format!("large{number}-"), 6, 560);
+        }
+        net.set(host(0), &format!("k{number}"), "production ".repeat(12));
+    }
+    // With the time that `lost` waits, at most three broadcasts of 16 datagrams arrive.
+    net.run(20);
+    assert_eq!(lost(&mut net), 0);
 }
 
 #[test]

@@ -25,8 +25,9 @@ async fn a_write_during_stop_is_either_handed_off_or_refused() {
         }
         accepted
     };
-    let ((), accepted) = soon(async { tokio::join!(biased; node.stop(), write) }).await;
-    assert!(!accepted.is_empty());
+    let stop = node.stop_confirmed(Duration::MAX);
+    let (is_confirmed, accepted) = soon(async { tokio::join!(biased; stop, write) }).await;
+    assert!(is_confirmed && !accepted.is_empty());
     until(async || peer.entries("during/").await.unwrap().keys().eq(&accepted)).await;
 }
 
@@ -77,6 +78,7 @@ async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
     let ((), read) = soon(async { tokio::join!(biased; impatient, node.get("k")) }).await;
     assert_eq!(read, Err(NodeError::Stopped));
     soon(patient).await;
+    assert!(!soon(node.stop_confirmed(Duration::MAX)).await);
 }
 
 #[tokio::test]
