@@ -93,6 +93,14 @@ const FILES: [(&str, &str); 13] = [
     ),
 ];
 
+/// The licenses and the version. They have their own directory, because an export can go into the
+/// root of a project that has files with the same names.
+const RELEASE: [(&str, &str); 3] = [
+    ("mgp-release/LICENSE-APACHE", include_str!("../../../../LICENSE-APACHE")),
+    ("mgp-release/LICENSE-MIT", include_str!("../../../../LICENSE-MIT")),
+    ("mgp-release/VERSION", concat!(env!("CARGO_PKG_VERSION"), "\n")),
+];
+
 /// A text that `spec` prints.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Text {
@@ -155,6 +163,7 @@ pub fn export(folder: &Path) -> Result<usize, String> {
     let mut files: Vec<ExportedFile> = pages
         .chain(FILES)
         .chain(MOVED)
+        .chain(RELEASE)
         .map(|(path, content)| (folder.join(path), content.as_bytes()))
         .collect();
     collect(&requirements::PAGES, &folder.join("spec/v1"), &mut files);
@@ -259,6 +268,25 @@ mod tests {
         let own = "../../fixtures/v1/decode";
         assert_eq!(exported, std::fs::read_dir(own).unwrap().count());
         assert!(exported > 0);
+    }
+
+    #[test]
+    fn the_export_has_its_licenses_and_version_and_keeps_a_projects_own() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = [
+            ("LICENSE-APACHE", "Apache License"),
+            ("LICENSE-MIT", "free of charge"),
+            ("VERSION", env!("CARGO_PKG_VERSION")),
+        ];
+        for (name, _) in files {
+            std::fs::write(folder.path().join(name), "own").unwrap();
+        }
+        export(folder.path()).unwrap();
+        let read = |path: &str| std::fs::read_to_string(folder.path().join(path)).unwrap();
+        for (name, part) in files {
+            assert!(read(&format!("mgp-release/{name}")).contains(part), "{name}");
+            assert_eq!(read(name), "own");
+        }
     }
 
     #[test]
