@@ -40,6 +40,8 @@ pub struct TrafficChecker {
     legacy_pings: Vec<(SocketAddr, Value)>,
     /// The sources of invalid version 0 messages.
     invalid_legacy_sources: BTreeSet<SocketAddr>,
+    /// The sources of messages that the node must reject because of their version.
+    other_version_sources: BTreeSet<SocketAddr>,
     /// Source and `pingId` of messages that it must reject, and the requirement that demands it.
     rejected: BTreeMap<(SocketAddr, String), &'static str>,
     /// The `pingId`s of probes that had a `run` and came from another source than their `address`,
@@ -179,6 +181,8 @@ impl TrafficChecker {
             self.received_message(from, message);
         } else if matches!(decoded, Decoded::Rejected { reason: "legacy.invalid" }) {
             self.invalid_legacy_sources.insert(from);
+        } else if matches!(decoded, Decoded::Rejected { reason: "version.unsupported" }) {
+            self.other_version_sources.insert(from);
         }
     }
 
@@ -241,6 +245,15 @@ impl TrafficChecker {
                 false => ("MGP1-LEG-006", "no version 0 message except one PONG for each PING"),
             };
             return Err(Violation::proven(rule, expected, super::datagram::beginning(datagram)));
+        }
+        if self.other_version_sources.contains(&to) && legacy::is_version_0(datagram) {
+            let expected =
+                "no answer to version 0, because the node is not configured to accept it";
+            return Err(Violation::proven(
+                "MGP1-ENV-003",
+                expected,
+                super::datagram::beginning(datagram),
+            ));
         }
         let judged = check_datagram(datagram, &self.sender, wall)
             .inspect_err(|_| self.note_faulty_probe(to, datagram))?;
@@ -675,6 +688,14 @@ mod tests {
             receive(&mut checker, STRANGER, &legacy(kind, "q"));
             assert_eq!(send(&mut checker, STRANGER, &legacy("PONG", "q")), Some(violated));
         }
+    }
+
+    #[test]
+    fn an_answer_of_version_0_violates_the_version_check_unless_the_node_is_a_bridge() {
+        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
+        assert_eq!(send(&mut checker, STRANGER, &legacy("PONG", "q")), Some("MGP1-ENV-001"));
+        receive(&mut checker, STRANGER, &legacy("PING", "q"));
+        assert_eq!(send(&mut checker, STRANGER, &legacy("PONG", "q")), Some("MGP1-ENV-003"));
     }
 
     #[test]

@@ -46,6 +46,8 @@ const RENAMED: &[(Revision, &str, &str, &str)] = &[
     (5, "MGP1-SEA-009/reflected-datagram", "MGP1-LIV-001", "MGP1-SEA-009"),
     (5, "MGP1-SEA-009/replayed-datagrams", "MGP1-LIV-*", "MGP1-SEA-009"),
     (5, "MGP1-STO-011/deleted-keys-free-their-space", "MGP1-STO-005", "MGP1-STO-011"),
+    (14, "*", "MGP1-ENV-001", "MGP1-ENV-003"),
+    (14, "*", "MGP1-SEA-001", "MGP1-ENV-003"),
 ];
 
 /// Returns whether a revision reported `former` in a test case where this suite reports `current`.
