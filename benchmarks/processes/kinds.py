@@ -18,7 +18,7 @@ JAR = ROOT / "java-node/target/mumbai-gossip.jar"
 JAVA = Path(os.environ["JAVA_HOME"], "bin") if "JAVA_HOME" in os.environ else Path()
 
 # The options that java-node/README.md recommends to reduce memory use.
-SMALL_JVM = ["-XX:+UseSerialGC", "-Xms16m", "-Xmn8m", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]
+SMALL_JVM = ["-XX:+UseSerialGC", "-Xms16m", "-Xmn8m"]
 
 
 class Recipe(NamedTuple):
@@ -45,6 +45,14 @@ KINDS = {
     "memberlist-200ms": Recipe("memberlist", "memberlist, 200 ms", f"{TUNED} PACKET_SIZE=60000"),
     "chitchat-200ms": Recipe("chitchat", "chitchat, 200 ms", "BROADCAST_INTERVAL=200"),
 }
+LOAD_NAMES = tuple(KINDS)
+# memberlist sends one packet per peer and round, so it needs this size to send as much as our 16 datagrams.
+LARGE_PACKETS = f"PACKET_SIZE={16 * 1232}"
+KINDS["rust-20kB"] = Recipe("rust", "Rust, 20 kB", LARGE_PACKETS)
+# Two transmissions reach both peers of the three nodes in `rate`, but are too few for a larger cluster.
+KINDS["memberlist-20kB"] = Recipe(
+    "memberlist", "memberlist, 20 kB", f"BROADCAST_INTERVAL=10 {TUNED} {LARGE_PACKETS} RETRANSMIT=2 HANDOFF=65536"
+)
 NAMES = tuple(KINDS)
 CRATES = {"rust": "benchmark-node", "chitchat": "chitchat-node"}
 

@@ -7,19 +7,21 @@ that value or a later value of the same key.
 from __future__ import annotations
 
 import bisect
+import gc
 import math
+import os
 import secrets
 import statistics
 import tempfile
 import time
 from argparse import Namespace
 from collections import defaultdict
-from collections.abc import Generator, Iterator, Sequence
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster import Cluster
+from cluster import TIME_LIMIT, Cluster
 from kinds import KINDS, Failure, Kind, find
 
 LAG_LIMIT = 3
@@ -40,6 +42,13 @@ class Run(NamedTuple):
     traffic: float
     first_memory: float
     memory: float
+    busy: float
+    """The share of the machine's CPU time that any process used, including this script."""
+
+
+def idle_seconds() -> float:
+    """How long the average core has been idle since the machine started."""
+    return float(Path("/proc/uptime").read_text().split()[1]) / (os.cpu_count() or 1)
 
 
 class Writer:
@@ -48,6 +57,7 @@ class Writer:
     def __init__(self, cluster: Cluster, rate: int, keys: int, value_size: int) -> None:
         self.cluster, self.rate, self.value_size = cluster, rate, value_size
         self.keys = keys * len(cluster.nodes)
+        self.first_memory = cluster.memory()
         self.sent: list[float] = []
         # For each node and key, the values that have arrived and their times, in ascending order.
         self.arrived: list[dict[int, list[tuple[int, float]]]] = [defaultdict(list) for _ in cluster.nodes]
@@ -72,6 +82,16 @@ class Writer:
                 numbers = due[offset :: len(nodes)]
                 node.tell("\n".join(f"set {node.id}/{n % self.keys // len(nodes)} {self.value(n)}" for n in numbers))
 
+    def fill(self) -> None:
+        """Writes every key, and waits until every node holds them all."""
+        self.write(max(0, self.keys - len(self.sent)) / self.rate)
+        nodes, deadline = self.cluster.nodes, time.monotonic() + TIME_LIMIT
+        while sum(map(len, self.cluster.entries(nodes).values())) < self.keys * len(nodes):
+            if time.monotonic() > deadline:
+                raise Failure(f"the stores were not full after {TIME_LIMIT} s; start with a lower --rate")
+            time.sleep(1)
+        self.collect()
+
     def collect(self) -> None:
         """Fetches the arrivals that the nodes have recorded, which frees their memory."""
         answers = self.cluster.ask("arrivals", self.cluster.nodes)
@@ -91,9 +111,10 @@ class Writer:
                 lag = at - self.sent[number]
                 yield (value == number, 1000 * lag) if lag <= LAG_LIMIT else (False, math.inf)
 
-    def run(self, seconds: int, first_memory: float) -> Run:
-        first, began = len(self.sent), time.time()
+    def run(self, seconds: int) -> Run:
+        first, began, idle = len(self.sent), time.time(), idle_seconds()
         usage = self.cluster.usage(lambda: self.write(seconds))
+        busy = 1 - (idle_seconds() - idle) / (time.time() - began)
         writes, elapsed = range(first, len(self.sent)), self.sent[-1] - began
         # The load continues, because the last writes would arrive sooner in a quiet cluster.
         for _ in range(2 * LAG_LIMIT):
@@ -105,11 +126,22 @@ class Writer:
         delivered = sum(seen for seen, _ in outcomes) / len(outcomes)
         lags = sorted(lag for _, lag in outcomes)
         median, tail = lags[len(lags) // 2], lags[len(lags) * 99 // 100]
-        return Run(len(writes) / elapsed, delivered, median, tail, usage.cpu, usage.traffic, first_memory, usage.memory)
+        return Run(
+            len(writes) / elapsed,
+            delivered,
+            median,
+            tail,
+            usage.cpu,
+            usage.traffic,
+            self.first_memory,
+            usage.memory,
+            busy,
+        )
 
 
-def measure(kind: Kind, options: Namespace, rates: Sequence[int]) -> Generator[Run, None, None]:
-    """Starts a cluster, warms it up at the first rate, and makes one run at each rate."""
+@contextmanager
+def warmed_up(kind: Kind, options: Namespace) -> Iterator[Writer]:
+    """Starts a cluster, and warms it up at the first rate."""
     # All kinds get the same node ids, because ids and keys count as traffic.
     with tempfile.NamedTemporaryFile("w") as key_file, Cluster(Kind("node", kind.command), 20_000) as cluster:
         print(secrets.token_hex(32), file=key_file, flush=True)
@@ -117,14 +149,16 @@ def measure(kind: Kind, options: Namespace, rates: Sequence[int]) -> Generator[R
         if options.peers:
             cluster.start(options.nodes - 1, environment, find(options.peers, optimised=not options.quick))
         cluster.start(options.nodes - len(cluster.nodes), environment)
-        first_memory = cluster.memory()
-        writer = Writer(cluster, rates[0], options.keys, options.value_size)
+        writer = Writer(cluster, options.rate, options.keys, options.value_size)
         for _ in range(options.jvm_warm_up if KINDS[kind.name].program == "java" else 1):
             writer.write(1)
             writer.collect()
-        for rate in rates:
-            writer.rate = rate
-            yield writer.run(options.seconds, first_memory)
+        yield writer
+
+
+def measure(kind: Kind, options: Namespace, runs: int) -> list[Run]:
+    with warmed_up(kind, options) as writer:
+        return [writer.run(options.seconds) for _ in range(runs)]
 
 
 def median_run(runs: list[Run]) -> Run:
@@ -151,10 +185,10 @@ def load(kinds: list[Kind], options: Namespace) -> list[str]:
         for kind in kinds:
             try:
                 if KINDS[kind.name].program != "java":
-                    found[kind.name] += measure(kind, options, [options.rate])
+                    found[kind.name] += measure(kind, options, 1)
                 elif turn == 0:
                     # JVMs take so long to warm up that their runs share one cluster.
-                    found[kind.name] += measure(kind, options, [options.rate] * options.runs)
+                    found[kind.name] += measure(kind, options, options.runs)
             except Failure as why:
                 failures.append(f"load: {kind.name}: {why}")
     medians = {name: median_run(runs) for name, runs in found.items() if runs}
@@ -179,19 +213,35 @@ def kept_rate(run: Run, offered: int) -> bool:
     return run.rate >= 0.98 * offered
 
 
+def is_sustained(run: Run, offered: int) -> bool:
+    return kept_rate(run, offered) and run.delivered >= 0.999 and run.tail_lag <= SUSTAINED_LAG
+
+
 def highest_rate(kinds: list[Kind], options: Namespace) -> list[str]:
     """The highest write rate that a cluster sustains, and the next rate that was tried"""
     rates = range(options.rate, options.rate + options.steps * options.step, options.step)
     rows = []
+    # Scanning the record of a million writes would stall this script, and count as the nodes' lag.
+    gc.disable()
     for kind in kinds:
         tried = []
-        with closing(measure(kind, options, rates)) as runs:
-            for offered, run in zip(rates, runs, strict=True):
-                sustained = kept_rate(run, offered) and run.delivered >= 0.999 and run.tail_lag <= SUSTAINED_LAG
-                verdict = "yes" if sustained else "no"
-                tried.append([KINDS[kind.name].label, f"{offered:,}", verdict, *service(run), f"{run.cpu:.1f} s"])
+        with warmed_up(kind, options) as writer:
+            writer.fill()
+            for offered in rates:
+                writer.rate = offered
+                run = writer.run(options.seconds)
+                if not is_sustained(run, offered):
+                    # One stall, such as memberlist's periodic push/pull, must not end the series.
+                    run = writer.run(options.seconds)
+                sustained = is_sustained(run, offered)
+                cost = [f"{run.cpu:.1f} s", f"{run.traffic / 1000:,.0f} kB/s", f"{run.busy:.0%}"]
+                tried.append(
+                    [KINDS[kind.name].label, f"{offered:,}", "yes" if sustained else "no", *service(run), *cost]
+                )
                 if not sustained:
                     break
         rows += tried[-1:] if sustained else tried[-2:]
-    print_table(["Node", "Writes per second", "Sustained", *SERVICE, "CPU time per minute"], rows)
+    print_table(
+        ["Node", "Writes per second", "Sustained", *SERVICE, "CPU time per minute", "Traffic", "Cores busy"], rows
+    )
     return []

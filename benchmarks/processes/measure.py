@@ -212,7 +212,7 @@ FIGURES: dict[str, Figure | Series] = {
     "load": Series(
         load.load,
         {"nodes": (5, 3), "rate": (2000, 100), "keys": (100, 100), "seconds": (5, 2), "runs": (3, 1),
-         "jvm_warm_up": (60, 1), "value_size": (1, 1)}, kinds.NAMES,
+         "jvm_warm_up": (60, 1), "value_size": (1, 1)}, kinds.LOAD_NAMES,
     ),
     "rate": Series(
         load.highest_rate,
