@@ -61,7 +61,8 @@ final class Stop {
     boolean isOver(Mono now, Awaiting awaiting) {
         return now.hasReached(deadline)
                 || switch (awaiting) {
-                    case HANDOFF -> false;
+                    // The writes of peers can keep the queue from ever being empty.
+                    case HANDOFF -> now.hasReached(overtime) && unconfirmed == 0;
                     case CONFIRMATION -> {
                         graceEnd = graceEnd.min(now.plus(GRACE));
                         yield now.hasReached(graceEnd);

@@ -204,6 +204,17 @@ class CleanStopTest {
         assertEquals(4, pace.burst(1_000, new Mono(4_000)));
     }
 
+    @Test
+    void aLongStopGivesUpWithoutConfirmationsAndEndsOnceItHasAll() {
+        Stop stop = new Stop(new Mono(0));
+        stop.trackProgress(new Mono(0), 2);
+        stop.trackProgress(new Mono(4_000), 1);
+        stop.trackProgress(new Mono(9_000), 1);
+        assertTrue(!stop.hasGivenUp(new Mono(18_999)) && stop.hasGivenUp(new Mono(19_000)));
+        stop.trackProgress(new Mono(9_000), 0);
+        assertTrue(stop.isOver(new Mono(9_000), Stop.Awaiting.HANDOFF));
+    }
+
     /** Replaces the running nodes with a new cluster. */
     private List<Node> replaced(int count) {
         network.nodes.values().forEach(Node::kill);
