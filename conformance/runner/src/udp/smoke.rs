@@ -56,8 +56,8 @@ impl NodeSteps<'_> {
         let Err(mut problem) = result else { return self.steps.step(name, result) };
         if let Some(exit) = self.node.unexpected_exit() {
             name = "it keeps running";
-            problem.read = format!("{}; {exit}", problem.read);
-            problem.documented = "MGP1-ERR-004";
+            let read = format!("{}; {exit}", problem.read);
+            problem = Problem::new(read, "a node that runs until it gets SIGTERM", "MGP1-ERR-004");
         }
         problem.read = format!("{}; {}", problem.read, self.node.log_tail());
         self.steps.step(name, Err(problem))

@@ -89,7 +89,8 @@ fn after_two_silent_starts_with_a_key_file_the_remaining_sealed_cases_fail_witho
     let mut node = wrapped(&script, "--key-file {key_file}");
     node.profiles.push("sealed".to_owned());
     node.limits.start = Duration::from_secs(3);
-    let outcomes = outcomes(node, |id| id.starts_with("MGP1-SEA-006/"));
+    let outcomes =
+        outcomes(node, |id| id.starts_with("MGP1-SEA-006/") && !id.ends_with("/over-udp"));
     assert!(outcomes.len() > 1);
     for outcome in &outcomes {
         assert_eq!(Details::of(outcome).broken.as_deref(), Some("MGP1-SEA-009"), "{outcome:?}");

@@ -56,14 +56,15 @@ pub(crate) fn stream_of_entries() -> Case {
         // A race rarely repeats, so a stall during the long waits below must not discard its report.
         harness.ignore_stalls();
         // Timers alone send only PINGs, because the member is soon DEAD.
-        let is_answered =
-            wait_for_recovery(harness, &node, &member, "PING", || member.ping_and_wait().is_ok())?;
+        let is_answered = wait_for_recovery(harness, &node, &member, &["PING"], || {
+            member.ping_and_wait().is_ok()
+        })?;
         expect("MGP1-ERR-004", "an answer to a PING within two minutes after a stream of entries")
             .that(is_answered, "none")?;
 
         // An answer shows only that the receiving thread is alive.
         let seen = member.received_count();
-        let has_gossiped = wait_for_recovery(harness, &node, &member, "PONG", || {
+        let has_gossiped = wait_for_recovery(harness, &node, &member, &["PONG", "SYNC"], || {
             // A slow node may have marked the member DEAD, and then probes it because of this PING.
             member.send_probe("PING", json!({}));
             member.wait_since(seen, ReceivedDatagram::is_gossip_probe).is_some()
@@ -74,12 +75,12 @@ pub(crate) fn stream_of_entries() -> Case {
 }
 
 /// Returns whether the node recovers. If not, it counts as hung unless it is still working, which any
-/// late message shows, except for the `idle_type` that a node sends even with one deadlocked thread.
+/// late message shows, except for the `idle_types` that a node sends even with one deadlocked thread.
 fn wait_for_recovery(
     harness: &UdpHarness<'_>,
     node: &Node,
     member: &UdpPeer,
-    idle_type: &str,
+    idle_types: &[&str],
     check: impl Fn() -> bool,
 ) -> Result<bool, CaseError> {
     let (late, mut has_recovered) = (wall_ms() + SETTLING_TIME, false);
@@ -88,7 +89,8 @@ fn wait_for_recovery(
         Ok(has_recovered || !node.process().is_running())
     })?;
     if !has_recovered {
-        let is_work = |it: &ReceivedDatagram| it.sent_at() > late && it.kind() != idle_type;
+        let is_work =
+            |it: &ReceivedDatagram| it.sent_at() > late && !idle_types.contains(&it.kind());
         harness.set_hung(!member.all_received().iter().any(is_work));
     }
     Ok(has_recovered)

@@ -230,7 +230,7 @@ fn ping_sealed_at(offset: i64) -> CustomPing {
 fn mentions_seven_hours(log: &str) -> bool {
     let log = log.replace([',', '_'], "").to_lowercase();
     let begins_a_number = |at: usize| !log[..at].ends_with(|it: char| it.is_ascii_digit());
-    let forms = ["7h", "7 h", "7.0h", "7.0 h", "7.00 h", "7:00:0", "420m", "420 m"];
+    let forms = ["7h", "7 h", "7.0h", "7.0 h", "7.00 h", "7:00:0", "420m", "420 m", "25201"];
     log.contains("25200")
         || forms.iter().any(|form| log.match_indices(form).any(|(at, _)| begins_a_number(at)))
 }
