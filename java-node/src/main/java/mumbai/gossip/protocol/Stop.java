@@ -7,7 +7,7 @@ package mumbai.gossip.protocol;
 final class Stop {
     /** The wait for confirmations that are still in flight when the handoff ends in overtime, in milliseconds. */
     private static final long GRACE = 250;
-    /** The five seconds of MGP1-REC-002. With a longer timeout, the node only finishes what it began before then. */
+    /** The five seconds of MGP1-REC-002. After that time, a longer stop is in overtime. */
     private static final long OVERTIME_AFTER = 5_000;
     /** How long the node waits after a confirmation for the next. A busy peer can be ten seconds behind. */
     private static final long PATIENCE = 15_000;
