@@ -232,7 +232,7 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
-    let saved: [(&str, &[&str]); 14] = [
+    let saved: [(&str, &[&str]); 15] = [
         ("expired-entry-is-valid-again", &["forgets a recent entry once it has expired"]),
         (
             "registration-is-evicted-twice",
@@ -276,6 +276,10 @@ fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
             &["repairs its registrations as soon as *", "checks all its *"],
         ),
         ("repair-within-one-step", &["checks all its *"]),
+        (
+            "request-is-repeated-before-its-response",
+            &["repeats a request with its first digests", "checks all its *"],
+        ),
         ("host-limit-ends", &["limits the probes to a host whose members are all DEAD"]),
         ("lost-registration-returns", &["drops an expired registration, *", "checks all its *"]),
         ("periodic-gossip-in-round", &["does not count a periodic GOSSIP *"]),

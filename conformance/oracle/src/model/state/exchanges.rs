@@ -38,6 +38,8 @@ pub struct Exchanges {
     synchronized: Option<Time>,
     /// When the node last sent each prefix with these digests.
     requested: BTreeMap<(String, Digests), Time>,
+    /// The prefix that this step's response has closed, and when it was last requested before.
+    answered: Option<(String, Time)>,
 }
 
 impl Exchanges {
@@ -45,7 +47,8 @@ impl Exchanges {
         let is_first = me.config().seeds.is_empty();
         let may_be_first = IGNORE_OWN_SEED.allows(me.config().other_seeds().next().is_none());
         let hypotheses = [is_first, may_be_first].map(Hypothesis::new);
-        Self { hypotheses: hypotheses.into(), synchronized: None, requested: BTreeMap::new() }
+        let (hypotheses, requested) = (hypotheses.into(), BTreeMap::new());
+        Self { hypotheses, synchronized: None, requested, answered: None }
     }
 
     pub fn hypotheses(&self) -> impl Iterator<Item = &Hypothesis> {
@@ -61,10 +64,23 @@ impl Exchanges {
         self.synchronized
     }
 
-    /// Whether the request can be an unchanged repetition of an open request.
-    pub fn may_repeat(&self, request: &Message) -> bool {
+    /// The earliest time at which a running exchange last requested this open prefix.
+    fn open_since(&self, prefix: &str) -> Option<Time> {
         let running = self.hypotheses().flat_map(Hypothesis::running);
-        let oldest = running.filter_map(|exchange| exchange.last_request(&request.prefix)).min();
+        running.filter_map(|exchange| exchange.last_request(prefix)).min()
+    }
+
+    /// Call this in every step, before its response is applied.
+    pub(crate) fn note_response(&mut self, response: Option<&Message>) {
+        self.answered =
+            response.and_then(|it| Some((it.prefix.clone(), self.open_since(&it.prefix)?)));
+    }
+
+    /// Whether the request can be an unchanged repetition of an open request. If the request
+    /// `may_be_first`, this step's response had not yet closed its prefix.
+    pub fn may_repeat(&self, request: &Message, may_be_first: bool) -> bool {
+        let answered = self.answered.iter().filter(|it| may_be_first && it.0 == request.prefix);
+        let oldest = answered.map(|(_, time)| *time).chain(self.open_since(&request.prefix)).min();
         let sent = self.requested.get(&(request.prefix.clone(), request.digests.clone()));
         let oldest = if self.has_lost_track() { Some(NEVER) } else { oldest };
         oldest.zip(sent).is_some_and(|(oldest, sent)| *sent >= oldest)

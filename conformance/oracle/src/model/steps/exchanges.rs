@@ -18,12 +18,13 @@ fn requests_in(sent: &[Sent]) -> impl Iterator<Item = &Sent> {
 
 /// Adds the hypotheses in which the node gives up an exchange, and applies a received response.
 pub fn advance(node: &mut Node, ledger: &Ledger, sent: &[Sent], actual: &Entries) {
+    let verified = node.handled.received().filter(|received| received.is_verified());
+    let response = verified.map(|it| &it.message).filter(|_| node.handled.is_response());
+    node.exchanges.note_response(response);
     let hypotheses =
         node.exchanges.hypotheses().flat_map(|it| with_giving_up(node, it, NEVER, actual));
     let hypotheses = hypotheses.flat_map(|it| with_requests_first(node, ledger, it, sent));
-    let verified = node.handled.received().filter(|received| received.is_verified());
-    let Some(response) = verified.map(|it| &it.message).filter(|_| node.handled.is_response())
-    else {
+    let Some(response) = response else {
         let hypotheses = hypotheses.collect();
         return node.exchanges.keep_distinct(hypotheses);
     };
