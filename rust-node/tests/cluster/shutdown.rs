@@ -660,6 +660,20 @@ fn a_stop_slows_from_sixteen_datagrams_to_four_only_if_it_has_the_time() {
 }
 
 #[test]
+fn a_fast_stop_repeats_its_entries_at_the_slow_pace() {
+    let mut net = Network::cluster(2, 1, encrypted);
+    net.run(4_000);
+    net.cut = |_, to| to == host(0);
+    write(&mut net, "k", 600, 500);
+    net.call(host(0), |machine, now| machine.stop(now, Duration::from_millis(1_400)));
+    net.run(1_000);
+    // The backlog is the time that the queue takes at the slow pace.
+    let before = net.machine(host(0)).broadcast_backlog();
+    net.run(100);
+    assert_eq!(before - net.machine(host(0)).broadcast_backlog(), Duration::from_millis(100));
+}
+
+#[test]
 fn a_slow_stop_catches_up_after_late_timers() {
     let mut net = Network::cluster(2, 1, without_exchanges);
     net.cut = |_, to| to == host(0);

@@ -170,6 +170,20 @@ class CleanStopTest {
         assertEquals(5 * (16 + pace), sent.size());
     }
 
+    @Test
+    void aFastStopRepeatsItsEntriesAtTheSlowPace() throws RefusedException {
+        Node node = joined(2).get(0);
+        network.loss = 1;
+        network.omits = message -> message.body().pingId() != null;
+        write(node, 800, 250);
+        node.beginStop(1_500);
+        network.run(800);
+        List<Effects.Outbound> sent = new ArrayList<>();
+        network.observer = sent::add;
+        network.run(50);
+        assertEquals(5 * 4, sent.size());
+    }
+
     @ParameterizedTest
     @CsvSource({"false", "true"})
     void aLongStopWaitsWhileConfirmationsArriveUnlessAWriterContinues(boolean hasWriter) throws RefusedException {
