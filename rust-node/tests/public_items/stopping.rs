@@ -29,6 +29,13 @@ async fn a_stopped_node_names_the_key_of_each_refused_write() {
 }
 
 #[tokio::test]
+async fn the_stop_of_a_node_without_entries_is_confirmed() {
+    let node = Node::start(config()).await.unwrap();
+    let is_confirmed: bool = node.stop_confirmed(Duration::from_secs(5)).await;
+    assert!(is_confirmed);
+}
+
+#[tokio::test]
 async fn no_member_has_left_a_new_node() {
     let node = Node::start(config()).await.unwrap();
     let departed: BTreeSet<SocketAddr> = node.departed_members().await.unwrap();
