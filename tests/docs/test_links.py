@@ -1,19 +1,12 @@
 """Every relative link in the Markdown files points to a file, and to a heading, that exists."""
 
 import re
-import subprocess
 from urllib.parse import unquote
 
 import pytest
+from markdown_files import FENCED, pages
 
 from support import ROOT, SUITE, built, run
-
-FENCED = re.compile(r"^ *(`{3,}).*?^ *\1 *$", re.MULTILINE | re.DOTALL)
-
-
-def pages():
-    listed = subprocess.run(["git", "ls-files", "*.md"], cwd=ROOT, check=True, capture_output=True, text=True)
-    return listed.stdout.splitlines()
 
 
 def anchors(text):
