@@ -3,7 +3,9 @@
 restarts some of them repeatedly, and shows on a web page which workers the routers know about.
 
     cargo build -p fleet-router -p mumbai-gossip
-    python3 examples/fleet/fleet.py            # then open http://127.0.0.1:8080
+    python3 examples/fleet/fleet.py
+
+Then open http://127.0.0.1:8080.
 """
 
 from __future__ import annotations
