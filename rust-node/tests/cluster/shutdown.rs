@@ -660,6 +660,25 @@ fn a_stop_slows_from_sixteen_datagrams_to_four_only_if_it_has_the_time() {
 }
 
 #[test]
+fn a_stop_has_time_to_repeat_lost_writes_at_either_pace() {
+    // The slow pace sends 2,000 entries in five seconds.
+    for count in [1_990, 2_100] {
+        let mut net = Network::cluster(2, 1, |config| {
+            encrypted(config);
+            without_exchanges(config);
+        });
+        net.run(4_000);
+        net.loss = 0.01;
+        write(&mut net, "k", count, 500);
+
+        begin_stop(&mut net, 0);
+        net.run(5_000);
+
+        assert_eq!(lost(&mut net), 0, "of {count} writes");
+    }
+}
+
+#[test]
 fn a_fast_stop_repeats_its_entries_at_the_slow_pace() {
     let mut net = Network::cluster(2, 1, encrypted);
     net.run(4_000);
