@@ -14,6 +14,8 @@ from .own_address import is_own
 
 # A larger buffer would only keep old datagrams.
 _RECEIVE_BUFFER = 1024 * 1024
+# macOS refuses to send a datagram that is larger than the send buffer, which has 9,216 bytes by default.
+_MIN_SEND_BUFFER = 64 * 1024
 _LARGEST = 65_536
 _ALL_ADDRESSES = ("0.0.0.0", "::")
 _IS_WINDOWS = sys.platform == "win32"
@@ -175,9 +177,17 @@ def _open(address: str, *, shares_port: bool) -> socket.socket:
         with contextlib.suppress(OSError):
             # Datagrams wait here while the thread is busy.
             udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
+        _raise_send_buffer(udp)
         udp.bind((host, port))
         udp.setblocking(False)
     except OSError:
         udp.close()
         raise
     return udp
+
+
+def _raise_send_buffer(udp: socket.socket) -> None:
+    """Makes room for the largest datagram, if the system allows that."""
+    with contextlib.suppress(OSError):
+        if udp.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) < _MIN_SEND_BUFFER:
+            udp.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, _MIN_SEND_BUFFER)
