@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import os
+import sys
 import threading
 from collections.abc import Callable
 
 
 def start_thread(name: str, function: Callable[..., None], *arguments: object) -> threading.Thread:
-    """Calls a function in a new daemon thread, and returns that thread."""
+    """Calls a function in a new daemon thread, and returns that thread.
+
+    The function is called again if a signal handler interrupts it, which can happen only in a green thread.
+    """
     process = os.getpid()
 
     def run() -> None:
-        function(*arguments)
+        _call_to_completion(function, *arguments)
         if os.getpid() != process and thread not in threading.enumerate():
             # gevent has kept this thread across a fork, but `threading` has not, and would report KeyError at its exit.
             threading.Event().wait()
@@ -20,3 +24,19 @@ def start_thread(name: str, function: Callable[..., None], *arguments: object) -
     thread = threading.Thread(target=run, name=f"gossip-{name}", daemon=True)
     thread.start()
     return thread
+
+
+def _call_to_completion(function: Callable[..., None], *arguments: object) -> None:
+    """Calls a function until it returns, and passes the exceptions that end a program to gevent's main greenlet.
+
+    Under gevent, a signal handler raises its exception in whichever green thread is running. The application would
+    never see that exception, and a stop would wait forever for the thread that it ended.
+    """
+    while True:
+        try:
+            return function(*arguments)
+        except (KeyboardInterrupt, SystemExit) as interruption:
+            gevent = sys.modules.get("gevent")
+            if gevent is None or gevent.getcurrent().parent is not gevent.get_hub():
+                raise
+            gevent.kill(gevent.get_hub().parent, interruption)
