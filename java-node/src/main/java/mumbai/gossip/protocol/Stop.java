@@ -1,8 +1,9 @@
 package mumbai.gossip.protocol;
 
 /**
- * The policy of a clean stop: when the node leaves. {@code docs/guarantees.md} describes it for
- * users. It has no rule for local writes, because the library queues them for the next start.
+ * The policy of a clean stop: when the node leaves. {@code rust-node/proto/src/protocol/stop.rs}
+ * states the rules for all three nodes. This class has no rule for local writes, because the library
+ * queues them for the next start.
  */
 final class Stop {
     /** The wait for confirmations that are still in flight when the handoff ends in overtime, in milliseconds. */
