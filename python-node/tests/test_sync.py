@@ -1,15 +1,27 @@
-"""How a response to a SYNC request is filled."""
+"""Which SYNC requests a node sends, and how it fills a response."""
 
 from __future__ import annotations
 
 import unittest
+from random import Random
 
 import support  # noqa: F401
 
 from mumbai_gossip._protocol.store import Store
-from mumbai_gossip._protocol.sync import fill_response
+from mumbai_gossip._protocol.sync import Partner, Sync, fill_response
+from mumbai_gossip._time import Mono
 from mumbai_gossip._wire.entry import Entry
 from mumbai_gossip.parameters import Parameters
+
+
+class Requests(unittest.TestCase):
+    def test_the_first_favored_member_moves_to_the_front_of_the_queue(self) -> None:
+        sync = Sync(Parameters(), Random(1))
+        sync.prefer("a", Mono(0))
+        sync.prefer("b", Mono(0))
+        sync.favor(["b", "a"])
+        sync.tick(["a", "b"], Mono(500), Partner.PREFERRED_OR_RANDOM)
+        self.assertEqual(sync.partner, "b")
 
 
 class Responses(unittest.TestCase):

@@ -120,12 +120,14 @@
 //! 1. It is *synchronized* ([`Node::is_synchronized`]) once it has finished its initial sync with
 //!    one peer. It then holds that peer's entries, but it still hides the registrations of members
 //!    that it has not found yet.
-//! 2. It is *ready*, or *loaded* ([`Node::loaded`]), once it has stopped finding members. That
-//!    takes about a second in a small cluster and longer in a large one, but no more than 30
-//!    gossip intervals.
+//! 2. It is *ready*, or *loaded* ([`Node::loaded`]), once it has stopped finding members. If its first
+//!    peer has only just started too, the node also waits for a sync with an older member. This
+//!    step takes a second or two in a small cluster and longer in a large one. The limit is 30
+//!    gossip intervals, plus ten sync intervals while a sync is bringing entries.
 //!
 //! Wait until the node is ready before you treat a missing key as absent. A node without seeds or
-//! saved members is ready at once, because it starts a new cluster.
+//! saved members is ready at once, because it starts a new cluster. Give other nodes two seeds,
+//! because a seed that has just restarted may have neither entries nor members yet.
 //!
 //! # Specification
 //!

@@ -6,6 +6,8 @@ mod diagnostics;
 mod leases;
 #[path = "cluster/network.rs"]
 mod network;
+#[path = "cluster/readiness.rs"]
+mod readiness;
 #[path = "cluster/shutdown.rs"]
 mod shutdown;
 

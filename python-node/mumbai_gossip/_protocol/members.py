@@ -290,6 +290,15 @@ class Members:
         """Returns whether an address belongs to a member that started before `mono`."""
         return address in self._members and self._members[address].started < mono
 
+    def head_start(self, address: str, own_start: Mono) -> Millis:
+        """Returns how long before this node a member started, or 0 if there is no such member."""
+        return own_start - self._members[address].started if address in self._members else 0
+
+    def has_restarted(self, answer: Message) -> bool:
+        """Returns whether an answer is from another run of a member than its last answer."""
+        known = self._members.get(answer.address)
+        return known is not None and known.updated != answer.updated
+
     def has_outlived_all(self, address: str, own_start: Mono) -> bool:
         """Returns whether a member started before this node and every other ALIVE member."""
         if not self.is_alive(address):

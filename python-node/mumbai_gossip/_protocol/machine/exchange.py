@@ -9,7 +9,7 @@ from ..._wire.entry import Entry
 from ..._wire.message import Message, Skip
 from ...errors import Refused
 from ..clock_repair import ClockRepair, Repair, is_clock_right, is_clock_slow, repairs
-from ..lifecycle import Loading
+from ..lifecycle import Discovering, Donor, Loading, Ready
 from ..members import ALIVE
 from ..sync import Done, Partner, fill_response
 from ..witnesses import Doubt
@@ -35,6 +35,7 @@ def tick(node: State) -> None:
         is_waiting = mono < node.bootstrap.seeds_until and not all(map(node.members.is_live, node.seeds))
         node.sync.tick([] if is_waiting else node.members.longest_running(), mono, Partner.OLDEST)
     else:
+        node.sync.favor(node.better_donors())
         node.sync.tick(node.members.alive(), mono, Partner.PREFERRED_OR_RANDOM)
     _send_sync_requests(node)
 
@@ -49,6 +50,18 @@ def may_have_more_entries(node: State, address: str, state_before: str | None) -
         return state_before != ALIVE
     has_chosen_partner = node.is_synchronized or node.sync.partner is not None
     return has_chosen_partner and node.members.has_outlived_all(address, node.run.started)
+
+
+def abandon_if_restarted(node: State, answer: Message) -> None:
+    """Until the node is ready, abandons an exchange whose partner has restarted.
+
+    The new run may be empty, and would then complete the exchange at once. Its responses count only
+    after its answer, because it is unverified until then.
+    """
+    is_loading_from_sender = node.sync.partner == answer.address and not isinstance(node.bootstrap, Ready)
+    if is_loading_from_sender and node.members.has_restarted(answer):
+        node.sync.avoid(answer.address)
+        node.sync.restart(node.now.mono)
 
 
 def _send_sync_requests(node: State) -> None:
@@ -106,6 +119,9 @@ def _on_exchange_done(node: State, response: Message, done: Done) -> None:
     else:
         node.set_synchronized()
         node.sync.resume_queue(node.now.mono)
+        if isinstance(node.bootstrap, Discovering):
+            head_start = node.members.head_start(response.address, node.run.started)
+            node.bootstrap.loaded_from(Donor(response.address, head_start))
     if node.clock_repair is ClockRepair.AWAITING_EXCHANGE and response.timestamp <= node.horizon:
         _repair_future_entries(node)
     compare_with_next(node)

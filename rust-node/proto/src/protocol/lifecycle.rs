@@ -7,8 +7,11 @@
 //! Shutdown   Running --> HandingOff --> Left
 //! ```
 
+use core::net::SocketAddr;
+
 use super::Parameters;
 use super::handoff::Handoff;
+use super::sync::{Activity, longest_exchange};
 use super::time::{Clocks, Millis, Mono, Wall};
 
 /// Fewer heartbeats than this fit into one answer, even with IPv6 addresses.
@@ -18,7 +21,7 @@ const MEMBERS_PER_INTERVAL: usize = 200;
 /// The shortest quiet period of a larger cluster, in `gossipInterval`s. A node may get only one
 /// answer per interval, and that answer can happen to name no new member.
 const MIN_QUIET_INTERVALS: u64 = 3;
-/// A node is ready at most this many `gossipInterval`s after its initial sync.
+/// Discovery ends at most this many `gossipInterval`s after the initial sync.
 const MAX_DISCOVERY_INTERVALS: u64 = 30;
 
 /// When the current run of this node began.
@@ -69,6 +72,14 @@ impl Join {
     }
 }
 
+/// The partner of a completed exchange.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Donor {
+    pub(super) address: SocketAddr,
+    /// How many milliseconds before this node the partner started.
+    pub(super) head_start: i64,
+}
+
 /// How far this node is with loading the entries and the member list of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bootstrap {
@@ -82,11 +93,12 @@ pub(super) enum Bootstrap {
         alone_after: Mono,
     },
     /// The node is synchronized (MGP1-SYN-007), but it may still lack members, whose registrations
-    /// it would hide.
+    /// it would hide. It may lack entries too, if its donors were still loading themselves.
     Discovering {
         synchronized: Mono,
         /// When the node last found a member that was running before it.
         last_found: Mono,
+        oldest_donor: Option<Donor>,
     },
     /// The node is ready to serve reads, and stays so.
     Ready { synchronized: Mono },
@@ -105,7 +117,7 @@ impl Bootstrap {
     pub(super) fn synchronize(&mut self, now: Mono) -> bool {
         let was_loading = !self.is_synchronized();
         if was_loading {
-            *self = Self::Discovering { synchronized: now, last_found: now };
+            *self = Self::Discovering { synchronized: now, last_found: now, oldest_donor: None };
         }
         was_loading
     }
@@ -131,6 +143,35 @@ impl Bootstrap {
         }
     }
 
+    /// Records a completed exchange.
+    pub(super) fn loaded_from(&mut self, donor: Donor) {
+        if let Self::Discovering { oldest_donor, .. } = self
+            && oldest_donor.is_none_or(|oldest| donor.head_start > oldest.head_start)
+        {
+            *oldest_donor = Some(donor);
+        }
+    }
+
+    /// A discovering node's oldest donor, if even that donor may have been in its first exchange.
+    pub(super) fn young_donor(self, p: &Parameters) -> Option<Donor> {
+        let Self::Discovering { oldest_donor, .. } = self else {
+            return None;
+        };
+        oldest_donor
+            .filter(|donor| i128::from(donor.head_start) < i128::from(longest_exchange(p).0))
+    }
+
+    /// Whether there is an exchange to wait for, and time to do so.
+    pub(super) fn may_wait_for(self, activity: Activity, p: &Parameters, now: Mono) -> bool {
+        let discovery = p.gossip_interval() * MAX_DISCOVERY_INTERVALS;
+        let patience = match activity {
+            Activity::Idle => return false,
+            Activity::Pending => discovery,
+            Activity::Receiving => discovery + longest_exchange(p),
+        };
+        !self.is_synchronized_for(patience, now)
+    }
+
     /// Makes a discovering node ready once it is unlikely to lack members.
     ///
     /// In a small cluster, one answer names all members, so the node is ready as soon as
@@ -144,7 +185,7 @@ impl Bootstrap {
         is_complete: impl FnOnce() -> bool,
         now: Mono,
     ) {
-        let Self::Discovering { synchronized, last_found } = *self else {
+        let Self::Discovering { synchronized, last_found, .. } = *self else {
             return;
         };
         let has_seen_heartbeats = members == 0 || join != Join::Probing;
@@ -283,7 +324,11 @@ mod tests {
 
     /// When a node that synchronized at the time 0 and sees nothing missing becomes ready.
     fn ready_at(join: Join, members: usize, last_found: u64) -> u64 {
-        let mut bootstrap = Bootstrap::Discovering { synchronized: Mono(0), last_found: Mono(0) };
+        let mut bootstrap = Bootstrap::Discovering {
+            synchronized: Mono(0),
+            last_found: Mono(0),
+            oldest_donor: None,
+        };
         let is_ready = |now: &u64| {
             bootstrap.found_members(Mono(last_found.min(*now)));
             bootstrap.update_readiness(&Parameters::default(), join, members, || true, Mono(*now));
@@ -297,6 +342,19 @@ mod tests {
         let join = Join::Accepted { since: Mono(0) };
         let times = [31, 32, 300, 1_000].map(|members| ready_at(join, members, 500));
         assert_eq!(times, [0, 3_500, 3_500, 6_500]);
+    }
+
+    #[test]
+    fn only_an_exchange_that_brings_entries_is_awaited_for_longer_than_discovery() {
+        let p = Parameters::default();
+        let mut bootstrap = Bootstrap::new(&p, true, false, Mono(0));
+        bootstrap.synchronize(Mono(0));
+
+        let patience = |activity| {
+            (0..200_000).step_by(250).find(|now| !bootstrap.may_wait_for(activity, &p, Mono(*now)))
+        };
+        assert_eq!(patience(Activity::Pending), Some(30_000));
+        assert_eq!(patience(Activity::Receiving), Some(130_000));
     }
 
     #[test]

@@ -325,6 +325,16 @@ impl Members {
         self.members.get(&address).is_some_and(|x| x.uptime(time) > 0)
     }
 
+    /// How many milliseconds before this node a member started, or 0 if there is no such member.
+    pub(super) fn head_start(&self, address: SocketAddr, own_start: Mono) -> i64 {
+        self.members.get(&address).map_or(0, |member| member.uptime(own_start))
+    }
+
+    /// Whether an answer is from another run of a member than its last answer.
+    pub(super) fn has_restarted(&self, answer: &Message) -> bool {
+        self.updated(answer.address).is_some_and(|updated| updated != Wall(answer.updated))
+    }
+
     /// Whether a member has been running for longer than every other ALIVE member.
     pub(super) fn is_oldest(&self, address: SocketAddr, now: Mono) -> bool {
         let mut others = self.alive().filter(|other| *other != address);

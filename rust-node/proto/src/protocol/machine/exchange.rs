@@ -1,6 +1,7 @@
 //! Both sides of an anti-entropy exchange (chapter 8), and the recovery rules that start an
 //! exchange or follow from one (chapter 16).
 
+use core::cmp::Reverse;
 use core::net::SocketAddr;
 
 use super::Machine;
@@ -9,6 +10,7 @@ use crate::prelude::*;
 use crate::protocol::State;
 use crate::protocol::clock_repair::{self, ClockRepair, Evidence, Repair};
 use crate::protocol::confirmation::Doubt;
+use crate::protocol::lifecycle::Donor;
 use crate::protocol::outbox;
 use crate::protocol::sync::{self, Partner, Progress, Response};
 use crate::wire::{Data, Digests, Message, Reason, Skipped, Type};
@@ -69,6 +71,10 @@ impl Machine {
         } else {
             self.finish_initial_sync();
             self.sync.resume_queue(self.now.mono);
+
+            let address = last_response.address;
+            let head_start = self.members.head_start(address, self.run.started);
+            self.bootstrap.loaded_from(Donor { address, head_start });
         }
         if self.clock_repair == ClockRepair::AwaitingExchange
             && !evidence.is_future_dated(last_response)
@@ -117,6 +123,41 @@ impl Machine {
         }
     }
 
+    /// Until this node is ready, abandons an exchange whose partner has restarted.
+    ///
+    /// The new run may be empty, and would then complete the exchange at once. Its responses count
+    /// only after its answer, because it is unverified until then.
+    pub(super) fn abandon_if_restarted(&mut self, answer: &Message) {
+        let is_loading_from_sender = self.sync.is_partner(answer.address) && !self.is_loaded();
+        if is_loading_from_sender && self.members.has_restarted(answer) {
+            self.sync.avoid(answer.address);
+            self.sync.restart(self.now.mono);
+        }
+    }
+
+    /// The ALIVE members that are older than all donors, if those donors may have been loading.
+    /// The oldest member comes first.
+    fn better_donors(&self) -> Vec<SocketAddr> {
+        let Some(donor) = self.bootstrap.young_donor(&self.config.parameters) else {
+            return Vec::new();
+        };
+
+        // Each answer changes the estimate of a head start, so the donor could seem older than
+        // itself.
+        let peers = self.members.alive().filter(|address| *address != donor.address);
+        let head_start = |peer: &SocketAddr| self.members.head_start(*peer, self.run.started);
+        let mut older: Vec<_> = peers.filter(|peer| head_start(peer) > donor.head_start).collect();
+        older.sort_by_key(|peer| Reverse(head_start(peer)));
+        older
+    }
+
+    /// Whether to wait for the exchange of MGP1-REC-014, or for the exchange that replaces it.
+    pub(super) fn awaits_entries(&self) -> bool {
+        let activity = self.sync.activity(self.now.mono);
+        self.bootstrap.may_wait_for(activity, &self.config.parameters, self.now.mono)
+            && !self.better_donors().is_empty()
+    }
+
     /// Sends the SYNC requests that are due, starting a new exchange if it is time for one.
     pub(super) fn send_sync_requests(&mut self) {
         let now = self.now.mono;
@@ -124,6 +165,8 @@ impl Machine {
         if !self.sync.is_running() && self.bootstrap.waits_for_seeds(now) && is_seed_missing() {
             return;
         }
+
+        self.sync.favor(self.better_donors());
         let alive = || self.members.alive().collect::<Vec<_>>();
         let requests = if self.bootstrap.is_synchronized() {
             self.sync.requests(now, alive, Partner::PreferredOrRandom(&mut self.random))

@@ -1,6 +1,8 @@
 package mumbai.gossip.protocol;
 
 import java.util.function.BooleanSupplier;
+import mumbai.gossip.config.Parameter;
+import org.jspecify.annotations.Nullable;
 
 /** How far a node has come in loading the cluster's entries. */
 sealed interface Bootstrap {
@@ -19,19 +21,49 @@ sealed interface Bootstrap {
     }
 
     /**
-     * The node may still lack members, whose registrations it would hide.
+     * The partner of a completed exchange.
+     *
+     * @param headStart how long before this node the partner started
+     */
+    record Donor(String address, long headStart) {}
+
+    /**
+     * The node may still lack members, whose registrations it would hide. It may lack entries too, if
+     * its donors were still loading themselves.
      *
      * @param lastFound when the node last found a member that was running before it
      */
-    record Discovering(Mono since, Mono lastFound) implements Synchronized {
+    record Discovering(Mono since, Mono lastFound, @Nullable Donor oldestDonor) implements Synchronized {
         /** Fewer heartbeats than this fit into one answer, even with IPv6 addresses. */
         private static final int SMALL_CLUSTER = 32;
         /** The node waits one more gossip interval for each multiple of this many members. */
         private static final int MEMBERS_PER_INTERVAL = 200;
         /** In a large cluster, more than one gossip interval can pass between two finds. */
         private static final int MIN_QUIET_INTERVALS = 3;
-        /** The node is ready at most this many gossip intervals after its initial sync. */
+        /** Discovery ends at most this many gossip intervals after the initial sync. */
         private static final int MAX_INTERVALS = 30;
+
+        /** Returns the state after a completed exchange. */
+        Discovering loadedFrom(Donor donor) {
+            boolean isOldest = oldestDonor == null || donor.headStart() > oldestDonor.headStart();
+            return isOldest ? new Discovering(since, lastFound, donor) : this;
+        }
+
+        /** Returns the oldest donor, if even that donor may have been in its first exchange. Otherwise null. */
+        @Nullable
+        Donor youngDonor(Config config) {
+            return oldestDonor != null && oldestDonor.headStart() < Sync.longestExchange(config) ? oldestDonor : null;
+        }
+
+        /** Returns whether there is an exchange to wait for, and time to do so. */
+        boolean mayWaitFor(Sync.Activity activity, Config config, Mono now) {
+            long discovery = MAX_INTERVALS * config.get(Parameter.GOSSIP_INTERVAL);
+            return switch (activity) {
+                case IDLE -> false;
+                case PENDING -> now.since(since) < discovery;
+                case RECEIVING -> now.since(since) < discovery + Sync.longestExchange(config);
+            };
+        }
 
         /**
          * Returns whether the node is unlikely to lack members. In a small cluster, one answer names

@@ -35,6 +35,7 @@ final class Exchanges {
             node.sync.restart(now);
         }
         if (!(node.bootstrap instanceof Bootstrap.Loading loading)) {
+            node.sync.favor(node.betterDonors());
             node.sync.tick(Partner.PREFERRED_OR_RANDOM, now);
         } else if (now.hasReached(loading.seedsUntil()) || !node.probes.isSeedMissing()) {
             node.sync.tick(Partner.OLDEST, now);
@@ -54,6 +55,20 @@ final class Exchanges {
         }
         boolean hasChosenPartner = node.isSynchronized() || node.sync.isRunning();
         return hasChosenPartner && node.members.hasOutlivedAll(address);
+    }
+
+    /**
+     * Until the node is ready, abandons an exchange whose partner has restarted. The new run may be
+     * empty, and would then complete the exchange at once. Its responses count only after its answer,
+     * because it is unverified until then.
+     */
+    void abandonIfRestarted(Message answer) {
+        boolean isLoadingFromSender =
+                node.sync.isPartner(answer.address()) && !(node.bootstrap instanceof Bootstrap.Ready);
+        if (isLoadingFromSender && node.members.hasRestarted(answer)) {
+            node.sync.avoid(answer.address());
+            node.sync.restart(node.mono());
+        }
     }
 
     /** Handles a SYNC message from a verified sender, after its entries have been merged. */
@@ -95,6 +110,7 @@ final class Exchanges {
         } else {
             node.setSynchronized();
             node.sync.resumeQueue(node.mono());
+            node.loadedFrom(response.address());
         }
         if (node.clockRepair == ClockRepair.AWAITING_EXCHANGE
                 && !Wall.timestamp(response).isAfter(node.horizon())) {

@@ -1,6 +1,7 @@
 package mumbai.gossip.protocol;
 
 import java.util.ArrayList;
+import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -110,7 +111,7 @@ final class NodeState {
     /** Ends the initial sync, and reports that once (MGP1-SYN-007). */
     void setSynchronized() {
         if (!isSynchronized()) {
-            bootstrap = new Bootstrap.Discovering(mono(), mono());
+            bootstrap = new Bootstrap.Discovering(mono(), mono(), null);
             events.add(new Event.Synchronized());
         }
     }
@@ -118,15 +119,48 @@ final class NodeState {
     /** Records a sign that the member list was incomplete until now. */
     void foundMembers() {
         if (bootstrap instanceof Bootstrap.Discovering discovering) {
-            bootstrap = new Bootstrap.Discovering(discovering.since(), mono());
+            bootstrap = new Bootstrap.Discovering(discovering.since(), mono(), discovering.oldestDonor());
         }
     }
 
-    /** Makes a discovering node ready once it is unlikely to lack members. */
+    /** Records a completed exchange. */
+    void loadedFrom(String partner) {
+        if (bootstrap instanceof Bootstrap.Discovering discovering) {
+            bootstrap = discovering.loadedFrom(new Bootstrap.Donor(partner, members.headStart(partner)));
+        }
+    }
+
+    /**
+     * Returns the ALIVE members that are older than all donors, if those donors may have been loading.
+     * The oldest member comes first.
+     */
+    List<Member> betterDonors() {
+        Bootstrap.Donor donor =
+                bootstrap instanceof Bootstrap.Discovering discovering ? discovering.youngDonor(config) : null;
+        if (donor == null) {
+            return List.of();
+        }
+
+        // Each answer changes the estimate of a head start, so the donor could seem older than itself.
+        return members.alive(null).stream()
+                .filter(peer -> !peer.address.equals(donor.address()))
+                .filter(peer -> members.headStart(peer.address) > donor.headStart())
+                .sorted(Comparator.comparing(Member::started))
+                .toList();
+    }
+
+    /** Returns whether to wait for the exchange of MGP1-REC-014, or for the exchange that replaces it. */
+    private boolean awaitsEntries(Bootstrap.Discovering discovering) {
+        return discovering.mayWaitFor(sync.activity(mono()), config, mono())
+                && !betterDonors().isEmpty();
+    }
+
+    /** Makes a discovering node ready once it is unlikely to lack members or entries. */
     void updateReadiness() {
         if (bootstrap instanceof Bootstrap.Discovering discovering
                 && discovering.isDone(
-                        gossipInterval(), members.live().size(), probes.hasJoined(), this::isComplete, mono())) {
+                        gossipInterval(), members.live().size(), probes.hasJoined(), this::isComplete, mono())
+                && !awaitsEntries(discovering)) {
             bootstrap = new Bootstrap.Ready(discovering.since());
         }
     }

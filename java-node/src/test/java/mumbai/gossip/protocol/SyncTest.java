@@ -1,6 +1,8 @@
 package mumbai.gossip.protocol;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import java.util.List;
@@ -64,6 +66,22 @@ class SyncTest {
         assertEquals(B, tick(3_750));
         respond(B, "", false, 3_760);
         assertEquals(A, tick(4_250));
+    }
+
+    @Test
+    void theFirstFavoredMemberMovesToTheFrontOfTheQueue() {
+        respond(A, "", false, 10);
+        node.sync.prefer(A, new Mono(10));
+        node.sync.prefer(B, new Mono(10));
+        node.sync.favor(List.of(node.members.get(B), node.members.get(A)));
+        assertEquals(B, tick(750));
+    }
+
+    @Test
+    void anExchangeThatBringsEntriesIsAwaitedForTenMoreSyncIntervals() {
+        Bootstrap.Discovering discovering = new Bootstrap.Discovering(new Mono(0), new Mono(0), null);
+        assertTrue(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(129_999)));
+        assertFalse(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(130_000)));
     }
 
     @Test

@@ -1,0 +1,126 @@
+//! What a node holds when it becomes ready while its peers restart.
+
+use mumbai_gossip::protocol::Config;
+use mumbai_gossip::wire::{Message, Type};
+
+use crate::network::{Network, host};
+
+const OLDEST: usize = 0;
+const SECOND: usize = 1;
+const EMPTY_SEED: usize = 2;
+const READER: usize = 7;
+
+/// The two oldest nodes hold a key. The nodes from `EMPTY_SEED` to the reader never finish loading.
+fn cluster() -> Network {
+    let mut net = Network::new(1);
+    net.join(OLDEST, "oldest");
+    net.set(host(OLDEST), "key", 1);
+    net.run(1_000);
+    net.join(SECOND, "second");
+    net.run(110_000);
+
+    net.omits = Some(is_request_of_peer);
+    for n in EMPTY_SEED..READER {
+        net.join(n, &format!("empty-{n}"));
+        net.run(500);
+    }
+    net
+}
+
+fn is_request_of_peer(message: &Message) -> bool {
+    message.data.digests.is_some() && message.address != host(READER)
+}
+
+fn is_sync_from(message: &Message, senders: &[usize]) -> bool {
+    message.kind == Type::Sync && senders.iter().any(|sender| message.address == host(*sender))
+}
+
+fn make_oldest_ignore_sync(net: &mut Network) {
+    net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[OLDEST]));
+}
+
+fn synchronize_with(net: &mut Network, seed: usize) {
+    let mut config = Config::new("reader", host(READER));
+    config.seeds = vec![host(seed)];
+    net.start(config, 0);
+    net.until(5_000, |net| net.machine(host(READER)).is_synchronized());
+}
+
+/// Lets the reader sync with its seed, then find the oldest member, and then the second oldest.
+fn join_through_empty_seed(net: &mut Network) {
+    net.cut = |from, to| to == host(READER) && [OLDEST, SECOND].map(host).contains(&from);
+    synchronize_with(net, EMPTY_SEED);
+
+    net.cut = |from, to| to == host(READER) && from == host(SECOND);
+    net.until(5_000, |net| net.state(host(READER), host(OLDEST)).is_some());
+    net.cut = |_, _| false;
+}
+
+fn restart_oldest_during_its_exchange(net: &mut Network) {
+    net.run(1_200);
+    net.kill(host(OLDEST));
+    net.join(OLDEST, "oldest");
+    net.omits = Some(is_request_of_peer);
+}
+
+fn assert_ready_within(net: &mut Network, limit: u64) {
+    net.until(limit, |net| net.machine(host(READER)).is_loaded());
+}
+
+fn assert_ready_with_key_within(net: &mut Network, limit: u64) {
+    assert_ready_within(net, limit);
+    assert!(net.machine(host(READER)).get("key").is_some());
+}
+
+#[test]
+fn a_node_whose_seed_is_still_loading_waits_for_the_oldest_member() {
+    let mut net = cluster();
+    join_through_empty_seed(&mut net);
+    assert_ready_with_key_within(&mut net, 1_500);
+}
+
+#[test]
+fn a_node_with_an_established_seed_does_not_wait_for_the_oldest_member() {
+    let mut net = cluster();
+    make_oldest_ignore_sync(&mut net);
+    net.cut = |from, to| to == host(READER) && from == host(OLDEST);
+    synchronize_with(&mut net, SECOND);
+
+    net.cut = |_, _| false;
+    assert_ready_with_key_within(&mut net, 1_500);
+}
+
+#[test]
+fn a_partner_that_restarts_during_the_initial_sync_is_replaced() {
+    let mut net = cluster();
+    make_oldest_ignore_sync(&mut net);
+    net.join(READER, "reader");
+    restart_oldest_during_its_exchange(&mut net);
+    assert_ready_with_key_within(&mut net, 2_000);
+}
+
+#[test]
+fn an_oldest_member_that_restarts_is_replaced() {
+    let mut net = cluster();
+    make_oldest_ignore_sync(&mut net);
+    join_through_empty_seed(&mut net);
+    restart_oldest_during_its_exchange(&mut net);
+    assert_ready_with_key_within(&mut net, 2_000);
+}
+
+#[test]
+fn an_oldest_member_that_crashes_is_replaced() {
+    let mut net = cluster();
+    join_through_empty_seed(&mut net);
+    net.kill(host(OLDEST));
+    assert_ready_with_key_within(&mut net, 5_000);
+}
+
+#[test]
+fn older_members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals() {
+    let mut net = cluster();
+    net.omits =
+        Some(|message| is_request_of_peer(message) || is_sync_from(message, &[OLDEST, SECOND]));
+    join_through_empty_seed(&mut net);
+    assert_ready_within(&mut net, 30_000);
+}
