@@ -9,8 +9,9 @@ import support  # noqa: F401
 
 from mumbai_gossip._protocol.store import Store
 from mumbai_gossip._protocol.sync import Partner, Sync, fill_response
-from mumbai_gossip._time import Mono
+from mumbai_gossip._time import Mono, Wall
 from mumbai_gossip._wire.entry import Entry
+from mumbai_gossip._wire.message import MAX_TEXT, Message
 from mumbai_gossip.parameters import Parameters
 
 
@@ -22,6 +23,20 @@ class Requests(unittest.TestCase):
         sync.favor(["b", "a"])
         sync.tick(["a", "b"], Mono(500), Partner.PREFERRED_OR_RANDOM)
         self.assertEqual(sync.partner, "b")
+
+    def open_requests(self, max_text: int) -> int:
+        """Counts the requests that a node sends when 256 prefixes are waiting."""
+        sync = Sync(Parameters(), Random(1))
+        sync.tick(["a"], Mono(0), Partner.OLDEST)
+        for _ in range(2):
+            for prefix in sync.requests(Mono(0), max_text):
+                response = Message("SYNC", "a", "a", Wall(0), Wall(0), prefix=prefix, more="0123456789abcdef")
+                sync.receive(response, Mono(0), has_changes=False, skipped_future=False)
+        return len(sync.requests(Mono(0), max_text))
+
+    def test_more_requests_are_open_if_responses_are_small(self) -> None:
+        self.assertEqual(self.open_requests(1_400), 64)
+        self.assertEqual(self.open_requests(MAX_TEXT), 16)
 
 
 class Responses(unittest.TestCase):

@@ -610,9 +610,9 @@ fn a_batch_that_does_not_fit_into_the_time_uses_all_of_it_and_causes_a_warning()
     net.set(host(0), "before", 1);
     net.call(host(0), |machine, now| machine.stop(now, Duration::from_secs(2)));
     let began = net.now;
-    write(&mut net, "during", 4_000, 500);
+    write(&mut net, "during", 12_000, 500);
     assert!(warns_when_leaving(&mut net, 0) && net.now - began == 2_000);
-    assert!((1..3_500).contains(&lost(&mut net)));
+    assert!((1..11_500).contains(&lost(&mut net)));
 }
 
 #[test]

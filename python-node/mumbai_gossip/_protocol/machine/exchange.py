@@ -67,7 +67,7 @@ def abandon_if_restarted(node: State, answer: Message) -> None:
 def _send_sync_requests(node: State) -> None:
     partner = node.sync.partner
     if partner is not None and node.members.is_live(partner):
-        for prefix in node.sync.requests(node.now.mono):
+        for prefix in node.sync.requests(node.now.mono, node.outbox.max_text):
             node.witnesses.on_request(partner)
             send.send(node, partner, "SYNC", prefix=prefix, digests=node.store.digests(prefix))
 

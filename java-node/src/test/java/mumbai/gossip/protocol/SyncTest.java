@@ -7,8 +7,10 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import java.util.List;
 import java.util.Map;
+import mumbai.gossip.config.Plain;
 import mumbai.gossip.protocol.Sync.Partner;
 import mumbai.gossip.protocol.Sync.Progress;
+import mumbai.gossip.wire.Keyring;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Message.Type;
@@ -82,6 +84,31 @@ class SyncTest {
         Bootstrap.Discovering discovering = new Bootstrap.Discovering(new Mono(0), new Mono(0), null);
         assertTrue(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(129_999)));
         assertFalse(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(130_000)));
+    }
+
+    /** Counts the requests that a node repeats when many prefixes are waiting. */
+    private int openRequests(Keyring keyring) {
+        Config keyed =
+                new Config("me", config.address(), "", config.metadata(), List.of(), false, keyring, 1, Map.of());
+        NodeState loader = new NodeState(keyed, node.now(), Wall.EPOCH, false, Map.of());
+        Body pong = Body.pong("p", config.metadata(), null, null);
+        loader.members.answered(message(A, Type.PONG, pong), node.now(), node.now());
+
+        loader.sync.tick(Partner.OLDEST, new Mono(0));
+        for (String prefix : List.of("", "0", "1", "2", "3", "4")) {
+            Body response = Body.syncResponse(prefix, List.of(), "0123456789abcdef");
+            loader.sync.receive(message(A, Type.SYNC, response), false, false, new Mono(0));
+        }
+
+        loader.outbox.take();
+        loader.sync.tick(Partner.OLDEST, new Mono(500));
+        return loader.outbox.take().size();
+    }
+
+    @Test
+    void moreRequestsAreOpenIfResponsesAreSmall() {
+        assertEquals(64, openRequests(new Keyring(Keyring.generate(), Plain.REFUSE)));
+        assertEquals(16, openRequests(null));
     }
 
     @Test
