@@ -58,7 +58,8 @@ fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
                 let wrong_digest = match &hashed {
                     Some(text) if *text == canonical => None,
                     Some(text) => Some(format!("{}, because the node hashed {text}", digest(text))),
-                    // A node may return all entries, whatever the digests in the request.
+                    // A node that ignores the digests in a request does not show what it hashes.
+                    // Other cases report its extra entries.
                     None if !compares_digests => None,
                     None => observe_digest(harness, &key, &sent).or(Some("another digest".into())),
                 };

@@ -91,8 +91,8 @@ struct Run<'a> {
     origins: BTreeMap<String, Option<LoggedDatagram>>,
     /// The canonical form of each entry that was new.
     new_entries: BTreeSet<String>,
-    /// Whether the node has left an entry out of a response because the digests were equal. A node
-    /// may return all entries whatever the digests, and a peer then cannot see its digests.
+    /// Whether the node has left an entry out of a response because the digests were equal. A peer
+    /// cannot see the digests of a node that never does so, and other cases report that bug.
     compares_digests: bool,
 }
 
