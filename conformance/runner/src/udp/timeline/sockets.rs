@@ -67,7 +67,7 @@ pub(super) fn with_node<T>(
         sockets.bind(*address).map_err(no_socket)?;
     }
     let barrier = sockets.bind((LOCALHOST, 0).into()).map_err(no_socket)?;
-    let observer = sockets.bind((OBSERVER_HOST, 0).into()).map_err(no_socket).ok();
+    let observer = sockets.bind((observer_host(), 0).into()).map_err(no_socket)?;
     let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer)?;
     let settings = NodeSettings { readiness_address: Some(barrier_address(barrier)), ..settings };
     let process = Arc::clone(&sockets.process);
@@ -98,6 +98,11 @@ pub(super) fn with_node<T>(
             Err(error) => Err(not_started(error, &vector.data)),
         }
     })
+}
+
+/// On a system with one loopback address, such as macOS, the observer shares the peers' host.
+fn observer_host() -> IpAddr {
+    if can_send_from(OBSERVER_HOST).unwrap_or(false) { OBSERVER_HOST } else { LOCALHOST }
 }
 
 /// A node that has sent a datagram has accepted its settings, so it must keep running and answer.

@@ -180,7 +180,7 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
     let moved = BTreeMap::from_iter(vector.data.addresses().into_iter().map(|it| (it, it)));
     let [barrier, observer] =
         ["127.0.0.1:50000", "127.0.0.253:50000"].map(|it| it.parse().unwrap());
-    let (layout, script, settings) = Layout::new(vector, &moved, barrier, Some(observer)).unwrap();
+    let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer).unwrap();
     let mut config = json!({"nodeId": "iut", "host": "127.0.0.1", "port": 9000, "randomSeed": seed, "seeds": settings.seeds});
     config.as_object_mut().unwrap().extend(script.parse().unwrap().timeline.config);
     // A process takes a while from reading its clock to sending, and the suite to notice the process.
