@@ -87,6 +87,7 @@ pub(super) fn play(
         first_read: options.first_step,
         untimed_steps: script.untimed_steps(),
         postponed: 0,
+        hidden_wait: 0,
         drift: 0,
         last_input: 0,
         checked: (0, 0),
@@ -163,6 +164,8 @@ struct Player<'a> {
     untimed_steps: usize,
     /// How long the steps with `within` have waited.
     postponed: u64,
+    /// How much longer those steps might have waited if a peer could see all that they expect.
+    hidden_wait: u64,
     /// The most that an input has been behind its time, because earlier inputs had to settle.
     drift: u64,
     /// The time of the last input.
@@ -239,7 +242,7 @@ impl Player<'_> {
 
     /// How long after its time an expectation may hold.
     fn slack_after(&self) -> u64 {
-        SLACK + self.drift
+        SLACK + self.drift + self.hidden_wait
     }
 
     fn requirement_of(&self, step: usize) -> &str {
@@ -302,6 +305,10 @@ impl Player<'_> {
         }
         if index + 1 == vector.waits.len() {
             self.watch_dead_members(expect);
+        } else if !is_wholly_visible(expect, self.stage.layout.has_legacy_members) {
+            // The later steps count from an event that may be still to come, such as the removal
+            // of a DEAD member. Postponing them instead would fail a punctual node.
+            self.hidden_wait += within - waited;
         }
         Ok(())
     }

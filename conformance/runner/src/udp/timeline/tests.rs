@@ -254,6 +254,38 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
     assert!(2 * measured > all, "only {measured} of {all} timelines were on time with delays");
 }
 
+/// Plays a timeline that counts from a member's removal, on a node with other retention times than
+/// the expected 2,000 and 4,000 ms. Returns a result for each phase of the node's probes.
+fn play_with_retention(dead: u64, remembered: u64) -> [Result<(), CaseError>; 4] {
+    let id = "MGP1-LIV-016/remembered-retention";
+    let mut vector = playable().into_iter().find(|it| it.id == id).unwrap();
+    vector.data.json["config"]["deadRetention"] = json!(dead);
+    vector.data.json["config"]["rememberedRetention"] = json!(remembered);
+
+    std::array::from_fn(|_| {
+        for step in vector.data.json["steps"].as_array_mut().unwrap() {
+            step["at"] = json!(step["at"].as_u64().unwrap() + 250);
+        }
+        play(&vector, NO_DELAY, Fault::None, PlayOptions::default()).result
+    })
+}
+
+#[test]
+fn later_steps_allow_for_a_late_removal_that_no_peer_can_see() {
+    for result in play_with_retention(2_250, 4_250) {
+        result.unwrap();
+    }
+}
+
+#[test]
+fn a_hidden_removal_does_not_excuse_a_wrong_retention() {
+    for remembered in [2_000, 6_000] {
+        for result in play_with_retention(2_000, remembered) {
+            assert!(matches!(result, Err(CaseError::Violated(_))), "{remembered}: {result:?}");
+        }
+    }
+}
+
 #[test]
 fn a_node_that_hangs_fails_instead_of_counting_as_late() {
     let vector = playable().into_iter().find(|it| it.id == "MGP1-LIV-008/suspect").unwrap();
