@@ -100,6 +100,14 @@ fn check_vector(
         expect("MGP1-LEG-003", &format!("for the key {key:?} the entry {}", json!(wanted)))
             .that(is_right(&held), json!(held).to_string())?;
     }
+
+    // No vector has a valid entry for a key that another vector skips.
+    let skipped = input.expect["skipped"].as_array().into_iter().flatten();
+    for key in skipped.filter_map(|item| item["name"].as_str()) {
+        let converted = member.fetch_entry(key)?.filter(|held| held["sourceNode"] == "v0");
+        expect("MGP1-LEG-003", &format!("the invalid entry {key:?} to be skipped"))
+            .none(converted, |held| held.to_string())?;
+    }
     Ok(())
 }
 
