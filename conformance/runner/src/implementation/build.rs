@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::implementation::cargo;
+use crate::implementation::command::excerpt::Excerpt;
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::Values;
 use crate::implementation::command::{CommandLine, show, spawn};
@@ -128,8 +129,8 @@ pub(super) fn run(command: &mut Command, what: &str) -> Result<(), BuildError> {
 
 /// Describes a failed build with the end of its output.
 fn failure(what: &str, status: String, output: &str) -> BuildError {
-    let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
-    let tail = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
+    let lines = output.lines().filter(|line| !line.trim().is_empty());
+    let tail = Excerpt::of(lines).with_last(SHOWN_LINES).lines().join("\n");
     BuildError::Failed { what: what.to_owned(), status, tail }
 }
 

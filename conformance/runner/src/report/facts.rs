@@ -3,6 +3,7 @@
 
 use super::{adapter, datagram, shorten};
 use crate::implementation::cargo;
+use crate::implementation::command::excerpt::Excerpt;
 use crate::implementation::command::quote;
 use crate::interop::ClusterEvidence;
 use crate::run::{Coverage, Outcome};
@@ -191,8 +192,8 @@ fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
     let count =
         depth.pick(if outcome.has_crashed { [3, 10, usize::MAX] } else { [0, 4, usize::MAX] });
     let end = |log: &str| {
-        let end = last(&Vec::from_iter(log.lines()), count).join("\n");
-        clip(&end, count, depth.pick([150, 400, usize::MAX]))
+        let end = Excerpt::of(log.lines()).with_last(count).lines().join("\n");
+        clip(&end, usize::MAX, depth.pick([150, 400, usize::MAX]))
     };
     let mut facts = Vec::from_iter(outcome.log.as_deref().map(|log| ("node log", end(log))));
     for log in outcome.cluster.iter().flat_map(|cluster| &cluster.logs).filter(|_| count > 0) {
@@ -233,5 +234,22 @@ pub(super) fn program() -> String {
             quote(&workspace.join("Cargo.toml").display().to_string())
         ),
         _ => "cargo run -p conformance --".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fact(outcome: &Outcome, wanted: &str) -> Option<String> {
+        let mut facts = of(outcome, 1, Depth::Normal).into_iter();
+        facts.find(|(label, _)| *label == wanted).map(|(_, text)| text)
+    }
+
+    #[test]
+    fn the_node_log_has_the_error_above_its_last_frames() {
+        let log = Some("boom\n 1\n 2\n 3\n 4\n 5\n 6\n 7".to_owned());
+        let outcome = Outcome { log, ..Verdict::fail("MGP1-LIV-001", "x", "y").into() };
+        assert_eq!(fact(&outcome, "node log").unwrap(), "boom\n 1\n…\n 4\n 5\n 6\n 7");
     }
 }

@@ -1,6 +1,7 @@
 //! The user's commands, with placeholders. The suite runs them without a shell.
 
 mod diagnosis;
+pub(crate) mod excerpt;
 pub mod process_group;
 mod process_table;
 pub(crate) mod reach;

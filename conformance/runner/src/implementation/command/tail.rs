@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use super::excerpt::Excerpt;
 use crate::implementation::shortage;
 use crate::lock;
 use crate::oracle::sealed::without_keys;
@@ -25,6 +26,8 @@ const LAST_LINES: usize = 5;
 const BURST: Duration = Duration::from_millis(50);
 /// How many lines explain a crash: those from the start of that burst, and the last lines.
 const CRASH_LINES: (usize, usize) = (5, 9);
+/// How many messages explain a crash, because routine lines can fill the start of that burst.
+const CRASH_MESSAGES: usize = 4;
 /// Standard error does not explain a crash if standard output has gone on for this long after it.
 const STALE_ERRORS: Duration = Duration::from_secs(1);
 const LINE_BYTES: usize = 400;
@@ -70,29 +73,37 @@ impl KeptLines {
         self.lines.back().or(self.first.last()).map(|(at, _)| *at)
     }
 
+    fn all(&self) -> impl Iterator<Item = &(Instant, String)> {
+        self.first.iter().chain(&self.lines)
+    }
+
+    fn excerpt(&self) -> Excerpt<'_> {
+        Excerpt::of(self.all().map(|(_, line)| line.as_str()))
+    }
+
     /// Some runtimes write an error below its stack trace, and some above it, so both ends stay.
     fn last_burst(&self) -> Option<String> {
-        let (all, last) = (Vec::from_iter(self.first.iter().chain(&self.lines)), self.last_time()?);
-        let end = all.len().saturating_sub(CRASH_LINES.1);
-        let start = all.partition_point(|(at, _)| *at + BURST < last).min(end);
-        let lines = Vec::from_iter(all.iter().map(|(_, line)| line.as_str()));
-        let gap = (start + CRASH_LINES.0).min(end);
-        let ellipsis = (gap < end).then_some("…");
-        Some([&lines[start..gap], ellipsis.as_slice(), &lines[end..]].concat().join("\n"))
+        let last = self.last_time()?;
+        let start = self.all().take_while(|(at, _)| *at + BURST < last).count();
+        let end = self.all().count();
+
+        let excerpt = self
+            .excerpt()
+            .with_lines(start..start + CRASH_LINES.0)
+            .with_lines(end.saturating_sub(CRASH_LINES.1)..end)
+            .with_messages_before(end, CRASH_MESSAGES);
+        Some(excerpt.lines().join("\n"))
     }
 
     /// The first lines, those around `moment` and the last `count`, with `…` for each gap.
     fn lines(&self, count: usize, moment: Option<Instant>) -> Vec<String> {
-        let place = moment.map(|moment| self.lines.partition_point(|(at, _)| *at < moment));
-        let around =
-            place.map_or(0..0, |it| it.saturating_sub(AROUND_MOMENT.0)..it + AROUND_MOMENT.1);
-        let is_shown = |index: usize| around.contains(&index) || index + count >= self.lines.len();
-        let rest =
-            self.lines.iter().enumerate().filter_map(|(index, (_, line))| match is_shown(index) {
-                true => Some(line.clone()),
-                false => is_shown(index + 1).then(|| "…".to_owned()),
-            });
-        self.first.iter().map(|(_, line)| line.clone()).chain(rest).collect()
+        let mut excerpt = self.excerpt().with_lines(0..FIRST_LINES).with_last(count);
+        if let Some(moment) = moment {
+            let place = self.all().take_while(|(at, _)| *at < moment).count();
+            let (before, after) = AROUND_MOMENT;
+            excerpt = excerpt.with_last_before(place, before).with_lines(place..place + after);
+        }
+        excerpt.lines().into_iter().map(str::to_owned).collect()
     }
 }
 
@@ -262,5 +273,18 @@ mod tests {
             tail.describe("output"),
             "output:\n  0\n  1\n  2\n  …\n  95\n  96\n  97\n  98\n  99"
         );
+    }
+
+    #[test]
+    fn every_excerpt_has_the_error_above_a_long_stack_trace() {
+        let tail = Tail::default();
+        (0..20).for_each(|_| tail.push("routine".to_owned()));
+        tail.push("boom".to_owned());
+        (0..100).for_each(|_| tail.push("\tat Node.run".to_owned()));
+
+        assert!(tail.describe("output").contains("boom"));
+        assert!(tail.text().contains("boom"));
+        assert!(crash_message(&Tail::default(), &tail).unwrap().contains("boom"));
+        assert!(tail.take().unwrap().contains("boom"));
     }
 }
