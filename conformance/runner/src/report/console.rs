@@ -208,7 +208,7 @@ impl Layout {
         }
         let wanted = [
             "adapter", "rule", "problem", "missing", "error", "at fault", "expected", "actual",
-            "replay",
+            "cause", "replay",
         ];
         let mut facts = facts::of(first, seed, Depth::Normal);
         let mut labels = BTreeSet::new();

@@ -35,7 +35,7 @@ impl Depth {
 pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     let mut facts = match &outcome.verdict {
         Verdict::Pass => Vec::new(),
-        Verdict::Fail(violation) => of_violation(violation, until_crash(outcome, depth), depth),
+        Verdict::Fail(violation) => of_violation(violation, outcome, depth),
         Verdict::ClusterFailed(summary) => vec![("problem", summary.clone())],
         Verdict::Inconclusive(gap) => {
             vec![
@@ -117,7 +117,8 @@ fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
     }
 }
 
-fn of_violation(violation: &Violation, transcript: &[LoggedDatagram], depth: Depth) -> Vec<Fact> {
+fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+    let transcript = until_crash(outcome, depth);
     let Violation { requirement, expected, actual, steps, evidence, .. } = violation;
     let datagrams = match &evidence[..] {
         // In a cluster, the last datagrams are usually idle heartbeats, and the steps explain more.
@@ -130,9 +131,17 @@ fn of_violation(violation: &Violation, transcript: &[LoggedDatagram], depth: Dep
         ("rule", format!("{requirement} {}", requirement.requirement().sentence)),
         ("expected", expected.clone()),
         ("actual", actual.clone()),
+        ("cause", possible_cause(violation, outcome).unwrap_or_default()),
         ("steps", abridge(steps, depth.pick([0, 30, usize::MAX]))),
         ("datagrams", lines_of(datagrams)),
     ]
+}
+
+/// Names the bug that a vector detects, unless a crash or another rule has failed the vector.
+fn possible_cause(violation: &Violation, outcome: &Outcome) -> Option<String> {
+    let fault = outcome.vector_fault.as_ref()?;
+    let is_own_rule = violation.requirement == outcome.requirements.first()?.as_str();
+    (is_own_rule && !outcome.has_crashed).then(|| format!("possibly a node that {fault}"))
 }
 
 /// Returns at most `count` lines. The first step stays, because it says how the nodes started.
@@ -240,6 +249,8 @@ pub(super) fn program() -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::implementation::Implementation;
+    use crate::{cases, run};
 
     fn fact(outcome: &Outcome, wanted: &str) -> Option<String> {
         let mut facts = of(outcome, 1, Depth::Normal).into_iter();
@@ -251,5 +262,22 @@ mod tests {
         let log = Some("boom\n 1\n 2\n 3\n 4\n 5\n 6\n 7".to_owned());
         let outcome = Outcome { log, ..Verdict::fail("MGP1-LIV-001", "x", "y").into() };
         assert_eq!(fact(&outcome, "node log").unwrap(), "boom\n 1\n…\n 4\n 5\n 6\n 7");
+    }
+
+    #[test]
+    fn only_a_vector_that_fails_its_own_rule_names_a_possible_cause() {
+        let suite = cases::quick(1);
+        let node = Implementation::named("node", String::new());
+        let cause = |id: &str, rule: &'static str| {
+            let case = suite.iter().find(|case| case.id == id).unwrap();
+            let outcome = run::run_case(&node, case, || Verdict::fail(rule, "x", "y"));
+            assert!(outcome.is_problem(), "{id}");
+            fact(&outcome, "cause")
+        };
+
+        let named = cause("MGP1-SYN-003/string-forms", "MGP1-SYN-003").unwrap();
+        assert!(named.starts_with("possibly a node that "), "{named}");
+        assert_eq!(cause("MGP1-SYN-003/string-forms", "MGP1-LIV-001"), None);
+        assert_eq!(cause("MGP1-JSN-004/datagrams", "MGP1-JSN-004"), None);
     }
 }

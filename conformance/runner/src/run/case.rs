@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use super::known_failures::apply_known_failures;
 use super::outcome::{Omission, Outcome};
-use crate::cases::Case;
+use crate::cases::{Case, Procedure, UdpTimeline};
 use crate::implementation::Implementation;
 use crate::spec::requirements;
 use crate::verdict::Verdict;
@@ -52,6 +52,7 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut run: Ou
         implementation: implementation.name.clone(),
         arguments: implementation.arguments.clone(),
         case: case.id.clone(),
+        vector_fault: vector_fault(case),
         needs: case.needs,
         level: case.level,
         requirements: case.requirements.clone(),
@@ -61,6 +62,17 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut run: Ou
     outcome.note_shortfall();
     apply_known_failures(&mut outcome, &implementation.known_failures);
     outcome
+}
+
+/// Returns the bug that a vector detects. A broader case can fail for too many other reasons.
+fn vector_fault(case: &Case) -> Option<String> {
+    let is_telling = match &case.procedure {
+        Procedure::Adapter(_) => case.is_golden_vector,
+        Procedure::Timeline(UdpTimeline(vector)) => vector.data.is_wholly_visible(),
+        // A case that sends vectors over UDP already names the bug in its violation.
+        Procedure::Wire(_) => false,
+    };
+    is_telling.then(|| case.fault.clone())
 }
 
 /// Returns whether a test case applies to an implementation that claims these profiles.
@@ -88,7 +100,7 @@ pub(super) fn needs_profile(case: &Case, profile: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cases::{Needs, Procedure};
+    use crate::cases::Needs;
     use crate::implementation::KnownFailure;
     use crate::run::outcome::status::OutcomeStatus;
 

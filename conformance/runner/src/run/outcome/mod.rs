@@ -39,6 +39,8 @@ pub struct Outcome {
     pub needs: Needs,
     /// The id of the test case.
     pub case: String,
+    /// The bug that the test case detects, if the case checks one whole vector.
+    pub vector_fault: Option<String>,
     /// How much the test case relies on behavior that other cases test.
     pub level: Level,
     /// The ids of the requirements that the test case lists.
@@ -157,6 +159,7 @@ impl Outcome {
             implementation: implementation.to_owned(),
             needs,
             case: String::new(),
+            vector_fault: None,
             level: Level::Behaviour,
             requirements: Vec::new(),
             checked: CheckedRequirements::default(),
