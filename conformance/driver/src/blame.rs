@@ -52,14 +52,15 @@ fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Viol
             ))
         })?;
     // A report shows only the beginning of a datagram, which need not have the invalid part.
+    // That part comes last here, because a report also cuts long lines.
     let value = short(&value);
     let (expected, actual) = match key {
         Some(key) => (
-            format!("the received entry {key:?}: {value} to be skipped with {reason}"),
+            format!("the received entry to be skipped with {reason}: {key:?}: {value}"),
             "the node stored it and passed it on",
         ),
         None => (
-            format!("a request with the invalid value {value} to be rejected with {reason}"),
+            format!("a request to be rejected with {reason}, because it has the value {value}"),
             "a reply that repeats this value",
         ),
     };
@@ -129,6 +130,7 @@ mod tests {
         let data = |time| json!({"localData": {"k": entry(json!(1), time, "p1\n")}});
         let blamed = blamed("GOSSIP", data(7), data(8));
         assert_eq!(blamed.requirement, "MGP1-STO-002");
+        assert!(blamed.expected.starts_with("the received entry to be skipped"));
         assert!(blamed.expected.contains(r#""sourceNode":"p1\n""#), "{}", blamed.expected);
     }
 
@@ -136,5 +138,6 @@ mod tests {
     fn a_node_that_repeats_an_invalid_prefix_is_blamed_for_accepting_it() {
         let blamed = blamed("SYNC", json!({"prefix": "a\n"}), json!({"prefix": "A"}));
         assert_eq!(blamed.requirement, "MGP1-MSG-001");
+        assert!(blamed.expected.starts_with("a request to be rejected"));
     }
 }
