@@ -8,6 +8,7 @@ use etcetera::BaseStrategy as _;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use crate::cases::OVER_UDP;
 use crate::files;
 use crate::implementation::{Implementation, Shutdown};
 use crate::run::{History, Omission, Outcome, OutcomeStatus, Results};
@@ -21,9 +22,17 @@ pub(super) struct Patterns {
 
 impl Patterns {
     /// Returns whether these patterns are sure to select every case that `other` selects.
-    pub(super) fn include(&self, other: &Self) -> bool {
+    fn include(&self, other: &Self) -> bool {
         let names_all = !other.cases.is_empty() && self.cases.is_superset(&other.cases);
         (self.cases.is_empty() || names_all) && self.skipped.is_subset(&other.skipped)
+    }
+
+    /// Works like [`Self::include`] for the cases on which a failure can depend. No failure depends
+    /// on a timeline over UDP, because each timeline has its own node.
+    pub(super) fn include_possible_causes(&self, other: &Self) -> bool {
+        let mut with_timelines = self.clone();
+        with_timelines.skipped.retain(|pattern| !pattern.ends_with(OVER_UDP));
+        with_timelines.include(other)
     }
 }
 
@@ -99,13 +108,13 @@ impl LastFailures {
             if failure.seed != results.seed || failure.needs_graceful_stop && !is_graceful {
                 return false;
             }
-            let has_run_same_cases =
-                has_run_selection && extent.selection.include(&failure.selection);
+            let has_run_causes =
+                has_run_selection && extent.selection.include_possible_causes(&failure.selection);
             match outcomes.get(id) {
                 Some(outcome) if is_failure(outcome) || is_missed(outcome) => false,
-                Some(_) => failure.repeats == Repeats::Alone || has_run_same_cases,
+                Some(_) => failure.repeats == Repeats::Alone || has_run_causes,
                 // The case no longer exists, or no longer applies.
-                None => has_run_same_cases,
+                None => has_run_selection && extent.selection.include(&failure.selection),
             }
         };
         self.failures.retain(|id, failure| !is_refuted(id, failure));
@@ -227,5 +236,20 @@ mod tests {
     fn a_record_with_a_single_seed_still_opens() {
         let failures = LastFailures::parse(r#"{"seed":7,"cases":["a"]}"#).unwrap().failures;
         assert_eq!((failures["a"].seed, failures["a"].repeats), (7, Repeats::Unknown));
+    }
+
+    #[test]
+    fn a_run_without_timelines_clears_the_failures_that_pass_and_keeps_those_that_it_skips() {
+        let pass = || Some(Verdict::Pass.into());
+        let skipping = |pattern: &str| {
+            let mut extent = whole();
+            extent.selection.skipped.insert(pattern.to_owned());
+            extent
+        };
+
+        assert!(is_forgotten(&History::None, pass(), 7, &skipping("*/over-udp")));
+        assert!(is_forgotten(&History::None, pass(), 7, &skipping("MGP1-LIV-*/over-udp")));
+        assert!(!is_forgotten(&History::None, pass(), 7, &skipping("*/datagrams")));
+        assert!(!is_forgotten(&History::None, None, 7, &skipping("*/over-udp")));
     }
 }

@@ -193,7 +193,9 @@ impl Selection {
         self.needs_graceful_stop = failures.iter().any(|(_, it)| it.needs_graceful_stop);
         let selection = self.cases.extent().selection;
         for (id, failure) in &failures {
-            if failure.repeats != Repeats::Alone && !selection.include(&failure.selection) {
+            if failure.repeats != Repeats::Alone
+                && !selection.include_possible_causes(&failure.selection)
+            {
                 warn(&format!(
                     "{id} may fail only after other cases, which this selection may leave out; run \
                      --failed without --case and --skip to check it"
