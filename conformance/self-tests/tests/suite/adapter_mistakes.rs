@@ -47,6 +47,19 @@ fn smoke_only_warns_even_if_the_diagnosis_crashes_a_python_adapter() {
 }
 
 #[test]
+fn smoke_warns_about_a_python_adapter_only_if_its_output_is_not_utf_8() {
+    for (encoding, is_wrong) in [("utf-8", false), ("ascii", true), ("latin-1", true)] {
+        let change = format!(
+            "sys.stdout.reconfigure(encoding='{encoding}', errors='replace')\n\
+             import functools\n\
+             json.dumps = functools.partial(json.dumps, ensure_ascii=False)"
+        );
+        let output = suite(&change, &["smoke"], 0);
+        assert_eq!(output.contains("a response is in UTF-8"), is_wrong, "{encoding}: {output}");
+    }
+}
+
+#[test]
 fn run_names_the_field_that_a_python_adapter_omits_above_the_failure_and_first_in_it() {
     let change = "ok.get('outcome', {}).pop('skipped', None)";
     let output = suite(change, &["run", "--case", "MGP1-STO-007/future-edge"], 1);

@@ -149,6 +149,14 @@ pub(super) const VALUES: Rule = Rule {
     section: "state",
 };
 
+pub(super) const ENCODING: Rule = Rule {
+    statement: "a response is in UTF-8",
+    usual_cause: "standard output uses the locale's encoding, as Java's `System.out` does; write UTF-8 \
+                  bytes, or `\\u` escapes",
+    node_bug: Some("changes characters outside ASCII (MGP1-JSN-001)"),
+    section: "stdio",
+};
+
 pub(super) const INPUT: Rule = Rule {
     statement: "every field of a request reaches the node, including each parameter of chapter 11 in \
                 `config`",
