@@ -285,20 +285,53 @@ impl Selection {
         basic.chain(selected().filter(|case| !is_basic(case))).collect()
     }
 
-    /// Returns a hint for each implementation that claims the profile of no selected test case.
+    /// Returns a hint for each implementation to whose profiles no selected test case applies.
     fn unclaimed(&self, suite: &[Case], results: &Results) -> Vec<NotRun> {
-        let selected = || suite.iter().filter(|case| self.selects(case));
-        let first = selected().find_map(|case| requirements::find(case.requirements.first()?));
-        let Some(first) = first else { return Vec::new() };
-        let why = format!(
-            "no selected case belongs to a claimed profile; add {} to --profile or to the \
-             implementation file",
-            first.profile
-        );
-        let claims = results.claims.iter();
-        claims
-            .filter(|claim| !selected().any(|case| run::applies(case, &claim.profiles)))
-            .map(|claim| NotRun::by_choice(&claim.implementation, Part::Profile, why.clone()))
-            .collect()
+        let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
+        let hints = results.claims.iter().filter_map(|claim| {
+            let hint = profile_hint(&selected, &claim.profiles)?;
+            let why = format!("no selected case applies to the claimed profiles; {hint}");
+            Some(NotRun::by_choice(&claim.implementation, Part::Profile, why))
+        });
+        hints.collect()
+    }
+}
+
+/// If none of these cases applies, names the fewest further profiles that one of them needs.
+fn profile_hint(cases: &[&Case], claimed: &[String]) -> Option<String> {
+    if cases.iter().any(|case| case.applies_to(claimed)) {
+        return None;
+    }
+
+    let choices = cases.iter().map(|case| missing_profiles(case, claimed));
+    let Some(missing) = choices.filter(|missing| !missing.is_empty()).min_by_key(Vec::len) else {
+        // A claimed profile replaces the requirement of each case.
+        return cases.first()?.reason_not_to_apply(claimed);
+    };
+    Some(format!("add {} to --profile or to the implementation file", missing.join(" and ")))
+}
+
+fn missing_profiles(case: &Case, claimed: &[String]) -> Vec<&'static str> {
+    let requirement = case.requirements.first().and_then(|id| requirements::find(id));
+    let mut needed = BTreeSet::from_iter(case.profiles.iter().copied());
+    needed.extend(requirement.map(|requirement| requirement.profile.as_str()));
+    needed.into_iter().filter(|profile| !claimed.iter().any(|name| name == profile)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_hint_names_exactly_the_profiles_that_a_case_lacks() {
+        let case =
+            cases::declare("MGP1-LEG-001/x", "").needs_profile("sealed").over_udp(|_| Ok(()));
+        let hint = |claimed: &str| {
+            profile_hint(&[&case], &Vec::from_iter(claimed.split(',').map(str::to_owned)))
+        };
+
+        assert!(hint("core").unwrap().starts_with("add legacy and sealed to"));
+        assert!(hint("core,legacy").unwrap().starts_with("add sealed to"));
+        assert_eq!(hint("core,legacy,sealed"), None);
     }
 }
