@@ -130,7 +130,11 @@ pub fn not_offered(command: &CommandLine, settings: &NodeSettings) -> Option<Str
     let missing = needed.find(|name| !command.has(name)).or_else(|| {
         let wanted =
             settings.exact_timing.map_or(settings.gossip_interval_ms, |it| it.gossip_interval);
-        timing(command, settings).too_short_for(wanted)
+        match timing(command, settings).too_short_for(wanted)? {
+            // A shortened `failureTimeout` is below the default `suspectTimeout`.
+            name @ "failure_timeout_ms" if command.has(name) => Some("suspect_timeout_ms"),
+            name => Some(name),
+        }
     })?;
     Some(format!("the command has no {{{missing}}}"))
 }
@@ -290,5 +294,21 @@ mod tests {
         let command = CommandLine::parse("n {id} {port} {seed}").unwrap();
         let line = not_offered(&command, &settings()).unwrap();
         assert!(line.contains("{set}"), "{line}");
+    }
+
+    #[test]
+    fn no_set_of_timing_placeholders_is_asked_for_one_that_it_has() {
+        let all = times(Timing::scaled(1_000)).map(|(name, _)| format!("{{{name}}}"));
+        for subset in 0..1 << all.len() {
+            let indexes = (0..all.len()).filter(|index| subset & (1 << index) != 0);
+            let present = Vec::from_iter(indexes.map(|index| all[index].as_str()));
+            let command = CommandLine::parse(&format!("n {}", present.join(" "))).unwrap();
+
+            for gossip_interval_ms in [100, 2_000, 20_000] {
+                let settings = NodeSettings { gossip_interval_ms, ..NodeSettings::default() };
+                let reason = not_offered(&command, &settings).unwrap_or_default();
+                assert!(!present.iter().any(|name| reason.contains(name)), "{present:?}: {reason}");
+            }
+        }
     }
 }
