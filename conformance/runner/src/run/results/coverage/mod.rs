@@ -97,7 +97,7 @@ impl Coverage {
             all.rest = Some(wording::command_for(&unplayed, &implementation.arguments));
         }
         let retried = outcomes.iter().filter(|it| it.retry.is_some()).count();
-        all.summary = all.sum_up(results, retried);
+        all.summary = all.sum_up(&implementation.transport, results, retried);
         all
     }
 

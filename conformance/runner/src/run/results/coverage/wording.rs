@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Coverage;
 use crate::cases::OVER_UDP;
+use crate::implementation::Transport;
 use crate::implementation::command::quote;
 use crate::run::results::Results;
 use crate::run::results::counts::StatusCounts;
@@ -15,8 +16,13 @@ const MAX_PATTERNS: usize = 4;
 
 impl Coverage {
     /// Says in one sentence where the implementation stands, after this many passes on a retry.
-    pub(super) fn sum_up(&self, results: &Results, retried: usize) -> String {
-        let mut sentence = format!("{} {}", self.implementation, self.standing(results));
+    pub(super) fn sum_up(
+        &self,
+        transport: &Transport,
+        results: &Results,
+        retried: usize,
+    ) -> String {
+        let mut sentence = format!("{} {}", self.implementation, self.standing(transport, results));
         if retried > 1 {
             sentence += &format!(
                 "; {retried} test cases passed only after a retry, which can mean a race in the node \
@@ -48,7 +54,7 @@ impl Coverage {
     }
 
     /// Returns the summary without its subject.
-    fn standing(&self, results: &Results) -> String {
+    fn standing(&self, transport: &Transport, results: &Results) -> String {
         let StatusCounts { pass, fail, warning, inconclusive, error, known, skipped } = self.counts;
         let cases = |count| counted(count, "test case");
         let mut verdicts =
@@ -67,7 +73,9 @@ impl Coverage {
         } else if has_verdict && verdicts.all(|it| it.verdict == Conformance::Conformant) {
             "conforms to every profile that it claims".to_owned()
         } else if results.is_selection || !has_verdict {
-            format!("passed {}", counted(pass, "selected test case"))
+            let selected = if results.is_selection { "selected " } else { "" };
+            let kind = if *transport == Transport::Mixed { "mixed-language " } else { "" };
+            format!("passed {}", counted(pass, &format!("{selected}{kind}test case")))
         } else {
             let how = match (skipped, self.need_adapter, self.need_node) {
                 (1.., 1.., _) => " over UDP with this command",
@@ -121,5 +129,16 @@ mod tests {
         assert_eq!(of(9, name), "MGP1-LIV-008/*/over-udp");
         assert_eq!(of(9, |it| format!("MGP1-LIV-00{it}/a/over-udp")), "MGP1-LIV-*/over-udp");
         assert_eq!(of(9, |it| format!("MGP1-LI{it}-001/a/over-udp")), "*/over-udp");
+    }
+
+    #[test]
+    fn the_mixed_language_cases_are_called_selected_only_in_a_selection() {
+        let counts = StatusCounts { pass: 25, ..StatusCounts::default() };
+        let coverage = Coverage { counts, ..Coverage::default() };
+        let standing = |results| coverage.standing(&Transport::Mixed, &results);
+        let selection = Results { is_selection: true, ..Results::default() };
+
+        assert_eq!(standing(Results::default()), "passed 25 mixed-language test cases");
+        assert_eq!(standing(selection), "passed 25 selected mixed-language test cases");
     }
 }
