@@ -2,6 +2,7 @@
 
 pub(crate) mod exit;
 pub mod key_file;
+mod past_starts;
 pub mod placeholders;
 mod ports;
 pub mod process;
@@ -39,6 +40,11 @@ pub trait Launcher: Send + Sync {
     /// Returns whether the node's command has this placeholder.
     fn has_placeholder(&self, _name: &str) -> bool {
         false
+    }
+
+    /// Returns the time after which a start has probably hung, if earlier starts show that.
+    fn overdue_after(&self) -> Option<Duration> {
+        None
     }
 
     /// Returns every crash of this launcher's nodes so far, oldest first.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::exit::{Ending, Exit, ExitKind, ExitList, Stage, classify};
 use super::key_file::KeyFile;
+use super::past_starts::{PastStarts, SLOW_START};
 use super::placeholders::{self, not_offered, values};
 use super::ports::is_taken;
 use super::ready::{ReadinessProbe, answers_now};
@@ -46,7 +47,7 @@ pub struct ProcessLauncher {
     reach: SharedReach,
     shutdown: Shutdown,
     unclean_exit: Arc<Once>,
-    slow_start: Once,
+    past_starts: PastStarts,
     exits: Arc<ExitList>,
 }
 
@@ -67,7 +68,7 @@ impl ProcessLauncher {
             reach: SharedReach::default(),
             shutdown: Shutdown::Kill,
             unclean_exit: Arc::new(Once::new()),
-            slow_start: Once::new(),
+            past_starts: PastStarts::new(),
             exits: Arc::default(),
         })
     }
@@ -108,10 +109,11 @@ impl ProcessLauncher {
             memory_kills,
             exit: None,
         };
-        match process.wait_until_ready(self.start_timeout, &self.slow_start) {
+        match process.wait_until_ready(self.start_timeout, &self.past_starts) {
             Ok(()) => {
                 process.stage = Stage::Running;
                 process.child.note_first_answer();
+                self.past_starts.note_success(settings, began.elapsed());
                 self.setup.add_process(began.elapsed());
                 Ok(Box::new(process))
             }
@@ -179,6 +181,10 @@ impl Launcher for ProcessLauncher {
         self.command.has(name)
     }
 
+    fn overdue_after(&self) -> Option<Duration> {
+        self.past_starts.overdue_after()
+    }
+
     fn crashes(&self) -> Vec<Arc<Exit>> {
         self.exits.crashes()
     }
@@ -208,9 +214,18 @@ struct LaunchedProcess {
 }
 
 impl LaunchedProcess {
-    fn wait_until_ready(&mut self, within: Duration, slow_start: &Once) -> Result<(), String> {
-        let Self { child, size, last_seen, .. } = self;
-        let ready = self.probe.wait(&self.settings, within, slow_start, || match child.try_wait() {
+    fn wait_until_ready(&mut self, within: Duration, past: &PastStarts) -> Result<(), String> {
+        let Self { child, size, last_seen, settings, output, errors, .. } = self;
+        let on_silence = |waited: Duration| {
+            // With a short timeout, the error itself comes soon enough.
+            if within > 2 * SLOW_START {
+                past.notify_if_late(waited, || {
+                    report_slow_start(settings, waited, within, &describe_streams(output, errors));
+                });
+            }
+        };
+
+        let ready = self.probe.wait(settings, within, past, on_silence, || match child.try_wait() {
             Ok(Some(status)) => Some(format!(
                 "exited immediately ({status}); a node must run until it gets SIGTERM, although its standard input is empty\n  try: run the command in a terminal, with `< /dev/null`"
             )),
@@ -378,12 +393,26 @@ impl LaunchedProcess {
     }
 
     fn describe_output(&self) -> String {
-        let mut text = self.errors.describe("standard error");
-        if !self.output.is_empty() {
-            text = format!("{text}\n{}", self.output.describe("standard output"));
-        }
-        text
+        describe_streams(&self.output, &self.errors)
     }
+}
+
+fn describe_streams(output: &Tail, errors: &Tail) -> String {
+    let mut text = errors.describe("standard error");
+    if !output.is_empty() {
+        text = format!("{text}\n{}", output.describe("standard output"));
+    }
+    text
+}
+
+fn report_slow_start(settings: &NodeSettings, waited: Duration, limit: Duration, output: &str) {
+    eprintln!(
+        "  no PONG from {} after {} s; waiting for up to {} s (--start-timeout)\n    {}",
+        settings.address(),
+        waited.as_secs(),
+        limit.as_secs(),
+        crate::text::printable(&output.replace('\n', "\n    "))
+    );
 }
 
 impl NodeProcess for LaunchedProcess {

@@ -2,13 +2,13 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::sync::Once;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
 use super::NodeSettings;
+use super::past_starts::PastStarts;
 use crate::implementation::shortage::bind;
 use crate::oracle::{self, Decoded, sealed};
 use crate::spec::message::{self, wall_ms};
@@ -18,8 +18,6 @@ use crate::spec::requirements;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(300);
 /// The number of PINGs that [`identify`] sends before it gives up.
 const IDENTIFY_ATTEMPTS: usize = 7;
-/// After this time, the suite tells the user that it is still waiting.
-const REPORT_AFTER: Duration = Duration::from_secs(5);
 /// How long a node may keep giving wrong answers before its start has failed.
 const WRONG_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest pause between two PINGs while a node starts.
@@ -61,15 +59,16 @@ impl ReadinessProbe {
     }
 
     /// Sends PINGs until the node answers. Fails after the time limit, or if `ended` returns a
-    /// reason. `slow_start` reports only the first slow start of a command.
+    /// reason. `on_silence` gets the time so far after each PING without an answer.
     ///
     /// # Errors
     /// What arrived instead, and what to try.
-    pub fn wait(
+    pub(super) fn wait(
         &mut self,
         settings: &NodeSettings,
         within: Duration,
-        slow_start: &Once,
+        past: &PastStarts,
+        on_silence: impl Fn(Duration),
         mut ended: impl FnMut() -> Option<String>,
     ) -> Result<(), String> {
         let began = Instant::now();
@@ -93,11 +92,9 @@ impl ReadinessProbe {
                     break;
                 }
             }
-            if began.elapsed() >= REPORT_AFTER && within > 2 * REPORT_AFTER {
-                slow_start.call_once(|| self.report_slow_start(within));
-            }
+            on_silence(began.elapsed());
         }
-        Err(self.describe_failure(settings, began.elapsed()))
+        Err(self.describe_failure(settings, past, began.elapsed()))
     }
 
     /// Reads the datagrams that the node sent after [`Self::wait`] had last looked.
@@ -144,48 +141,56 @@ impl ReadinessProbe {
         false
     }
 
-    fn report_slow_start(&self, limit: Duration) {
-        eprintln!(
-            "  no PONG from {} after {} s; waiting for up to {} s (--start-timeout)",
-            self.address,
-            REPORT_AFTER.as_secs(),
-            limit.as_secs()
-        );
-    }
-
-    fn describe_failure(&self, settings: &NodeSettings, waited: Duration) -> String {
+    fn describe_failure(
+        &self,
+        settings: &NodeSettings,
+        past: &PastStarts,
+        waited: Duration,
+    ) -> String {
         let seconds = waited.as_secs_f64().round();
         let failure = format!("answered no PING on {} within {seconds} s", self.address);
         match &self.wrong_answer {
             Some(wrong_answer) => format!("{failure}: {wrong_answer}"),
-            None => format!("{failure} (--start-timeout): {}", self.explain_silence(settings)),
+            None => {
+                format!("{failure} (--start-timeout): {}", self.explain_silence(settings, past))
+            }
         }
     }
 
     /// Explains why the node sent no answer, as far as that is visible from outside.
-    fn explain_silence(&self, settings: &NodeSettings) -> String {
+    fn explain_silence(&self, settings: &NodeSettings, past: &PastStarts) -> String {
         let result = ask(self.address, settings, PING_INTERVAL);
-        let (cause, advice) = if result.as_ref().is_err_and(is_closed_port) {
+        let (cause, remedy, has_worked) = if result.as_ref().is_err_and(is_closed_port) {
             (
                 format!("nothing listens on UDP {}", self.address),
                 "make the node listen on UDP at the {host} and {port} from its command line; \
                  a container also needs `--network host`",
+                past.has_answered(),
             )
         } else if settings.keyring().is_some() {
             (
                 "it sent nothing in response to an encrypted PING".to_owned(),
                 "decrypt each datagram with the keys in {key_file}, and encrypt the PONG \
                  (MGP1-SEA-009, MGP1-SEA-001)",
+                past.has_answered_with_keys(),
             )
         } else {
             (
                 "it sent nothing".to_owned(),
-                "answer every PING with a PONG that has the same `pingId` (MGP1-LIV-001)",
+                "look for an error in the node's output; the node must answer a PING with a PONG \
+                 that has the same `pingId` (MGP1-LIV-001)",
+                past.has_answered(),
             )
         };
+
+        let advice = if has_worked { HUNG_START } else { remedy };
         format!("{cause}\n  try: {advice}")
     }
 }
+
+/// The advice for a silent node whose command has worked before.
+const HUNG_START: &str = "check this start's options and output, because earlier starts answered; to \
+                          refuse an option, the process must exit, even if it has started threads";
 
 /// What a datagram means to a probe that waits for a node.
 enum Received {
@@ -344,5 +349,22 @@ fn ping(own: SocketAddr, settings: &NodeSettings) -> Vec<u8> {
     match settings.keyring() {
         Some(keyring) => keyring.keys[0].seal(&text, now),
         None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_node_is_told_how_to_answer_only_if_no_earlier_start_has_answered() {
+        let node = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+        let probe = ReadinessProbe::new(node.local_addr().unwrap()).unwrap();
+        let settings = NodeSettings::default();
+        let past = PastStarts::new();
+        assert!(probe.explain_silence(&settings, &past).contains("`pingId`"));
+
+        past.note_success(&settings, Duration::ZERO);
+        assert!(probe.explain_silence(&settings, &past).ends_with(HUNG_START));
     }
 }
