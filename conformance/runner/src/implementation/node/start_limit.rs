@@ -1,5 +1,6 @@
 //! Limits how many node processes start at the same time.
 
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -28,6 +29,35 @@ impl Permit<'_> {
     /// Sets how long the permit rests after it is dropped, and returns the previous setting.
     pub(crate) fn set_pause(&mut self, pause: Duration) -> Duration {
         std::mem::replace(&mut self.pause, pause)
+    }
+
+    /// Holds the permit while `start` runs, but no longer than `limit`, so that a hung start does
+    /// not block all other starts. The permit rests only after a start that succeeds in time.
+    pub(crate) fn hold_during<T, E>(
+        self,
+        limit: Option<Duration>,
+        start: impl FnOnce() -> Result<T, E>,
+    ) -> Result<T, E> {
+        let held = Mutex::new(Some(self));
+        let release = || {
+            if let Some(mut permit) = lock(&held).take() {
+                permit.set_pause(Duration::ZERO);
+            }
+        };
+
+        std::thread::scope(|scope| {
+            // Dropping the sender wakes the timer thread.
+            let (_starting, finished) = mpsc::channel::<()>();
+            if let Some(limit) = limit {
+                // If the system has no thread left, the start keeps its permit.
+                let _ = std::thread::Builder::new().spawn_scoped(scope, move || {
+                    if finished.recv_timeout(limit) == Err(RecvTimeoutError::Timeout) {
+                        release();
+                    }
+                });
+            }
+            start().inspect_err(|_| release())
+        })
     }
 }
 
@@ -78,5 +108,24 @@ mod tests {
                 assert_eq!(most, Some(at_once - 1));
             });
         }
+    }
+
+    #[test]
+    fn a_start_holds_its_permit_only_until_it_is_overdue() {
+        const DEADLINE: Duration = Duration::from_secs(30);
+        let permits = Permits::new(1);
+        let free_within = |time| {
+            let free = lock(&permits.free);
+            let waited = permits.released.wait_timeout_while(free, time, |free| free.is_empty());
+            Ok::<_, ()>(waited.unwrap().0.len())
+        };
+
+        for limit in [None, Some(DEADLINE)] {
+            assert_eq!(permits.acquire().hold_during(limit, || free_within(Duration::ZERO)), Ok(0));
+        }
+
+        let overdue = permits.acquire().hold_during(Some(Duration::ZERO), || free_within(DEADLINE));
+        assert_eq!(overdue, Ok(1));
+        assert_eq!(lock(&permits.free).len(), 1, "the permit returns only once");
     }
 }
