@@ -164,6 +164,19 @@ impl<'a> UdpHarness<'a> {
         self.nodes.has_placeholder(name)
     }
 
+    /// Skips a case because the parameter of this timing placeholder has kept its default.
+    pub(crate) fn skip_for_default_of(&self, placeholder: &str) -> CaseError {
+        // Without `{gossip_interval_ms}`, the other timing placeholders get their defaults too.
+        let missing =
+            if self.has_placeholder(placeholder) { "gossip_interval_ms" } else { placeholder };
+        CaseError::Skipped(format!("the command has no {{{missing}}}"))
+    }
+
+    /// Returns how long one start may keep other starts waiting, if there is a limit.
+    pub(super) fn overdue_after(&self) -> Option<Duration> {
+        self.nodes.overdue_after()
+    }
+
     /// Returns whether a requirement applies to the node and the traffic checker has not checked it,
     /// so that only an assertion of the case can check it.
     pub(crate) fn must_be_asserted(&self, requirement: &str) -> bool {

@@ -74,7 +74,9 @@ pub(super) fn with_node<T>(
     std::thread::scope(|scope| {
         // The peers must answer the node's first probes, which can come before the node is ready.
         let start = move || {
-            let node = harness.try_to_start(settings).inspect(|_| _ = permit.set_pause(pause));
+            permit.set_pause(pause);
+            let node =
+                permit.hold_during(harness.overdue_after(), || harness.try_to_start(settings));
             process.get_or_init(|| node.clone().ok());
             node.map(drop)
         };
