@@ -65,6 +65,17 @@ fn a_case_that_lacks_a_placeholder_for_its_last_part_does_not_pass() {
 }
 
 #[test]
+fn a_case_asks_for_the_gossip_interval_if_another_timing_placeholder_needs_it() {
+    let mut node = wrapped("", "--sync-interval-ms {sync_interval_ms}");
+    node.profiles.push("anti-entropy".to_owned());
+    let outcome = outcome(node, "MGP1-SYN-006/endless-exchange");
+    assert_eq!(
+        Details::of(&outcome).reason.as_deref(),
+        Some("the command has no {gossip_interval_ms}")
+    );
+}
+
+#[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_default_that_differs_from_chapter_11_is_a_warning() {
     let case = "MGP1-LIV-009/default-timeouts";

@@ -478,7 +478,7 @@ fn fast_partners() -> Case {
         })?;
         let timing = node.timing;
         if timing.sync_interval > SYNC_INTERVALS * timing.gossip_interval {
-            return Err(CaseError::Skipped("the command has no {sync_interval_ms}".to_owned()));
+            return Err(harness.skip_for_default_of("sync_interval_ms"));
         }
 
         for partner in &partners {

@@ -112,7 +112,7 @@ fn countdown() -> Case {
             .that(has_expired, describe_item(fetch_item(&reader, &short)?))?;
         if timing.dead_retention > timing.failure_timeout {
             // The node has not removed the DEAD member yet, so that part of the lease is unchecked.
-            return Err(CaseError::Skipped("the command has no {dead_retention_ms}".to_owned()));
+            return Err(harness.skip_for_default_of("dead_retention_ms"));
         }
         Ok(())
     })

@@ -146,7 +146,7 @@ fn no_members_left() -> Case {
         isolation.check_is_probed(&member, "a former member", if_forgotten)?;
         isolation.check_probe_rate(&seed)?;
         if !is_removed {
-            return Err(CaseError::Skipped("the command has no {dead_retention_ms}".to_owned()));
+            return Err(harness.skip_for_default_of("dead_retention_ms"));
         }
         Ok(())
     })

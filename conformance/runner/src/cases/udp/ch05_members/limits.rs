@@ -38,7 +38,7 @@ pub(crate) fn full_lists() -> Case {
         let times = node.timing;
         let interval = times.gossip_interval;
         if times.dead_retention > interval {
-            return Err(CaseError::Skipped("the command has no {dead_retention_ms}".to_owned()));
+            return Err(harness.skip_for_default_of("dead_retention_ms"));
         }
         let silence_until_removed = |members: &[UdpPeer]| {
             members.iter().for_each(UdpPeer::stop_answering);

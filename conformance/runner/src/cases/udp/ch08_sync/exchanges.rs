@@ -271,7 +271,7 @@ fn endless_exchange() -> Case {
         let node = harness.start_node(settings)?;
         let timing = node.timing;
         if timing.sync_interval > SYNC_INTERVALS * timing.gossip_interval {
-            return Err(CaseError::Skipped("the command has no {sync_interval_ms}".to_owned()));
+            return Err(harness.skip_for_default_of("sync_interval_ms"));
         }
         let partner = harness.join_member("partner", &node)?;
         let first = wait_for_first_request(harness, &partner, timing)?;
