@@ -5,6 +5,7 @@ Only the exceptions in CONTRIBUTING.md are reasons. A program that stops working
 
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = "217b640", "a2bc8c2", "a638fad", "eda15fc", "90cd4bb", "1af734e"
 SEVENTH, EIGHTH, NINTH, TENTH = "7e7b3e0", "2cb5196", "3f27b14", "a0214a4"
+ELEVENTH, TWELFTH, THIRTEENTH, FOURTEENTH, FIFTEENTH = "a473787", "c306719", "bfdc8cc", "857db52", "db81281"
 
 # A released suite does not play its timelines over UDP on today's nodes, because it skips them on a busy machine.
 # The checkout's suite plays their current versions, and conformance/case-history.toml lists the changed ones.
@@ -145,6 +146,15 @@ REWORDED = [
 
 # Single assertions that no longer hold, in the same form. The rest of each test still runs.
 OUTDATED = [
+    # The test needs a batch that does not fit into the time. A faster sync now delivers all of the released batch.
+    (
+        [EIGHTH, NINTH, TENTH, ELEVENTH, TWELFTH, THIRTEENTH, FOURTEENTH, FIFTEENTH],
+        "cluster/shutdown.rs",
+        {
+            'write(&mut net, "during", 4_000, 500);': 'write(&mut net, "during", 12_000, 500);',
+            "(1..3_500).contains(&lost(&mut net))": "(1..11_500).contains(&lost(&mut net))",
+        },
+    ),
     # A fallback to the IP address was wrongly silent. The tests compare both outputs, now without the warning.
     (
         [NINTH, TENTH],
