@@ -16,11 +16,11 @@ from mumbai_gossip.parameters import Parameters
 OLDEST = 0
 SECOND = 1
 EMPTY_SEED = 2
-READER = 7
+READER = 3
 
 
 class RollingRestart(unittest.TestCase):
-    """The two oldest nodes hold a key. The nodes from `EMPTY_SEED` to the reader never finish loading."""
+    """The two oldest nodes hold a key. The empty seed never finishes loading."""
 
     def setUp(self) -> None:
         self.ignores_sync: set[str] = set()
@@ -33,9 +33,8 @@ class RollingRestart(unittest.TestCase):
         self.cluster.run(110_000)
 
         self.cluster.is_cut = self.is_dropped
-        for number in range(EMPTY_SEED, READER):
-            self.cluster.add(number)
-            self.cluster.run(500)
+        self.cluster.add(EMPTY_SEED)
+        self.cluster.run(2_500)
 
     def is_dropped(self, source: str, to: str) -> bool:
         _, _, datagram = self.cluster.sent[-1]
@@ -58,6 +57,14 @@ class RollingRestart(unittest.TestCase):
         self.cluster.run(1_200)
         self.cluster.add(OLDEST)
         self.ignores_sync.clear()
+
+    def assert_waits_for_a_response(self, milliseconds: int) -> None:
+        self.ignores_sync = {address(SECOND), address(EMPTY_SEED)}
+        self.cluster.run(milliseconds)
+        self.assertFalse(self.cluster[READER].is_loaded)
+
+        self.ignores_sync.clear()
+        self.assert_ready_within(5_000)
 
     def assert_ready_within(self, milliseconds: int) -> None:
         self.cluster.run(milliseconds, lambda: self.cluster[READER].is_loaded)
@@ -86,17 +93,27 @@ class RollingRestart(unittest.TestCase):
         self.ignores_sync = {address(OLDEST)}
         self.join_through(EMPTY_SEED)
         self.restart_oldest_during_its_exchange()
-        self.assert_ready_with_key_within(2_000)
+        self.assert_waits_for_a_response(2_500)
 
     def test_an_oldest_member_that_crashes_is_replaced(self) -> None:
         self.join_through(EMPTY_SEED)
+        self.ignores_sync = {address(EMPTY_SEED)}
         del self.cluster.nodes[address(OLDEST)]
-        self.assert_ready_with_key_within(5_000)
+        self.assert_ready_with_key_within(10_000)
 
-    def test_older_members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals(self) -> None:
+    def test_a_node_syncs_with_its_seed_again_if_no_older_member_remains(self) -> None:
+        self.ignores_sync = {address(OLDEST)}
+        self.join_through(EMPTY_SEED)
+        del self.cluster.nodes[address(OLDEST)]
+        del self.cluster.nodes[address(SECOND)]
+        self.assert_waits_for_a_response(15_000)
+
+    def test_members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals(self) -> None:
         self.ignores_sync = {address(OLDEST), address(SECOND)}
         self.join_through(EMPTY_SEED)
-        self.assert_ready_within(30_000)
+        self.ignores_sync.add(address(EMPTY_SEED))
+        # The node notices the limit at its next tick.
+        self.assert_ready_within(30_500)
 
 
 class Patience(unittest.TestCase):

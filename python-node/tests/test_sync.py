@@ -16,11 +16,11 @@ from mumbai_gossip.parameters import Parameters
 
 
 class Requests(unittest.TestCase):
-    def test_the_first_favored_member_moves_to_the_front_of_the_queue(self) -> None:
+    def test_a_queued_member_can_move_to_the_front_of_the_queue(self) -> None:
         sync = Sync(Parameters(), Random(1))
         sync.prefer("a", Mono(0))
         sync.prefer("b", Mono(0))
-        sync.favor(["b", "a"])
+        sync.move_to_front("b")
         sync.tick(["a", "b"], Mono(500), Partner.PREFERRED_OR_RANDOM)
         self.assertEqual(sync.partner, "b")
 

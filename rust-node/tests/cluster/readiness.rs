@@ -8,9 +8,9 @@ use crate::network::{Network, host};
 const OLDEST: usize = 0;
 const SECOND: usize = 1;
 const EMPTY_SEED: usize = 2;
-const READER: usize = 7;
+const READER: usize = 3;
 
-/// The two oldest nodes hold a key. The nodes from `EMPTY_SEED` to the reader never finish loading.
+/// The two oldest nodes hold a key. The empty seed never finishes loading.
 fn cluster() -> Network {
     let mut net = Network::new(1);
     net.join(OLDEST, "oldest");
@@ -20,10 +20,8 @@ fn cluster() -> Network {
     net.run(110_000);
 
     net.omits = Some(is_request_of_peer);
-    for n in EMPTY_SEED..READER {
-        net.join(n, &format!("empty-{n}"));
-        net.run(500);
-    }
+    net.join(EMPTY_SEED, "empty");
+    net.run(2_500);
     net
 }
 
@@ -61,6 +59,16 @@ fn restart_oldest_during_its_exchange(net: &mut Network) {
     net.kill(host(OLDEST));
     net.join(OLDEST, "oldest");
     net.omits = Some(is_request_of_peer);
+}
+
+fn assert_waits_for_a_response(net: &mut Network, time: u64) {
+    net.omits =
+        Some(|message| is_request_of_peer(message) || is_sync_from(message, &[SECOND, EMPTY_SEED]));
+    net.run(time);
+    assert!(!net.machine(host(READER)).is_loaded());
+
+    net.omits = Some(is_request_of_peer);
+    assert_ready_within(net, 5_000);
 }
 
 fn assert_ready_within(net: &mut Network, limit: u64) {
@@ -105,22 +113,34 @@ fn an_oldest_member_that_restarts_is_replaced() {
     make_oldest_ignore_sync(&mut net);
     join_through_empty_seed(&mut net);
     restart_oldest_during_its_exchange(&mut net);
-    assert_ready_with_key_within(&mut net, 2_000);
+    assert_waits_for_a_response(&mut net, 2_500);
 }
 
 #[test]
 fn an_oldest_member_that_crashes_is_replaced() {
     let mut net = cluster();
     join_through_empty_seed(&mut net);
+    net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[EMPTY_SEED]));
     net.kill(host(OLDEST));
-    assert_ready_with_key_within(&mut net, 5_000);
+    assert_ready_with_key_within(&mut net, 10_000);
 }
 
 #[test]
-fn older_members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals() {
+fn a_node_syncs_with_its_seed_again_if_no_older_member_remains() {
     let mut net = cluster();
-    net.omits =
-        Some(|message| is_request_of_peer(message) || is_sync_from(message, &[OLDEST, SECOND]));
+    make_oldest_ignore_sync(&mut net);
     join_through_empty_seed(&mut net);
-    assert_ready_within(&mut net, 30_000);
+    net.kill(host(OLDEST));
+    net.kill(host(SECOND));
+    assert_waits_for_a_response(&mut net, 15_000);
+}
+
+#[test]
+fn members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals() {
+    let mut net = cluster();
+    make_oldest_ignore_sync(&mut net);
+    join_through_empty_seed(&mut net);
+    net.omits = Some(|message| message.kind == Type::Sync);
+    // The node notices the limit at its next tick.
+    assert_ready_within(&mut net, 30_500);
 }

@@ -35,7 +35,7 @@ def tick(node: State) -> None:
         is_waiting = mono < node.bootstrap.seeds_until and not all(map(node.members.is_live, node.seeds))
         node.sync.tick([] if is_waiting else node.members.longest_running(), mono, Partner.OLDEST)
     else:
-        node.sync.favor(node.better_donors())
+        node.await_better_donor()
         node.sync.tick(node.members.alive(), mono, Partner.PREFERRED_OR_RANDOM)
     _send_sync_requests(node)
 

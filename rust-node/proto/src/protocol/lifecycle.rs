@@ -99,6 +99,9 @@ pub(super) enum Bootstrap {
         /// When the node last found a member that was running before it.
         last_found: Mono,
         oldest_donor: Option<Donor>,
+        /// Whether a better donor was known since the last completed exchange. That member may
+        /// have failed by now.
+        needs_exchange: bool,
     },
     /// The node is ready to serve reads, and stays so.
     Ready { synchronized: Mono },
@@ -117,7 +120,12 @@ impl Bootstrap {
     pub(super) fn synchronize(&mut self, now: Mono) -> bool {
         let was_loading = !self.is_synchronized();
         if was_loading {
-            *self = Self::Discovering { synchronized: now, last_found: now, oldest_donor: None };
+            *self = Self::Discovering {
+                synchronized: now,
+                last_found: now,
+                oldest_donor: None,
+                needs_exchange: false,
+            };
         }
         was_loading
     }
@@ -145,11 +153,22 @@ impl Bootstrap {
 
     /// Records a completed exchange.
     pub(super) fn loaded_from(&mut self, donor: Donor) {
-        if let Self::Discovering { oldest_donor, .. } = self
-            && oldest_donor.is_none_or(|oldest| donor.head_start > oldest.head_start)
-        {
-            *oldest_donor = Some(donor);
+        if let Self::Discovering { oldest_donor, needs_exchange, .. } = self {
+            *needs_exchange = false;
+            if oldest_donor.is_none_or(|oldest| donor.head_start > oldest.head_start) {
+                *oldest_donor = Some(donor);
+            }
         }
+    }
+
+    pub(super) fn found_better_donor(&mut self) {
+        if let Self::Discovering { needs_exchange, .. } = self {
+            *needs_exchange = true;
+        }
+    }
+
+    pub(super) fn needs_exchange(self) -> bool {
+        matches!(self, Self::Discovering { needs_exchange: true, .. })
     }
 
     /// A discovering node's oldest donor, if even that donor may have been in its first exchange.
@@ -328,6 +347,7 @@ mod tests {
             synchronized: Mono(0),
             last_found: Mono(0),
             oldest_donor: None,
+            needs_exchange: false,
         };
         let is_ready = |now: &u64| {
             bootstrap.found_members(Mono(last_found.min(*now)));

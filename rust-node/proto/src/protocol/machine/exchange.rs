@@ -135,27 +135,33 @@ impl Machine {
         }
     }
 
-    /// The ALIVE members that are older than all donors, if those donors may have been loading.
-    /// The oldest member comes first.
-    fn better_donors(&self) -> Vec<SocketAddr> {
-        let Some(donor) = self.bootstrap.young_donor(&self.config.parameters) else {
-            return Vec::new();
-        };
+    /// The oldest ALIVE member, if it is older than all donors and those donors may have been
+    /// loading.
+    fn better_donor(&self) -> Option<SocketAddr> {
+        let donor = self.bootstrap.young_donor(&self.config.parameters)?;
 
         // Each answer changes the estimate of a head start, so the donor could seem older than
         // itself.
         let peers = self.members.alive().filter(|address| *address != donor.address);
         let head_start = |peer: &SocketAddr| self.members.head_start(*peer, self.run.started);
-        let mut older: Vec<_> = peers.filter(|peer| head_start(peer) > donor.head_start).collect();
-        older.sort_by_key(|peer| Reverse(head_start(peer)));
-        older
+        let older = peers.filter(|peer| head_start(peer) > donor.head_start);
+        older.min_by_key(|peer| Reverse(head_start(peer)))
+    }
+
+    /// If there is a better donor, makes readiness depend on another exchange. This schedules no
+    /// exchange.
+    fn await_better_donor(&mut self) {
+        if let Some(member) = self.better_donor() {
+            self.bootstrap.found_better_donor();
+            self.sync.move_to_front(member);
+        }
     }
 
     /// Whether to wait for the exchange of MGP1-REC-014, or for the exchange that replaces it.
     pub(super) fn awaits_entries(&self) -> bool {
         let activity = self.sync.activity(self.now.mono);
         self.bootstrap.may_wait_for(activity, &self.config.parameters, self.now.mono)
-            && !self.better_donors().is_empty()
+            && (self.bootstrap.needs_exchange() || self.better_donor().is_some())
     }
 
     /// Sends the SYNC requests that are due, starting a new exchange if it is time for one.
@@ -166,7 +172,7 @@ impl Machine {
             return;
         }
 
-        self.sync.favor(self.better_donors());
+        self.await_better_donor();
         let alive = || self.members.alive().collect::<Vec<_>>();
         let requests = if self.bootstrap.is_synchronized() {
             self.sync.requests(now, alive, Partner::PreferredOrRandom(&mut self.random))

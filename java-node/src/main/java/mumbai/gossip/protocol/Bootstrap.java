@@ -32,8 +32,11 @@ sealed interface Bootstrap {
      * its donors were still loading themselves.
      *
      * @param lastFound when the node last found a member that was running before it
+     * @param needsExchange whether a better donor was known since the last completed exchange. That
+     *     member may have failed by now.
      */
-    record Discovering(Mono since, Mono lastFound, @Nullable Donor oldestDonor) implements Synchronized {
+    record Discovering(Mono since, Mono lastFound, @Nullable Donor oldestDonor, boolean needsExchange)
+            implements Synchronized {
         /** Fewer heartbeats than this fit into one answer, even with IPv6 addresses. */
         private static final int SMALL_CLUSTER = 32;
         /** The node waits one more gossip interval for each multiple of this many members. */
@@ -46,7 +49,11 @@ sealed interface Bootstrap {
         /** Returns the state after a completed exchange. */
         Discovering loadedFrom(Donor donor) {
             boolean isOldest = oldestDonor == null || donor.headStart() > oldestDonor.headStart();
-            return isOldest ? new Discovering(since, lastFound, donor) : this;
+            return new Discovering(since, lastFound, isOldest ? donor : oldestDonor, false);
+        }
+
+        Discovering foundBetterDonor() {
+            return new Discovering(since, lastFound, oldestDonor, true);
         }
 
         /** Returns the oldest donor, if even that donor may have been in its first exchange. Otherwise null. */

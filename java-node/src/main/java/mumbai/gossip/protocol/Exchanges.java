@@ -35,7 +35,7 @@ final class Exchanges {
             node.sync.restart(now);
         }
         if (!(node.bootstrap instanceof Bootstrap.Loading loading)) {
-            node.sync.favor(node.betterDonors());
+            node.awaitBetterDonor();
             node.sync.tick(Partner.PREFERRED_OR_RANDOM, now);
         } else if (now.hasReached(loading.seedsUntil()) || !node.probes.isSeedMissing()) {
             node.sync.tick(Partner.OLDEST, now);

@@ -111,7 +111,7 @@ final class NodeState {
     /** Ends the initial sync, and reports that once (MGP1-SYN-007). */
     void setSynchronized() {
         if (!isSynchronized()) {
-            bootstrap = new Bootstrap.Discovering(mono(), mono(), null);
+            bootstrap = new Bootstrap.Discovering(mono(), mono(), null, false);
             events.add(new Event.Synchronized());
         }
     }
@@ -119,7 +119,8 @@ final class NodeState {
     /** Records a sign that the member list was incomplete until now. */
     void foundMembers() {
         if (bootstrap instanceof Bootstrap.Discovering discovering) {
-            bootstrap = new Bootstrap.Discovering(discovering.since(), mono(), discovering.oldestDonor());
+            bootstrap = new Bootstrap.Discovering(
+                    discovering.since(), mono(), discovering.oldestDonor(), discovering.needsExchange());
         }
     }
 
@@ -130,29 +131,34 @@ final class NodeState {
         }
     }
 
-    /**
-     * Returns the ALIVE members that are older than all donors, if those donors may have been loading.
-     * The oldest member comes first.
-     */
-    List<Member> betterDonors() {
+    /** Returns the oldest ALIVE member, if it is older than all donors and those donors may have been loading. */
+    private Optional<Member> betterDonor() {
         Bootstrap.Donor donor =
                 bootstrap instanceof Bootstrap.Discovering discovering ? discovering.youngDonor(config) : null;
         if (donor == null) {
-            return List.of();
+            return Optional.empty();
         }
 
         // Each answer changes the estimate of a head start, so the donor could seem older than itself.
         return members.alive(null).stream()
                 .filter(peer -> !peer.address.equals(donor.address()))
                 .filter(peer -> members.headStart(peer.address) > donor.headStart())
-                .sorted(Comparator.comparing(Member::started))
-                .toList();
+                .min(Comparator.comparing(Member::started));
+    }
+
+    /** If there is a better donor, makes readiness depend on another exchange. This schedules no exchange. */
+    void awaitBetterDonor() {
+        Optional<Member> member = betterDonor();
+        if (member.isPresent() && bootstrap instanceof Bootstrap.Discovering discovering) {
+            bootstrap = discovering.foundBetterDonor();
+            sync.moveToFront(member.get().address);
+        }
     }
 
     /** Returns whether to wait for the exchange of MGP1-REC-014, or for the exchange that replaces it. */
     private boolean awaitsEntries(Bootstrap.Discovering discovering) {
         return discovering.mayWaitFor(sync.activity(mono()), config, mono())
-                && !betterDonors().isEmpty();
+                && (discovering.needsExchange() || betterDonor().isPresent());
     }
 
     /** Makes a discovering node ready once it is unlikely to lack members or entries. */

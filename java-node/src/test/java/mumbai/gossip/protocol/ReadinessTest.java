@@ -1,6 +1,7 @@
 package mumbai.gossip.protocol;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.HashSet;
@@ -16,12 +17,12 @@ class ReadinessTest {
     private static final String OLDEST = Simulation.address(0);
     private static final String SECOND = Simulation.address(1);
     private static final String EMPTY_SEED = Simulation.address(2);
-    private static final String READER = Simulation.address(7);
+    private static final String READER = Simulation.address(3);
 
     private final Simulation network = new Simulation();
     private final Set<String> ignoresSync = new HashSet<>();
 
-    /** The two oldest nodes hold a key. The nodes from the empty seed to the reader never finish loading. */
+    /** The two oldest nodes hold a key. The empty seed never finishes loading. */
     @BeforeEach
     void startCluster() {
         network.start("oldest", OLDEST).write("key", 1);
@@ -30,10 +31,8 @@ class ReadinessTest {
         network.run(110_000);
 
         network.omits = this::isDropped;
-        for (int i = 2; i < 7; i++) {
-            network.start("empty-" + i, Simulation.address(i), OLDEST);
-            network.run(500);
-        }
+        network.start("empty", EMPTY_SEED, OLDEST);
+        network.run(2_500);
     }
 
     private boolean isDropped(Message message) {
@@ -61,6 +60,15 @@ class ReadinessTest {
         network.nodes.get(OLDEST).kill();
         network.start("oldest", OLDEST);
         ignoresSync.clear();
+    }
+
+    private void assertWaitsForAResponse(long time) {
+        ignoresSync.addAll(Set.of(SECOND, EMPTY_SEED));
+        network.run(time);
+        assertFalse(network.nodes.get(READER).machine.isLoaded());
+
+        ignoresSync.clear();
+        assertReadyWithin(5_000);
     }
 
     private void assertReadyWithin(long limit) {
@@ -100,20 +108,32 @@ class ReadinessTest {
         ignoresSync.add(OLDEST);
         joinThrough(EMPTY_SEED);
         restartOldestDuringItsExchange();
-        assertReadyWithKeyWithin(2_000);
+        assertWaitsForAResponse(2_500);
     }
 
     @Test
     void anOldestMemberThatCrashesIsReplaced() {
         joinThrough(EMPTY_SEED);
+        ignoresSync.add(EMPTY_SEED);
         network.nodes.get(OLDEST).kill();
-        assertReadyWithKeyWithin(5_000);
+        assertReadyWithKeyWithin(10_000);
     }
 
     @Test
-    void olderMembersThatOnlyAnswerProbesDelayReadinessByAtMost30Intervals() {
+    void aNodeSyncsWithItsSeedAgainIfNoOlderMemberRemains() {
+        ignoresSync.add(OLDEST);
+        joinThrough(EMPTY_SEED);
+        network.nodes.get(OLDEST).kill();
+        network.nodes.get(SECOND).kill();
+        assertWaitsForAResponse(15_000);
+    }
+
+    @Test
+    void membersThatOnlyAnswerProbesDelayReadinessByAtMost30Intervals() {
         ignoresSync.addAll(Set.of(OLDEST, SECOND));
         joinThrough(EMPTY_SEED);
-        assertReadyWithin(30_000);
+        ignoresSync.add(EMPTY_SEED);
+        // The node notices the limit at its next tick.
+        assertReadyWithin(30_500);
     }
 }

@@ -71,17 +71,17 @@ class SyncTest {
     }
 
     @Test
-    void theFirstFavoredMemberMovesToTheFrontOfTheQueue() {
+    void aQueuedMemberCanMoveToTheFrontOfTheQueue() {
         respond(A, "", false, 10);
         node.sync.prefer(A, new Mono(10));
         node.sync.prefer(B, new Mono(10));
-        node.sync.favor(List.of(node.members.get(B), node.members.get(A)));
+        node.sync.moveToFront(B);
         assertEquals(B, tick(750));
     }
 
     @Test
     void anExchangeThatBringsEntriesIsAwaitedForTenMoreSyncIntervals() {
-        Bootstrap.Discovering discovering = new Bootstrap.Discovering(new Mono(0), new Mono(0), null);
+        Bootstrap.Discovering discovering = new Bootstrap.Discovering(new Mono(0), new Mono(0), null, false);
         assertTrue(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(129_999)));
         assertFalse(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(130_000)));
     }
