@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import unittest
+from functools import partial
 
 from virtual import Cluster, address
 
@@ -43,6 +44,9 @@ class RollingRestart(unittest.TestCase):
             return source != address(READER) or to in self.ignores_sync
         return to == address(READER) and source in self.hidden_from_reader
 
+    def reader_knows(self, member: str) -> bool:
+        return member in self.cluster.states(READER)
+
     def join_through(self, seed: int) -> None:
         """Lets the reader sync with its seed, then find the oldest member, and then the second oldest."""
         self.hidden_from_reader = {address(OLDEST), address(SECOND)} - {address(seed)}
@@ -50,7 +54,7 @@ class RollingRestart(unittest.TestCase):
         self.cluster.run(5_000, lambda: reader.is_synchronized)
 
         self.hidden_from_reader.discard(address(OLDEST))
-        self.cluster.run(5_000, lambda: address(OLDEST) in self.cluster.states(READER))
+        self.cluster.run(5_000, partial(self.reader_knows, address(OLDEST)))
         self.hidden_from_reader.clear()
 
     def restart_oldest_during_its_exchange(self) -> None:
@@ -76,6 +80,27 @@ class RollingRestart(unittest.TestCase):
 
     def test_a_node_whose_seed_is_still_loading_waits_for_the_oldest_member(self) -> None:
         self.join_through(EMPTY_SEED)
+        self.assert_ready_with_key_within(1_500)
+
+    def test_the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue(self) -> None:
+        self.cluster = Cluster(1)
+        self.cluster.write(OLDEST, "key")
+        self.cluster.run(5_000)
+        self.cluster.is_cut = self.is_dropped
+        for number in [10, 11, 12, 13, EMPTY_SEED]:
+            self.cluster.add(number)
+            self.cluster.run(2_500)
+
+        # The reader finds the members from the youngest to the oldest, during its first exchange.
+        by_age = [address(number) for number in [13, 12, 11, 10, OLDEST]]
+        self.ignores_sync = {address(EMPTY_SEED)}
+        self.cluster.paused = set(by_age)
+        self.cluster.add(READER, seeds=[address(EMPTY_SEED)])
+        for member in by_age:
+            self.cluster.paused.remove(member)
+            self.cluster.run(2_000, partial(self.reader_knows, member))
+
+        self.ignores_sync.clear()
         self.assert_ready_with_key_within(1_500)
 
     def test_a_node_with_an_established_seed_does_not_wait_for_the_oldest_member(self) -> None:

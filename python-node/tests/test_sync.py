@@ -24,6 +24,20 @@ class Requests(unittest.TestCase):
         sync.tick(["a", "b"], Mono(500), Partner.PREFERRED_OR_RANDOM)
         self.assertEqual(sync.partner, "b")
 
+    def test_in_a_full_queue_the_oldest_member_replaces_only_the_former_oldest(self) -> None:
+        for has_returned, expected_partner in [(False, "oldest"), (True, "a")]:
+            with self.subTest(has_returned=has_returned):
+                sync = Sync(Parameters(), Random(1))
+                for member in "abcd":
+                    sync.prefer_oldest(member, Mono(0))
+                if has_returned:
+                    sync.prefer("d", Mono(0))
+
+                sync.prefer_oldest("oldest", Mono(0))
+                sync.move_to_front("oldest")
+                sync.tick([*"abcd", "oldest"], Mono(500), Partner.PREFERRED_OR_RANDOM)
+                self.assertEqual(sync.partner, expected_partner)
+
     def open_requests(self, max_text: int) -> int:
         """Counts the requests that a node sends when 256 prefixes are waiting."""
         sync = Sync(Parameters(), Random(1))

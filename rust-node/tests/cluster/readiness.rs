@@ -88,6 +88,33 @@ fn a_node_whose_seed_is_still_loading_waits_for_the_oldest_member() {
 }
 
 #[test]
+fn the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue() {
+    let mut net = Network::new(1);
+    net.join(OLDEST, "oldest");
+    net.set(host(OLDEST), "key", 1);
+    net.run(5_000);
+    net.omits = Some(is_request_of_peer);
+    for n in [10, 11, 12, 13, EMPTY_SEED] {
+        net.join(n, &format!("empty-{n}"));
+        net.run(2_500);
+    }
+
+    // The reader finds the members from the youngest to the oldest, during its first exchange.
+    net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[EMPTY_SEED]));
+    let by_age = [13, 12, 11, 10, OLDEST];
+    for (position, n) in (1..).zip(by_age) {
+        net.pause(host(n), 500 + position * 100);
+    }
+    let mut config = Config::new("reader", host(READER));
+    config.seeds = vec![host(EMPTY_SEED)];
+    net.start(config, 0);
+    net.until(2_000, |net| net.state(host(READER), host(OLDEST)).is_some());
+
+    net.omits = Some(is_request_of_peer);
+    assert_ready_with_key_within(&mut net, 1_500);
+}
+
+#[test]
 fn a_node_with_an_established_seed_does_not_wait_for_the_oldest_member() {
     let mut net = cluster();
     make_oldest_ignore_sync(&mut net);

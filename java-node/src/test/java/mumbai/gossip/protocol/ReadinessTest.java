@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 import mumbai.gossip.protocol.Simulation.Node;
 import mumbai.gossip.wire.Message;
@@ -19,7 +20,7 @@ class ReadinessTest {
     private static final String EMPTY_SEED = Simulation.address(2);
     private static final String READER = Simulation.address(3);
 
-    private final Simulation network = new Simulation();
+    private Simulation network = new Simulation();
     private final Set<String> ignoresSync = new HashSet<>();
 
     /** The two oldest nodes hold a key. The empty seed never finishes loading. */
@@ -85,6 +86,34 @@ class ReadinessTest {
     @Test
     void aNodeWhoseSeedIsStillLoadingWaitsForTheOldestMember() {
         joinThrough(EMPTY_SEED);
+        assertReadyWithKeyWithin(1_500);
+    }
+
+    @Test
+    void theOldestMemberIsAwaitedEvenIfYoungerMembersHaveFilledTheQueue() {
+        network = new Simulation();
+        network.start("oldest", OLDEST).write("key", 1);
+        network.run(5_000);
+        network.omits = this::isDropped;
+        for (int number : List.of(10, 11, 12, 13)) {
+            network.start("empty-" + number, Simulation.address(number), OLDEST);
+            network.run(2_500);
+        }
+        network.start("empty", EMPTY_SEED, OLDEST);
+        network.run(2_500);
+
+        // The reader finds the members from the youngest to the oldest, during its first exchange.
+        ignoresSync.add(EMPTY_SEED);
+        long pause = 500;
+        for (int number : List.of(13, 12, 11, 10)) {
+            pause += 100;
+            network.nodes.get(Simulation.address(number)).pause(pause);
+        }
+        network.nodes.get(OLDEST).pause(pause + 100);
+        Node reader = network.start("reader", READER, EMPTY_SEED);
+        network.until(() -> reader.state(OLDEST) != null, 2_000);
+
+        ignoresSync.clear();
         assertReadyWithKeyWithin(1_500);
     }
 
