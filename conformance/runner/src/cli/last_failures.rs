@@ -28,7 +28,8 @@ impl Patterns {
     }
 
     /// Works like [`Self::include`] for the cases on which a failure can depend. No failure depends
-    /// on a timeline over UDP, because each timeline has its own node.
+    /// on a timeline over UDP, because each timeline has its own node. Single vectors have the same
+    /// suffix, but they run only if they are named.
     pub(super) fn include_possible_causes(&self, other: &Self) -> bool {
         let mut with_timelines = self.clone();
         with_timelines.skipped.retain(|pattern| !pattern.ends_with(OVER_UDP));
