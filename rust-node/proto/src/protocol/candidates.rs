@@ -25,14 +25,14 @@ pub(super) struct Candidates {
 }
 
 impl Candidates {
-    pub(super) fn new(p: &Parameters) -> Self {
+    pub(super) fn new(parameters: &Parameters) -> Self {
         Self {
             since: BTreeMap::new(),
             waiting: VecDeque::new(),
             probed: BTreeMap::new(),
-            max: count(p.max_members),
-            probe_interval: p.half_interval(),
-            failure_timeout: p.failure_timeout(),
+            max: count(parameters.max_members),
+            probe_interval: parameters.half_interval(),
+            failure_timeout: parameters.failure_timeout(),
         }
     }
 
@@ -57,16 +57,17 @@ impl Candidates {
     /// Queues the candidates whose probes were not answered, and removes those that were silent for
     /// `failureTimeout`.
     pub(super) fn expire(&mut self, now: Mono) {
-        let (since, waiting) = (&mut self.since, &mut self.waiting);
-        since.retain(|_, since| now.since(*since) <= self.failure_timeout);
-        self.probed.retain(|address, at| {
-            let recent = now.since(*at) < self.probe_interval;
-            if !recent && since.contains_key(address) {
-                waiting.push_back(*address);
+        self.since.retain(|_, since| now.since(*since) <= self.failure_timeout);
+
+        self.probed.retain(|address, probed_at| {
+            let is_recent = now.since(*probed_at) < self.probe_interval;
+            if !is_recent && self.since.contains_key(address) {
+                self.waiting.push_back(*address);
             }
-            recent
+            is_recent
         });
-        waiting.retain(|address| since.contains_key(address));
+
+        self.waiting.retain(|address| self.since.contains_key(address));
     }
 
     /// Takes the candidates to probe now. Call [`probed`](Self::probed) for each.
@@ -102,18 +103,24 @@ mod tests {
     fn probe_due(candidates: &mut Candidates, now: u64) -> Vec<SocketAddr> {
         candidates.expire(Mono(now));
         let due = candidates.take_due();
-        due.iter().for_each(|address| candidates.probed(*address, true, Mono(now)));
+        for address in &due {
+            candidates.probed(*address, true, Mono(now));
+        }
         due
     }
 
     #[test]
     fn candidates_take_turns_32_at_a_time_until_they_time_out() {
         let mut candidates = Candidates::new(&Parameters::default());
-        (1..=40).for_each(|host| candidates.add(address(host), Mono(0)));
+        for host in 1..=40 {
+            candidates.add(address(host), Mono(0));
+        }
         assert_eq!(probe_due(&mut candidates, 0).len(), 32);
+
         candidates.remove(address(1));
         assert_eq!(probe_due(&mut candidates, 10), [address(33)], "an answer frees a slot");
         assert_eq!(probe_due(&mut candidates, 500)[0], address(34));
+
         assert_eq!(probe_due(&mut candidates, 6_001), []);
         assert!(!candidates.are_waiting());
     }

@@ -29,9 +29,10 @@ impl ClockRepair {
             // The entry may be long gone, and then this node has found nothing.
             store.find_latest();
         }
-        *self =
-            if store.may_hold_future_entries(wall) { Self::AwaitingExchange } else { Self::Idle };
-        was_idle && *self == Self::AwaitingExchange
+
+        let needs_repair = store.may_hold_future_entries(wall);
+        *self = if needs_repair { Self::AwaitingExchange } else { Self::Idle };
+        was_idle && needs_repair
     }
 }
 
@@ -108,8 +109,11 @@ mod tests {
         let wall = Wall(1_000);
         let mut store = store_with([entry("k", (wall + Millis(86_400_001)).0, "own")]);
         let mut repair = ClockRepair::Idle;
-        assert!(repair.check(&mut store, wall) && !repair.check(&mut store, wall));
+
+        assert!(repair.check(&mut store, wall));
+        assert!(!repair.check(&mut store, wall));
         assert_eq!(repair, ClockRepair::AwaitingExchange);
+
         repair.check(&mut store, wall + Millis(1));
         assert_eq!(repair, ClockRepair::Idle);
     }
@@ -125,13 +129,17 @@ mod tests {
 
     #[test]
     fn entries_of_other_writers_are_repaired_only_with_a_right_clock() {
-        let (own, theirs) = (entry("a", 501, "own"), entry("b", 501, "peer"));
+        let own = entry("a", 501, "own");
+        let theirs = entry("b", 501, "peer");
         let service = registration("c", 501, "peer");
         let untouched = [registration("d", 501, "own"), entry("e", 500, "own")];
         let store = store_with([&own, &theirs, &service].into_iter().cloned().chain(untouched));
+
         assert_eq!(repairs(&store, "own", BEHIND_A_MEMBER), [Repair::Rewrite(own.clone())]);
+
         let all = repairs(&store, "own", RIGHT);
         let expected = [Repair::Rewrite(own), Repair::Rewrite(theirs), Repair::Forget(service)];
-        assert!(all.len() == 3 && expected.iter().all(|repair| all.contains(repair)), "{all:?}");
+        assert!(all.len() == 3, "{all:?}");
+        assert!(expected.iter().all(|repair| all.contains(repair)), "{all:?}");
     }
 }

@@ -15,8 +15,8 @@ pub(super) struct Holders([Option<WitnessId>; 4]);
 impl Holders {
     pub(super) fn add(&mut self, witness: WitnessId) {
         if !self.contains(witness) {
-            let [a, b, c, _] = self.0;
-            self.0 = [Some(witness), a, b, c];
+            let [newest, second, third, _oldest] = self.0;
+            self.0 = [Some(witness), newest, second, third];
         }
     }
 
@@ -92,7 +92,10 @@ mod tests {
         let address = |port| SocketAddr::from(([10, 0, 0, 1], port));
         let mut requests = FirstRequests::default();
         assert_eq!(requests.covered(address(0)), None);
-        (0..5_000).chain([0]).for_each(|port| requests.on_request(address(port)));
+
+        for port in (0..5_000).chain([0]) {
+            requests.on_request(address(port));
+        }
         assert_eq!(requests.epochs.len(), 4_096);
         assert_eq!(requests.covered(address(0)), Some(0));
         assert!(requests.covered(address(4_999)) < Some(requests.current_epoch()));

@@ -145,12 +145,12 @@ impl Handoff {
     /// Records the answer to a GOSSIP that was `sent` then. Returns whether it is the first answer
     /// to a round.
     pub(super) fn answered(&mut self, sent: Mono) -> bool {
-        let round = self.probed.iter().position(|probed| *probed == sent);
-        if let Some(round) = round {
-            self.probed.remove(round);
-            self.rounds_needed = self.rounds_needed.saturating_sub(1);
-        }
-        round.is_some()
+        let Some(round) = self.probed.iter().position(|probed| *probed == sent) else {
+            return false;
+        };
+        self.probed.remove(round);
+        self.rounds_needed = self.rounds_needed.saturating_sub(1);
+        true
     }
 }
 
@@ -161,7 +161,9 @@ mod tests {
 
     fn writes(count: usize) -> PendingWrites {
         let mut writes = PendingWrites::default();
-        (0..count).for_each(|n| writes.record(entry(&format!("k{n}"), 0, "own"), Mono(100)));
+        for n in 0..count {
+            writes.record(entry(&format!("k{n}"), 0, "own"), Mono(100));
+        }
         writes
     }
 
@@ -169,9 +171,13 @@ mod tests {
     fn rounds_for(writes: &PendingWrites) -> u64 {
         let mut handoff = Handoff::new(Millis(500), Mono(0));
         handoff.cover(writes);
+
         let mut rounds = 0;
-        while let Some(due) = handoff.next_round().filter(|_| !handoff.is_finished()) {
-            assert!(handoff.begin_round(due) && handoff.end_round(due));
+        while !handoff.is_finished()
+            && let Some(due) = handoff.next_round()
+        {
+            assert!(handoff.begin_round(due));
+            assert!(handoff.end_round(due));
             // Several members answer, but the round counts once.
             handoff.answered(due);
             handoff.answered(due);
@@ -205,8 +211,11 @@ mod tests {
     fn an_unanswered_round_is_repeated_after_a_pause() {
         let mut handoff = Handoff::new(Millis(500), Mono(0));
         handoff.cover(&writes(1));
-        assert!(handoff.begin_round(Mono(0)) && handoff.end_round(Mono(20)));
+        assert!(handoff.begin_round(Mono(0)));
+        assert!(handoff.end_round(Mono(20)));
+
         handoff.answered(Mono(10));
-        assert!(!handoff.begin_round(Mono(519)) && handoff.begin_round(Mono(520)));
+        assert!(!handoff.begin_round(Mono(519)));
+        assert!(handoff.begin_round(Mono(520)));
     }
 }

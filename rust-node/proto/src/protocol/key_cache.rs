@@ -12,7 +12,10 @@ use crate::wire::Entry;
 /// The SHA-256 of a key.
 pub(super) type Path = [u8; 32];
 
+/// The cache has `2^SLOT_BITS` slots.
 const SLOT_BITS: u32 = 10;
+/// 2^64 divided by the golden ratio, as in Fibonacci hashing.
+const MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
 #[derive(Debug)]
 pub(super) struct KeyCache(Vec<Option<(Arc<Entry>, Path)>>);
@@ -39,6 +42,7 @@ impl KeyCache {
 
 /// A multiplicative hash of a key.
 fn slot(key: &str) -> usize {
-    let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x9E37_79B9_7F4A_7C15);
-    (key.bytes().fold(0, mix) >> (u64::BITS - SLOT_BITS)) as usize
+    let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(MULTIPLIER);
+    let hash = key.bytes().fold(0, mix);
+    (hash >> (u64::BITS - SLOT_BITS)) as usize
 }

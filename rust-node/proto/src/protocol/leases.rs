@@ -118,6 +118,8 @@ impl Leases {
     pub(super) fn member_listed(&mut self, claim: Claim<'_>, now: Mono) {
         let Claim { id, address, updated, lease } = claim;
         let is_live = self.live_addresses(id).contains(&address);
+
+        // Another answer from a run that is already live can only change its lease.
         if let Some(writer) = self.writers.get_mut(&address)
             && is_live
             && writer.updated == updated
@@ -129,6 +131,7 @@ impl Leases {
             }
             return;
         }
+
         let visible_from = self.carried_over(claim);
         if !is_live {
             // If a writer with another id was live at this address, that writer is gone.
@@ -153,6 +156,7 @@ impl Leases {
         {
             return writer.visible_from;
         }
+
         let leased = self.live_writers(claim.id).filter(|writer| writer.lease > Millis::ZERO);
         let remainder = self.remainders.get(claim.id).map(|remainder| remainder.visible_from);
         let earlier = leased.map(|writer| writer.visible_from).chain(remainder);
@@ -182,10 +186,12 @@ impl Leases {
         let Some(live) = self.live.get_mut(id).filter(|live| live.contains(&address)) else {
             return;
         };
+
         live.retain(|other| *other != address);
         if live.is_empty() {
             self.live.remove(id);
         }
+
         if *lease > Millis::ZERO {
             let until = now + self.max_lease.min(*lease);
             if let Some(running) = self.remainders.get_mut(id) {
@@ -230,15 +236,23 @@ impl Leases {
         now: Mono,
     ) -> BTreeMap<String, Lease> {
         let describe = |id: &&str| {
-            let inherited = self.inherited_until.filter(|_| is_synchronized && *id == self.own_id);
-            let running = self.remainders.get(*id).map(|remainder| remainder.until);
-            let running = running.max(inherited).map(|until| until.since(now));
-            let longest = self.live_writers(id).map(|writer| writer.lease).chain(running).max();
-            let Millis(remaining) = longest.filter(|lease| *lease > Millis::ZERO)?;
+            let Millis(remaining) = self.longest_lease(id, is_synchronized, now)?;
             let Wall(visible_from) = self.visible_from(id)?;
             Some(((*id).to_owned(), Lease { remaining, visible_from }))
         };
         ids.iter().filter_map(describe).collect()
+    }
+
+    /// The longest lease that this writer has, or `None` if it has none. A live writer's lease
+    /// counts in full, and a running lease counts with the time that is left.
+    fn longest_lease(&self, id: &str, is_synchronized: bool, now: Mono) -> Option<Millis> {
+        let names_itself = is_synchronized && id == self.own_id;
+        let inherited_until = if names_itself { self.inherited_until } else { None };
+        let running_until = self.remainders.get(id).map(|remainder| remainder.until);
+        let running = running_until.max(inherited_until).map(|until| until.since(now));
+
+        let longest = self.live_writers(id).map(|writer| writer.lease).chain(running).max();
+        longest.filter(|lease| *lease > Millis::ZERO)
     }
 
     /// Takes over one item of a peer's `leases` field, so that a node that has just joined shows
@@ -252,10 +266,12 @@ impl Leases {
             }
             return;
         }
+
         if let Some(addresses) = self.live.get(&id) {
             for address in addresses {
-                let writer = self.writers.entry(*address);
-                writer.and_modify(|x| x.visible_from = x.visible_from.min(visible_from));
+                if let Some(writer) = self.writers.get_mut(address) {
+                    writer.visible_from = writer.visible_from.min(visible_from);
+                }
             }
         } else if self.remainders.len() < self.max_remainders {
             let until = now + Millis(lease.remaining).min(self.max_lease);
@@ -293,6 +309,7 @@ mod tests {
         Claim { id: "agent", address: address(host), updated: Wall(updated), lease: Millis(lease) }
     }
 
+    /// The `remaining` and `visible_from` of this writer's item in the `leases` field.
     fn described(leases: &Leases, id: &str, now: u64) -> Option<(u64, u64)> {
         let lease = leases.describe(&BTreeSet::from([id]), true, Mono(now)).remove(id)?;
         Some((lease.remaining, lease.visible_from))
@@ -303,6 +320,7 @@ mod tests {
         let mut leases = leases();
         leases.member_listed(agent(1, 100, 0), Mono(0));
         assert_eq!(leases.take_changed(), [("agent".to_owned(), Some(Wall::MIN))]);
+
         leases.member_died(address(1), Mono(0));
         assert_eq!(leases.take_changed(), [("agent".to_owned(), None)]);
     }
@@ -312,9 +330,11 @@ mod tests {
         let mut leases = leases();
         leases.member_listed(agent(1, 100, 5_000), Mono(0));
         leases.member_died(address(1), Mono(1_000));
+
         leases.postpone(Millis(2_000));
         leases.expire(Mono(7_999));
         assert_eq!(described(&leases, "agent", 7_999), Some((1, 100)));
+
         leases.expire(Mono(8_000));
         assert_eq!(leases.visible_from("agent"), None);
     }
@@ -352,6 +372,7 @@ mod tests {
         let mut leases = leases();
         leases.adopt("agent".to_owned(), Lease { remaining: 3_000, visible_from: 100 }, Mono(0));
         assert_eq!(leases.visible_from("agent"), Some(Wall(100)));
+
         leases.expire(Mono(3_000));
         assert_eq!(leases.visible_from("agent"), None);
     }
@@ -361,9 +382,12 @@ mod tests {
         let mut leases = leases();
         leases.inherit(Millis(15_000), Mono(0));
         assert_eq!(described(&leases, "own", 1_000), Some((14_000, 0)));
+
         let from = |Wall(visible_from)| Lease { remaining: 15_000, visible_from };
         leases.adopt("own".to_owned(), from(Wall(100)), Mono(1_000));
-        assert!(leases.is_inheriting(Mono(14_999)) && !leases.is_inheriting(Mono(15_000)));
+        assert!(leases.is_inheriting(Mono(14_999)));
+        assert!(!leases.is_inheriting(Mono(15_000)));
+
         leases.adopt("own".to_owned(), from(OWN_START), Mono(1_000));
         assert!(!leases.is_inheriting(Mono(1_000)));
     }
@@ -375,6 +399,7 @@ mod tests {
             leases.member_listed(agent(old, 100, 5_000), Mono(0));
             leases.member_listed(agent(new, 200, 4_000), Mono(0));
             assert_eq!(described(&leases, "agent", 0), Some((5_000, 100)));
+
             leases.member_died(address(old), Mono(0));
             leases.expire(Mono(5_000));
             assert_eq!(described(&leases, "agent", 5_000), Some((4_000, 100)));

@@ -108,12 +108,17 @@ pub(super) enum Bootstrap {
 }
 
 impl Bootstrap {
-    pub(super) fn new(p: &Parameters, has_seeds: bool, remembers_members: bool, now: Mono) -> Self {
+    pub(super) fn new(
+        parameters: &Parameters,
+        has_seeds: bool,
+        remembers_members: bool,
+        now: Mono,
+    ) -> Self {
         if !has_seeds && !remembers_members {
             return Self::Ready { synchronized: now };
         }
-        let patience = if remembers_members { p.failure_timeout() } else { Millis::ZERO };
-        Self::Loading { seeds_until: now + p.half_interval(), alone_after: now + patience }
+        let patience = if remembers_members { parameters.failure_timeout() } else { Millis::ZERO };
+        Self::Loading { seeds_until: now + parameters.half_interval(), alone_after: now + patience }
     }
 
     /// Finishes the initial sync. Returns false if it was already finished.
@@ -172,21 +177,26 @@ impl Bootstrap {
     }
 
     /// A discovering node's oldest donor, if even that donor may have been in its first exchange.
-    pub(super) fn young_donor(self, p: &Parameters) -> Option<Donor> {
+    pub(super) fn young_donor(self, parameters: &Parameters) -> Option<Donor> {
         let Self::Discovering { oldest_donor, .. } = self else {
             return None;
         };
-        oldest_donor
-            .filter(|donor| i128::from(donor.head_start) < i128::from(longest_exchange(p).0))
+        let longest_exchange = i128::from(longest_exchange(parameters).0);
+        oldest_donor.filter(|donor| i128::from(donor.head_start) < longest_exchange)
     }
 
     /// Whether there is an exchange to wait for, and time to do so.
-    pub(super) fn may_wait_for(self, activity: Activity, p: &Parameters, now: Mono) -> bool {
-        let discovery = p.gossip_interval() * MAX_DISCOVERY_INTERVALS;
+    pub(super) fn may_wait_for(
+        self,
+        activity: Activity,
+        parameters: &Parameters,
+        now: Mono,
+    ) -> bool {
+        let discovery = parameters.gossip_interval() * MAX_DISCOVERY_INTERVALS;
         let patience = match activity {
             Activity::Idle => return false,
             Activity::Pending => discovery,
-            Activity::Receiving => discovery + longest_exchange(p),
+            Activity::Receiving => discovery + longest_exchange(parameters),
         };
         !self.is_synchronized_for(patience, now)
     }
@@ -198,7 +208,7 @@ impl Bootstrap {
     /// the node waits until it has found no member for a time that grows with the cluster.
     pub(super) fn update_readiness(
         &mut self,
-        p: &Parameters,
+        parameters: &Parameters,
         join: Join,
         members: usize,
         is_complete: impl FnOnce() -> bool,
@@ -207,11 +217,13 @@ impl Bootstrap {
         let Self::Discovering { synchronized, last_found, .. } = *self else {
             return;
         };
+
         let has_seen_heartbeats = members == 0 || join != Join::Probing;
-        let has_found_all = has_seen_heartbeats
-            && (now.since(last_found) >= quiet_period(p, members)
-                || (members < SMALL_CLUSTER && is_complete()));
-        let is_overdue = now.since(synchronized) >= p.gossip_interval() * MAX_DISCOVERY_INTERVALS;
+        let is_quiet = now.since(last_found) >= quiet_period(parameters, members);
+        let has_found_all =
+            has_seen_heartbeats && (is_quiet || (members < SMALL_CLUSTER && is_complete()));
+        let is_overdue =
+            now.since(synchronized) >= parameters.gossip_interval() * MAX_DISCOVERY_INTERVALS;
         if has_found_all || is_overdue {
             *self = Self::Ready { synchronized };
         }
@@ -233,11 +245,13 @@ impl Bootstrap {
 }
 
 /// How long a discovering node must find no member before it assumes that it has found them all.
-fn quiet_period(p: &Parameters, members: usize) -> Millis {
+fn quiet_period(parameters: &Parameters, members: usize) -> Millis {
     if members < SMALL_CLUSTER {
-        return p.gossip_interval();
+        return parameters.gossip_interval();
     }
-    p.gossip_interval() * MIN_QUIET_INTERVALS.max(1 + (members / MEMBERS_PER_INTERVAL) as u64)
+
+    let intervals = 1 + (members / MEMBERS_PER_INTERVAL) as u64;
+    parameters.gossip_interval() * intervals.max(MIN_QUIET_INTERVALS)
 }
 
 /// How far this node is with leaving the cluster.
@@ -304,6 +318,7 @@ mod tests {
     fn joining_counts_from_the_first_acceptance() {
         let mut join = Join::Probing;
         assert!(!join.is_accepted_for(Millis::ZERO, Mono(100)));
+
         join.accept(Mono(100));
         join.accept(Mono(900));
         assert!(join.is_accepted_for(Millis(800), Mono(900)));
@@ -317,14 +332,18 @@ mod tests {
     #[test]
     fn a_restarted_node_looks_for_its_members_for_a_failure_timeout() {
         let bootstrap = Bootstrap::new(&Parameters::default(), false, true, Mono(0));
-        assert!(!bootstrap.may_start_alone(Mono(5_999)) && bootstrap.may_start_alone(Mono(6_000)));
+        assert!(!bootstrap.may_start_alone(Mono(5_999)));
+        assert!(bootstrap.may_start_alone(Mono(6_000)));
     }
 
     #[test]
     fn the_first_exchange_waits_half_an_interval_for_seeds_and_synchronizes_once() {
         let mut bootstrap = Bootstrap::new(&Parameters::default(), true, false, Mono(0));
-        assert!(bootstrap.waits_for_seeds(Mono(499)) && !bootstrap.waits_for_seeds(Mono(500)));
-        assert!(bootstrap.synchronize(Mono(600)) && !bootstrap.synchronize(Mono(700)));
+        assert!(bootstrap.waits_for_seeds(Mono(499)));
+        assert!(!bootstrap.waits_for_seeds(Mono(500)));
+
+        assert!(bootstrap.synchronize(Mono(600)));
+        assert!(!bootstrap.synchronize(Mono(700)));
         assert!(bootstrap.is_synchronized_for(Millis(100), Mono(700)));
     }
 
@@ -334,11 +353,14 @@ mod tests {
         writes.record(entry("k", 0, "own"), Mono(0));
         let mut handoff = Handoff::new(Millis(500), Mono(0));
         handoff.cover(&writes);
+
         let mut shutdown = Shutdown::HandingOff(handoff);
         assert_eq!(shutdown.next_round(), Some(Mono(0)));
+
         shutdown.leave();
         assert_eq!(shutdown.next_round(), None);
-        assert!(shutdown.has_left() && shutdown.has_unfinished_handoff());
+        assert!(shutdown.has_left());
+        assert!(shutdown.has_unfinished_handoff());
     }
 
     /// When a node that synchronized at the time 0 and sees nothing missing becomes ready.
@@ -349,12 +371,15 @@ mod tests {
             oldest_donor: None,
             needs_exchange: false,
         };
-        let is_ready = |now: &u64| {
-            bootstrap.found_members(Mono(last_found.min(*now)));
-            bootstrap.update_readiness(&Parameters::default(), join, members, || true, Mono(*now));
-            bootstrap.is_ready()
-        };
-        (0..).step_by(250).find(is_ready).unwrap()
+
+        for now in (0..).step_by(250) {
+            bootstrap.found_members(Mono(last_found.min(now)));
+            bootstrap.update_readiness(&Parameters::default(), join, members, || true, Mono(now));
+            if bootstrap.is_ready() {
+                return now;
+            }
+        }
+        unreachable!("the range has no end")
     }
 
     #[test]
@@ -366,12 +391,14 @@ mod tests {
 
     #[test]
     fn only_an_exchange_that_brings_entries_is_awaited_for_longer_than_discovery() {
-        let p = Parameters::default();
-        let mut bootstrap = Bootstrap::new(&p, true, false, Mono(0));
+        let parameters = Parameters::default();
+        let mut bootstrap = Bootstrap::new(&parameters, true, false, Mono(0));
         bootstrap.synchronize(Mono(0));
 
         let patience = |activity| {
-            (0..200_000).step_by(250).find(|now| !bootstrap.may_wait_for(activity, &p, Mono(*now)))
+            (0..200_000)
+                .step_by(250)
+                .find(|now| !bootstrap.may_wait_for(activity, &parameters, Mono(*now)))
         };
         assert_eq!(patience(Activity::Pending), Some(30_000));
         assert_eq!(patience(Activity::Receiving), Some(130_000));

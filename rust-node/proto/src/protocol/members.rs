@@ -1,6 +1,21 @@
 //! The member list, failure detection, and the addresses of removed members (chapter 5).
+//!
+//! ```text
+//! ALIVE <-> SUSPECT --> DEAD --> removed, with its address remembered
+//! ```
+//!
+//! - An *answer* to a probe adds a member, or makes a listed member ALIVE.
+//! - Silence makes a member SUSPECT after `suspectTimeout`, and DEAD after `failureTimeout`. A sign
+//!   of life, such as a heartbeat, revives a SUSPECT member, but only an answer revives a DEAD one.
+//! - A member that has left, restarted or changed is *unverified*. It becomes DEAD unless it
+//!   answers within `verifyTimeout`.
+//! - A DEAD member is removed after `deadRetention`, or when a new member needs its place.
+//!
+//! A member is *live* if it is not DEAD and uses version 1. A version 0 member cannot answer, so
+//! each of its messages lists it again.
 
 use alloc::collections::BTreeMap;
+use core::cmp::Ordering;
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -22,6 +37,8 @@ const REPORT_INTERVAL: Millis = Millis::from_secs(60);
 const EARLY_PROBE_MEMBERS: usize = 64;
 /// About as many IPv4 heartbeats as fit into one message.
 const HEARTBEATS_PER_MESSAGE: usize = 400;
+/// The members next to this node that get every broadcast: two on each side.
+const NEIGHBORS: usize = 4;
 /// The unit in which heartbeats count their age.
 pub(super) const HEARTBEAT_UNIT: Millis = Millis(100);
 
@@ -175,15 +192,15 @@ impl Member {
     }
 
     /// The state that a member that is not DEAD should have now (MGP1-LIV-008 to MGP1-LIV-011).
-    fn due_state(&self, p: &Parameters, now: Mono) -> State {
+    fn due_state(&self, parameters: &Parameters, now: Mono) -> State {
         let silence = now.since(self.heard);
         let failed_to_verify = matches!(
             self.verification,
-            Verification::Pending { since } if now.since(since) > p.verify_timeout()
+            Verification::Pending { since } if now.since(since) > parameters.verify_timeout()
         );
-        if silence > p.failure_timeout() || failed_to_verify {
+        if silence > parameters.failure_timeout() || failed_to_verify {
             State::Dead
-        } else if silence > p.suspect_timeout() {
+        } else if silence > parameters.suspect_timeout() {
             State::Suspect
         } else {
             State::Alive
@@ -191,8 +208,9 @@ impl Member {
     }
 
     /// Whether the member is unverified or about to become SUSPECT (MGP1-LIV-012).
-    fn needs_probe(&self, p: &Parameters, now: Mono) -> bool {
-        self.is_live() && (!self.is_verified() || now.since(self.heard) > p.probe_silence())
+    fn needs_probe(&self, parameters: &Parameters, now: Mono) -> bool {
+        self.is_live()
+            && (!self.is_verified() || now.since(self.heard) > parameters.probe_silence())
     }
 }
 
@@ -201,7 +219,7 @@ impl Member {
 pub(super) struct Members {
     id: String,
     address: SocketAddr,
-    p: Parameters,
+    parameters: Parameters,
     members: BTreeMap<SocketAddr, Member>,
     /// The version 1 members that are not DEAD.
     live: Vec<SocketAddr>,
@@ -220,7 +238,7 @@ impl Members {
         Self {
             id: config.node_id.clone(),
             address: config.address,
-            p: config.parameters.clone(),
+            parameters: config.parameters.clone(),
             members: BTreeMap::new(),
             live: Vec::new(),
             is_sorted: true,
@@ -231,24 +249,24 @@ impl Members {
     }
 
     pub(super) fn iter(&self, now: Mono) -> impl Iterator<Item = (SocketAddr, MemberStatus)> {
-        self.members.iter().map(move |(address, x)| {
+        self.members.iter().map(move |(address, member)| {
             let status = MemberStatus {
-                id: x.identity.id.clone(),
-                state: x.state,
-                updated: x.identity.updated.0,
-                metadata: x.identity.metadata.clone(),
-                silence: now.since(x.heard).into(),
+                id: member.identity.id.clone(),
+                state: member.state,
+                updated: member.identity.updated.0,
+                metadata: member.identity.metadata.clone(),
+                silence: now.since(member.heard).into(),
             };
             (*address, status)
         })
     }
 
     pub(super) fn state(&self, address: SocketAddr) -> Option<State> {
-        self.members.get(&address).map(|x| x.state)
+        self.members.get(&address).map(|member| member.state)
     }
 
     pub(super) fn count(&self, state: State) -> usize {
-        self.members.values().filter(|x| x.state == state).count()
+        self.members.values().filter(|member| member.state == state).count()
     }
 
     /// The members that messages can be sent to: those that use version 1 and are not DEAD.
@@ -272,7 +290,7 @@ impl Members {
     }
 
     pub(super) fn is_legacy(&self, address: SocketAddr) -> bool {
-        self.members.get(&address).is_some_and(|x| x.legacy)
+        self.members.get(&address).is_some_and(|member| member.legacy)
     }
 
     /// Whether any member, even a DEAD one, is on this host.
@@ -283,46 +301,48 @@ impl Members {
 
     /// Whether any member has been DEAD for less than `duration`.
     pub(super) fn has_died_within(&self, duration: Millis, now: Mono) -> bool {
-        let is_recent = |x: &Member| x.state == State::Dead && now.since(x.died) < duration;
+        let is_recent =
+            |member: &Member| member.state == State::Dead && now.since(member.died) < duration;
         self.members.len() > self.live.len() && self.members.values().any(is_recent)
     }
 
     pub(super) fn has_departed(&self, address: SocketAddr) -> bool {
-        self.members.get(&address).is_some_and(|x| x.has_departed)
+        self.members.get(&address).is_some_and(|member| member.has_departed)
     }
 
     /// Whether this run of a peer is live, and has shown no sign of leaving or restarting.
     pub(super) fn is_staying(&self, address: SocketAddr, updated: Wall) -> bool {
-        let is_current =
-            |x: &Member| x.is_live() && x.is_verified() && x.identity.updated == updated;
+        let is_current = |member: &Member| {
+            member.is_live() && member.is_verified() && member.identity.updated == updated
+        };
         self.members.get(&address).is_some_and(is_current)
     }
 
     /// Whether any live member is staying in the cluster.
     pub(super) fn has_staying_live_member(&self) -> bool {
-        self.members.values().any(|x| x.is_live() && !x.has_departed)
+        self.members.values().any(|member| member.is_live() && !member.has_departed)
     }
 
     /// Whether any member may answer again. A DEAD member that has not announced its departure
     /// may only be partitioned.
     pub(super) fn may_hear_from_any(&self) -> bool {
-        self.members.values().any(|x| !x.legacy && !x.has_departed)
+        self.members.values().any(|member| !member.legacy && !member.has_departed)
     }
 
     /// Whether this node has members, and all of them have announced their departure.
     pub(super) fn have_all_departed(&self) -> bool {
-        !self.may_hear_from_any() && self.members.values().any(|x| x.has_departed)
+        !self.may_hear_from_any() && self.members.values().any(|member| member.has_departed)
     }
 
     /// The latest time that the wall clock of any live member shows.
     pub(super) fn latest_clock(&self, now: Mono) -> Wall {
-        let live = self.members.values().filter(|x| x.is_live());
-        live.map(|x| x.identity.clock.to_wall(now)).max().unwrap_or(Wall::MIN)
+        let live = self.members.values().filter(|member| member.is_live());
+        live.map(|member| member.identity.clock.to_wall(now)).max().unwrap_or(Wall::MIN)
     }
 
     /// Whether a member has been running since before `time`.
     pub(super) fn has_run_since(&self, address: SocketAddr, time: Mono) -> bool {
-        self.members.get(&address).is_some_and(|x| x.uptime(time) > 0)
+        self.members.get(&address).is_some_and(|member| member.uptime(time) > 0)
     }
 
     /// How many milliseconds before this node a member started, or 0 if there is no such member.
@@ -337,34 +357,39 @@ impl Members {
 
     /// Whether a member has been running for longer than every other ALIVE member.
     pub(super) fn is_oldest(&self, address: SocketAddr, now: Mono) -> bool {
+        let Some(member) = self.members.get(&address) else {
+            return false;
+        };
+        let uptime = member.uptime(now);
         let mut others = self.alive().filter(|other| *other != address);
-        self.members
-            .get(&address)
-            .is_some_and(|x| others.all(|other| self.members[&other].uptime(now) < x.uptime(now)))
+        others.all(|other| self.members[&other].uptime(now) < uptime)
     }
 
     /// When a member started, by its own clock.
     pub(super) fn updated(&self, address: SocketAddr) -> Option<Wall> {
-        self.members.get(&address).map(|x| x.identity.updated)
+        self.members.get(&address).map(|member| member.identity.updated)
     }
 
     /// Whether this node, which started at `updated`, is the holder of its id (MGP1-LIV-022).
     pub(super) fn holds_own_id(&self, updated: Wall) -> bool {
         let own = (updated, self.address.to_string());
-        let mut rivals =
-            self.members.iter().filter(|(_, x)| x.is_live() && x.identity.id == self.id);
-        rivals.all(|(address, x)| own < (x.identity.updated, address.to_string()))
+        let mut rivals = self
+            .members
+            .iter()
+            .filter(|(_, member)| member.is_live() && member.identity.id == self.id);
+        rivals.all(|(address, member)| own < (member.identity.updated, address.to_string()))
     }
 
     /// Whether an authentic message comes from a verified sender. Only the heartbeats and entries
     /// of verified senders are used.
-    pub(super) fn is_verified_sender(&self, m: &Message) -> bool {
-        m.kind != Type::Membership && self.is_staying(m.address, Wall(m.updated))
+    pub(super) fn is_verified_sender(&self, message: &Message) -> bool {
+        message.kind != Type::Membership && self.is_staying(message.address, Wall(message.updated))
     }
 
     /// The `run` of the live, verified member at an address.
     pub(super) fn verified_run(&self, address: SocketAddr) -> Option<&str> {
-        let member = self.members.get(&address).filter(|x| x.is_live() && x.is_verified())?;
+        let member =
+            self.members.get(&address).filter(|member| member.is_live() && member.is_verified())?;
         member.identity.run.as_deref()
     }
 
@@ -372,17 +397,17 @@ impl Members {
     pub(super) fn has_run(&self, address: SocketAddr, run: &str) -> bool {
         self.members
             .get(&address)
-            .is_some_and(|x| x.is_live() && x.identity.run.as_deref() == Some(run))
+            .is_some_and(|member| member.is_live() && member.identity.run.as_deref() == Some(run))
     }
 
     /// Whether a message seems to come from a live member that sends no `run`, and therefore
     /// cannot prove its address through NAT.
-    pub(super) fn cannot_prove_address(&self, m: &Message) -> bool {
-        self.members.get(&m.address).is_some_and(|x| {
-            x.is_live()
-                && x.identity.run.is_none()
-                && x.identity.updated.0 == m.updated
-                && x.identity.id == m.sender_id
+    pub(super) fn cannot_prove_address(&self, message: &Message) -> bool {
+        self.members.get(&message.address).is_some_and(|member| {
+            member.is_live()
+                && member.identity.run.is_none()
+                && member.identity.updated.0 == message.updated
+                && member.identity.id == message.sender_id
         })
     }
 
@@ -390,35 +415,38 @@ impl Members {
     /// member or to come back (MGP1-LIV-003). Returns false if the member list is full.
     pub(super) fn answered(
         &mut self,
-        m: &Message,
+        message: &Message,
         run: Option<String>,
         sent: Clocks,
         now: Clocks,
         events: &mut Vec<Event>,
     ) -> bool {
-        let (address, timestamp) = (m.address, Wall(m.timestamp));
+        let address = message.address;
+        let timestamp = Wall(message.timestamp);
         let identity = Identity {
-            id: m.sender_id.clone(),
-            updated: Wall(m.updated),
+            id: message.sender_id.clone(),
+            updated: Wall(message.updated),
             run,
-            metadata: m.data.metadata.clone().unwrap_or_else(CanonicalJson::empty_object),
+            metadata: message.data.metadata.clone().unwrap_or_else(CanonicalJson::empty_object),
             clock: ClockOffset::between(sent.mono, timestamp),
         };
         if !self.list(address, Member::new(identity, now.mono), now.mono, events) {
             return false;
         }
+
         let mut is_due = |report| {
             self.reports.entry((address, report)).or_default().admit(REPORT_INTERVAL, now.mono)
         };
         // MGP1-LIV-021
-        if m.sender_id == self.id && is_due(Report::IdConflict) {
+        if message.sender_id == self.id && is_due(Report::IdConflict) {
             events.push(Event::IdConflict { address });
         }
+
         // Without clock skew, the answer was written between the probe and now (MGP1-LIV-023).
         let plausible = timestamp.clamp(sent.wall.min(now.wall), sent.wall.max(now.wall));
         let difference = timestamp.signed_difference(plausible);
-        if difference.unsigned_abs() > self.p.clock_warning && is_due(Report::ClockSkew) {
-            events.push(Event::ClockSkew { id: m.sender_id.clone(), address, difference });
+        if difference.unsigned_abs() > self.parameters.clock_warning && is_due(Report::ClockSkew) {
+            events.push(Event::ClockSkew { id: message.sender_id.clone(), address, difference });
         }
         true
     }
@@ -432,16 +460,19 @@ impl Members {
         now: Mono,
         events: &mut Vec<Event>,
     ) -> bool {
+        if self.members.get(&address).is_some_and(|listed| !listed.legacy) {
+            return false;
+        }
+
         let member = Member { legacy: true, ..Member::new(Identity::legacy(id), now) };
-        self.members.get(&address).is_none_or(|x| x.legacy)
-            && self.list(address, member, now, events)
+        self.list(address, member, now, events)
     }
 
     /// Adds or replaces the member at an address. Returns false if there is no room.
     fn list(
         &mut self,
         address: SocketAddr,
-        mut x: Member,
+        mut member: Member,
         now: Mono,
         events: &mut Vec<Event>,
     ) -> bool {
@@ -449,74 +480,73 @@ impl Members {
         if old.is_none() && !self.make_room(now, events) {
             return false;
         }
-        if !x.legacy && !old.as_ref().is_some_and(Member::is_live) {
+
+        let was_live = old.as_ref().is_some_and(Member::is_live);
+        let has_same_id = old.as_ref().is_some_and(|old| old.identity.id == member.identity.id);
+        if !member.legacy && !was_live {
             self.live.push(address);
         }
-        self.is_sorted &=
-            old.as_ref().is_some_and(|old| old.is_live() && old.identity.id == x.identity.id);
-        if let Some(replaced) = old.as_ref().filter(|old| old.identity.id != x.identity.id) {
-            events.push(Event::member(&replaced.identity.id, address, Some(replaced.state), None));
-        }
-        let before =
-            old.as_ref().filter(|old| old.identity.id == x.identity.id).map(|old| old.state);
-        if before != Some(State::Alive) {
-            events.push(Event::member(&x.identity.id, address, before, Some(State::Alive)));
-        }
+        self.is_sorted &= was_live && has_same_id;
+
+        report_listing(address, old.as_ref(), &member, events);
         if let Some(old) = old {
-            if old.identity.updated != x.identity.updated {
-                events.push(Event::Restarted { id: x.identity.id.clone(), address });
-            }
-            x.entries_after_answer = old.entries_after_answer;
+            member.entries_after_answer = old.entries_after_answer;
         }
         self.remembered.remove(&address);
-        self.members.insert(address, x);
+        self.members.insert(address, member);
         true
     }
 
     /// When a member sent a message, by our clock and never in the future.
-    pub(super) fn sent_at(&self, m: &Message, now: Mono) -> Option<Mono> {
-        self.members.get(&m.address).map(|x| x.identity.clock.to_mono(Wall(m.timestamp)).min(now))
+    pub(super) fn sent_at(&self, message: &Message, now: Mono) -> Option<Mono> {
+        let member = self.members.get(&message.address)?;
+        Some(member.identity.clock.to_mono(Wall(message.timestamp)).min(now))
     }
 
     /// Records that a member was alive at `time`. This counts only for a verified member that is
     /// not DEAD. Returns the member's state, or `None` if the address is unknown.
     pub(super) fn heard(&mut self, address: SocketAddr, time: Mono) -> Option<State> {
-        let x = self.members.get_mut(&address)?;
-        if x.is_verified() && x.state != State::Dead {
-            x.heard = x.heard.max(time);
+        let member = self.members.get_mut(&address)?;
+        if member.is_verified() && member.state != State::Dead {
+            member.heard = member.heard.max(time);
         }
-        Some(x.state)
+        Some(member.state)
     }
 
     /// Whether recent entries may follow an answer to this member now. They may do so once per
     /// half `gossipInterval`.
     pub(super) fn admit_entries(&mut self, address: SocketAddr, now: Mono) -> bool {
-        let interval = self.p.half_interval();
-        let member = self.members.get_mut(&address);
-        member.is_some_and(|x| x.entries_after_answer.admit(interval, now))
+        let interval = self.parameters.half_interval();
+        let Some(member) = self.members.get_mut(&address) else {
+            return false;
+        };
+        member.entries_after_answer.admit(interval, now)
     }
 
     /// Records that a member has left, restarted or changed (MGP1-LIV-010).
     pub(super) fn set_unverified(&mut self, address: SocketAddr, now: Mono) {
-        if let Some(x) = self.members.get_mut(&address).filter(|x| x.is_live() && x.is_verified()) {
-            x.verification = Verification::Pending { since: now };
+        if let Some(member) = self.members.get_mut(&address)
+            && member.is_live()
+            && member.is_verified()
+        {
+            member.verification = Verification::Pending { since: now };
         }
     }
 
     /// Records an authentic leave message, unless it is from a previous run of the member.
-    pub(super) fn set_departed(&mut self, m: &Message) {
-        if let Some(x) =
-            self.members.get_mut(&m.address).filter(|x| x.identity.updated.0 <= m.updated)
+    pub(super) fn set_departed(&mut self, message: &Message) {
+        if let Some(member) = self.members.get_mut(&message.address)
+            && member.identity.updated.0 <= message.updated
         {
-            x.has_departed = true;
+            member.has_departed = true;
         }
     }
 
     /// Discounts the time for which this node was paused from all timeouts (MGP1-LIV-013).
     pub(super) fn postpone(&mut self, pause: Millis, now: Mono) {
-        for x in self.members.values_mut() {
-            x.heard = (x.heard + pause).min(now);
-            if let Verification::Pending { since } = &mut x.verification {
+        for member in self.members.values_mut() {
+            member.heard = (member.heard + pause).min(now);
+            if let Verification::Pending { since } = &mut member.verification {
                 *since = (*since + pause).min(now);
             }
         }
@@ -525,34 +555,46 @@ impl Members {
     /// Updates all states, and removes members that have been DEAD for `deadRetention`. Returns
     /// the members to probe.
     pub(super) fn check(&mut self, now: Mono, events: &mut Vec<Event>) -> Vec<SocketAddr> {
-        let p = &self.p;
-        let (mut to_probe, mut died, mut to_remove) = (Vec::new(), Vec::new(), Vec::new());
-        for (&address, x) in &mut self.members {
-            let before = x.state;
+        let parameters = &self.parameters;
+        let mut to_probe = Vec::new();
+        let mut died = Vec::new();
+        let mut to_remove = Vec::new();
+
+        for (&address, member) in &mut self.members {
+            let before = member.state;
             if before == State::Dead {
-                if now.since(x.died) >= p.dead_retention() {
+                if now.since(member.died) >= parameters.dead_retention() {
                     to_remove.push(address);
                 }
                 continue;
             }
-            x.state = x.due_state(p, now);
-            if x.state != before {
-                events.push(Event::member(&x.identity.id, address, Some(before), Some(x.state)));
+
+            member.state = member.due_state(parameters, now);
+            if member.state != before {
+                events.push(Event::member(
+                    &member.identity.id,
+                    address,
+                    Some(before),
+                    Some(member.state),
+                ));
             }
-            if x.state == State::Dead {
-                x.died = now;
+            if member.state == State::Dead {
+                member.died = now;
                 died.push(address);
-            } else if x.needs_probe(p, now) {
+            } else if member.needs_probe(parameters, now) {
                 to_probe.push(address);
             }
         }
+
         if !died.is_empty() {
             self.live.retain(|address| died.binary_search(address).is_err());
         }
         for address in to_remove {
             self.remove(address, now, events);
         }
-        self.remembered.retain(|_, since| now.since(*since) < self.p.remembered_retention());
+
+        self.remembered
+            .retain(|_, since| now.since(*since) < self.parameters.remembered_retention());
         self.reports.retain(|_, throttle| !throttle.is_due(REPORT_INTERVAL, now));
         to_probe
     }
@@ -570,14 +612,21 @@ impl Members {
         if self.live.len() < EARLY_PROBE_MEMBERS {
             return None;
         }
-        let limit = self.p.probe_silence();
+
+        let limit = self.parameters.probe_silence();
         // A later start saves traffic, but leaves time for only two probes. They are enough if they
         // are answered, and if one answer can name most members.
         let can_wait = link == Link::Reliable && self.live.len() <= HEARTBEATS_PER_MESSAGE;
-        let window = if can_wait { self.p.half_interval() } else { self.p.gossip_interval() };
+        let window = if can_wait {
+            self.parameters.half_interval()
+        } else {
+            self.parameters.gossip_interval()
+        };
         let almost_silent = limit - window..limit;
-        let is_target = |x: &Member| x.is_live() && almost_silent.contains(&now.since(x.heard));
-        let targets = self.members.iter().filter(|(_, x)| is_target(x));
+
+        let is_target =
+            |member: &Member| member.is_live() && almost_silent.contains(&now.since(member.heard));
+        let targets = self.members.iter().filter(|(_, member)| is_target(member));
         targets.map(|(address, _)| *address).collect::<Vec<_>>().choose(random).copied()
     }
 
@@ -600,33 +649,38 @@ impl Members {
     /// The receivers of a broadcast: `fanout` random members, and the two on each side of this node
     /// in the order of (id, address) (MGP1-DIS-003).
     pub(super) fn broadcast_targets(&mut self, random: &mut StdRng) -> Vec<SocketAddr> {
-        let compare = |a: (&str, SocketAddr), b: (&str, SocketAddr)| {
-            let addresses = || a.1.to_string().cmp(&b.1.to_string());
-            a.0.cmp(b.0).then_with(addresses)
+        self.sort_live();
+        let own = (self.id.as_str(), self.address);
+        let successor = self
+            .live
+            .partition_point(|address| compare_places(place(&self.members, *address), own).is_lt());
+
+        // The live members form a ring. Each target is some steps ahead of this node's successor.
+        let fanout = count(self.parameters.fanout);
+        let ring_size = self.live.len();
+        let steps: Vec<_> = if ring_size <= fanout + NEIGHBORS {
+            (0..ring_size).collect()
+        } else {
+            let neighbors = [0, 1, ring_size - 2, ring_size - 1];
+            let sample = index::sample(random, ring_size - NEIGHBORS, fanout);
+            let others = sample.into_iter().map(|step| step + NEIGHBORS / 2);
+            neighbors.into_iter().chain(others).collect()
         };
-        let place = |address: &SocketAddr| (self.members[address].identity.id.as_str(), *address);
+        steps.into_iter().map(|step| self.live[(successor + step) % ring_size]).collect()
+    }
+
+    fn sort_live(&mut self) {
         if !self.is_sorted {
-            self.live.sort_by(|a, b| compare(place(a), place(b)));
+            let members = &self.members;
+            self.live.sort_by(|a, b| compare_places(place(members, *a), place(members, *b)));
             self.is_sorted = true;
         }
-        let own = (self.id.as_str(), self.address);
-        let after = self.live.partition_point(|member| compare(place(member), own).is_lt());
-        let (fanout, members) = (count(self.p.fanout), self.live.len());
-        let steps: Vec<_> = if members <= fanout + 4 {
-            (0..members).collect()
-        } else {
-            let others = index::sample(random, members - 4, fanout);
-            let near = [0, 1, members - 2, members - 1];
-            let others = others.into_iter().map(|step| step + 2);
-            near.into_iter().chain(others).collect()
-        };
-        let member = |step| self.live[(after + step) % members];
-        steps.into_iter().map(member).collect()
     }
 
     /// The addresses of the DEAD version 1 members.
     fn dead(&self) -> impl Iterator<Item = &SocketAddr> {
-        let dead = self.members.iter().filter(|(_, x)| x.state == State::Dead && !x.legacy);
+        let dead =
+            self.members.iter().filter(|(_, member)| member.state == State::Dead && !member.legacy);
         dead.map(|(address, _)| address)
     }
 
@@ -642,7 +696,7 @@ impl Members {
 
     /// Remembers the members of a previous run as if they had just been removed.
     pub(super) fn remember(&mut self, addresses: &[SocketAddr], now: Mono) {
-        let addresses = addresses.iter().take(count(self.p.max_members));
+        let addresses = addresses.iter().take(count(self.parameters.max_members));
         self.remembered.extend(addresses.map(|address| (*address, now)));
     }
 
@@ -652,12 +706,15 @@ impl Members {
         let mut theirs = theirs.cloned().unwrap_or_default();
         theirs.sort_unstable();
         let mut theirs = theirs.into_iter().peekable();
+
         let mut fresher = Vec::with_capacity(self.live.len());
-        for (&address, x) in &self.members {
+        for (&address, member) in &self.members {
             while theirs.next_if(|(named, _)| *named < address).is_some() {}
-            let age = now.since(x.heard).0 / HEARTBEAT_UNIT.0 + 1;
-            let is_known = theirs.next_if(|(named, known)| *named == address && *known <= age);
-            if x.state == State::Alive && !x.legacy && is_known.is_none() {
+
+            let age = now.since(member.heard).0 / HEARTBEAT_UNIT.0 + 1;
+            let as_fresh =
+                theirs.next_if(|(named, their_age)| *named == address && *their_age <= age);
+            if member.state == State::Alive && !member.legacy && as_fresh.is_none() {
                 fresher.push((address, age));
             }
         }
@@ -666,18 +723,18 @@ impl Members {
 
     /// Removes a DEAD member and remembers its address (MGP1-LIV-016).
     fn remove(&mut self, address: SocketAddr, now: Mono, events: &mut Vec<Event>) {
-        let Some(x) = self.members.remove(&address) else {
+        let Some(member) = self.members.remove(&address) else {
             return;
         };
-        events.push(Event::member(&x.identity.id, address, Some(x.state), None));
-        if x.legacy {
+        events.push(Event::member(&member.identity.id, address, Some(member.state), None));
+        if member.legacy {
             return;
         }
-        if self.remembered.len() >= count(self.p.max_members) {
-            let oldest = self.remembered.iter().min_by_key(|(_, since)| **since);
-            if let Some(oldest) = oldest.map(|(address, _)| *address) {
-                self.remembered.remove(&oldest);
-            }
+
+        if self.remembered.len() >= count(self.parameters.max_members)
+            && let Some((&oldest, _)) = self.remembered.iter().min_by_key(|(_, since)| **since)
+        {
+            self.remembered.remove(&oldest);
         }
         self.remembered.insert(address, now);
     }
@@ -685,15 +742,52 @@ impl Members {
     /// Removes the longest-DEAD member if the list is full (MGP1-LIV-007). Returns whether there
     /// is room for a new member.
     fn make_room(&mut self, now: Mono, events: &mut Vec<Event>) -> bool {
-        if self.members.len() >= count(self.p.max_members) {
-            let dead = self.members.iter().filter(|(_, x)| x.state == State::Dead);
-            let Some((&address, _)) = dead.min_by_key(|(_, x)| x.died) else {
+        if self.members.len() >= count(self.parameters.max_members) {
+            let dead = self.members.iter().filter(|(_, member)| member.state == State::Dead);
+            let Some((&address, _)) = dead.min_by_key(|(_, member)| member.died) else {
                 return false;
             };
             self.remove(address, now, events);
         }
         true
     }
+}
+
+/// Reports that `new` is now listed at `address`, in place of `old`.
+fn report_listing(
+    address: SocketAddr,
+    old: Option<&Member>,
+    new: &Member,
+    events: &mut Vec<Event>,
+) {
+    let id = &new.identity.id;
+    let before = match old {
+        Some(old) if old.identity.id == *id => Some(old.state),
+        Some(replaced) => {
+            events.push(Event::member(&replaced.identity.id, address, Some(replaced.state), None));
+            None
+        }
+        None => None,
+    };
+
+    if before != Some(State::Alive) {
+        events.push(Event::member(id, address, before, Some(State::Alive)));
+    }
+    if old.is_some_and(|old| old.identity.updated != new.identity.updated) {
+        events.push(Event::Restarted { id: id.clone(), address });
+    }
+}
+
+/// A node's id and address, which decide its place in the ring of a broadcast.
+type Place<'a> = (&'a str, SocketAddr);
+
+fn place(members: &BTreeMap<SocketAddr, Member>, address: SocketAddr) -> Place<'_> {
+    (&members[&address].identity.id, address)
+}
+
+/// Orders by id, and then by the text of the address.
+fn compare_places((a_id, a_address): Place<'_>, (b_id, b_address): Place<'_>) -> Ordering {
+    a_id.cmp(b_id).then_with(|| a_address.to_string().cmp(&b_address.to_string()))
 }
 
 #[cfg(test)]
@@ -711,7 +805,9 @@ mod tests {
 
     fn members(count: u8) -> Members {
         let mut members = Members::new(&config());
-        (1..=count).for_each(|host| assert!(add(&mut members, host, 0)));
+        for host in 1..=count {
+            assert!(add(&mut members, host, 0));
+        }
         members
     }
 
@@ -738,9 +834,11 @@ mod tests {
         tick(&mut members, 4_000);
         members.heard(address(1), Mono(4_000));
         assert_eq!(tick(&mut members, 4_250).0, Some(State::Alive));
+
         tick(&mut members, 11_000);
         members.heard(address(1), Mono(11_000));
         assert_eq!(tick(&mut members, 11_250).0, Some(State::Dead));
+
         add(&mut members, 1, 11_500);
         assert_eq!(members.live(), [address(1)]);
     }
@@ -757,7 +855,8 @@ mod tests {
     #[test]
     fn an_id_conflict_is_reported_once_a_minute_even_if_the_member_is_removed_meanwhile() {
         let mut members = members(0);
-        members.p.dead_retention = 0;
+        members.parameters.dead_retention = 0;
+
         let is_reported = [0, 30_000, 60_000].map(|now| {
             let mut events = Vec::new();
             members.answered(&answer(1, "own", now), None, at(now), at(now), &mut events);
@@ -778,10 +877,12 @@ mod tests {
     #[test]
     fn only_a_dead_member_makes_room_in_a_full_list() {
         let mut members = members(1);
-        members.p.max_members = 1;
+        members.parameters.max_members = 1;
         assert!(!add(&mut members, 2, 0));
+
         tick(&mut members, 7_000);
-        assert!(add(&mut members, 2, 7_000) && !members.is_listed(address(1)));
+        assert!(add(&mut members, 2, 7_000));
+        assert!(!members.is_listed(address(1)));
     }
 
     #[test]
@@ -803,10 +904,14 @@ mod tests {
     fn a_departure_counts_for_the_current_run_and_until_the_next_answer() {
         let mut members = members(1);
         let leave = Message { kind: Type::Membership, ..answer(1, "node-001", 100) };
+
         members.set_departed(&Message { updated: leave.updated - 1, ..leave.clone() });
         assert!(members.may_hear_from_any());
+
         members.set_departed(&leave);
-        assert!(members.have_all_departed() && !members.has_staying_live_member());
+        assert!(members.have_all_departed());
+        assert!(!members.has_staying_live_member());
+
         add(&mut members, 1, 200);
         assert!(!members.has_departed(address(1)));
     }
@@ -817,10 +922,12 @@ mod tests {
             members.early_probe_target(link, Mono(now), &mut StdRng::seed_from_u64(1))
         };
         assert_eq!(target(&members(63), Link::Lossy, 2_500), None);
+
         let mut members = members(64);
         for host in 2..=64 {
             members.heard(address(host), Mono(1_500));
         }
+
         for (link, start) in [(Link::Lossy, 2_000), (Link::Reliable, 2_500)] {
             let targets = [start - 1, start, 2_999, 3_000].map(|now| target(&members, link, now));
             assert_eq!(targets, [None, Some(address(1)), Some(address(1)), None]);

@@ -73,9 +73,11 @@ impl OneWayLinks {
 
     /// When a member stopped answering, if it has missed several probes.
     pub(super) fn unanswered_since(&self, member: SocketAddr) -> Option<Mono> {
-        self.unanswered.get(&member).filter(|it| it.count >= MIN_PROBES).map(|it| it.first)
+        let streak = self.unanswered.get(&member)?;
+        (streak.count >= MIN_PROBES).then_some(streak.first)
     }
 
+    /// The number of members whose last message was a PING, and that do not answer probes.
     pub(super) fn only_probing(&self) -> usize {
         self.streaks.keys().filter(|member| self.unanswered_since(**member).is_some()).count()
     }
@@ -89,11 +91,14 @@ impl OneWayLinks {
     ) {
         self.streaks.retain(|member, _| is_live(*member));
         self.unanswered.retain(|member, _| is_live(*member));
+
         let reached = live_count.saturating_sub(self.streaks.len());
         // Packet loss does not affect most members for this long, so few PINGs are enough here.
         let missing = self.streaks.values().filter(|streak| streak.outlasts(timeout)).count();
+        let are_most_missing = missing >= 2 && 2 * missing > live_count;
+
         match self.mute {
-            None if missing >= 2 && 2 * missing > live_count => self.mute = Some(Mute { reached }),
+            None if are_most_missing => self.mute = Some(Mute { reached }),
             // The remaining streaks were our fault too, so their members must not be blamed.
             Some(mute) if reached > mute.reached || self.streaks.is_empty() => {
                 self.streaks.clear();
@@ -115,6 +120,7 @@ impl OneWayLinks {
         if self.mute.is_some() || self.streaks.len() > unaffected {
             return Vec::new();
         }
+
         let is_long = |streak: &Streak| streak.count >= MIN_PINGS && streak.outlasts(timeout);
         let long = self.streaks.iter().filter(|(_, streak)| is_long(streak));
         long.map(|(member, _)| *member).collect()

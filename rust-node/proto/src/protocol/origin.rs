@@ -73,21 +73,26 @@ mod tests {
     fn a_message_from_its_own_address_needs_no_proof() {
         let origin = Origin::classify(address(1), address(1), || false);
         assert_eq!(origin, Origin::Direct);
-        assert!(origin.is_authentic() && origin.is_sign_of_life(false));
+        assert!(origin.is_authentic());
+        assert!(origin.is_sign_of_life(false));
     }
 
     #[test]
     fn a_secret_proves_the_address_behind_nat_but_only_an_answer_is_a_sign_of_life() {
-        let (claimed, nat) = (address(1), address(2));
+        let claimed = address(1);
+        let nat = address(2);
         let origin = Origin::classify(claimed, nat, || true);
-        assert_eq!((origin.source(claimed), origin.udp_source(claimed)), (claimed, nat));
-        assert!(origin.is_sign_of_life(true) && !origin.is_sign_of_life(false));
+        assert_eq!(origin.source(claimed), claimed);
+        assert_eq!(origin.udp_source(claimed), nat);
+        assert!(origin.is_sign_of_life(true));
+        assert!(!origin.is_sign_of_life(false));
     }
 
     #[test]
     fn without_a_secret_a_message_belongs_to_its_udp_source() {
         let origin = Origin::classify(address(1), address(2), || false);
         assert_eq!(origin.source(address(1)), address(2));
-        assert!(!origin.is_authentic() && !origin.is_sign_of_life(true));
+        assert!(!origin.is_authentic());
+        assert!(!origin.is_sign_of_life(true));
     }
 }

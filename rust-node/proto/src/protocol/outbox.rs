@@ -73,9 +73,9 @@ impl Outbox {
     ) -> Result<Vec<u8>, TooLarge> {
         let is_single = data.local_data.as_ref().is_some_and(|entries| entries.len() == 1);
         let message = self.message(wall, Type::Sync, data);
-        let with = |leases| encode(config, &message, &self.extensions(Type::Sync, leases));
-        match with(leases) {
-            Err(_) if is_single => with(LeaseFields::default()),
+        let encode_with = |leases| encode(config, &message, &self.extensions(Type::Sync, leases));
+        match encode_with(leases) {
+            Err(_) if is_single => encode_with(LeaseFields::default()),
             datagram => datagram,
         }
     }
@@ -91,51 +91,67 @@ impl Outbox {
         leases: LeaseFields,
     ) -> Vec<Arc<Entry>> {
         let is_separate = config.keyring.is_some() && data.heartbeats.is_some();
-        if let Some(entries) = data.local_data.take_if(|_| is_separate) {
+        if is_separate && let Some(entries) = data.local_data.take() {
             // With keys, entries follow in a message of their own (MGP1-SEA-002).
             let own = LeaseFields { own: leases.own, writers: BTreeMap::new() };
             self.send(config, wall, to, kind, data, own);
             let data = Data { local_data: Some(entries), ..Data::default() };
             return self.send(config, wall, to, Type::Gossip, data, leases);
         }
+
         let mut message = self.message(wall, kind, data);
-        let mut extensions = self.extensions(kind, leases);
+        let extensions = self.extensions(kind, leases);
         if let Some(heartbeats) = &mut message.data.heartbeats {
             keep_freshest(heartbeats, self.room);
         }
-        let mut fallbacks = None;
-        loop {
-            let count = |data: &Data| data.heartbeats.as_ref().map_or(0, Vec::len);
-            match encode(config, &message, &extensions) {
-                Ok(datagram) => {
-                    if count(&message.data) == self.room {
-                        self.room += 1 + self.room / 32;
-                    }
-                    to.iter().for_each(|to| self.push(*to, datagram.clone()));
-                    return message.data.local_data.unwrap_or_default();
-                }
-                Err(too_large) => {
-                    let (fallbacks, leases) = fallbacks.get_or_insert_with(|| {
-                        (with_fewer_entries(&message.data).into_iter(), extensions.leases.clone())
-                    });
-                    if !shrink(&mut message.data, too_large) {
-                        // Without heartbeats and entries, every message fits.
-                        return Vec::new();
-                    }
-                    let is_empty = message.data.local_data.as_ref().is_some_and(Vec::is_empty);
-                    if is_empty && let Some(data) = fallbacks.next() {
-                        (message.data, extensions.leases) = (data, leases.clone());
-                    }
-                    let entries = message.data.local_data.as_deref().unwrap_or_default();
-                    extensions
-                        .leases
-                        .retain(|id, _| entries.iter().any(|entry| entry.source_node == *id));
-                    if message.data.local_data.is_none() {
-                        self.room = count(&message.data);
-                    }
-                }
+        let Some(datagram) = self.encode_to_fit(config, &mut message, extensions) else {
+            return Vec::new();
+        };
+
+        // The estimate was the limit, so the next message tries a few more heartbeats.
+        if heartbeat_count(&message.data) == self.room {
+            self.room += 1 + self.room / 32;
+        }
+        for address in to {
+            self.push(*address, datagram.clone());
+        }
+        message.data.local_data.unwrap_or_default()
+    }
+
+    /// Encodes a message, and removes heartbeats and entries from it until it fits. Returns `None`
+    /// if it is too large even without them, which the minimum of `maxPacketSize` rules out.
+    fn encode_to_fit(
+        &mut self,
+        config: &Config,
+        message: &mut Message,
+        mut extensions: Extensions,
+    ) -> Option<Vec<u8>> {
+        let mut too_large = match encode(config, message, &extensions) {
+            Ok(datagram) => return Some(datagram),
+            Err(too_large) => too_large,
+        };
+
+        let mut fallbacks = with_fewer_entries(&message.data).into_iter();
+        let all_leases = extensions.leases.clone();
+        while shrink(&mut message.data, too_large) {
+            let has_lost_all_entries = message.data.local_data.as_ref().is_some_and(Vec::is_empty);
+            if has_lost_all_entries && let Some(data) = fallbacks.next() {
+                message.data = data;
+                extensions.leases = all_leases.clone();
+            }
+
+            let entries = message.data.local_data.as_deref().unwrap_or_default();
+            extensions.leases.retain(|id, _| entries.iter().any(|entry| entry.source_node == *id));
+            if message.data.local_data.is_none() {
+                self.room = heartbeat_count(&message.data);
+            }
+
+            match encode(config, message, &extensions) {
+                Ok(datagram) => return Some(datagram),
+                Err(still_too_large) => too_large = still_too_large,
             }
         }
+        None
     }
 }
 
@@ -162,6 +178,10 @@ fn encode(
     Ok(if config.plain == Plain::Send { frame } else { keyring.seal(&frame, message.timestamp) })
 }
 
+fn heartbeat_count(data: &Data) -> usize {
+    data.heartbeats.as_ref().map_or(0, Vec::len)
+}
+
 fn keep_freshest(heartbeats: &mut Heartbeats, max: usize) {
     if heartbeats.len() > max {
         heartbeats.select_nth_unstable_by_key(max, |(_, age)| *age);
@@ -172,9 +192,15 @@ fn keep_freshest(heartbeats: &mut Heartbeats, max: usize) {
 /// What to try if the newest recent entry does not fit into a probe or an answer: first the
 /// smallest entry, and then no entry. Each attempt starts with all heartbeats again (MGP1-DIS-002).
 fn with_fewer_entries(data: &Data) -> Vec<Data> {
-    let entries = data.local_data.iter().flatten().filter(|_| data.ping_id.is_some());
-    let size = |it: &&Arc<Entry>| it.key.len() + it.source_node.len() + it.value.as_str().len();
-    let Some(smallest) = entries.min_by_key(size) else { return Vec::new() };
+    if data.ping_id.is_none() {
+        return Vec::new();
+    }
+
+    let size =
+        |entry: &Entry| entry.key.len() + entry.source_node.len() + entry.value.as_str().len();
+    let Some(smallest) = data.local_data.iter().flatten().min_by_key(|entry| size(entry)) else {
+        return Vec::new();
+    };
     let choices = [Some(vec![Arc::clone(smallest)]), None];
     choices.map(|local_data| Data { local_data, ..data.clone() }).into()
 }
@@ -186,10 +212,13 @@ fn shrink(data: &mut Data, TooLarge { bytes, limit }: TooLarge) -> bool {
     const ENVELOPE: usize = 300;
     /// So few heartbeats take little room, and dropping them in proportion would leave none.
     const FEW_HEARTBEATS: usize = 32;
+
+    // Scales a number of items by the share of the payload that fits, and drops at least one.
     let fewer = |items: usize| {
         let fit = items * limit.saturating_sub(ENVELOPE) / bytes.saturating_sub(ENVELOPE).max(1);
         fit.min(items.saturating_sub(1))
     };
+
     let entries = data.local_data.as_mut().filter(|entries| !entries.is_empty());
     if let Some(heartbeats) = data.heartbeats.as_mut().filter(|heartbeats| !heartbeats.is_empty()) {
         let has_spare_entries = entries.as_ref().is_some_and(|entries| entries.len() > 1);
@@ -201,10 +230,10 @@ fn shrink(data: &mut Data, TooLarge { bytes, limit }: TooLarge) -> bool {
         }
         return true;
     }
-    entries.is_some_and(|entries| {
-        entries.truncate(fewer(entries.len()));
-        true
-    })
+
+    let Some(entries) = entries else { return false };
+    entries.truncate(fewer(entries.len()));
+    true
 }
 
 #[cfg(test)]
@@ -219,6 +248,7 @@ mod tests {
         let leases = LeaseFields { own: Millis(5_000), writers: BTreeMap::new() };
         let data = Data { ping_id: Some("x".to_owned()), ..data };
         outbox.send(config, Wall(2), &[address(1)], kind, data, leases);
+
         let decode = |Transmit { mut datagram, .. }| {
             assert!(datagram.len() <= 1_232);
             if let Some(keyring) = &config.keyring {
@@ -233,8 +263,13 @@ mod tests {
 
     #[test]
     fn only_an_answer_carries_the_lease() {
-        let lease = |kind| send(&config(), kind, Data::default())[0].1.lease;
-        assert_eq!([Type::Ping, Type::Gossip, Type::Pong].map(lease), [0, 0, 5_000]);
+        let lease = |kind| {
+            let (_, extensions) = send(&config(), kind, Data::default()).remove(0);
+            extensions.lease
+        };
+        assert_eq!(lease(Type::Ping), 0);
+        assert_eq!(lease(Type::Gossip), 0);
+        assert_eq!(lease(Type::Pong), 5_000);
     }
 
     #[test]
@@ -242,9 +277,11 @@ mod tests {
         let heartbeat = |age: u16| (SocketAddr::new(address(1).ip(), age * 61), u64::from(age));
         let heartbeats = Some((1..=1_000).rev().map(heartbeat).collect());
         let sent = send(&config(), Type::Gossip, Data { heartbeats, ..Data::default() });
+
         let kept = sent[0].0.data.heartbeats.as_ref().unwrap();
         let oldest = kept.iter().map(|(_, age)| *age).max().unwrap();
-        assert!(kept.len() < 1_000 && usize::try_from(oldest) == Ok(kept.len()));
+        assert!(kept.len() < 1_000);
+        assert_eq!(usize::try_from(oldest), Ok(kept.len()));
     }
 
     #[test]
@@ -253,6 +290,7 @@ mod tests {
             (1..100_u64).map(|n| entry(&format!("{:x}", (2 * n + 1).wrapping_pow(41)), n, "own"));
         let heartbeats = Some(vec![(address(1), 1)]);
         let data = Data { heartbeats, local_data: Some(entries.collect()), ..Data::default() };
+
         let (message, _) = send(&config(), Type::Gossip, data).remove(0);
         assert!(message.data.local_data.unwrap().len() < 99);
         assert_eq!(message.data.heartbeats.unwrap(), [(address(1), 1)]);
@@ -261,9 +299,11 @@ mod tests {
     #[test]
     fn with_keys_entries_and_heartbeats_travel_separately() {
         let config = Config { keyring: Some("1".repeat(64).parse().unwrap()), ..config() };
-        let (heartbeats, local_data) = (Some(Vec::new()), Some(vec![entry("k", 1, "own")]));
+        let heartbeats = Some(Vec::new());
+        let local_data = Some(vec![entry("k", 1, "own")]);
         let sent = send(&config, Type::Pong, Data { heartbeats, local_data, ..Data::default() });
-        let shape = |(m, _): &(Message, _)| (m.kind, m.data.local_data.is_some());
+
+        let shape = |(message, _): &(Message, _)| (message.kind, message.data.local_data.is_some());
         let shapes: Vec<_> = sent.iter().map(shape).collect();
         assert_eq!(shapes, [(Type::Pong, false), (Type::Gossip, true)]);
     }

@@ -41,6 +41,9 @@ fn range(name: &str, min: u64, max: u64, value: u64) -> String {
     }
 }
 
+/// Defines [`Parameters`]. Each row has the form
+/// `field "name" = default, minimum, maximum, "description";`. The minimum is a function, because
+/// it can depend on other parameters.
 macro_rules! parameters {
     ($($field:ident $name:literal = $default:literal, $min:expr, $max:expr, $doc:literal;)*) => {
         /// The timeouts, intervals and limits of a node. All times are in milliseconds.
@@ -84,10 +87,12 @@ macro_rules! parameters {
             /// Returns [`ParameterError::Range`] for the first parameter that is out of range.
             pub fn check(&self) -> Result<(), ParameterError> {
                 $({
-                    let least: fn(&Self) -> u64 = $min;
-                    let (name, value, min, max) = ($name, self.$field, least(self), $max);
+                    let minimum: fn(&Self) -> u64 = $min;
+                    let value = self.$field;
+                    let min = minimum(self);
+                    let max = $max;
                     if !(min..=max).contains(&value) {
-                        return Err(ParameterError::Range { name, min, max, value });
+                        return Err(ParameterError::Range { name: $name, min, max, value });
                     }
                 })*
                 Ok(())
@@ -178,13 +183,15 @@ mod tests {
     #[test]
     fn ranges_depend_on_other_parameters() {
         assert_eq!(Parameters::default().check(), Ok(()));
+
         let checked = |name: &str, value| {
-            let mut p = Parameters::default();
-            p.set(name, value).unwrap();
-            p.check().map_err(|why| why.to_string())
+            let mut parameters = Parameters::default();
+            parameters.set(name, value).unwrap();
+            parameters.check().map_err(|why| why.to_string())
         };
         assert_eq!(checked("suspectTimeout", 1_001), Ok(()));
         assert_eq!(checked("fanout", 32), Ok(()));
+
         let error = checked("suspectTimeout", 1_000).unwrap_err();
         assert_eq!(
             error,
@@ -192,6 +199,7 @@ mod tests {
         );
         let error = checked("verifyTimeout", 999).unwrap_err();
         assert_eq!(error, "`verifyTimeout` must be at least `gossipInterval` (1000), not 999");
+
         assert!(checked("failureTimeout", 3_000).is_err());
         assert!(checked("gossipInterval", 19).is_err());
         assert_eq!(checked("fanout", 33).unwrap_err(), "`fanout` must be at most 32, not 33");

@@ -13,6 +13,8 @@ use crate::prelude::*;
 /// The number of unanswered probes that are kept. If an attacker triggers more, the node loses some
 /// answers.
 const MAX_OPEN: usize = 65_536;
+/// The length of a token. Each character has six random bits.
+const TOKEN_LENGTH: usize = 11;
 
 /// What the recent probes say about the network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,6 +23,15 @@ pub(super) enum Link {
     Reliable,
     /// A probe or its answer was lost or is slow, or a peer is down.
     Lossy,
+}
+
+/// How far the host of an address is trusted with probes (MGP1-DIS-006).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Host {
+    /// The host has a member, or the address is a seed. Each port has its own rate limit.
+    Trusted,
+    /// All ports share one rate limit.
+    Unknown,
 }
 
 /// Probes without an answer, and when each address was last probed.
@@ -36,27 +47,27 @@ pub(super) struct Probes {
 }
 
 impl Probes {
-    pub(super) fn new(p: &Parameters) -> Self {
+    pub(super) fn new(parameters: &Parameters) -> Self {
         Self {
             open: BTreeMap::new(),
             last: BTreeMap::new(),
-            interval: p.half_interval(),
-            failure_timeout: p.failure_timeout(),
+            interval: parameters.half_interval(),
+            failure_timeout: parameters.failure_timeout(),
         }
     }
 
-    /// Whether an address may be probed now, and if so, records that it is (MGP1-DIS-005). All
-    /// ports of a host count as one, unless the host is `trusted` (MGP1-DIS-006).
-    pub(super) fn admit(&mut self, address: SocketAddr, trusted: bool, now: Mono) -> bool {
-        let host = SocketAddr::new(address.ip(), 0);
-        let recent = |key| self.last.get(&key).is_some_and(|at| now.since(*at) < self.interval);
-        let crowded = recent(host) || self.last.len() >= MAX_OPEN;
-        if recent(address) || !trusted && crowded {
+    /// Whether an address may be probed now, and if so, records that it is (MGP1-DIS-005).
+    pub(super) fn admit(&mut self, address: SocketAddr, host: Host, now: Mono) -> bool {
+        let all_ports = SocketAddr::new(address.ip(), 0);
+        let is_recent = |key| self.last.get(&key).is_some_and(|at| now.since(*at) < self.interval);
+        let is_crowded = is_recent(all_ports) || self.last.len() >= MAX_OPEN;
+        if is_recent(address) || (host == Host::Unknown && is_crowded) {
             return false;
         }
+
         self.last.insert(address, now);
-        if !trusted {
-            self.last.insert(host, now);
+        if host == Host::Unknown {
+            self.last.insert(all_ports, now);
         }
         true
     }
@@ -71,6 +82,7 @@ impl Probes {
         if self.open.len() >= MAX_OPEN {
             self.open.pop_first();
         }
+
         let ping_id = token(random);
         self.open.insert(ping_id.clone(), (address, now));
         ping_id
@@ -84,10 +96,12 @@ impl Probes {
         now: Mono,
     ) -> Option<Clocks> {
         let (address, sent) = *self.open.get(ping_id)?;
-        (address == source && now.since(sent.mono) <= self.failure_timeout).then(|| {
-            self.open.remove(ping_id);
-            sent
-        })
+        if address != source || now.since(sent.mono) > self.failure_timeout {
+            return None;
+        }
+
+        self.open.remove(ping_id);
+        Some(sent)
     }
 
     /// Whether an address was probed with this `pingId`.
@@ -109,11 +123,11 @@ impl Probes {
     }
 }
 
-/// A random token of 11 characters.
+/// A random token, for a `pingId` or a `run`.
 pub(super) fn token(random: &mut StdRng) -> String {
     const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut pick = || char::from(ALPHABET[random.random_range(0..ALPHABET.len())]);
-    (0..11).map(|_| pick()).collect()
+    (0..TOKEN_LENGTH).map(|_| pick()).collect()
 }
 
 #[cfg(test)]
@@ -127,20 +141,22 @@ mod tests {
     fn a_probe_is_answered_once_from_its_address_within_the_failure_timeout() {
         let mut probes = Probes::new(&Parameters::default());
         let id = probes.start(address(1), at(0), &mut StdRng::seed_from_u64(1));
-        assert_eq!(probes.finish(&id, address(2), Mono(10)), None);
-        assert_eq!(probes.finish(&id, address(1), Mono(6_001)), None);
+
+        assert_eq!(probes.finish(&id, address(2), Mono(10)), None, "another address");
+        assert_eq!(probes.finish(&id, address(1), Mono(6_001)), None, "too late");
         assert_eq!(probes.finish(&id, address(1), Mono(6_000)), Some(at(0)));
-        assert_eq!(probes.finish(&id, address(1), Mono(6_000)), None);
+        assert_eq!(probes.finish(&id, address(1), Mono(6_000)), None, "a duplicate");
     }
 
     #[test]
     fn the_ports_of_an_untrusted_host_share_one_rate_limit() {
         let mut probes = Probes::new(&Parameters::default());
         let port = |port| SocketAddr::new(address(1).ip(), port);
-        assert!(probes.admit(port(1), false, Mono(0)));
-        assert!(!probes.admit(port(2), false, Mono(499)));
-        assert!(probes.admit(port(3), true, Mono(499)));
-        assert!(!probes.admit(port(3), true, Mono(998)));
-        assert!(probes.admit(port(2), false, Mono(500)));
+
+        assert!(probes.admit(port(1), Host::Unknown, Mono(0)));
+        assert!(!probes.admit(port(2), Host::Unknown, Mono(499)));
+        assert!(probes.admit(port(3), Host::Trusted, Mono(499)));
+        assert!(!probes.admit(port(3), Host::Trusted, Mono(998)));
+        assert!(probes.admit(port(2), Host::Unknown, Mono(500)));
     }
 }

@@ -62,6 +62,7 @@ impl Reachability {
             self.progressed_at = now;
             self.accepted_at = now;
         }
+
         if now.since(self.accepted_at) >= self.patience {
             Some(Warning::Unreachable { address: self.address })
         } else if !bootstrap.is_synchronized() && now.since(self.progressed_at) >= self.patience {

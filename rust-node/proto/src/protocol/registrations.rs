@@ -149,11 +149,14 @@ mod tests {
         let mut registrations = Registrations::default();
         let own = registration("web", 1, "own");
         registrations.wrote(&own);
+
         registrations.received(&entry("web", 2, "own"), "own");
         let repair = Repair::Register("web".to_owned(), own.value.clone());
         assert_eq!(registrations.take_repairs(true), [repair]);
+
         registrations.received(&entry("web", 3, "peer"), "own");
-        assert!(!registrations.has("web", &own.value) && !registrations.has_foreign());
+        assert!(!registrations.has("web", &own.value));
+        assert!(!registrations.has_foreign());
     }
 
     #[test]

@@ -1,4 +1,9 @@
 //! The key/value store and its digests (chapters 6 and 8).
+//!
+//! An entry's *path* is the SHA-256 hash of its key. A *prefix* is some leading hex digits of a
+//! path, and its *digest* is the XOR of the digests of all entries below it. Entries are sorted by
+//! path, so the entries below a prefix are one range. The digests of the 256 two-digit prefixes are
+//! kept up to date in *blocks*, so that comparing two whole stores visits no entry.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -15,6 +20,11 @@ use super::visible::VisibleEntries;
 use super::{Counters, Event};
 use crate::prelude::*;
 use crate::wire::{Digests, Entry, Reason};
+
+/// The number of values of a hex digit.
+const DIGITS: usize = 16;
+/// There is one block for each prefix of two digits.
+const BLOCKS: usize = DIGITS * DIGITS;
 
 #[derive(Debug)]
 struct Held {
@@ -72,7 +82,7 @@ pub(super) struct Store {
 }
 
 impl Store {
-    pub(super) fn new(p: &Parameters, own_id: &str) -> Self {
+    pub(super) fn new(parameters: &Parameters, own_id: &str) -> Self {
         Self {
             held: BTreeMap::new(),
             cache: KeyCache::new(),
@@ -81,14 +91,14 @@ impl Store {
             first_requests: FirstRequests::default(),
             revision: 0,
             latest: Wall::MIN,
-            blocks: vec![Block::default(); 256],
+            blocks: vec![Block::default(); BLOCKS],
             tombstones: BTreeSet::new(),
             registrations: BTreeSet::new(),
             journal: None,
-            max_entries: count(p.max_entries),
-            max_tombstones: count(p.max_tombstones),
-            max_future_skew: p.max_future_skew(),
-            retention: p.tombstone_retention(),
+            max_entries: count(parameters.max_entries),
+            max_tombstones: count(parameters.max_tombstones),
+            max_future_skew: parameters.max_future_skew(),
+            retention: parameters.tombstone_retention(),
         }
     }
 
@@ -123,7 +133,10 @@ impl Store {
     }
 
     pub(super) fn path(&self, key: &str) -> Path {
-        self.cache.get(key).map_or_else(|| Sha256::digest(key).into(), |(_, path)| *path)
+        match self.cache.get(key) {
+            Some((_, path)) => *path,
+            None => Sha256::digest(key).into(),
+        }
     }
 
     /// Whether a newer entry has replaced this one. A tombstone that was dropped from a full list
@@ -162,36 +175,57 @@ impl Store {
         if self.has_expired(entry, wall) {
             return Err(Reason::EntryExpired);
         }
-        let held = self.get(&entry.key).filter(|held| !self.is_future(Wall(held.timestamp), wall));
-        let newer = held.is_none_or(|held| match entry.timestamp.cmp(&held.timestamp) {
-            Ordering::Less => false,
-            Ordering::Greater => true,
-            // Most received entries equal the stored one, so skip the digest for them.
-            Ordering::Equal => entry != held && entry.digest() > held.digest(),
-        });
-        if !newer {
+        if !self.wins(entry, wall) {
             return Ok(Merged::Old);
         }
+
         let path = self.path(&entry.key);
         self.insert(path, Arc::clone(entry), events);
         if entry.deleted && !self.held.contains_key(&path) {
             return Ok(Merged::Evicted);
         }
-        // MGP1-STO-012
-        let mut kept = true;
-        while self.entries() > self.max_entries.saturating_mul(2) {
-            let mut last = self.held.iter().rev();
-            let Some(last) = last.find(|(_, held)| !held.entry.deleted).map(|(path, _)| *path)
-            else {
-                break;
-            };
-            self.remove(last, events);
-            kept = last != path;
-            if kept {
+
+        let is_kept = self.drop_excess(path, counters, events);
+        if is_kept { Ok(Merged::New) } else { Err(Reason::EntryCapacity) }
+    }
+
+    /// Whether a received entry replaces the entry that is held for its key.
+    fn wins(&self, entry: &Arc<Entry>, wall: Wall) -> bool {
+        let Some(held) = self.get(&entry.key) else {
+            return true;
+        };
+        if self.is_future(Wall(held.timestamp), wall) {
+            return true;
+        }
+
+        match entry.timestamp.cmp(&held.timestamp) {
+            Ordering::Less => false,
+            Ordering::Greater => true,
+            // Most received entries equal the stored one, so skip the digest for them.
+            Ordering::Equal => entry != held && entry.digest() > held.digest(),
+        }
+    }
+
+    /// Drops the entries with the highest paths while there are more than twice `maxEntries`
+    /// (MGP1-STO-012). Returns false if the last one dropped was the new entry, at `new_path`. The
+    /// caller counts that entry, and this function counts the others.
+    fn drop_excess(
+        &mut self,
+        new_path: Path,
+        counters: &mut Counters,
+        events: &mut Vec<Event>,
+    ) -> bool {
+        let mut is_kept = true;
+        while self.entries() > self.max_entries.saturating_mul(2)
+            && let Some((&highest, _)) = self.held.iter().rfind(|(_, held)| !held.entry.deleted)
+        {
+            self.remove(highest, events);
+            is_kept = highest != new_path;
+            if is_kept {
                 counters.count(Reason::EntryCapacity);
             }
         }
-        if kept { Ok(Merged::New) } else { Err(Reason::EntryCapacity) }
+        is_kept
     }
 
     /// Stores a local write. Its timestamp is raised if necessary, so that it wins against the
@@ -208,11 +242,13 @@ impl Store {
         if let Some(held) = held.filter(|held| !self.is_future(Wall(held.timestamp), wall)) {
             entry.timestamp = entry.timestamp.max(held.timestamp + 1);
         }
+
         entry.check()?;
         // Tombstones do not count toward `maxEntries`, so a full store can still rewrite one.
         if !present && !entry.deleted && self.free_entries() == 0 {
             return Err(Reason::EntryCapacity);
         }
+
         let entry = Arc::new(entry);
         self.insert(path, Arc::clone(&entry), events);
         Ok(entry)
@@ -254,7 +290,7 @@ impl Store {
         witness: WitnessId,
         epoch: Epoch,
     ) {
-        let is_covered = |path: &Path| self.held.get(path).is_some_and(|it| it.epoch <= epoch);
+        let is_covered = |path: &Path| self.held.get(path).is_some_and(|held| held.epoch <= epoch);
         let unconfirmed = self.unconfirmed.range(paths).map(|(path, _)| *path);
         for path in Vec::from_iter(unconfirmed.filter(is_covered)) {
             self.held.entry(path).and_modify(|held| held.holders.add(witness));
@@ -263,7 +299,8 @@ impl Store {
     }
 
     pub(super) fn shown_by(&self, witness: WitnessId) -> impl Iterator<Item = Path> {
-        self.held.iter().filter_map(move |(path, it)| it.holders.contains(witness).then_some(*path))
+        let shown = self.held.iter().filter(move |(_, held)| held.holders.contains(witness));
+        shown.map(|(path, _)| *path)
     }
 
     /// Drops an entry without a tombstone.
@@ -329,19 +366,27 @@ impl Store {
             epoch: self.first_requests.current_epoch(),
             holders: Holders::default(),
         };
+
         let replaced = self.held.insert(path, held);
         let before = replaced.map(|replaced| self.uncount(path, replaced));
         self.visible.replace(before.as_deref(), Some(&entry), events);
-        self.revision += u64::from(!entry.registered);
+
+        if !entry.registered {
+            self.revision += 1;
+        }
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).insert((Wall(entry.timestamp), path));
-            self.journal.iter_mut().for_each(|journal| journal.push((Arc::clone(&entry), true)));
+            if let Some(journal) = &mut self.journal {
+                journal.push((Arc::clone(&entry), true));
+            }
         }
+
         self.latest = self.latest.max(Wall(entry.timestamp));
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries += 1;
         block.digest ^= digest;
         self.cache.insert(entry, path);
+
         // MGP1-STO-013. Of tombstones with one timestamp, the lowest path goes first (MGP1-REC-004).
         if self.tombstones.len() > self.max_tombstones
             && let Some((_, oldest)) = self.tombstones.first().copied()
@@ -362,12 +407,18 @@ impl Store {
         self.unconfirmed.remove(&path);
         if entry.deleted || entry.registered {
             self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
-            self.journal.iter_mut().for_each(|journal| journal.push((Arc::clone(&entry), false)));
+            if let Some(journal) = &mut self.journal {
+                journal.push((Arc::clone(&entry), false));
+            }
         }
+
         let block = &mut self.blocks[usize::from(path[0])];
         block.entries -= 1;
         block.digest ^= digest;
-        self.revision += u64::from(!entry.registered);
+
+        if !entry.registered {
+            self.revision += 1;
+        }
         entry
     }
 
@@ -384,20 +435,27 @@ impl Store {
     pub(super) fn digests(&self, prefix: &str) -> Digests {
         let mut digests = Digests::default();
         let mut add = |digit: usize, digest| *digests[digit].get_or_insert(0) ^= digest;
-        if prefix.len() < 2 {
-            let first = usize::from_str_radix(prefix, 16).unwrap_or(0);
-            let blocks = if prefix.is_empty() { 0..256 } else { first * 16..first * 16 + 16 };
-            for at in blocks.filter(|at| self.blocks[*at].entries > 0) {
-                let digit = if prefix.is_empty() { at / 16 } else { at % 16 };
-                add(digit, self.blocks[at].digest);
+
+        match prefix.len() {
+            0 => {
+                for (index, block) in self.blocks.iter().enumerate() {
+                    if block.entries > 0 {
+                        add(index / DIGITS, block.digest);
+                    }
+                }
             }
-        } else {
-            for (path, held) in self.below(prefix) {
-                let byte = usize::from(path[prefix.len() / 2]);
-                add(
-                    if prefix.len().is_multiple_of(2) { byte >> 4 } else { byte & 15 },
-                    held.digest,
-                );
+            1 => {
+                let first = usize::from_str_radix(prefix, 16).unwrap_or(0) * DIGITS;
+                for (digit, block) in self.blocks[first..first + DIGITS].iter().enumerate() {
+                    if block.entries > 0 {
+                        add(digit, block.digest);
+                    }
+                }
+            }
+            length => {
+                for (path, held) in self.below(prefix) {
+                    add(digit_at(path, length), held.digest);
+                }
             }
         }
         digests
@@ -405,10 +463,14 @@ impl Store {
 
     /// The bytes that the entries below a prefix take in a message, or `None` if they exceed `limit`.
     pub(super) fn size_below(&self, prefix: &str, limit: usize) -> Option<usize> {
-        let add = |total, (_, held): (_, &Held)| {
-            Some(total + held.size as usize).filter(|it| *it <= limit)
-        };
-        self.below(prefix).try_fold(0, add)
+        let mut total = 0;
+        for (_, held) in self.below(prefix) {
+            total += held.size as usize;
+            if total > limit {
+                return None;
+            }
+        }
+        Some(total)
     }
 
     pub(super) fn entries_below(&self, prefix: &str) -> impl Iterator<Item = Arc<Entry>> + use<'_> {
@@ -416,14 +478,24 @@ impl Store {
     }
 }
 
+/// The hex digit at `index` in a path.
+fn digit_at(path: &Path, index: usize) -> usize {
+    let byte = path[index / 2];
+    usize::from(if index.is_multiple_of(2) { byte >> 4 } else { byte & 0x0F })
+}
+
 /// The paths below a prefix of up to 64 hex digits.
 pub(super) fn paths_below(prefix: &str) -> RangeInclusive<Path> {
     let bound = |filler: u8| {
         let mut bound = [filler; 32];
-        for (at, digit) in prefix.bytes().enumerate() {
+        for (index, digit) in prefix.bytes().enumerate() {
             let digit = char::from(digit).to_digit(16).unwrap_or(0).to_le_bytes()[0];
-            let byte = &mut bound[at / 2];
-            *byte = if at % 2 == 0 { digit << 4 | *byte & 15 } else { *byte & 0xF0 | digit };
+            let byte = &mut bound[index / 2];
+            if index.is_multiple_of(2) {
+                *byte = (digit << 4) | (*byte & 0x0F);
+            } else {
+                *byte = (*byte & 0xF0) | digit;
+            }
         }
         bound
     };
@@ -447,7 +519,9 @@ mod tests {
         let digests = [0, 1, 2].map(|_| {
             let mut store = store_with([]);
             entries.rotate_left(1);
-            entries.iter().for_each(|entry| assert!(merge(&mut store, entry, 2).is_ok()));
+            for entry in &entries {
+                assert!(merge(&mut store, entry, 2).is_ok());
+            }
             assert_eq!(store.get("k").unwrap().timestamp, 2);
             store.digest("")
         });
@@ -475,15 +549,21 @@ mod tests {
         store.expire(Wall(DAY + 1), &mut Vec::new());
         assert_eq!(store.iter().count(), 2);
         store.expire(Wall(DAY + 2), &mut Vec::new());
-        assert!(store.get("gone").is_none() && store.get("kept").is_some());
+        assert!(store.get("gone").is_none());
+        assert!(store.get("kept").is_some());
     }
 
     #[test]
     fn a_key_has_its_last_entry_even_if_the_store_is_larger_than_its_cache() {
         let keys = || (0..3_000).map(|n| format!("k{n}"));
         let mut store = store_with(keys().map(|key| entry(&key, 1, "own")));
-        keys().for_each(|key| assert!(merge(&mut store, &entry(&key, 2, "own"), 2).is_ok()));
-        keys().step_by(2).for_each(|key| store.forget(&key, &mut Vec::new()));
+        for key in keys() {
+            assert!(merge(&mut store, &entry(&key, 2, "own"), 2).is_ok());
+        }
+        for key in keys().step_by(2) {
+            store.forget(&key, &mut Vec::new());
+        }
+
         let timestamps = keys().map(|key| store.get(&key).map(|entry| entry.timestamp));
         assert!(timestamps.eq([None, Some(2)].repeat(1_500)));
     }

@@ -60,6 +60,8 @@ pub(super) fn tombstone(key: &str, timestamp: u64, writer: &str) -> Arc<Entry> {
 
 pub(super) fn store_with(entries: impl IntoIterator<Item = Arc<Entry>>) -> Store {
     let mut store = Store::new(&Parameters::default(), "own");
-    entries.into_iter().for_each(|entry| store.restore(&entry, &mut Vec::new()));
+    for entry in entries {
+        store.restore(&entry, &mut Vec::new());
+    }
     store
 }

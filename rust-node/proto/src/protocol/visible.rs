@@ -70,10 +70,10 @@ impl VisibleEntries {
     }
 
     pub(super) fn hidden_registrations(&self) -> impl Iterator<Item = &Arc<Entry>> {
-        self.registrations.iter().flat_map(|(writer, own)| {
-            let from = self.writers.get(writer);
-            let own = own.iter().map(|ByKey(entry)| entry);
-            own.filter(move |entry| from.is_none_or(|from| Wall(entry.timestamp) < *from))
+        self.registrations.iter().flat_map(|(writer, written)| {
+            let visible_from = self.writers.get(writer).copied();
+            let entries = written.iter().map(|ByKey(entry)| entry);
+            entries.filter(move |entry| !is_shown(entry, visible_from))
         })
     }
 
@@ -94,28 +94,34 @@ impl VisibleEntries {
         after: Option<&Arc<Entry>>,
         events: &mut Vec<Event>,
     ) {
-        if let Some(before) = before.filter(|entry| entry.registered)
-            && let Some(own) = self.registrations.get_mut(&before.source_node)
+        if let Some(before) = before
+            && before.registered
+            && let Some(written) = self.registrations.get_mut(&before.source_node)
         {
-            own.remove(before.key.as_str());
-            if own.is_empty() {
+            written.remove(before.key.as_str());
+            if written.is_empty() {
                 self.registrations.remove(&before.source_node);
             }
         }
-        if let Some(after) = after.filter(|entry| entry.registered) {
-            let own = self.registrations.entry(after.source_node.clone()).or_default();
-            own.insert(ByKey(Arc::clone(after)));
+        if let Some(after) = after
+            && after.registered
+        {
+            let written = self.registrations.entry(after.source_node.clone()).or_default();
+            written.insert(ByKey(Arc::clone(after)));
         }
-        let from = |entry: &Entry| self.writers.get(&entry.source_node);
-        let is_visible = |entry: &&Arc<Entry>| {
-            let is_shown = || from(entry).is_some_and(|from| Wall(entry.timestamp) >= *from);
-            !entry.deleted && (!entry.registered || is_shown())
-        };
-        match (after.filter(is_visible), before) {
-            (Some(after), _) => self.show(after, events),
-            (None, Some(before)) => self.hide(&before.key, events),
-            (None, None) => {}
+
+        match (before, after) {
+            (_, Some(after)) if self.is_visible(after) => self.show(after, events),
+            (Some(before), _) => self.hide(&before.key, events),
+            (None, _) => {}
         }
+    }
+
+    fn is_visible(&self, entry: &Entry) -> bool {
+        if entry.deleted {
+            return false;
+        }
+        !entry.registered || is_shown(entry, self.writers.get(&entry.source_node).copied())
     }
 
     /// Shows a writer's registrations from this timestamp on. `None` hides them all.
@@ -129,11 +135,13 @@ impl VisibleEntries {
             Some(from) => self.writers.insert(writer.to_owned(), from),
             None => self.writers.remove(writer),
         };
-        let own = self.registrations.get(writer).filter(|_| before != from).cloned();
-        for ByKey(entry) in own.into_iter().flatten() {
-            let is_shown =
-                |from: Option<Wall>| from.is_some_and(|from| Wall(entry.timestamp) >= from);
-            match (is_shown(before), is_shown(from)) {
+        if before == from {
+            return;
+        }
+
+        let written = self.registrations.get(writer).cloned();
+        for ByKey(entry) in written.into_iter().flatten() {
+            match (is_shown(&entry, before), is_shown(&entry, from)) {
                 (false, true) => self.show(&entry, events),
                 (true, false) => self.hide(&entry.key, events),
                 _ => {}
@@ -143,8 +151,11 @@ impl VisibleEntries {
 
     fn show(&mut self, entry: &Arc<Entry>, events: &mut Vec<Event>) {
         let before = self.visible.replace(ByKey(Arc::clone(entry))).map(|ByKey(entry)| entry);
-        let (key, after) = (entry.key.clone(), Some(Arc::clone(entry)));
-        events.push(Event::Entry { key, before, after });
+        events.push(Event::Entry {
+            key: entry.key.clone(),
+            before,
+            after: Some(Arc::clone(entry)),
+        });
     }
 
     fn hide(&mut self, key: &str, events: &mut Vec<Event>) {
@@ -155,6 +166,11 @@ impl VisibleEntries {
     }
 }
 
+/// Whether readers see a registration whose writer has this `visible_from`.
+fn is_shown(registration: &Entry, visible_from: Option<Wall>) -> bool {
+    visible_from.is_some_and(|from| Wall(registration.timestamp) >= from)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -162,8 +178,10 @@ mod tests {
 
     #[test]
     fn a_registration_is_visible_from_its_writers_cutoff_on() {
-        let (mut visible, mut events) = (VisibleEntries::new("own"), Vec::new());
+        let mut visible = VisibleEntries::new("own");
+        let mut events = Vec::new();
         visible.replace(None, Some(&registration("web", 100, "peer")), &mut events);
+
         let shown = [None, Some(Wall(100)), Some(Wall(101))].map(|from| {
             visible.set_visible_from("peer", from, &mut events);
             visible.get("web").is_some()
@@ -179,6 +197,7 @@ mod tests {
         let written = entry("k", 1, "peer");
         visible.replace(None, Some(&written), &mut Vec::new());
         assert_eq!(visible.get("k"), Some(&written));
+
         visible.replace(Some(&written), Some(&tombstone("k", 2, "peer")), &mut Vec::new());
         assert_eq!(visible.len(), 0);
     }

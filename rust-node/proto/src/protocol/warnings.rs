@@ -132,6 +132,10 @@ mod tests {
             warnings.raise(Warning::StoreFull { max: 1 }, Mono(now));
             warnings.take().len()
         };
-        assert_eq!([0, 59_999, 60_000, 600_000].map(&mut logged_at), [2, 0, 1, 2]);
+
+        assert_eq!(logged_at(0), 2);
+        assert_eq!(logged_at(59_999), 0);
+        assert_eq!(logged_at(60_000), 1, "the warning about the sync");
+        assert_eq!(logged_at(600_000), 2);
     }
 }

@@ -15,11 +15,13 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use core::net::SocketAddr;
+use core::ops::RangeInclusive;
 
 use super::confirmation::{Doubt, Epoch, WitnessId};
 use super::key_cache::Path;
 use super::members::Members;
 use super::store::{Store, paths_below};
+use super::sync::HEX_DIGITS;
 use super::time::{Mono, Wall};
 use crate::prelude::*;
 use crate::wire::{Digests, Entry, Message};
@@ -46,6 +48,14 @@ struct Shown {
     by: Wall,
 }
 
+impl Shown {
+    /// Whether the peer had shown an entry in this range that it still accepts at the time `wall`.
+    fn has_entry_in(&self, paths: RangeInclusive<Path>, store: &Store, wall: Wall) -> bool {
+        let mut entries = self.paths.range(paths).filter_map(|path| store.at(path));
+        entries.any(|entry| store.is_acceptable(entry, wall))
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Witnesses {
     /// By address and `updated`, because a restart may empty a peer's store.
@@ -57,13 +67,14 @@ pub(super) struct Witnesses {
 
 impl Witnesses {
     /// Returns the sender of a message, and records the message's `timestamp`.
-    fn sender(&mut self, m: &Message) -> &mut Witness {
-        let peer = self.peers.entry((m.address, Wall(m.updated))).or_insert_with(|| {
-            self.issued_ids = self.issued_ids.wrapping_add(1);
-            let id = WitnessId::MIN.saturating_add(self.issued_ids);
-            Witness { id, digests: None, latest: Wall::MIN, shown: Vec::new() }
-        });
-        peer.latest = peer.latest.max(Wall(m.timestamp));
+    fn sender(&mut self, message: &Message) -> &mut Witness {
+        let peer =
+            self.peers.entry((message.address, Wall(message.updated))).or_insert_with(|| {
+                self.issued_ids = self.issued_ids.wrapping_add(1);
+                let id = WitnessId::MIN.saturating_add(self.issued_ids);
+                Witness { id, digests: None, latest: Wall::MIN, shown: Vec::new() }
+            });
+        peer.latest = peer.latest.max(Wall(message.timestamp));
         peer
     }
 
@@ -74,8 +85,10 @@ impl Witnesses {
         if self.peers.len() == before {
             return;
         }
+
         let staying: BTreeSet<_> = self.peers.values().map(|peer| peer.id).collect();
         store.find_orphans(|id| staying.contains(&id), now);
+
         for peer in self.peers.values() {
             if let Some(digests) = &peer.digests {
                 confirm_equal(store, "", digests, peer.id);
@@ -86,20 +99,26 @@ impl Witnesses {
     /// Confirms what a verified sender shows in a message whose entries have been merged. A
     /// message is not complete if the decoder has skipped an item, whose digit would seem to be
     /// left out.
-    pub(super) fn on_message(&mut self, store: &mut Store, m: &Message, is_complete: bool) {
-        if m.data.local_data.is_none() && m.data.prefix.is_none() {
+    pub(super) fn on_message(&mut self, store: &mut Store, message: &Message, is_complete: bool) {
+        if message.data.local_data.is_none() && message.data.prefix.is_none() {
             return;
         }
-        let id = self.sender(m).id;
-        m.data.local_data.iter().flatten().for_each(|entry| store.confirm(entry, id));
-        match (m.data.prefix.as_deref(), &m.data.digests) {
+
+        let id = self.sender(message).id;
+        for entry in message.data.local_data.iter().flatten() {
+            store.confirm(entry, id);
+        }
+
+        match (message.data.prefix.as_deref(), &message.data.digests) {
             (Some(prefix), Some(digests)) => {
                 confirm_equal(store, prefix, digests, id);
                 if prefix.is_empty() {
-                    self.sender(m).digests = Some(Box::new(*digests));
+                    self.sender(message).digests = Some(Box::new(*digests));
                 }
             }
-            (Some(prefix), None) if is_complete => self.sender(m).on_response(store, prefix, m),
+            (Some(prefix), None) if is_complete => {
+                self.sender(message).on_response(store, prefix, message)
+            }
             _ => {}
         }
     }
@@ -116,7 +135,7 @@ impl Witnesses {
                 store.confirm(&entry, self.sender(answer).id);
             } else if store.holds(&entry) {
                 let path = store.path(&entry.key);
-                store.unconfirmed.entry(path).and_modify(|it| it.doubt = Doubt::Skipped);
+                store.unconfirmed.entry(path).and_modify(|entry| entry.doubt = Doubt::Skipped);
             }
         }
     }
@@ -135,28 +154,38 @@ impl Witness {
     ///
     /// A peer leaves a digit out if it has the same entries there, but also if it has none. So the
     /// digit counts only if the peer had shown an entry there before it wrote the response.
-    fn on_response(&self, store: &mut Store, prefix: &str, m: &Message) {
+    fn on_response(&self, store: &mut Store, prefix: &str, message: &Message) {
         if self.shown.is_empty() {
             return;
         }
-        let written = Wall(m.timestamp);
-        let shown = self.shown.iter().find(|it| it.by < written);
-        let covered = store.first_requests.covered(m.address);
-        let more = m.data.more.as_deref().unwrap_or_default();
-        let sent = Vec::from_iter(m.data.local_data.iter().flatten().map(|it| store.path(&it.key)));
-        for digit in "0123456789abcdef".chars() {
+
+        let written = Wall(message.timestamp);
+        let shown = self.shown.iter().find(|shown| shown.by < written);
+        let covered = store.first_requests.covered(message.address);
+        let more = message.data.more.as_deref().unwrap_or_default();
+        let entries = message.data.local_data.iter().flatten();
+        let sent: Vec<_> = entries.map(|entry| store.path(&entry.key)).collect();
+
+        for digit in HEX_DIGITS.chars() {
             let below = paths_below(&format!("{prefix}{digit}"));
-            if more.contains(digit) || sent.iter().any(|path| below.contains(path)) {
-                let unconfirmed = store.unconfirmed.range_mut(below).map(|(_, it)| &mut it.doubt);
-                unconfirmed
-                    .filter(|it| **it == Doubt::Orphaned)
-                    .for_each(|it| *it = Doubt::Missing);
-            } else if let (Some(shown), Some(covered)) = (shown, covered)
-                && (shown.paths.range(below.clone()).filter_map(|path| store.at(path)))
-                    .any(|entry| store.is_acceptable(entry, written))
+            let differs = more.contains(digit) || sent.iter().any(|path| below.contains(path));
+            if differs {
+                mark_missing(store, below);
+            } else if let Some(shown) = shown
+                && let Some(covered) = covered
+                && shown.has_entry_in(below.clone(), store, written)
             {
                 store.confirm_below(below, self.id, covered);
             }
+        }
+    }
+}
+
+/// Records that a peer may lack the orphaned entries in a range.
+fn mark_missing(store: &mut Store, paths: RangeInclusive<Path>) {
+    for (_, unconfirmed) in store.unconfirmed.range_mut(paths) {
+        if unconfirmed.doubt == Doubt::Orphaned {
+            unconfirmed.doubt = Doubt::Missing;
         }
     }
 }
@@ -175,13 +204,20 @@ fn confirm_equal(store: &mut Store, prefix: &str, theirs: &Digests, peer: Witnes
 /// A few unconfirmed entries from as many digits as possible. Once a peer has shown one entry below
 /// a digit, a comparison can confirm the rest.
 pub(super) fn sample(store: &Store) -> Vec<Arc<Entry>> {
-    let (mut ranked, mut previous) = (Vec::new(), None);
-    for (path, _) in store.unconfirmed.iter().filter(|(_, it)| it.doubt != Doubt::Skipped) {
+    // The fewer leading digits a path shares with the one before it, the larger the subtree of
+    // which it is the first entry.
+    let mut ranked = Vec::new();
+    let mut previous: Option<u32> = None;
+    for (path, unconfirmed) in &store.unconfirmed {
+        if unconfirmed.doubt == Doubt::Skipped {
+            continue;
+        }
         let start = u32::from_be_bytes([path[0], path[1], path[2], path[3]]);
-        let shared_digits =
-            previous.replace(start).map_or(0, |it| (it ^ start).leading_zeros() / 4);
-        ranked.push((shared_digits, path));
+        let shared_bits = previous.map_or(0, |previous| (previous ^ start).leading_zeros());
+        ranked.push((shared_bits / 4, path));
+        previous = Some(start);
     }
+
     ranked.sort_by_key(|(shared_digits, _)| *shared_digits);
     ranked.iter().take(SAMPLE).filter_map(|(_, path)| store.at(path)).cloned().collect()
 }
@@ -223,8 +259,8 @@ mod tests {
             self
         }
 
-        fn receive(mut self, m: Message) -> Self {
-            self.witnesses.on_message(&mut self.store, &m, true);
+        fn receive(mut self, message: Message) -> Self {
+            self.witnesses.on_message(&mut self.store, &message, true);
             self
         }
 
@@ -243,6 +279,7 @@ mod tests {
         Message { data, timestamp: time, ..answer(1, "peer", 0) }
     }
 
+    /// A SYNC response for the empty prefix that leaves out every digit.
     fn empty() -> Data {
         Data { prefix: Some(String::new()), ..Data::default() }
     }
@@ -251,6 +288,7 @@ mod tests {
         Data { local_data: Some(vec![entry(key, timestamp, "own")]), ..empty() }
     }
 
+    /// The keys that are still unconfirmed after the peer has sent `data` at the time 30.
     fn after(data: Data) -> Vec<String> {
         Node::comparing().receive(peer(30, data)).unconfirmed()
     }

@@ -17,20 +17,22 @@ use crate::wire::{Data, Digests, Message, Reason, Skipped, Type};
 
 impl Machine {
     /// Handles a SYNC from a verified sender, after its entries have been merged.
-    pub(super) fn on_sync(&mut self, m: &Message, found_new: bool, skipped: &[Skipped]) {
-        let prefix = m.data.prefix.as_deref().unwrap_or_default();
-        if let Some(digests) = &m.data.digests {
-            self.on_sync_request(m.address, prefix, digests);
+    pub(super) fn on_sync(&mut self, message: &Message, found_new: bool, skipped: &[Skipped]) {
+        let prefix = message.data.prefix.as_deref().unwrap_or_default();
+        if let Some(digests) = &message.data.digests {
+            self.on_sync_request(message.address, prefix, digests);
             return;
         }
+
         if found_new {
             self.reachability.progressed(self.now.mono);
         }
-        let more = m.data.more.as_deref().unwrap_or_default();
+
+        let more = message.data.more.as_deref().unwrap_or_default();
         let skipped_future = skipped.iter().any(|item| item.reason == Reason::EntryFuture);
-        let response = Response { from: m.address, prefix, more, found_new, skipped_future };
+        let response = Response { from: message.address, prefix, more, found_new, skipped_future };
         if let Progress::Done { skipped_future } = self.sync.receive(response, self.now.mono) {
-            self.on_exchange_done(m, skipped_future);
+            self.on_exchange_done(message, skipped_future);
             self.compare_with_next();
         }
         self.send_sync_requests();
@@ -46,6 +48,7 @@ impl Machine {
                 self.sync.differs(from, self.now.mono);
             }
         }
+
         let encode = |data: Data| {
             let leases = self.lease_fields(data.local_data.as_deref().unwrap_or_default());
             self.outbox.response(&self.config, self.now.wall, data, leases)
@@ -59,11 +62,13 @@ impl Machine {
     fn on_exchange_done(&mut self, last_response: &Message, skipped_future: bool) {
         // Regular reviews let the requests of peers confirm orphaned entries long before a stop.
         self.review_witnesses();
+
         let evidence = Evidence {
             horizon: self.store.horizon(self.now.wall),
             latest_member_clock: self.members.latest_clock(self.now.mono),
             undisturbed_wall: self.run.undisturbed_wall(self.now.mono),
         };
+
         if evidence.is_clock_slow(last_response, skipped_future) {
             // Either our clock is slow or the partner's is fast, so try a different partner
             // (MGP1-REC-013).
@@ -76,6 +81,7 @@ impl Machine {
             let head_start = self.members.head_start(address, self.run.started);
             self.bootstrap.loaded_from(Donor { address, head_start });
         }
+
         if self.clock_repair == ClockRepair::AwaitingExchange
             && !evidence.is_future_dated(last_response)
         {
@@ -85,7 +91,7 @@ impl Machine {
 
     /// If a comparison has found that a peer lacks entries, asks the next peer that has answered.
     pub(super) fn compare_with_next(&mut self) {
-        if self.store.unconfirmed.values().any(|it| it.doubt == Doubt::Missing) {
+        if self.store.unconfirmed.values().any(|entry| entry.doubt == Doubt::Missing) {
             let is_alive = |member| self.members.state(member) == Some(State::Alive);
             self.sync.start_following(is_alive, self.now.mono);
         }
@@ -184,11 +190,13 @@ impl Machine {
             };
             self.sync.requests(now, oldest_first, Partner::Oldest)
         };
+
         for (partner, prefix) in requests {
             // A partner can become DEAD before its exchange times out (MGP1-DIS-007).
             if !self.members.is_live(partner) {
                 continue;
             }
+
             self.store.first_requests.on_request(partner);
             let digests = Some(self.store.digests(&prefix));
             let data = Data { digests, prefix: Some(prefix), ..Data::default() };

@@ -19,6 +19,7 @@ impl Machine {
         if self.get(key).is_some() {
             return self.delete(now, key);
         }
+
         self.step(now, |machine| {
             let tombstone = machine.write_and_delete(key)?;
             machine.store.doubt(key, Doubt::Written, machine.now.mono);
@@ -47,10 +48,14 @@ impl Machine {
             deleted: false,
             registered: false,
         };
-        let (wall, mut cancelling_events) = (self.now.wall, Vec::new());
+        let wall = self.now.wall;
+
+        // The events of the write and of the deletion cancel out, so neither is reported.
+        let mut cancelling_events = Vec::new();
         self.store.write(entry.clone(), wall, &mut cancelling_events)?;
         let tombstone = Entry { deleted: true, ..entry };
         let tombstone = self.store.write(tombstone, wall, &mut cancelling_events)?;
+
         self.registrations.wrote(&tombstone);
         self.spread(Arc::clone(&tombstone), Source::Gossip);
         Ok(tombstone)

@@ -7,6 +7,7 @@ use super::Machine;
 use crate::prelude::*;
 use crate::protocol::broadcast::Source;
 use crate::protocol::outbox::LeaseFields;
+use crate::protocol::probes::Host;
 use crate::wire::{Data, Entry, Type};
 
 impl Machine {
@@ -18,9 +19,11 @@ impl Machine {
 
     /// Probes an address that is known to use version 1, within the rate limits of chapter 7.
     pub(super) fn probe_v1(&mut self, address: SocketAddr) -> bool {
-        let trusted = self.members.has_host(address.ip()) || self.config.seeds.contains(&address);
+        let is_known = self.members.has_host(address.ip()) || self.config.seeds.contains(&address);
+        let host = if is_known { Host::Trusted } else { Host::Unknown };
+
         let allowed =
-            address != self.config.address && self.probes.admit(address, trusted, self.now.mono);
+            address != self.config.address && self.probes.admit(address, host, self.now.mono);
         if allowed {
             self.send_probe(address);
         }
@@ -48,17 +51,21 @@ impl Machine {
         let now = self.now.mono;
         if entries.is_empty() {
             self.probe(member);
-        } else if self.probes.admit(member, true, now) {
-            let ping_id = self.probes.start(member, self.now, &mut self.random);
-            let data = Data {
-                ping_id: Some(ping_id.clone()),
-                heartbeats: self.keyring().is_none().then(|| self.members.heartbeats(now, None)),
-                local_data: Some(entries.to_vec()),
-                ..Data::default()
-            };
-            let carried = self.send(&[member], Type::Gossip, data);
-            self.witnesses.probed(ping_id, carried);
+            return;
         }
+        if !self.probes.admit(member, Host::Trusted, now) {
+            return;
+        }
+
+        let ping_id = self.probes.start(member, self.now, &mut self.random);
+        let data = Data {
+            ping_id: Some(ping_id.clone()),
+            heartbeats: self.keyring().is_none().then(|| self.members.heartbeats(now, None)),
+            local_data: Some(entries.to_vec()),
+            ..Data::default()
+        };
+        let carried = self.send(&[member], Type::Gossip, data);
+        self.witnesses.probed(ping_id, carried);
     }
 
     /// Probes the candidates whose turn it is (MGP1-LIV-015).
@@ -80,8 +87,11 @@ impl Machine {
     /// Sends a message to each address. Returns the entries that fit.
     pub(super) fn send(&mut self, to: &[SocketAddr], kind: Type, data: Data) -> Vec<Arc<Entry>> {
         // A broadcast needs no `leases`, because its writers were alive a moment ago.
-        let entries = data.local_data.as_deref().filter(|_| data.ping_id.is_some());
-        let leases = self.lease_fields(entries.unwrap_or_default());
+        let entries = match &data.local_data {
+            Some(entries) if data.ping_id.is_some() => entries.as_slice(),
+            _ => &[],
+        };
+        let leases = self.lease_fields(entries);
         self.outbox.send(&self.config, self.now.wall, to, kind, data, leases)
     }
 
