@@ -13,8 +13,10 @@ use crate::literal_path::shell_advice;
 use crate::prelude::*;
 use crate::sealed::{Keyring, KeyringError};
 
-/// More than eight keys with long comments need.
+/// The largest key file, in bytes. This is more than eight keys with long comments need.
 const MAX_FILE: u64 = 1 << 16;
+/// A path with this many hex digits in a row may be a key that was passed in place of a path.
+const KEY_LIKE_DIGITS: usize = 32;
 
 /// The reason why a key file cannot be used.
 #[derive(Debug, Error)]
@@ -44,7 +46,7 @@ pub enum KeyFileError {
 
 fn remedy(path: &Path, why: &io::Error) -> &'static str {
     match why.kind() {
-        // It names its own.
+        // The error from `parse` already includes a remedy.
         io::ErrorKind::InvalidData => "",
         _ => shell_advice(&path.to_string_lossy())
             .unwrap_or("; check that the key file exists and is readable"),
@@ -64,33 +66,41 @@ impl Keyring {
 
 /// Returns the contents of a key file.
 pub fn read(path: &Path) -> Result<Vec<u8>, KeyFileError> {
-    let text = fs::File::open(path).and_then(|file| {
-        let mut text = Vec::new();
-        file.take(MAX_FILE + 1).read_to_end(&mut text)?;
-        match text.len() as u64 > MAX_FILE {
-            true => Err(io::Error::other("the file is larger than 64 KiB")),
-            false => Ok(text),
-        }
-    });
-    text.map_err(|why| {
-        let name = path.to_string_lossy();
-        let mut words = name.split(|c: char| !c.is_ascii_hexdigit());
-        match words.any(|digits| digits.len() >= 32) {
-            true => KeyFileError::KeyAsName,
-            false => KeyFileError::Read { path: path.to_owned(), why },
+    read_limited(path).map_err(|why| {
+        if looks_like_key(path) {
+            KeyFileError::KeyAsName
+        } else {
+            KeyFileError::Read { path: path.to_owned(), why }
         }
     })
 }
 
+fn read_limited(path: &Path) -> io::Result<Vec<u8>> {
+    let mut text = Vec::new();
+    fs::File::open(path)?.take(MAX_FILE + 1).read_to_end(&mut text)?;
+    if text.len() as u64 > MAX_FILE {
+        return Err(io::Error::other("the file is larger than 64 KiB"));
+    }
+    Ok(text)
+}
+
+fn looks_like_key(path: &Path) -> bool {
+    let name = path.to_string_lossy();
+    let mut hex_runs = name.split(|c: char| !c.is_ascii_hexdigit());
+    hex_runs.any(|digits| digits.len() >= KEY_LIKE_DIGITS)
+}
+
 /// Returns the keys in the contents of a key file.
 pub fn parse(path: &Path, text: &[u8]) -> Result<Keyring, KeyFileError> {
-    let has_mark = matches!(text, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+    let has_byte_order_mark =
+        matches!(text, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
     // PowerShell appends UTF-16 to any file.
-    if has_mark || text.contains(&0) {
+    if has_byte_order_mark || text.contains(&0) {
         let why = "the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8";
         let why = io::Error::new(io::ErrorKind::InvalidData, why);
         return Err(KeyFileError::Read { path: path.to_owned(), why });
     }
+
     let keyring = String::from_utf8_lossy(text).parse();
     keyring.map_err(|why| KeyFileError::Invalid { path: path.to_owned(), why })
 }

@@ -1,6 +1,15 @@
 //! Encrypts and authenticates datagrams with shared keys (chapter 15).
+//!
+//! ```text
+//! 0      1        5      11     21
+//! | 0xE1 | key id | time | salt | encrypted frame | tag |
+//! ```
+//!
+//! The salt is a keyed hash of the time and the frame, so sealing needs no random numbers. Each
+//! datagram has its own AES-256-GCM key, which is a keyed hash of its header.
 
 use core::fmt;
+use core::ops::Range;
 use core::str::FromStr;
 
 use aes_gcm::{AeadInOut, Aes256Gcm, KeyInit, Nonce};
@@ -14,7 +23,19 @@ use crate::wire::{self, Extensions, Message, Reason, SizeLimits, TooLarge};
 const FIRST_BYTE: u8 = 0xE1;
 /// Bytes before the frame.
 const HEADER: usize = 21;
+const KEY_ID: Range<usize> = 1..5;
+/// The sender's clock in Unix milliseconds, in big-endian order.
+const TIME: Range<usize> = 5..11;
+const SALT: Range<usize> = 11..HEADER;
+/// The last 12 bytes of the header are also the nonce.
+const NONCE: Range<usize> = 9..HEADER;
+/// Bytes after the frame.
 const TAG: usize = 16;
+
+// The first byte of a hash's input says what the hash is for. A header starts with `FIRST_BYTE`.
+const FOR_KEY_ID: &[u8] = &[0];
+const FOR_SALT: &[u8] = &[1];
+
 /// Most keys in a file (MGP1-SEA-012).
 const MAX_KEYS: usize = 8;
 
@@ -48,7 +69,8 @@ impl Key {
         let mut block = [0; 64];
         block[..32].copy_from_slice(bytes);
         let mut key = Self { id: KeyId([0; 4]), hmac: KeyInit::new(&block.into()) };
-        let [a, b, c, d, ..]: [u8; 32] = key.hash(&[&[0]]).finalize().into_bytes().into();
+
+        let [a, b, c, d, ..]: [u8; 32] = key.hash(&[FOR_KEY_ID]).finalize().into_bytes().into();
         key.id = KeyId([a, b, c, d]);
         key
     }
@@ -56,13 +78,15 @@ impl Key {
     /// H(x) of chapter 15, over the parts of x.
     fn hash(&self, parts: &[&[u8]]) -> Hmac<Sha256> {
         let mut hmac = self.hmac.clone();
-        parts.iter().for_each(|part| hmac.update(part));
+        for part in parts {
+            hmac.update(part);
+        }
         hmac
     }
 
     fn cipher(&self, header: &[u8; HEADER]) -> (Aes256Gcm, Nonce<aes_gcm::aead::consts::U12>) {
         let mut nonce = Nonce::default();
-        nonce.copy_from_slice(&header[9..]);
+        nonce.copy_from_slice(&header[NONCE]);
         (Aes256Gcm::new(&self.hash(&[header]).finalize().into_bytes()), nonce)
     }
 }
@@ -113,10 +137,13 @@ impl FromStr for Keyring {
             if digits.is_empty() {
                 continue;
             }
+
+            // Check the length first, because the decoder would accept `0x` before the digits.
             let mut bytes = [0; 32];
-            // The decoder would accept `0x` before them.
-            let digits = if digits.len() == 64 { digits } else { "" };
-            hex::decode_to_slice(digits, &mut bytes).map_err(|_| KeyringError::Line(line))?;
+            if digits.len() != 64 || hex::decode_to_slice(digits, &mut bytes).is_err() {
+                return Err(KeyringError::Line(line));
+            }
+
             let key = Key::new(&bytes);
             if keys.iter().any(|other| other.id == key.id) {
                 return Err(KeyringError::SameId { line, id: key.id });
@@ -126,6 +153,7 @@ impl FromStr for Keyring {
             }
             keys.push(key);
         }
+
         if keys.is_empty() { Err(KeyringError::Empty) } else { Ok(Self(keys)) }
     }
 }
@@ -149,14 +177,17 @@ impl Keyring {
     pub fn seal(&self, frame: &[u8], wall: u64) -> Vec<u8> {
         let key = &self.0[0];
         let time = &wall.to_be_bytes()[2..];
-        let salt = key.hash(&[&[1], time, frame]).finalize().into_bytes();
+        let salt = key.hash(&[FOR_SALT, time, frame]).finalize().into_bytes();
+
         let mut header = [FIRST_BYTE; HEADER];
-        header[1..5].copy_from_slice(&key.id.0);
-        header[5..11].copy_from_slice(time);
-        header[11..].copy_from_slice(&salt[..10]);
+        header[KEY_ID].copy_from_slice(&key.id.0);
+        header[TIME].copy_from_slice(time);
+        header[SALT].copy_from_slice(&salt[..SALT.len()]);
+
         let mut datagram = Vec::with_capacity(HEADER + frame.len() + TAG);
         datagram.extend(header);
         datagram.extend(frame);
+
         let (cipher, nonce) = key.cipher(&header);
         let text = datagram[HEADER..].as_mut().into();
         let tag = cipher.encrypt_inout_detached(&nonce, &header, text);
@@ -181,20 +212,24 @@ impl Keyring {
             Some(&FIRST_BYTE) => {}
             Some(_) => return Err(Reason::SealMissing),
         }
+
         let (header, rest) = datagram.split_first_chunk::<HEADER>().ok_or(Reason::SealShort)?;
         let (text, tag) = rest.split_last_chunk::<TAG>().ok_or(Reason::SealShort)?;
         if text.is_empty() {
             return Err(Reason::SealShort);
         }
-        let key = self.0.iter().find(|key| key.id.0 == header[1..5]).ok_or(Reason::SealKey)?;
+
+        let key = self.0.iter().find(|key| key.id.0 == header[KEY_ID]).ok_or(Reason::SealKey)?;
         let (cipher, nonce) = key.cipher(header);
         let mut frame = text.to_vec();
         cipher
             .decrypt_inout_detached(&nonce, header, frame.as_mut_slice().into(), tag.into())
             .map_err(|_| Reason::SealTag)?;
-        // In constant time.
-        let salt = key.hash(&[&[1], &header[5..11], &frame]).verify_truncated_left(&header[11..]);
-        salt.map_err(|_| Reason::SealSalt)?;
+
+        // This comparison takes constant time.
+        let salt = key.hash(&[FOR_SALT, &header[TIME], &frame]);
+        salt.verify_truncated_left(&header[SALT]).map_err(|_| Reason::SealSalt)?;
+
         if sent_at(datagram).abs_diff(wall) > window {
             return Err(Reason::SealTime);
         }
@@ -211,7 +246,7 @@ pub fn is_sealed(datagram: &[u8]) -> bool {
 /// The time in the header of a sealed datagram, in milliseconds. 0 if there is no whole header.
 #[doc(hidden)]
 pub fn sent_at(datagram: &[u8]) -> u64 {
-    let bytes = datagram.get(5..11).unwrap_or_default();
+    let bytes = datagram.get(TIME).unwrap_or_default();
     bytes.iter().fold(0, |time, byte| time << 8 | u64::from(*byte))
 }
 

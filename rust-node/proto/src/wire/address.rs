@@ -22,6 +22,7 @@ pub(super) fn write_address(out: &mut String, address: SocketAddr) {
         out.push_str(&address.to_string());
         return;
     };
+
     for (octet, end) in v4.ip().octets().into_iter().zip(['.', '.', '.', ':']) {
         write_integer(out, u64::from(octet));
         out.push(end);
@@ -31,12 +32,12 @@ pub(super) fn write_address(out: &mut String, address: SocketAddr) {
 
 /// True for an address that a node can have.
 pub fn is_usable(address: SocketAddr) -> bool {
-    let family = match address {
+    let is_valid_in_family = match address {
         SocketAddr::V4(v4) => !v4.ip().is_broadcast(),
         SocketAddr::V6(v6) => v6.scope_id() == 0 && v6.ip().to_ipv4_mapped().is_none(),
     };
     let ip = address.ip();
-    family && address.port() > 0 && !ip.is_unspecified() && !ip.is_multicast()
+    is_valid_in_family && address.port() > 0 && !ip.is_unspecified() && !ip.is_multicast()
 }
 
 /// The address as nodes write it: IPv4-mapped ones as IPv4, without scope.

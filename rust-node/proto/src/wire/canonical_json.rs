@@ -48,6 +48,7 @@ impl CanonicalJson {
         if let Some(text) = value.as_str() {
             return Ok(Self::from_json(&Json::String(text.into())));
         }
+
         let text = value.to_string();
         if changed_integer(&text).is_some() {
             return Err(Reason::JsonNumber);

@@ -28,19 +28,23 @@ impl<'a> Cursor<'a> {
         let length = self.0.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20))?;
         let (string, rest) = self.0.split_at(length);
         self.0 = rest;
-        self.skip(b"\"").map(|()| string)
+        self.skip(b"\"")?;
+        Some(string)
     }
 
     /// Reads a decimal number without leading zeros.
     pub(super) fn number<T: TryFrom<u64>>(&mut self) -> Option<T> {
         /// Any number with this many digits fits into a `u64`.
         const MAX_DIGITS: usize = 19;
+
         let length = self.0.iter().take_while(|byte| byte.is_ascii_digit()).count();
         let (digits, rest) = self.0.split_at(length);
         self.0 = rest;
+
         if length > MAX_DIGITS || matches!(digits, [] | [b'0', _, ..]) {
             return None;
         }
-        digits.iter().fold(0, |value, digit| value * 10 + u64::from(digit - b'0')).try_into().ok()
+        let value = digits.iter().fold(0, |value, digit| value * 10 + u64::from(digit - b'0'));
+        value.try_into().ok()
     }
 }

@@ -4,7 +4,7 @@ use sha2::{Digest, Sha256};
 
 use super::canonical_json::CanonicalJson;
 use super::constants::{LEVELS_AROUND_VALUE, MAX_DEPTH, MAX_ENTRY, MAX_INTEGER, MAX_KEY};
-use super::jcs::{write_integer, write_string};
+use super::jcs::{Form, write_integer, write_string};
 use super::json::{Json, member, optional, parse_value};
 use super::names::is_node_id;
 use super::reason::Reason;
@@ -106,31 +106,30 @@ impl Entry {
     pub(crate) fn digest_and_size(&self) -> (u64, usize) {
         let canonical = self.canonical();
         let hash = Sha256::digest(&canonical);
-        (
-            hash.iter().take(8).fold(0, |digest, byte| digest << 8 | u64::from(*byte)),
-            canonical.len(),
-        )
+        let digest = hash.iter().take(8).fold(0, |digest, byte| digest << 8 | u64::from(*byte));
+        (digest, canonical.len())
     }
 
     /// Returns the entry as `"key":{…}` in the canonical JSON of RFC 8785.
     pub fn canonical(&self) -> String {
         let texts = self.key.len() + self.source_node.len() + self.value.as_str().len();
         let mut out = String::with_capacity(FIXED_PART + texts);
-        self.write(&mut out, false);
+        self.write(&mut out, Form::Wire);
         out
     }
 
-    /// Appends the canonical form, or with `full` the form in which meanings are compared.
-    pub(super) fn write(&self, out: &mut String, full: bool) {
+    /// Appends `"key":{…}`. On the wire, a flag that is false is left out.
+    pub(super) fn write(&self, out: &mut String, form: Form) {
         write_string(out, &self.key);
         out.push_str(":{");
         for (name, flag) in [("deleted", self.deleted), ("registered", self.registered)] {
-            if flag || full {
+            if flag || form == Form::Meaning {
                 out.push('"');
                 out.push_str(name);
                 out.push_str(if flag { "\":true," } else { "\":false," });
             }
         }
+
         out.push_str(r#""sourceNode":""#);
         out.push_str(&self.source_node);
         out.push_str(r#"","timestamp":"#);

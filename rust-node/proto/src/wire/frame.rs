@@ -41,17 +41,20 @@ pub(super) fn with_text<T>(
     match *datagram {
         [] => Err(Reason::SizeEmpty),
         [b'{', ..] => read(datagram),
-        // MGP1-FRM-007
-        [b0, b1, ..]
-            if b0 & 0x0F == 8
-                && b0 >> 4 <= 7
-                && (u16::from(b0) << 8 | u16::from(b1)).is_multiple_of(31)
-                && b1 & 0x20 == 0 =>
-        {
+        [method, flags, ..] if is_zlib_header(method, flags) => {
             ZLIB.with_borrow_mut(|zlib| read(zlib.inflate(datagram)?))
         }
         _ => Err(Reason::FrameUnknown),
     }
+}
+
+/// Whether two bytes begin a zlib stream (RFC 1950) that a node accepts (MGP1-FRM-007).
+fn is_zlib_header(method: u8, flags: u8) -> bool {
+    let is_deflate = method & 0x0F == 8;
+    let has_valid_window = method >> 4 <= 7;
+    let has_valid_checksum = u16::from_be_bytes([method, flags]).is_multiple_of(31);
+    let needs_dictionary = flags & 0x20 != 0;
+    is_deflate && has_valid_window && has_valid_checksum && !needs_dictionary
 }
 
 /// Whether a frame may be a probe or an answer.
@@ -93,6 +96,7 @@ impl Zlib {
         self.decompress.reset(true);
         // One call for the whole stream: growing the output has other verdicts on other back ends.
         let status = self.decompress.decompress(datagram, &mut self.text, FlushDecompress::Finish);
+
         let written = usize::try_from(self.decompress.total_out()).unwrap_or(usize::MAX);
         let read = usize::try_from(self.decompress.total_in()).unwrap_or(usize::MAX);
         match status {

@@ -22,6 +22,7 @@ pub(super) fn extract(text: &[u8]) -> Option<(Heartbeats, Vec<u8>)> {
     while cursor.skip(b",").is_some() {
         found.push(heartbeat(&mut cursor)?);
     }
+
     found.sort_unstable_by_key(|heartbeat| heartbeat.address);
     let is_unique = found.windows(2).all(|pair| pair[0].address != pair[1].address);
     let heartbeats: Heartbeats = found.iter().map(Packed::unpack).collect();
@@ -97,6 +98,7 @@ mod tests {
         let heartbeats = prop::collection::vec(heartbeat(), 0..6);
         let damage = (any::<Index>(), 0..2_usize, r#"[{}\[\]":,. 019e\\é]?"#);
         let damages = prop::collection::vec(damage, 0..3);
+
         (cluster, heartbeats, rest, damages).prop_map(|(cluster, heartbeats, rest, damages)| {
             let mut text = text(cluster, &heartbeats.join(","), rest);
             for (at, removed, inserted) in damages {

@@ -1,8 +1,17 @@
 //! The canonical form of RFC 8785 (JCS).
 
 use super::constants::MAX_ENTRY;
-use super::json::Json;
+use super::json::{Json, in_number};
 use crate::prelude::*;
+
+/// What a message or an entry is written for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// For a datagram or a digest. Fields that have their default value can be left out.
+    Wire,
+    /// For comparing what messages mean (chapter 10). Defaults are spelled out.
+    Meaning,
+}
 
 /// Appends `text` as a JSON string, with the escapes of RFC 8785 only.
 pub fn write_string(out: &mut String, text: &str) {
@@ -12,6 +21,7 @@ pub fn write_string(out: &mut String, text: &str) {
         if byte >= 0x20 && byte != b'"' && byte != b'\\' {
             continue;
         }
+
         out.push_str(&text[done..at]);
         done = at + 1;
         match byte {
@@ -30,6 +40,7 @@ pub fn write_string(out: &mut String, text: &str) {
             }
         }
     }
+
     out.push_str(&text[done..]);
     out.push('"');
 }
@@ -46,6 +57,8 @@ pub(super) fn write_double(out: &mut String, value: f64) {
 
 /// Integers up to here are doubles without loss, and print alike either way.
 const EXACT: u64 = 1 << 53;
+/// Every integer with at most this many digits is below [`EXACT`].
+const SAFE_DIGITS: usize = 15;
 
 /// Returns the first integer in a JSON text whose digits would change on the way to a reader,
 /// because the protocol treats all JSON numbers as doubles (MGP1-JSN-014).
@@ -53,21 +66,11 @@ pub fn changed_integer(json: &str) -> Option<&str> {
     let mut rest = json;
     while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {
         rest = &rest[start..];
-        let in_text = |byte: &u8| *byte != b'"';
-        let in_number = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
-        let bytes = rest.as_bytes();
-        let length = if bytes[0] == b'"' {
-            let mut end = 1;
-            while bytes.get(end).is_some_and(in_text) {
-                end += if bytes[end] == b'\\' { 2 } else { 1 };
-            }
-            end + 1
-        } else {
-            bytes.iter().take_while(|byte| in_number(byte)).count()
-        };
+        let length = if rest.starts_with('"') { string_length(rest) } else { number_length(rest) };
         let (token, after) = rest.split_at_checked(length)?;
+
         let is_integer = token.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
-        if is_integer && token.len() > 15 && !is_kept(token) {
+        if is_integer && token.len() > SAFE_DIGITS && !is_kept(token) {
             return Some(token);
         }
         rest = after;
@@ -75,6 +78,23 @@ pub fn changed_integer(json: &str) -> Option<&str> {
     None
 }
 
+/// The length of the string at the start of `json`, with its quotes. It exceeds the length of
+/// `json` if the string does not end.
+fn string_length(json: &str) -> usize {
+    let mut end = 1;
+    while let Some(&byte) = json.as_bytes().get(end)
+        && byte != b'"'
+    {
+        end += if byte == b'\\' { 2 } else { 1 };
+    }
+    end + 1
+}
+
+fn number_length(json: &str) -> usize {
+    json.bytes().take_while(|byte| in_number(*byte)).count()
+}
+
+/// Whether an integer keeps its value when it is stored as a double and printed again.
 fn is_kept(integer: &str) -> bool {
     let value: f64 = integer.parse().unwrap_or(f64::INFINITY);
     if value.abs() < 1e21 {
@@ -146,11 +166,13 @@ mod tests {
         ] {
             assert_eq!(changed_integer(kept), None);
         }
+
         for changed in ["9007199254740993", "-9223372036854775808", "123456789012345678901234"] {
             assert_eq!(changed_integer(changed), Some(changed));
             let inside = format!(r#"{{"é\"":[1,-2.5e3,{changed}]}}"#);
             assert_eq!(changed_integer(&inside), Some(changed));
         }
+
         let value = serde_json::json!([9_007_199_254_740_993_u64]);
         assert_eq!(CanonicalJson::from_value(&value), Err(Reason::JsonNumber));
     }

@@ -77,10 +77,13 @@ pub fn utf16_order(a: &str, b: &str) -> Ordering {
 
 /// The member of that name.
 pub fn member<'m, 'a>(members: &'m Members<'a>, name: &str) -> Option<&'m Json<'a>> {
-    let found = if members.len() <= 8 {
-        members.iter().position(|(n, _)| n == name)?
+    /// Up to this many members, a scan is used instead of a binary search.
+    const FEW_MEMBERS: usize = 8;
+
+    let found = if members.len() <= FEW_MEMBERS {
+        members.iter().position(|(other, _)| other == name)?
     } else {
-        members.binary_search_by(|(n, _)| utf16_order(n, name)).ok()?
+        members.binary_search_by(|(other, _)| utf16_order(other, name)).ok()?
     };
     Some(&members[found].1)
 }
@@ -127,6 +130,7 @@ pub fn parse_value(text: &str, max_depth: u32) -> Result<Json<'_>, Reason> {
 pub fn parts(text: &str, open: char) -> Option<Vec<&str>> {
     let mut rest = text.trim_ascii_start().strip_prefix(open)?;
     serde_json::from_str::<IgnoredAny>(text).ok()?;
+
     let mut parts = Vec::new();
     loop {
         rest = rest.trim_start_matches([' ', '\t', '\r', '\n', ',', ':']);
@@ -154,24 +158,24 @@ fn reason(error: &str) -> Reason {
     found.map_or(Reason::JsonSyntax, |(_, reason)| reason)
 }
 
-fn in_number(byte: u8) -> bool {
+pub(super) fn in_number(byte: u8) -> bool {
     byte.is_ascii_digit() || matches!(byte, b'+' | b'-' | b'.' | b'e' | b'E')
 }
 
 /// Whether a number of a well-formed text has more than 64 characters (MGP1-JSN-007).
 fn has_long_number(text: &[u8]) -> bool {
-    let run_from = |at: usize| text[at..].iter().take_while(|b| in_number(**b)).count();
-    // A run of more than 64 characters covers a multiple of 64, so most strings are done here.
-    let run_around = |at: usize| {
-        let before = text[..at].iter().rev().take_while(|b| in_number(**b));
-        before.count() + run_from(at)
-    };
-    if !(0..text.len())
-        .step_by(MAX_NUMBER)
-        .any(|at| in_number(text[at]) && run_around(at) > MAX_NUMBER)
-    {
+    let run_from = |at: usize| text[at..].iter().take_while(|byte| in_number(**byte)).count();
+    let run_before =
+        |at: usize| text[..at].iter().rev().take_while(|byte| in_number(**byte)).count();
+
+    // A run of more than 64 characters covers a multiple of 64, so most texts are done here.
+    let is_in_long_run =
+        |at: usize| in_number(text[at]) && run_before(at) + run_from(at) > MAX_NUMBER;
+    if !(0..text.len()).step_by(MAX_NUMBER).any(is_in_long_run) {
         return false;
     }
+
+    // The run may be inside a string, where it does not count.
     let mut in_string = false;
     let mut at = 0;
     while let Some(&byte) = text.get(at) {
@@ -269,6 +273,7 @@ impl<'de> Visitor<'de> for ValueSeed {
             }
             members.push((name, source.next_value_seed(inside)?));
         }
+
         // A canonical sender's names ascend strictly, which already proves them unique.
         if !ascending {
             members.sort_unstable_by(|(a, _), (b, _)| utf16_order(a, b));

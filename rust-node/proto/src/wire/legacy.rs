@@ -18,6 +18,23 @@ use crate::prelude::*;
 /// The writer of every entry of version 0.
 const SOURCE: &str = "v0";
 
+/// The names of the fields that differ between the dialects.
+struct Names {
+    kind: &'static str,
+    sender_id: &'static str,
+    local_data: &'static str,
+    ping_id: &'static str,
+}
+
+const JAVA_NAMES: Names =
+    Names { kind: "type", sender_id: "senderId", local_data: "localData", ping_id: "pingId" };
+const PYTHON_NAMES: Names = Names {
+    kind: "message_type",
+    sender_id: "sender_id",
+    local_data: "local_state",
+    ping_id: "ping_id",
+};
+
 /// Reads a message without `protocolVersion`.
 pub(super) fn message(top: &Members<'_>) -> Result<Decoded, Reason> {
     let dialect = if member(top, "type").is_some() { Dialect::Java } else { Dialect::Python };
@@ -34,29 +51,33 @@ fn read(
     dialect: Dialect,
     entries: impl FnOnce(&Json<'_>) -> Vec<Arc<Entry>>,
 ) -> Option<Message> {
-    let [kind, sender_id, local_data, ping_id] = match dialect {
-        Dialect::Java => ["type", "senderId", "localData", "pingId"],
-        Dialect::Python => ["message_type", "sender_id", "local_state", "ping_id"],
+    let names = match dialect {
+        Dialect::Java => JAVA_NAMES,
+        Dialect::Python => PYTHON_NAMES,
     };
-    let kind = member(top, kind)?.as_str()?;
+
+    let kind = member(top, names.kind)?.as_str()?;
     let kind = match dialect {
         Dialect::Java => Type::from_name(kind)?,
         Dialect::Python => Type::from_name(&kind.to_ascii_uppercase())?,
     };
-    let sender_id = member(top, sender_id)?.as_str().filter(|id| is_node_id(id))?;
+    let sender_id = member(top, names.sender_id)?.as_str().filter(|id| is_node_id(id))?;
     let timestamp = time(member(top, "timestamp")?, dialect)?;
-    let data = member(top, "data")?.as_object()?;
-    let mut read = Data::default();
+
+    let body = member(top, "data")?.as_object()?;
+    let mut data = Data::default();
     if kind == Type::Ping {
-        let id = member(data, ping_id)?.as_str().filter(|id| is_ping_id(id))?;
-        read.ping_id = Some(id.to_owned());
+        let id = member(body, names.ping_id)?.as_str().filter(|id| is_ping_id(id))?;
+        data.ping_id = Some(id.to_owned());
     }
     if kind == Type::Gossip {
-        let none = Json::Object(Vec::new());
-        let section = optional(data, local_data).unwrap_or(&none);
-        section.as_object()?;
-        read.local_data = Some(entries(section));
+        data.local_data = match optional(body, names.local_data) {
+            None => Some(Vec::new()),
+            Some(section @ Json::Object(_)) => Some(entries(section)),
+            Some(_) => return None,
+        };
     }
+
     Some(Message {
         dialect: Some(dialect),
         cluster: String::new(),
@@ -65,7 +86,7 @@ fn read(
         address: SocketAddr::from(([0, 0, 0, 0], 0)),
         updated: 0,
         timestamp,
-        data: read,
+        data,
     })
 }
 
@@ -95,6 +116,7 @@ fn time(value: &Json<'_>, dialect: Dialect) -> Option<u64> {
     if dialect == Dialect::Java {
         return value.as_integer();
     }
+
     let seconds = match value {
         Json::Natural(n) => *n as f64,
         Json::Negative(n) => *n as f64,

@@ -41,6 +41,7 @@ pub(crate) use address::{canonical_address, is_usable};
 pub use canonical_json::CanonicalJson;
 pub(crate) use constants::{MAX_METADATA, MAX_TEXT};
 pub use entry::Entry;
+use jcs::Form;
 pub use jcs::changed_integer;
 pub(crate) use legacy::legacy_pong;
 pub use message::{Data, Decoded, Dialect, Digests, Heartbeats, Message, Skipped, Type};
@@ -102,38 +103,54 @@ pub(crate) fn decode_extended(
     accept: DecodeOptions<'_>,
     held: entries::Held<'_>,
 ) -> Result<(Decoded, Extensions), Reason> {
-    let read_all = |text: &[u8]| -> Result<_, Reason> {
-        let top = json::parse(text)?;
-        Ok((read::message(&top, accept)?, read::extensions(&top)))
+    frame::with_text(datagram, |text| read_with_shortcuts(text, accept, held))
+}
+
+// Each shortcut cuts its field out of the text, lets the next reader handle the rest, and puts the
+// field back. A message of version 0, or of a type without that field, ignores it.
+
+fn read_with_shortcuts(
+    text: &[u8],
+    accept: DecodeOptions<'_>,
+    held: entries::Held<'_>,
+) -> Result<(Decoded, Extensions), Reason> {
+    let Some((extracted, rest)) = heartbeats::extract(text) else {
+        return read_with_entry_shortcut(text, accept, held);
     };
-    let read = |text: &[u8]| {
-        let Some((extracted, rest)) = entries::extract(text, held) else {
-            return read_all(text);
-        };
-        match read_all(&rest) {
-            Ok((mut decoded, extensions)) if decoded.message.dialect.is_none() => {
-                // Messages of other types ignore the field.
-                if let Some(entries) = &mut decoded.message.data.local_data {
-                    *entries = extracted;
-                }
-                Ok((decoded, extensions))
+
+    let (mut decoded, extensions) = read_with_entry_shortcut(&rest, accept, held)?;
+    if decoded.message.dialect.is_none()
+        && let Some(heartbeats) = &mut decoded.message.data.heartbeats
+    {
+        *heartbeats = extracted;
+    }
+    Ok((decoded, extensions))
+}
+
+fn read_with_entry_shortcut(
+    text: &[u8],
+    accept: DecodeOptions<'_>,
+    held: entries::Held<'_>,
+) -> Result<(Decoded, Extensions), Reason> {
+    let Some((extracted, rest)) = entries::extract(text, held) else {
+        return read_general(text, accept);
+    };
+
+    match read_general(&rest, accept) {
+        Ok((mut decoded, extensions)) if decoded.message.dialect.is_none() => {
+            if let Some(entries) = &mut decoded.message.data.local_data {
+                *entries = extracted;
             }
-            _ => read_all(text),
+            Ok((decoded, extensions))
         }
-    };
-    frame::with_text(datagram, |text| {
-        let Some((extracted, rest)) = heartbeats::extract(text) else {
-            return read(text);
-        };
-        let (mut decoded, extensions) = read(&rest)?;
-        // Messages of other types, and those of version 0, ignore the field.
-        if let (None, Some(heartbeats)) =
-            (decoded.message.dialect, &mut decoded.message.data.heartbeats)
-        {
-            *heartbeats = extracted;
-        }
-        Ok((decoded, extensions))
-    })
+        // Version 0 has its own rules for entries, and only the whole text decides an error.
+        _ => read_general(text, accept),
+    }
+}
+
+fn read_general(text: &[u8], accept: DecodeOptions<'_>) -> Result<(Decoded, Extensions), Reason> {
+    let top = json::parse(text)?;
+    Ok((read::message(&top, accept)?, read::extensions(&top)))
 }
 
 /// Encodes a message as a plaintext datagram, compressing it if that helps.
@@ -150,17 +167,21 @@ pub(crate) fn encode_extended(
     extensions: &Extensions,
     sizes: SizeLimits,
 ) -> Result<Vec<u8>, TooLarge> {
-    let text = write::message_text(message, extensions, false).into_bytes();
-    let checked = |datagram: Vec<u8>, limit| match datagram.len() {
-        bytes if bytes > limit => Err(TooLarge { bytes, limit }),
-        _ => Ok(datagram),
-    };
-    let text = checked(text, constants::MAX_TEXT)?;
+    let text = write::message_text(message, extensions, Form::Wire).into_bytes();
+    let text = within_limit(text, constants::MAX_TEXT)?;
+
     if text.len() > sizes.compression_threshold {
         let stream = frame::deflate(&text);
         if stream.len() < text.len() {
-            return checked(stream, sizes.max_packet_size);
+            return within_limit(stream, sizes.max_packet_size);
         }
     }
-    checked(text, sizes.max_packet_size)
+    within_limit(text, sizes.max_packet_size)
+}
+
+fn within_limit(bytes: Vec<u8>, limit: usize) -> Result<Vec<u8>, TooLarge> {
+    if bytes.len() > limit {
+        return Err(TooLarge { bytes: bytes.len(), limit });
+    }
+    Ok(bytes)
 }

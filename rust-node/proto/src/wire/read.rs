@@ -32,10 +32,12 @@ pub(super) fn message(top: &Members<'_>, accept: DecodeOptions<'_>) -> Result<De
         None if accept.legacy => return legacy::message(top),
         _ => return Err(Reason::VersionUnsupported),
     }
+
     let cluster = optional(top, "cluster").map_or(Some(""), Json::as_str);
     let cluster = cluster
         .filter(|name| is_cluster(name) && accept.cluster.is_none_or(|own| own == *name))
         .ok_or(Reason::ClusterMismatch)?;
+
     let text = |name| member(top, name).and_then(Json::as_str);
     let time = |name| member(top, name).and_then(Json::as_integer);
     let kind = text("type").and_then(Type::from_name).ok_or(Reason::EnvelopeType)?;
@@ -45,6 +47,7 @@ pub(super) fn message(top: &Members<'_>, accept: DecodeOptions<'_>) -> Result<De
     let updated = time("updated").ok_or(Reason::EnvelopeUpdated)?;
     let timestamp = time("timestamp").ok_or(Reason::EnvelopeTimestamp)?;
     let members = member(top, "data").and_then(Json::as_object).ok_or(Reason::EnvelopeData)?;
+
     let mut skipped = Vec::new();
     let message = Message {
         dialect: None,
@@ -64,77 +67,105 @@ pub(super) fn extensions(top: &Members<'_>) -> Extensions {
     let run = member(top, "run").and_then(Json::as_str);
     let run = run.filter(|run| run.len() >= MIN_RUN && is_ping_id(run)).map(str::to_owned);
     let lease = member(top, "lease").and_then(Json::as_integer).unwrap_or_default();
+
     let leases = member(top, "leases").and_then(Json::as_object).into_iter().flatten();
-    let leases = leases.filter_map(|(id, lease)| {
-        let Json::Array(lease) = lease else { return None };
-        let [remaining, from] = &lease[..] else { return None };
-        let lease = Lease { remaining: remaining.as_integer()?, visible_from: from.as_integer()? };
+    let leases = leases.filter_map(|(id, item)| {
+        let lease = lease_item(item)?;
         is_node_id(id).then(|| (id.to_string(), lease))
     });
     Extensions { run, lease, leases: leases.collect() }
 }
 
-fn data(kind: Type, data: &Members<'_>, skipped: &mut Vec<Skipped>) -> Result<Data, Reason> {
-    let mut read = Data::default();
-    // A SYNC with digests is a request and has no members of a response.
-    let request = kind == Type::Sync && optional(data, "digests").is_some();
-    let response = kind == Type::Sync && !request;
-
-    if matches!(kind, Type::Ping | Type::Pong | Type::Gossip) {
-        read.ping_id = ping_id(data)?;
-        if read.ping_id.is_none() && kind != Type::Gossip {
-            return Err(Reason::BodyPingId);
-        }
-    }
-    if kind == Type::Pong {
-        let metadata = object(data, "metadata", Reason::BodyMetadata)?;
-        let metadata = metadata.map_or_else(CanonicalJson::empty_object, CanonicalJson::from_json);
-        if metadata.as_str().len() > MAX_METADATA {
-            return Err(Reason::BodyMetadata);
-        }
-        read.metadata = Some(metadata);
-    }
-    let (mut beats, mut entries) = (None, None);
-    if matches!(kind, Type::Gossip | Type::Pong) {
-        beats = object(data, "heartbeats", Reason::BodyHeartbeats)?;
-    }
-    if matches!(kind, Type::Gossip | Type::Pong) || response {
-        entries = object(data, "localData", Reason::BodyLocalData)?;
-    }
-    if kind == Type::Sync {
-        let prefix = member(data, "prefix").and_then(Json::as_str);
-        let prefix = prefix.filter(|text| text.len() <= MAX_PREFIX && is_hex(text));
-        read.prefix = Some(prefix.ok_or(Reason::BodyPrefix)?.to_owned());
-    }
-    if request {
-        read.digests = Some(digests(data).ok_or(Reason::BodyDigests)?);
-    }
-    if response {
-        let more = optional(data, "more").map_or(Some(""), Json::as_str);
-        let more = more.filter(|digits| is_hex(digits)).ok_or(Reason::BodyMore)?;
-        read.more = Some(more.to_owned());
-    }
-    let entry = |key: &str, item: &Json<'_>| Entry::read(key, item).map(Arc::new);
-    read.local_data = entries.map(|entries| local_data(entries, skipped, entry));
-    read.heartbeats = beats.map(|beats| heartbeats(beats, skipped));
-    // Only in a PONG does it matter whether these are absent or empty.
-    if response || kind == Type::Gossip {
-        read.local_data.get_or_insert_default();
-    }
-    if kind == Type::Gossip {
-        read.heartbeats.get_or_insert_default();
-    }
-    Ok(read)
+/// Reads `[remaining, visibleFrom]`.
+fn lease_item(item: &Json<'_>) -> Option<Lease> {
+    let Json::Array(numbers) = item else { return None };
+    let [remaining, visible_from] = &numbers[..] else { return None };
+    Some(Lease { remaining: remaining.as_integer()?, visible_from: visible_from.as_integer()? })
 }
 
-pub(super) fn ping_id(data: &Members<'_>) -> Result<Option<String>, Reason> {
-    let Some(id) = optional(data, "pingId") else {
+/// Reads the fields that a message of this type has, and ignores all others.
+fn data(kind: Type, body: &Members<'_>, skipped: &mut Vec<Skipped>) -> Result<Data, Reason> {
+    let mut data = Data::default();
+    match kind {
+        Type::Ping => data.ping_id = Some(ping_id(body)?.ok_or(Reason::BodyPingId)?),
+        Type::Pong => {
+            data.ping_id = Some(ping_id(body)?.ok_or(Reason::BodyPingId)?);
+            data.metadata = Some(metadata(body)?);
+            read_gossip(body, &mut data, skipped)?;
+        }
+        Type::Gossip => {
+            data.ping_id = ping_id(body)?;
+            read_gossip(body, &mut data, skipped)?;
+            // Only in a PONG does it matter whether these are absent or empty.
+            data.local_data.get_or_insert_default();
+            data.heartbeats.get_or_insert_default();
+        }
+        // A SYNC with digests is a request, and has no fields of a response.
+        Type::Sync if optional(body, "digests").is_some() => {
+            data.prefix = Some(prefix(body)?);
+            data.digests = Some(digests(body).ok_or(Reason::BodyDigests)?);
+        }
+        Type::Sync => {
+            let items = object(body, "localData", Reason::BodyLocalData)?;
+            data.prefix = Some(prefix(body)?);
+            data.more = Some(more(body)?);
+            data.local_data = Some(items.map(|items| entries(items, skipped)).unwrap_or_default());
+        }
+        Type::Membership => {}
+    }
+    Ok(data)
+}
+
+/// Reads the heartbeats and entries of a GOSSIP or a PONG. An invalid `heartbeats` field is
+/// reported before an invalid `localData` field, but skipped entries come first in `skipped`.
+fn read_gossip(
+    body: &Members<'_>,
+    data: &mut Data,
+    skipped: &mut Vec<Skipped>,
+) -> Result<(), Reason> {
+    let beats = object(body, "heartbeats", Reason::BodyHeartbeats)?;
+    let items = object(body, "localData", Reason::BodyLocalData)?;
+
+    data.local_data = items.map(|items| entries(items, skipped));
+    data.heartbeats = beats.map(|beats| heartbeats(beats, skipped));
+    Ok(())
+}
+
+pub(super) fn ping_id(body: &Members<'_>) -> Result<Option<String>, Reason> {
+    let Some(id) = optional(body, "pingId") else {
         return Ok(None);
     };
-    let id = id.as_str().filter(|id| is_ping_id(id));
-    id.map(|id| Some(id.to_owned())).ok_or(Reason::BodyPingId)
+    let id = id.as_str().filter(|id| is_ping_id(id)).ok_or(Reason::BodyPingId)?;
+    Ok(Some(id.to_owned()))
 }
 
+fn metadata(body: &Members<'_>) -> Result<CanonicalJson, Reason> {
+    let metadata = match object(body, "metadata", Reason::BodyMetadata)? {
+        Some(metadata) => CanonicalJson::from_json(metadata),
+        None => CanonicalJson::empty_object(),
+    };
+    if metadata.as_str().len() > MAX_METADATA {
+        return Err(Reason::BodyMetadata);
+    }
+    Ok(metadata)
+}
+
+fn prefix(body: &Members<'_>) -> Result<String, Reason> {
+    match member(body, "prefix").and_then(Json::as_str) {
+        Some(digits) if digits.len() <= MAX_PREFIX && is_hex(digits) => Ok(digits.to_owned()),
+        _ => Err(Reason::BodyPrefix),
+    }
+}
+
+fn more(body: &Members<'_>) -> Result<String, Reason> {
+    match optional(body, "more") {
+        None => Ok(String::new()),
+        Some(Json::String(digits)) if is_hex(digits) => Ok(digits.as_ref().to_owned()),
+        Some(_) => Err(Reason::BodyMore),
+    }
+}
+
+/// Returns an optional field that must be an object, or `reason` if it is something else.
 fn object<'m, 'a>(
     data: &'m Members<'a>,
     name: &str,
@@ -144,6 +175,10 @@ fn object<'m, 'a>(
         Some(value) if value.as_object().is_none() => Err(reason),
         value => Ok(value),
     }
+}
+
+fn entries(items: &Json<'_>, skipped: &mut Vec<Skipped>) -> Vec<Arc<Entry>> {
+    local_data(items, skipped, |key, item| Entry::read(key, item).map(Arc::new))
 }
 
 fn heartbeats(beats: &Json<'_>, skipped: &mut Vec<Skipped>) -> Heartbeats {

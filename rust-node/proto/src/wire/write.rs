@@ -1,11 +1,14 @@
 //! From the meaning of a message to canonical text.
 
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use core::fmt::Write;
 
 use super::address::write_address;
-use super::jcs::{write_integer, write_string};
+use super::entry::Entry;
+use super::jcs::{Form, write_integer, write_string};
 use super::json::utf16_order;
-use super::message::{Data, Decoded, Dialect, Extensions, Heartbeats, Lease, Message};
+use super::message::{Data, Decoded, Dialect, Digests, Extensions, Heartbeats, Lease, Message};
 use super::reason::Reason;
 use crate::prelude::*;
 
@@ -46,33 +49,32 @@ impl<'o> Object<'o> {
     }
 }
 
-/// The text of a message, or with `meaning` its meaning (chapter 10) in canonical form.
-pub(super) fn message_text(message: &Message, extensions: &Extensions, meaning: bool) -> String {
+/// The JSON text of a message.
+pub(super) fn message_text(message: &Message, extensions: &Extensions, form: Form) -> String {
     let mut out = String::with_capacity(2048);
     let mut top = Object::open(&mut out);
     let version_1 = message.dialect.is_none();
+
     if version_1 {
         top.text("address", &message.address.to_string());
-        if meaning || !message.cluster.is_empty() {
+        if form == Form::Meaning || !message.cluster.is_empty() {
             top.text("cluster", &message.cluster);
         }
     }
-    write_data(top.name("data"), &message.data, meaning);
+    write_data(top.name("data"), &message.data, form);
     match message.dialect {
         None => {}
         Some(Dialect::Java) => top.text("dialect", "v0-java"),
         Some(Dialect::Python) => top.text("dialect", "v0-python"),
     }
+
     if extensions.lease > 0 {
         top.integer("lease", extensions.lease);
     }
     if !extensions.leases.is_empty() {
-        let mut leases = Object::open(top.name("leases"));
-        for (id, Lease { remaining, visible_from }) in &extensions.leases {
-            let _ = write!(leases.name(id), "[{remaining},{visible_from}]");
-        }
-        leases.close();
+        write_leases(top.name("leases"), &extensions.leases);
     }
+
     top.integer("protocolVersion", u64::from(version_1));
     if let Some(run) = &extensions.run {
         top.text("run", run);
@@ -83,36 +85,29 @@ pub(super) fn message_text(message: &Message, extensions: &Extensions, meaning: 
     if version_1 {
         top.integer("updated", message.updated);
     }
+
     top.close();
     out
 }
 
-fn write_data(out: &mut String, data: &Data, meaning: bool) {
+fn write_leases(out: &mut String, leases: &BTreeMap<String, Lease>) {
+    let mut members = Object::open(out);
+    for (id, Lease { remaining, visible_from }) in leases {
+        let _ = write!(members.name(id), "[{remaining},{visible_from}]");
+    }
+    members.close();
+}
+
+fn write_data(out: &mut String, data: &Data, form: Form) {
     let mut members = Object::open(out);
     if let Some(digests) = &data.digests {
-        let mut inner = Object::open(members.name("digests"));
-        for (digit, digest) in digests.iter().enumerate() {
-            if let Some(digest) = digest {
-                inner.text(&format!("{digit:x}"), &format!("{digest:016x}"));
-            }
-        }
-        inner.close();
+        write_digests(members.name("digests"), digests);
     }
     if let Some(heartbeats) = &data.heartbeats {
-        write_heartbeats(members.name("heartbeats"), heartbeats.clone(), meaning);
+        write_heartbeats(members.name("heartbeats"), heartbeats.clone(), form);
     }
     if let Some(entries) = &data.local_data {
-        let mut sorted: Vec<_> = entries.iter().collect();
-        sorted.sort_unstable_by(|a, b| utf16_order(&a.key, &b.key));
-        let out = members.name("localData");
-        out.push('{');
-        for (n, entry) in sorted.into_iter().enumerate() {
-            if n > 0 {
-                out.push(',');
-            }
-            entry.write(out, meaning);
-        }
-        out.push('}');
+        write_entries(members.name("localData"), entries, form);
     }
     if let Some(metadata) = &data.metadata {
         members.name("metadata").push_str(metadata.as_str());
@@ -126,14 +121,39 @@ fn write_data(out: &mut String, data: &Data, meaning: bool) {
     members.close();
 }
 
-/// Writes heartbeats in canonical order for a `meaning`, and otherwise by age and address. That
+fn write_digests(out: &mut String, digests: &Digests) {
+    let mut members = Object::open(out);
+    for (digit, digest) in digests.iter().enumerate() {
+        if let Some(digest) = digest {
+            members.text(&format!("{digit:x}"), &format!("{digest:016x}"));
+        }
+    }
+    members.close();
+}
+
+fn write_entries(out: &mut String, entries: &[Arc<Entry>], form: Form) {
+    let mut sorted: Vec<_> = entries.iter().collect();
+    sorted.sort_unstable_by(|a, b| utf16_order(&a.key, &b.key));
+
+    out.push('{');
+    for (n, entry) in sorted.into_iter().enumerate() {
+        if n > 0 {
+            out.push(',');
+        }
+        entry.write(out, form);
+    }
+    out.push('}');
+}
+
+/// Writes heartbeats in canonical order for a meaning, and otherwise by age and address. That
 /// order compresses better, because long runs of heartbeats then differ only in the address.
-fn write_heartbeats(out: &mut String, mut heartbeats: Heartbeats, meaning: bool) {
-    if meaning {
+fn write_heartbeats(out: &mut String, mut heartbeats: Heartbeats, form: Form) {
+    if form == Form::Meaning {
         heartbeats.sort_by_cached_key(|(address, _)| address.to_string());
     } else {
         heartbeats.sort_unstable_by_key(|(address, age)| (*age, *address));
     }
+
     out.push('{');
     for (n, (address, age)) in heartbeats.into_iter().enumerate() {
         out.push_str(if n > 0 { ",\"" } else { "\"" });
@@ -151,10 +171,9 @@ pub fn outcome_json(decoded: &Result<Decoded, Reason>) -> String {
         Ok(decoded) => decoded,
         Err(reason) => return format!(r#"{{"reason":"{reason}","verdict":"rejected"}}"#),
     };
-    let mut out = format!(
-        r#"{{"message":{},"skipped":["#,
-        message_text(message, &Extensions::default(), true)
-    );
+
+    let meaning = message_text(message, &Extensions::default(), Form::Meaning);
+    let mut out = format!(r#"{{"message":{meaning},"skipped":["#);
     for (n, item) in skipped.iter().enumerate() {
         out.push_str(if n > 0 { r#",{"name":"# } else { r#"{"name":"# });
         write_string(&mut out, &item.name);
