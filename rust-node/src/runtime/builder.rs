@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc as std_mpsc;
 use std::time::Duration;
 
@@ -13,11 +13,13 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 
+use super::calls::Call;
 use super::node::{Node, absolute, milliseconds};
 use super::seeds::{self, Resolver, Seed, Seeds};
 use super::socket::Sockets;
 use super::task::{Clocks, Reports, Task};
-use crate::protocol::{Config, ConfigError, Machine};
+use super::workers::Workers;
+use crate::protocol::{Config, ConfigError, Machine, Snapshot};
 use crate::state_file::{self, StateError, StateFile};
 
 /// The number of calls that can be queued for the node's task.
@@ -135,6 +137,7 @@ impl NodeBuilder {
         }
         config.awaits_seeds |= !names.is_empty();
         config.address = canonical_address(config.address);
+
         // Validate with a placeholder port, so that errors are reported before binding.
         if config.address.port() == 0 {
             config.address.set_port(1);
@@ -152,50 +155,44 @@ impl NodeBuilder {
         let (mut config, names) = self.checked_config()?;
         let any_port = self.config.address.port() == 0;
         let Self { listen, resolver, state_dir, lease, .. } = self;
+
         let bind = |why| StartError::Bind { address: listen, why };
         let socket = Sockets::bind(listen, config.address.ip()).map_err(bind)?;
         let address = socket.local_addr().map_err(bind)?;
         if any_port {
             config.address.set_port(address.port());
         }
-        let (id, has_keys) = (config.node_id.clone(), config.keyring.is_some());
+
+        let id = config.node_id.clone();
+        let has_keys = config.keyring.is_some();
         let seeds = Seeds::new(config.seeds.clone(), names, resolver, address.is_ipv6());
         let clocks = Clocks::new();
-        let (machine, file) = match state_dir {
-            None => (Machine::new(config, clocks.now(), rand::random())?, None),
-            Some(directory) => {
-                let path = directory.clone();
-                // A file system can block.
-                let restarted = spawn_blocking(move || restart(config, clocks, &directory)).await;
-                let aborted = |why| StateError::Access { path, why: io::Error::from(why) };
-                let (machine, file) = restarted.map_err(aborted)??;
-                (machine, Some(file))
-            }
-        };
-        let mut machine = machine;
+        let (mut machine, file) = create_machine(config, clocks, state_dir).await?;
         if !lease.is_zero() {
             machine.inherit_registrations(milliseconds(lease));
         }
+
         let (calls, waiting) = mpsc::channel(CALLS);
         let (stops, requested) = mpsc::unbounded_channel();
         let reports = Arc::new(Reports::new());
         let workers = Arc::clone(&reports.workers);
+        // `finished` closes once every clone of `running` has been dropped.
         let (finished, running) = mpsc::channel(1);
         let running = Arc::new(running);
+
         if seeds.has_names() {
             workers.spawn(&calls, move |worker| seeds::follow(seeds, worker));
         }
         let last_state = file.map(|file| {
-            let (last_state, last) = std_mpsc::channel();
-            // `stopped` must wait for the directory's lock even if the runtime has shut down.
-            let running = Arc::clone(&running);
-            let failures = Arc::clone(&reports.failed_saves);
-            workers.spawn(&calls, move |worker| {
-                state_file::follow(file, worker, &last, &failures);
-                drop(running);
-            });
-            last_state
+            spawn_saver(
+                file,
+                &workers,
+                &calls,
+                Arc::clone(&reports.failed_saves),
+                Arc::clone(&running),
+            )
         });
+
         let task = Task::new(
             machine,
             socket,
@@ -213,9 +210,46 @@ impl NodeBuilder {
             workers.join().await;
             drop(running);
         });
+
         let has_warned = AtomicBool::new(false);
         Ok(Node { id, address, calls, stops, reports, task: abort, has_keys, finished, has_warned })
     }
+}
+
+/// Creates the machine, and opens its state file if it has a state directory.
+async fn create_machine(
+    config: Config,
+    clocks: Clocks,
+    state_dir: Option<PathBuf>,
+) -> Result<(Machine, Option<StateFile>), StartError> {
+    let Some(directory) = state_dir else {
+        return Ok((Machine::new(config, clocks.now(), rand::random())?, None));
+    };
+
+    let path = directory.clone();
+    // A file system can block.
+    let restarted = spawn_blocking(move || restart(config, clocks, &directory)).await;
+    let aborted = |why| StateError::Access { path, why: io::Error::from(why) };
+    let (machine, file) = restarted.map_err(aborted)??;
+    Ok((machine, Some(file)))
+}
+
+/// Starts the thread that saves the state. Returns the channel for the state after the node has
+/// left.
+fn spawn_saver(
+    file: StateFile,
+    workers: &Arc<Workers>,
+    calls: &mpsc::Sender<Call>,
+    failures: Arc<AtomicU64>,
+    running: Arc<mpsc::Receiver<()>>,
+) -> std_mpsc::Sender<Snapshot> {
+    let (last_state, last) = std_mpsc::channel();
+    workers.spawn(calls, move |worker| {
+        state_file::follow(file, worker, &last, &failures);
+        // `stopped` must wait for the directory's lock even if the runtime has shut down.
+        drop(running);
+    });
+    last_state
 }
 
 /// Creates a machine from the state in a directory. The new state is saved before anything is sent,

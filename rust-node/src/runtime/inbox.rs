@@ -51,6 +51,7 @@ impl Priority {
         } else {
             return Self::Deferred;
         };
+
         // Once a node learns of a restart, it ignores the previous run's entries, so those must go
         // first.
         if verified_run.is_some_and(|run| !mentions_run(frame, run)) {
@@ -118,7 +119,9 @@ impl Turns {
     fn take_expired(&mut self, now: Instant) -> Vec<Datagram> {
         let mut expired = Vec::new();
         for queue in self.queues.values_mut() {
-            while let Some(oldest) = queue.pop_front_if(|it| now - it.datagram.arrived > EXPIRY) {
+            while let Some(oldest) =
+                queue.pop_front_if(|queued| now - queued.datagram.arrived > EXPIRY)
+            {
                 expired.push(oldest.datagram);
             }
         }
@@ -129,12 +132,16 @@ impl Turns {
 /// Decides which datagram is handled next, and which datagrams are dropped.
 #[derive(Default)]
 pub(super) struct Inbox {
+    /// New datagrams, in the order of arrival. A node that is not behind uses only this queue.
     in_order: VecDeque<Datagram>,
+    /// The datagrams of a node that is behind, until their priority is known.
     unexamined: Turns,
     initial_sync: Turns,
     deferred: Turns,
+    /// Whether `initial_sync` or `deferred` had the last turn.
     last_turn: Priority,
     next_number: u64,
+    /// The bytes in all queues, including [`OVERHEAD`].
     size: usize,
     dropped: usize,
 }
@@ -164,11 +171,13 @@ impl Inbox {
         let datagram = if self.is_behind(now) {
             self.queue_by_sender(triage);
             self.shed(now);
-            self.find_urgent(triage, now).or_else(|| self.take_in_turn())
+            self.find_urgent(triage, now).or_else(|| self.take_in_turn())?
         } else {
-            self.in_order.pop_front()
+            self.in_order.pop_front()?
         };
-        datagram.inspect(|datagram| self.size -= size(datagram))
+
+        self.size -= size(&datagram);
+        Some(datagram)
     }
 
     /// Returns how many datagrams were dropped since the last call.
@@ -245,6 +254,7 @@ impl Inbox {
             self.last_turn = Priority::Deferred;
             return self.take_oldest();
         }
+
         self.last_turn = Priority::InitialSync;
         self.initial_sync.take_newest().map(|newest| newest.datagram)
     }
@@ -257,6 +267,7 @@ impl Inbox {
         let (_, queue) = queues
             .filter(|(sender, _)| senders.contains(sender))
             .min_by_key(|(_, queue)| queue.front().map(|oldest| oldest.number))?;
+
         let oldest = queue.pop_front()?;
         self.remove_empty_queues();
         Some(oldest.datagram)
@@ -326,9 +337,15 @@ mod tests {
 
     #[test]
     fn a_late_burst_loses_nothing_and_the_next_burst_keeps_its_order() {
-        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        let mut node = SlowNode::new();
+        let mut inbox = Inbox::default();
         let burst = [ENTRIES, PROBE, ENTRIES];
-        for (wait, expected) in [(2, [PROBE, ENTRIES, ENTRIES]), (0, burst)] {
+        let cases = [
+            // After two seconds, the node is behind.
+            (2, [PROBE, ENTRIES, ENTRIES]),
+            (0, burst),
+        ];
+        for (wait, expected) in cases {
             for payload in burst {
                 node.add(&mut inbox, BUSY, payload, 1);
             }
@@ -341,9 +358,11 @@ mod tests {
     #[test]
     fn an_overloaded_node_handles_each_probe_and_some_entries() {
         for (prober, per_round) in [(BUSY, 10), (QUIET, 500)] {
-            let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+            let mut node = SlowNode::new();
+            let mut inbox = Inbox::default();
             node.add(&mut inbox, BUSY, ENTRIES, 1);
             node.now += Duration::from_secs(2);
+
             for _ in 0..60 {
                 node.add(&mut inbox, prober, PROBE, 1);
                 node.add(&mut inbox, BUSY, ENTRIES, per_round);
@@ -352,16 +371,20 @@ mod tests {
                 assert_eq!(node.handle(&mut inbox).payload, ENTRIES);
             }
             assert!(inbox.take_dropped() > 0);
+
             node.now += Duration::from_secs(11);
-            assert!(inbox.take(&mut node).is_none() && inbox.is_empty());
+            assert!(inbox.take(&mut node).is_none());
+            assert!(inbox.is_empty());
         }
     }
 
     #[test]
     fn members_take_turns_at_a_node_that_is_behind() {
-        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        let mut node = SlowNode::new();
+        let mut inbox = Inbox::default();
         node.add(&mut inbox, BUSY, ENTRIES, 20);
         node.add(&mut inbox, QUIET, ENTRIES, 1);
+
         node.now += Duration::from_secs(2);
         assert_ne!(node.handle(&mut inbox).source, node.handle(&mut inbox).source);
     }
@@ -371,12 +394,15 @@ mod tests {
         // One search cannot examine this many datagrams.
         let writes: Vec<_> = (0..500).map(|n| format!(r#"{{"write":{n}}}"#).into_bytes()).collect();
         for writer in [BUSY, NEWCOMER] {
-            let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+            let mut node = SlowNode::new();
+            let mut inbox = Inbox::default();
             for write in &writes {
                 node.add(&mut inbox, writer, write, 1);
             }
+
             node.now += Duration::from_secs(2);
             assert_eq!(node.handle(&mut inbox).payload, writes[0]);
+
             node.members.push(NEWCOMER);
             node.add(&mut inbox, writer, LEAVE, 1);
             for write in &writes[1..] {
@@ -390,10 +416,12 @@ mod tests {
     fn the_initial_sync_alternates_with_entries_and_begins_with_its_newest_response() {
         const OLD: &[u8] = br#"{"type":"SYNC","timestamp":1}"#;
         const NEW: &[u8] = br#"{"type":"SYNC","timestamp":2}"#;
-        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        let mut node = SlowNode::new();
+        let mut inbox = Inbox::default();
         for payload in [ENTRIES, PROBE, OLD, NEW, LEAVE] {
             node.add(&mut inbox, BUSY, payload, 1);
         }
+
         node.now += Duration::from_secs(2);
         for payload in [PROBE, NEW, ENTRIES, OLD, LEAVE] {
             assert_eq!(node.handle(&mut inbox).payload, payload);
@@ -404,11 +432,13 @@ mod tests {
     fn a_probe_overtakes_writes_after_a_change_of_metadata_but_not_after_a_restart() {
         const CHANGED: &[u8] = br#"{"run":"first","updated":2,"data":{"pingId":"1"}}"#;
         const RESTARTED: &[u8] = br#"{"run":"second","updated":3,"data":{"pingId":"2"}}"#;
-        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        let mut node = SlowNode::new();
+        let mut inbox = Inbox::default();
         node.verified_run = Some("first");
         for payload in [ENTRIES, CHANGED, RESTARTED] {
             node.add(&mut inbox, BUSY, payload, 1);
         }
+
         node.now += Duration::from_secs(2);
         for payload in [CHANGED, ENTRIES, RESTARTED] {
             assert_eq!(node.handle(&mut inbox).payload, payload);
@@ -417,20 +447,28 @@ mod tests {
 
     #[test]
     fn duplicates_from_the_initial_sync_expire_without_a_warning() {
-        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        let mut node = SlowNode::new();
+        let mut inbox = Inbox::default();
         node.add(&mut inbox, BUSY, br#"{"type":"SYNC"}"#, 3);
+
         node.now += Duration::from_secs(2);
         node.handle(&mut inbox);
+
         node.now += EXPIRY;
-        assert!(inbox.take(&mut node).is_none() && inbox.is_empty());
+        assert!(inbox.take(&mut node).is_none());
+        assert!(inbox.is_empty());
         assert_eq!(inbox.take_dropped(), 0);
     }
 
     #[test]
     fn a_flood_from_many_non_members_does_not_displace_a_member() {
-        let (mut node, mut inbox) = (SlowNode::new(), Inbox::default());
+        let mut node = SlowNode::new();
+        let mut inbox = Inbox::default();
         node.add(&mut inbox, QUIET, PROBE, 1);
-        (10_000..20_000).for_each(|port| node.add(&mut inbox, port, PROBE, 1));
+        for port in 10_000..20_000 {
+            node.add(&mut inbox, port, PROBE, 1);
+        }
+
         assert!((0..2).any(|_| node.handle(&mut inbox).source.port() == QUIET));
         assert!(inbox.take_dropped() > 0);
     }

@@ -9,6 +9,11 @@ const ROUTES: &str = "/proc/self/net/ipv6_route";
 const MAX_ROUTES: usize = 4_096;
 const RTF_LOCAL: u128 = 0x8000_0000;
 
+// The columns of a line in `ROUTES`, all of which are hexadecimal.
+const PREFIX_COLUMN: usize = 0;
+const LENGTH_COLUMN: usize = 1;
+const FLAGS_COLUMN: usize = 8;
+
 /// Binding alone does not show this, because `ip_nonlocal_bind` lets a socket bind to any address.
 pub(super) fn is_own(address: IpAddr) -> bool {
     is_own_source(address) || matches!(address, IpAddr::V6(address) if has_local_route(address))
@@ -36,8 +41,12 @@ fn has_local_route(address: Ipv6Addr) -> bool {
 /// A local default route does not count, because transparent proxies have one for foreign addresses.
 fn is_local_route_to(address: Ipv6Addr, route: &str) -> bool {
     let field = |index| u128::from_str_radix(route.split_whitespace().nth(index)?, 16).ok();
-    let [Some(prefix), Some(length @ 1..=128), Some(flags)] = [0, 1, 8].map(field) else {
+    let (Some(prefix), Some(length @ 1..=128), Some(flags)) =
+        (field(PREFIX_COLUMN), field(LENGTH_COLUMN), field(FLAGS_COLUMN))
+    else {
         return false;
     };
-    flags & RTF_LOCAL != 0 && (prefix ^ address.to_bits()) >> (128 - length) == 0
+
+    let has_prefix = (prefix ^ address.to_bits()) >> (128 - length) == 0;
+    flags & RTF_LOCAL != 0 && has_prefix
 }

@@ -58,8 +58,10 @@ mod tests {
 
     #[test]
     fn a_quarter_of_the_time_is_available() {
-        let (mut now, step) = (Instant::now(), Duration::from_millis(1));
+        let mut now = Instant::now();
+        let step = Duration::from_millis(1);
         let mut budget = TimeBudget::new(now);
+
         let mut spent = 0;
         for _ in 0..10_000 {
             now += step;

@@ -33,11 +33,15 @@ impl FromStr for Seed {
         if let Ok(address) = text.parse() {
             return Ok(Self::Address(canonical_address(address)));
         }
-        let name =
-            text.rsplit_once(':').filter(|(host, _)| !host.is_empty() && !host.contains(':'));
-        let name = name.and_then(|(host, port)| Some((host, port.parse().ok()?)));
-        let (host, port) = name.ok_or_else(|| ConfigError::Seed(text.to_owned()))?;
-        Ok(Self::Name(host.to_owned(), port))
+
+        if let Some((host, port)) = text.rsplit_once(':')
+            && !host.is_empty()
+            && !host.contains(':')
+            && let Ok(port) = port.parse()
+        {
+            return Ok(Self::Name(host.to_owned(), port));
+        }
+        Err(ConfigError::Seed(text.to_owned()))
     }
 }
 
@@ -76,22 +80,27 @@ impl Seeds {
 
     /// Resolves a name. If that fails, the name keeps its previous addresses.
     fn look_up(&mut self, name: &(String, u16)) {
-        let found = (self.resolver)(&name.0, name.1).map(|found| {
-            let found = found.into_iter().map(canonical_address);
-            let usable =
-                |address: &SocketAddr| is_usable(*address) && (self.ipv6 || address.is_ipv4());
-            found.filter(usable).collect::<Vec<_>>()
-        });
-        let why: &dyn fmt::Display = match &found {
-            Ok(found) if !found.is_empty() => {
-                self.names.insert(name.clone(), Some(found.clone()));
-                return;
-            }
-            Ok(_) => &"this node cannot send to any of its addresses",
-            Err(why) => why,
+        let (host, port) = name;
+        let found = match (self.resolver)(host, *port) {
+            Ok(found) => found,
+            Err(why) => return self.warn(name, &why),
         };
-        let warnings = self.warnings.entry(name.clone());
-        if warnings.or_insert_with(|| Interval::new(60)).begin() {
+
+        let is_reachable =
+            |address: &SocketAddr| is_usable(*address) && (self.ipv6 || address.is_ipv4());
+        let reachable: Vec<_> =
+            found.into_iter().map(canonical_address).filter(is_reachable).collect();
+        if reachable.is_empty() {
+            self.warn(name, &"this node cannot send to any of its addresses");
+        } else {
+            self.names.insert(name.clone(), Some(reachable));
+        }
+    }
+
+    /// Warns that a name has no address, at most once a minute for each name.
+    fn warn(&mut self, name: &(String, u16), why: &dyn fmt::Display) {
+        let interval = self.warnings.entry(name.clone()).or_insert_with(|| Interval::new(60));
+        if interval.begin() {
             let (host, port) = name;
             tracing::warn!("cannot resolve seed {host}:{port}: {why}; retrying");
         }
@@ -109,7 +118,9 @@ impl Seeds {
 #[cfg(feature = "cli")]
 pub(crate) fn check_seed_names(names: Vec<(String, u16)>, ipv6: bool) {
     let mut seeds = Seeds::new(Vec::new(), names.clone(), resolve, ipv6);
-    names.iter().for_each(|name| seeds.look_up(name));
+    for name in &names {
+        seeds.look_up(name);
+    }
 }
 
 /// Resolves the seed names periodically. Blocks until the node stops.
@@ -118,6 +129,7 @@ pub(super) fn follow(mut seeds: Seeds, worker: &Worker) {
     loop {
         for name in &names {
             worker.abandonable(|| seeds.look_up(name));
+
             // Pass on each result at once, because the next name may be slow to resolve.
             let (known, awaits_more) = seeds.known();
             let set = worker.call(move |machine, now| {
@@ -127,24 +139,32 @@ pub(super) fn follow(mut seeds: Seeds, worker: &Worker) {
                 return;
             }
         }
-        let looked_up = Instant::now();
-        loop {
-            // Each pause is short, because a member can die at any time.
-            if !worker.sleep(SHORT_INTERVAL) {
-                return;
-            }
-            let (known, _) = seeds.known();
-            let is_urgent = worker.call(move |machine, _| {
-                machine.member_count(State::Alive) + machine.member_count(State::Suspect) == 0
-                    || known.iter().any(|seed| machine.member_state(*seed) == Some(State::Dead))
-            });
-            match is_urgent {
-                None => return,
-                Some(is_urgent) if is_urgent || looked_up.elapsed() >= INTERVAL => break,
-                Some(_) => {}
-            }
+
+        if !wait_for_next_look_up(&seeds, worker) {
+            return;
         }
     }
+}
+
+/// Waits for [`INTERVAL`], or less if a name may have changed. Returns false if the node stops.
+fn wait_for_next_look_up(seeds: &Seeds, worker: &Worker) -> bool {
+    let looked_up = Instant::now();
+    // Each pause is short, because a member can die at any time.
+    while worker.sleep(SHORT_INTERVAL) {
+        let (known, _) = seeds.known();
+        let is_urgent = worker.call(move |machine, _| {
+            let live = machine.member_count(State::Alive) + machine.member_count(State::Suspect);
+            live == 0 || known.iter().any(|seed| machine.member_state(*seed) == Some(State::Dead))
+        });
+        let Some(is_urgent) = is_urgent else {
+            return false;
+        };
+
+        if is_urgent || looked_up.elapsed() >= INTERVAL {
+            return true;
+        }
+    }
+    false
 }
 
 #[cfg(test)]
@@ -179,8 +199,10 @@ mod tests {
         let name = ("gossip".to_owned(), 9100);
         let mut seeds = Seeds::new(vec![address(1)], [name.clone()], resolver, false);
         assert_eq!(seeds.known(), (vec![address(1)], true));
+
         seeds.look_up(&name);
         assert_eq!(seeds.known(), ([1, 2, 3].map(address).to_vec(), false));
+
         for resolver in [|_: &_, _| Ok(vec![]), |_: &_, _| Err(io::Error::other("unknown name"))] {
             seeds.resolver = resolver;
             seeds.look_up(&name);
@@ -199,8 +221,10 @@ mod tests {
         };
         let b = b.start().await.unwrap();
         let mut members = b.watch_members();
+
         let a = Node::start(config("a")).await.unwrap();
         assert!(!b.is_synchronized().await.unwrap(), "it is not the first of its cluster");
+
         SEED.store(a.local_addr().port(), Ordering::Relaxed);
         let joined = tokio::time::timeout(Duration::from_secs(30), members.next()).await;
         assert_eq!(joined.unwrap().unwrap().unwrap().id, "a");
@@ -216,11 +240,13 @@ mod tests {
         a.resolver = |_, _| Ok(vec![([127, 0, 0, 1], SEED.load(Ordering::Relaxed)).into()]);
         let a = a.start().await.unwrap();
         let b = Node::builder(config("b")).seed(a.local_addr().to_string()).start().await.unwrap();
+
         let becomes_member = async |node: &Node| {
             while !a.members().await.unwrap().contains_key(&node.local_addr()) {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
+
         let replacement = async {
             becomes_member(&old).await;
             becomes_member(&b).await;
@@ -242,14 +268,17 @@ mod tests {
     #[tokio::test]
     async fn the_resolver_thread_has_exited_when_stop_or_kill_returns() {
         static EXITED: AtomicU16 = AtomicU16::new(0);
+
         struct CountsExit;
         impl Drop for CountsExit {
             fn drop(&mut self) {
                 EXITED.fetch_add(1, Ordering::Relaxed);
             }
         }
+
         thread_local!(static THREAD: CountsExit = const { CountsExit });
         let resolver: Resolver = |_, _| THREAD.with(|_| Ok(vec![]));
+
         start_with(resolver).await.stop().await;
         assert_eq!(EXITED.load(Ordering::Relaxed), 1);
         start_with(resolver).await.kill().await;

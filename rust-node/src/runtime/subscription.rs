@@ -71,6 +71,7 @@ impl<T> Stream for Subscription<T> {
                 let missed = std::mem::take(&mut waiting.missed);
                 return Poll::Ready(Some(Err(Missed(missed))));
             }
+
             let Some(event) = waiting.events.pop_front() else {
                 if waiting.is_closed {
                     return Poll::Ready(None);
@@ -78,6 +79,7 @@ impl<T> Stream for Subscription<T> {
                 waiting.waker = Some(context.waker().clone());
                 return Poll::Pending;
             };
+
             // The node must not wait while a value is parsed.
             drop(waiting);
             if let Some(item) = (self.read)(event) {
@@ -100,9 +102,9 @@ impl Topic {
         match (self, event) {
             (Topic::All, _) | (Topic::Members, Event::Member(_)) => true,
             (Topic::Keys { prefix }, Event::Entry { key, before, after }) => {
-                let (before, after) = (before.as_deref(), after.as_deref());
-                key.starts_with(prefix)
-                    && before.map(|entry| &entry.value) != after.map(|entry| &entry.value)
+                let value_before = before.as_ref().map(|entry| &entry.value);
+                let value_after = after.as_ref().map(|entry| &entry.value);
+                key.starts_with(prefix) && value_before != value_after
             }
             _ => false,
         }
@@ -208,22 +210,29 @@ impl Subscribers {
         if events.is_empty() {
             return;
         }
+
         let mut live = Vec::new();
         if let Some(queues) = &mut *self.lock() {
             queues.retain(|queue| queue.strong_count() > 0);
             live.extend(queues.iter().filter_map(Weak::upgrade));
         }
+
         // Adding runs the subscriber's waker, which may subscribe, so the list must be unlocked.
         for event in events {
-            let interested = live.iter().filter(|queue| queue.topic.includes(event));
-            interested.for_each(|queue| queue.add(event));
+            for queue in &live {
+                if queue.topic.includes(event) {
+                    queue.add(event);
+                }
+            }
         }
     }
 
     /// Ends all subscriptions. Their subscribers still get what waits.
     pub(super) fn close(&self) {
         let queues = self.lock().take();
-        queues.iter().flatten().filter_map(Weak::upgrade).for_each(|queue| queue.close());
+        for queue in queues.iter().flatten().filter_map(Weak::upgrade) {
+            queue.close();
+        }
     }
 }
 
@@ -240,7 +249,9 @@ mod tests {
     async fn a_subscriber_sets_how_much_can_wait() {
         let subscribers = Subscribers::new();
         let mut events = subscribers.all().limit(2);
-        (1..=5).for_each(|port| subscribers.publish(&[conflict(port)]));
+        for port in 1..=5 {
+            subscribers.publish(&[conflict(port)]);
+        }
         assert_eq!(events.next().await, Some(Err(Missed(3))));
         assert_eq!(events.next().await, Some(Ok(conflict(4))));
     }
@@ -253,6 +264,7 @@ mod tests {
             subscribers.publish(&[conflict(port)]);
         }
         subscribers.close();
+
         assert_eq!(events.next().await, Some(Err(Missed(7))));
         for port in 8..=10_007 {
             assert_eq!(events.next().await, Some(Ok(conflict(port))));
