@@ -85,17 +85,23 @@ impl Record {
 
     fn data(&self) -> Vec<u8> {
         // The server listens only on loopback. RFC 6303 suggests the mailbox for such zones.
-        let (server, mailbox) = ("localhost", "nobody.invalid");
+        let server = "localhost";
+        let mailbox = "nobody.invalid";
+
         match self {
             Self::Address(IpAddr::V4(ip)) => ip.octets().into(),
             Self::Address(IpAddr::V6(ip)) => ip.octets().into(),
             Self::Service { port, target, .. } => {
-                let (priority, weight) = (0, 1);
+                let priority = 0;
+                let weight = 1;
                 [words(&[priority, weight, *port]), name(target)].concat()
             }
             Self::NameServer => name(server),
             Self::StartOfAuthority => {
-                let (serial, refresh, retry, expire) = (1, 3_600, 600, 86_400);
+                let serial = 1;
+                let refresh = 3_600;
+                let retry = 600;
+                let expire = 86_400;
                 let times = [serial, refresh, retry, expire, TTL].map(u32::to_be_bytes);
                 [name(server), name(mailbox), times.concat()].concat()
             }
@@ -142,6 +148,13 @@ struct Edns {
     flags: u16,
 }
 
+/// What a query has after its header.
+#[derive(Debug, Default)]
+struct Sections {
+    question: Option<Question>,
+    edns: Option<Edns>,
+}
+
 #[derive(Debug)]
 pub(super) struct Query {
     id: u16,
@@ -157,8 +170,10 @@ impl Query {
         let mut reader = Reader(bytes);
         let [id, flags, questions, answers, authorities, additionals] = reader.words()?;
         let records = usize::from(answers) + usize::from(authorities) + usize::from(additionals);
-        let (question, edns) = reader.sections(questions, records).unwrap_or_default();
-        (flags & flag::RESPONSE == 0).then_some(Self { id, flags, question, edns })
+        let Sections { question, edns } = reader.sections(questions, records).unwrap_or_default();
+
+        let is_query = flags & flag::RESPONSE == 0;
+        is_query.then_some(Self { id, flags, question, edns })
     }
 
     /// The question, or the reason why the server does not look it up.
@@ -169,6 +184,7 @@ impl Query {
         if self.flags & flag::OPCODE != 0 {
             return Err(Status::NotImplemented);
         }
+
         let question = self.question.as_ref().ok_or(Status::FormatError)?;
         let is_transfer = matches!(question.kind, kind::AXFR | kind::IXFR);
         if is_transfer || !matches!(question.class, class::IN | class::ANY) {
@@ -192,45 +208,38 @@ impl Query {
             Writer { bytes: vec![0; HEADER_SIZE], limit: usize::from(max_size) - reserved };
         let questions = out.add_all(self.question.iter().map(|question| question.bytes.clone()));
 
-        let (mut answers, mut addresses) = (0, Vec::new());
-        let owner = pointer(HEADER_SIZE).unwrap_or_default();
-        for record in &answer.records {
-            if !out.add(&record.encode(&owner)) {
-                break;
-            }
-            answers += 1;
-            if let Record::Service { target, ip: Some(ip), .. } = record {
-                // The target is the last field of the record that was just added.
-                let target = name(target);
-                let owner = pointer(out.bytes.len() - target.len()).unwrap_or(target);
-                addresses.push(Record::Address(*ip).encode(&owner));
-            }
-        }
-        // A negative answer carries the zone's SOA record (RFC 2308).
-        let zone = answer.zone.filter(|_| answer.records.is_empty());
-        let authorities =
-            out.add_all(zone.map(|zone| Record::StartOfAuthority.encode(&name(zone))));
-        let mut additionals = out.add_all(addresses);
+        let (answers, addresses) = out.add_answers(&answer.records);
 
-        // The upper bits of the status are in the OPT record.
-        let status = answer.status as u16;
+        // A negative answer carries the zone's SOA record (RFC 2308).
+        let negative_zone = if answer.records.is_empty() { answer.zone } else { None };
+        let start_of_authority =
+            negative_zone.map(|zone| Record::StartOfAuthority.encode(&name(zone)));
+        let authorities = out.add_all(start_of_authority);
+
+        let mut additionals = out.add_all(addresses);
         if let Some(edns) = self.edns {
-            let flags = edns.flags & flag::DNSSEC_OK;
-            out.bytes.push(0);
-            out.bytes.extend(words(&[kind::OPT, MAX_QUERY_SIZE, (status >> 4) << 8, flags, 0]));
+            out.add_opt(edns, answer.status);
             additionals += 1;
         }
-        let copied = flag::OPCODE | flag::RECURSION_DESIRED | flag::CHECKING_DISABLED;
-        let mut flags = flag::RESPONSE | (self.flags & copied) | (status & 0xf);
-        if answer.zone.is_some() {
-            flags |= flag::AUTHORITATIVE;
-        }
-        if usize::from(answers) < answer.records.len() {
-            flags |= flag::TRUNCATED;
-        }
+
+        let flags = self.response_flags(answer, answers);
         let header = words(&[self.id, flags, questions, answers, authorities, additionals]);
         out.bytes[..HEADER_SIZE].copy_from_slice(&header);
         out.bytes
+    }
+
+    /// The flags of a response that has room for `included` of the answer's records.
+    fn response_flags(&self, answer: &Answer, included: u16) -> u16 {
+        let copied = flag::OPCODE | flag::RECURSION_DESIRED | flag::CHECKING_DISABLED;
+        let lower_status = answer.status as u16 & 0xf;
+        let mut flags = flag::RESPONSE | (self.flags & copied) | lower_status;
+        if answer.zone.is_some() {
+            flags |= flag::AUTHORITATIVE;
+        }
+        if usize::from(included) < answer.records.len() {
+            flags |= flag::TRUNCATED;
+        }
+        flags
     }
 }
 
@@ -266,33 +275,39 @@ impl<'a> Reader<'a> {
         if is_compressed || start.len() - self.0.len() > MAX_NAME_SIZE {
             return None;
         }
-        let labels = labels.iter().map(|it| String::from_utf8_lossy(it).to_ascii_lowercase());
+
+        let labels = labels.iter().map(|label| String::from_utf8_lossy(label).to_ascii_lowercase());
         let [kind, class] = self.words()?;
         let bytes = start[..start.len() - self.0.len()].to_vec();
         Some(Question { labels: labels.collect(), kind, class, bytes })
     }
 
     /// Reads everything after the header. Returns `None` if it is malformed.
-    fn sections(
-        &mut self,
-        questions: u16,
-        records: usize,
-    ) -> Option<(Option<Question>, Option<Edns>)> {
+    fn sections(&mut self, questions: u16, records: usize) -> Option<Sections> {
         let mut question = None;
         for _ in 0..questions {
             question = Some(self.question()?);
         }
+
         let mut edns = None;
         for _ in 0..records {
             self.name()?;
             let [kind, udp_size, status_and_version, flags, length] = self.words()?;
             self.take(length.into())?;
+            if kind != kind::OPT {
+                continue;
+            }
+
+            let is_duplicate = edns.is_some();
             let [_, version] = status_and_version.to_be_bytes();
-            if kind == kind::OPT && edns.replace(Edns { udp_size, version, flags }).is_some() {
-                return Some((None, edns));
+            edns = Some(Edns { udp_size, version, flags });
+            if is_duplicate {
+                return Some(Sections { question: None, edns });
             }
         }
-        Some((question.filter(|_| questions == 1), edns))
+
+        let question = if questions == 1 { question } else { None };
+        Some(Sections { question, edns })
     }
 }
 
@@ -313,7 +328,46 @@ impl Writer {
 
     /// Appends the records that fit, and counts them.
     fn add_all(&mut self, records: impl IntoIterator<Item = Vec<u8>>) -> u16 {
-        records.into_iter().map(|record| u16::from(self.add(&record))).sum()
+        let mut count = 0;
+        for record in records {
+            if self.add(&record) {
+                count += 1;
+            }
+        }
+        count
+    }
+
+    /// Appends records of the question's name until one does not fit. Returns their number, and
+    /// the address records of their SRV targets, which belong in the additional section.
+    fn add_answers(&mut self, records: &[Record]) -> (u16, Vec<Vec<u8>>) {
+        let question_name = pointer(HEADER_SIZE).unwrap_or_default();
+        let mut count = 0;
+        let mut addresses = Vec::new();
+        for record in records {
+            if !self.add(&record.encode(&question_name)) {
+                break;
+            }
+            count += 1;
+
+            if let Record::Service { target, ip: Some(ip), .. } = record {
+                // The target is the last field of the record that was just added.
+                let target = name(target);
+                let owner = pointer(self.bytes.len() - target.len()).unwrap_or(target);
+                addresses.push(Record::Address(*ip).encode(&owner));
+            }
+        }
+        (count, addresses)
+    }
+
+    /// Appends the OPT record, for which room was reserved. It holds the upper bits of the status.
+    fn add_opt(&mut self, edns: Edns, status: Status) {
+        let root_name = 0;
+        let status_and_version = (status as u16 >> 4) << 8;
+        let flags = edns.flags & flag::DNSSEC_OK;
+        let length = 0;
+
+        self.bytes.push(root_name);
+        self.bytes.extend(words(&[kind::OPT, MAX_QUERY_SIZE, status_and_version, flags, length]));
     }
 }
 

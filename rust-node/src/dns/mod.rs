@@ -70,6 +70,7 @@ async fn connections(listener: TcpListener, directory: &Directory) {
             tokio::time::sleep(ERROR_PAUSE).await;
             continue;
         };
+
         let directory = directory.clone();
         tokio::spawn(async move {
             let _permit = permit;
@@ -85,8 +86,10 @@ async fn connection(mut stream: TcpStream, directory: &Directory) -> io::Result<
         let length = timeout(IDLE, stream.read_u16()).await??;
         let mut bytes = vec![0; length.into()];
         timeout(IDLE, stream.read_exact(&mut bytes)).await??;
+
         let Some(query) = Query::parse(&bytes) else { return Ok(()) };
         let answer = respond(&query, directory, u16::MAX).await;
+
         let length = u16::try_from(answer.len()).unwrap_or(u16::MAX);
         let message = [&length.to_be_bytes(), &answer[..]].concat();
         timeout(IDLE, stream.write_all(&message)).await??;

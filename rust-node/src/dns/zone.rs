@@ -33,12 +33,14 @@ impl Subject {
             [labels @ .., zone] if zone == ZONE => labels,
             _ => return Self::Foreign,
         };
+
         if let [.., label, parent] = labels
             && parent == ADDRESSES
             && let Some(ip) = ip_of(label)
         {
             return Self::Address(ip);
         }
+
         let labels = labels.iter().filter(|label| !matches!(label.as_str(), "_tcp" | "_udp"));
         let labels: Vec<_> = labels.map(|label| label.trim_start_matches('_')).rev().collect();
         Self::Services(labels.join("/"))
@@ -59,6 +61,7 @@ pub(super) fn answer(query: &Query, entries: Option<&[Arc<Entry>]>) -> Answer {
         Ok(question) => question,
         Err(status) => return status.into(),
     };
+
     let mut status = Status::NoError;
     let mut records = match (Subject::of(&question.labels), entries) {
         (Subject::Foreign, _) => return Status::Refused.into(),
@@ -74,6 +77,7 @@ pub(super) fn answer(query: &Query, entries: Option<&[Arc<Entry>]>) -> Answer {
             records
         }
     };
+
     records.retain(|record| question.kind == kind::ANY || question.kind == record.kind());
     // Clients use the first record, and a truncated response has only the first few.
     records.shuffle(&mut rand::rng());
@@ -88,9 +92,11 @@ fn service_records(path: &str, entries: &[Arc<Entry>]) -> Vec<Record> {
     let entries = entries.iter().filter(|entry| is_below(&entry.key));
     let addresses: BTreeSet<_> =
         entries.filter_map(|entry| Address::of(&entry.value.to_value())).collect();
+
     let ips: BTreeSet<_> = addresses.iter().filter_map(Address::ip).collect();
     let services = addresses.iter().map(|address| {
-        let (ip, port) = (address.ip(), address.port());
+        let ip = address.ip();
+        let port = address.port();
         // HAProxy merges servers that have the same name, so the name includes the port.
         let target = match ip {
             Some(ip) => format!("{port}.{}.{ADDRESSES}.{ZONE}", label_of(ip)),
@@ -172,12 +178,14 @@ mod tests {
     fn answer(name: &str, kind: TYPE, entries: Option<&[Arc<Entry>]>) -> (RCODE, Vec<String>) {
         let bytes = udp_response(&query(name, kind), entries);
         let reply = Packet::parse(&bytes).unwrap();
+
         let text = |record: &ResourceRecord<'_>| match &record.rdata {
             RData::A(a) => Ipv4Addr::from(a.address).to_string(),
             RData::AAAA(a) => Ipv6Addr::from(a.address).to_string(),
             RData::SRV(srv) => format!("{}:{}", srv.target, srv.port),
             other => format!("{other:?}"),
         };
+
         let mut answers: Vec<_> = reply.answers.iter().map(text).collect();
         answers.sort();
         (reply.rcode(), answers)
@@ -194,6 +202,7 @@ mod tests {
         assert_eq!(found("3.api.gossip", TYPE::A), (RCODE::NoError, vec![]));
         assert_eq!(found("web.gossip", TYPE::A), (RCODE::NameError, vec![]));
         assert_eq!(found("example.org", TYPE::A), (RCODE::Refused, vec![]));
+
         let services =
             ["80.10-0-0-1.ip.gossip:80", "81.fd00-0-0-0-0-0-0-1.ip.gossip:81", "db.example:82"];
         let services = (RCODE::NoError, services.map(str::to_owned).to_vec());
@@ -207,7 +216,8 @@ mod tests {
         for ip in ["::1", "fd00::", "::ffff:127.0.0.1", "2001:db8:1:2:3:4:5:6"] {
             let name = format!("80.{}.ip.gossip", label_of(ip.parse().unwrap()));
             assert_eq!(answer(&name, TYPE::AAAA, None).1, [ip], "{name}");
-            assert!(!name.contains(".-") && !name.contains("-."), "{name}");
+            assert!(!name.contains(".-"), "{name}");
+            assert!(!name.contains("-."), "{name}");
         }
         assert_eq!(answer("80.fd00--1.ip.gossip", TYPE::AAAA, None).1, ["fd00::1"]);
     }
@@ -219,11 +229,13 @@ mod tests {
 
     #[test]
     fn truncated_answers_are_full_and_together_cover_every_instance() {
-        let (entries, mut seen) = (instances(200), BTreeSet::new());
+        let entries = instances(200);
+        let mut seen = BTreeSet::new();
         for _ in 0..200 {
             let bytes = udp_response(&query("api.gossip", TYPE::A), Some(&entries));
             let reply = Packet::parse(&bytes).unwrap();
-            assert!(reply.has_flags(PacketFlag::TRUNCATION) && bytes.len() <= 512);
+            assert!(reply.has_flags(PacketFlag::TRUNCATION));
+            assert!(bytes.len() <= 512);
             assert_eq!(reply.answers.len(), 30);
             seen.extend(reply.answers.iter().map(|record| format!("{:?}", record.rdata)));
         }
@@ -235,9 +247,11 @@ mod tests {
         let query = with_edns(query("_api._tcp.gossip", TYPE::SRV), u16::MAX, 0);
         // Compression pointers reach only the first 16 KiB.
         let bytes = udp_response(&query, Some(&instances(600)));
+
         let reply = Packet::parse(&bytes).unwrap();
         assert!(!reply.has_flags(PacketFlag::TRUNCATION));
-        assert_eq!((reply.answers.len(), reply.additional_records.len()), (600, 600));
+        assert_eq!(reply.answers.len(), 600);
+        assert_eq!(reply.additional_records.len(), 600);
         for (service, address) in reply.answers.iter().zip(&reply.additional_records) {
             assert!(matches!(&service.rdata, RData::SRV(srv) if srv.target == address.name));
         }
@@ -254,7 +268,8 @@ mod tests {
         ] {
             let bytes = udp_response(&query(name, TYPE::MX), Some(&entries()));
             let reply = Packet::parse(&bytes).unwrap();
-            assert_eq!((reply.rcode(), reply.answers.len()), (status, 0), "{name}");
+            assert_eq!(reply.rcode(), status, "{name}");
+            assert_eq!(reply.answers.len(), 0, "{name}");
             assert!(matches!(&reply.name_servers[0].rdata, RData::SOA(soa) if soa.minimum == 0));
         }
     }
@@ -276,9 +291,13 @@ mod tests {
             ("zone transfer", changed(plain.len() - 3, 252), 5),
         ] {
             let reply = udp_response(&query, Some(&entries()));
-            let (opcode, answers) = (reply[2] & 0x78, reply[7]);
-            assert_eq!((reply[3] & 0xf, opcode, answers), (status, query[2] & 0x78, 0), "{what}");
+            let opcode = reply[2] & 0x78;
+            let answers = reply[7];
+            assert_eq!(reply[3] & 0xf, status, "{what}");
+            assert_eq!(opcode, query[2] & 0x78, "{what}");
+            assert_eq!(answers, 0, "{what}");
         }
+
         let reply = udp_response(&with_edns(plain.clone(), 512, 1), Some(&entries()));
         assert_eq!(reply[reply.len() - 6..][..2], [1, 0], "BADVERS, in version 0");
         assert!(Query::parse(&changed(2, 0x80)).is_none(), "a response gets no response");
@@ -288,6 +307,7 @@ mod tests {
     fn damaged_queries_cause_no_panic_and_any_response_has_their_id() {
         let whole = with_edns(query("_api._tcp.gossip", TYPE::SRV), 1_232, 0);
         let entries = entries();
+
         for at in 0..whole.len() {
             for byte in 0..=255 {
                 let mut bytes = whole.clone();
@@ -296,7 +316,8 @@ mod tests {
                     if Query::parse(bytes).is_some() {
                         let reply = udp_response(bytes, Some(&entries));
                         let is_response = reply[2] & 0x80 != 0;
-                        assert!(is_response && reply[..2] == bytes[..2], "{bytes:?}");
+                        assert!(is_response, "{bytes:?}");
+                        assert!(reply[..2] == bytes[..2], "{bytes:?}");
                     }
                 }
             }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use futures_util::future::select_all;
@@ -44,11 +44,12 @@ impl Secret {
 
 impl Access {
     pub(crate) fn new(full: Option<&Token>, read_only: Option<&Token>) -> Result<Self, String> {
-        match (full, read_only) {
-            (None, None) => Ok(Self::Local),
-            (Some(full), read_only)
-                if !read_only.is_some_and(|it| it.accepts_any(&full.accepted())) =>
-            {
+        let has_same_token = |full: &Token| {
+            read_only.is_some_and(|read_only| read_only.accepts_any(&full.accepted()))
+        };
+        match full {
+            None if read_only.is_none() => Ok(Self::Local),
+            Some(full) if !has_same_token(full) => {
                 Ok(Self::Tokens { full: full.clone(), read_only: read_only.cloned() })
             }
             _ => Err("a read-only token needs a different token for writing; generate one with \
@@ -70,43 +71,60 @@ impl Access {
         let mut reloads: Vec<_> = read_only.iter().chain([full]).map(Token::subscribe).collect();
         while self.check(&Method::GET, &headers).is_ok() {
             // `self` keeps the senders alive, so the wait cannot fail.
-            let _ = select_all(reloads.iter_mut().map(|it| Box::pin(it.changed()))).await;
+            let _ = select_all(reloads.iter_mut().map(|reload| Box::pin(reload.changed()))).await;
         }
     }
 
     fn check(&self, method: &Method, headers: &HeaderMap) -> Result<(), Failure> {
-        let text = |name| headers.get(name).and_then(|value| str::from_utf8(value.as_bytes()).ok());
         match self {
             Self::Tokens { full, read_only } => {
-                let (scheme, given) = text(header::AUTHORIZATION)
-                    .and_then(|value| value.split_once(' '))
-                    .unwrap_or_default();
-                let given = Secret::of(first_word(given));
-                let has = |it: &Token| {
-                    scheme.eq_ignore_ascii_case("bearer")
-                        && it.accepted().iter().any(|secret| Secret::of(secret).matches(&given))
-                };
-                let may_read = read_only.as_ref().is_some_and(has);
-                // The method decides, so that a new route is closed to the read-only token too.
-                if has(full) || (may_read && matches!(*method, Method::GET | Method::HEAD)) {
-                    return Ok(());
-                }
-                if may_read {
-                    let error =
-                        "this token is read-only; use the one from the node's --http-token-file";
-                    return Err(Failure::new(StatusCode::FORBIDDEN, error));
-                }
-                let error = "missing or wrong token; send the node's token as `Authorization: Bearer TOKEN`";
-                Err(Failure::new(StatusCode::UNAUTHORIZED, error))
+                check_token(full, read_only.as_ref(), method, headers)
             }
-            Self::Local if text(header::HOST).is_some_and(is_own_name) => Ok(()),
-            Self::Local => {
-                let error = "the Host header must be localhost or an IP address; to use another \
-                             name, start the node with --http-token-file";
-                Err(Failure::new(StatusCode::FORBIDDEN, error))
-            }
+            Self::Local => check_host(headers),
         }
     }
+}
+
+fn check_token(
+    full: &Token,
+    read_only: Option<&Token>,
+    method: &Method,
+    headers: &HeaderMap,
+) -> Result<(), Failure> {
+    let authorization = header_text(headers, header::AUTHORIZATION);
+    let (scheme, given) = authorization.and_then(|value| value.split_once(' ')).unwrap_or_default();
+    let given = Secret::of(first_word(given));
+    let is_given = |token: &Token| {
+        scheme.eq_ignore_ascii_case("bearer")
+            && token.accepted().iter().any(|secret| Secret::of(secret).matches(&given))
+    };
+
+    let may_read = read_only.is_some_and(is_given);
+    // The method decides, so that a new route is closed to the read-only token too.
+    let is_read = matches!(*method, Method::GET | Method::HEAD);
+    if is_given(full) || (may_read && is_read) {
+        return Ok(());
+    }
+
+    if may_read {
+        let error = "this token is read-only; use the one from the node's --http-token-file";
+        return Err(Failure::new(StatusCode::FORBIDDEN, error));
+    }
+    let error = "missing or wrong token; send the node's token as `Authorization: Bearer TOKEN`";
+    Err(Failure::new(StatusCode::UNAUTHORIZED, error))
+}
+
+fn check_host(headers: &HeaderMap) -> Result<(), Failure> {
+    if header_text(headers, header::HOST).is_some_and(is_own_name) {
+        return Ok(());
+    }
+    let error = "the Host header must be localhost or an IP address; to use another \
+                 name, start the node with --http-token-file";
+    Err(Failure::new(StatusCode::FORBIDDEN, error))
+}
+
+fn header_text(headers: &HeaderMap, name: HeaderName) -> Option<&str> {
+    str::from_utf8(headers.get(name)?.as_bytes()).ok()
 }
 
 /// Whether a Host header cannot come from a foreign web page.
@@ -116,6 +134,7 @@ fn is_own_name(host: &str) -> bool {
         _ => (host, ""),
     };
     let address = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
+
     port.bytes().all(|byte| byte.is_ascii_digit())
         && (name.eq_ignore_ascii_case("localhost") || address.parse::<IpAddr>().is_ok())
 }
@@ -131,6 +150,7 @@ pub(super) async fn require(
     {
         return failure.into_response();
     }
+
     request.extensions_mut().insert(access);
     next.run(request).await
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::task::JoinHandle;
 
 /// Connections served at once.
-const MOST: usize = 256;
+const MAX_CONNECTIONS: usize = 256;
 
 /// What a connection does.
 #[derive(Debug, Default)]
@@ -58,9 +58,10 @@ impl Connections {
     /// a client with fewer. So no client can keep others out, such as the probes of Kubernetes.
     pub(super) fn make_room(&mut self, client: IpAddr) -> bool {
         self.0.retain(|connection| !connection.task.is_finished());
-        if self.0.len() < MOST {
+        if self.0.len() < MAX_CONNECTIONS {
             return true;
         }
+
         let mut counts = HashMap::from([(client, 0_usize)]);
         for connection in &self.0 {
             *counts.entry(connection.client).or_default() += 1;
@@ -69,17 +70,18 @@ impl Connections {
             let is_idle = !connection.activity.is_busy.load(Ordering::Relaxed);
             (is_idle, counts[&connection.client])
         };
+
         // `max_by_key` returns the last of equal elements, which here is the oldest connection.
-        let last = self.0.iter().enumerate().rev().max_by_key(|(_, connection)| rank(connection));
-        let Some((at, (is_idle, count))) = last.map(|(at, connection)| (at, rank(connection)))
-        else {
+        let newest_first = self.0.iter().map(rank).enumerate().rev();
+        let Some((index, (is_idle, count))) = newest_first.max_by_key(|(_, rank)| *rank) else {
             return true;
         };
-        let ends = is_idle || count > counts[&client] + 1;
-        if ends {
-            self.0.remove(at).task.abort();
+
+        let gives_way = is_idle || count > counts[&client] + 1;
+        if gives_way {
+            self.0.remove(index).task.abort();
         }
-        ends
+        gives_way
     }
 
     pub(super) fn add(&mut self, client: IpAddr, activity: Arc<Activity>, task: JoinHandle<()>) {

@@ -31,6 +31,7 @@ impl Iterator for EntriesText {
         if self.has_ended {
             return None;
         }
+
         let mut part = String::with_capacity(PART + 1024);
         while part.len() < PART {
             let Some(entry) = self.entries.next() else {
@@ -38,6 +39,7 @@ impl Iterator for EntriesText {
                 self.has_ended = true;
                 break;
             };
+
             part.push(if self.has_begun { ',' } else { '{' });
             self.has_begun = true;
             part.push_str(&text(&entry.key));
@@ -66,6 +68,7 @@ mod tests {
                 registered: false,
             };
             let entries = (0..count).map(|n| Arc::new(entry(n))).collect();
+
             let parts: Vec<_> = EntriesText::new(entries).collect();
             assert_eq!(parts.len() > 1, count == 5_000);
             let object: Value = serde_json::from_str(&parts.concat()).unwrap();

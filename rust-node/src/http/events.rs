@@ -1,4 +1,8 @@
 //! Changes as server-sent events.
+//!
+//! A stream begins with a `state` event, which has all members and entries. Each change then causes
+//! a `member` or a `key` event. The `state` event is repeated if the client has missed changes, and
+//! when the node becomes ready.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -21,7 +25,7 @@ use super::streams::Place;
 use crate::services::Overrides;
 use crate::token::REVOKED;
 use mumbai_gossip::wire::Entry;
-use mumbai_gossip::{KeyChange, MemberChange, Missed, NodeError, State, Subscription};
+use mumbai_gossip::{KeyChange, MemberChange, Missed, Node, NodeError, State, Subscription};
 
 /// Pause after which a client gets a comment: a connection without traffic may be dead.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
@@ -32,6 +36,9 @@ const MAX_WAITING: usize = 1_000;
 
 /// The time between two checks for changes of the catalog that cause no event in the node.
 const CATALOG_CHECK: Duration = Duration::from_millis(500);
+
+/// The comment before a `key` event whose entry is only hidden, and not deleted.
+const HIDDEN: &str = ": hidden\n\n";
 
 type Parts = Box<dyn Iterator<Item = String> + Send>;
 
@@ -70,6 +77,7 @@ pub(super) fn stream(
         was_loaded: false,
         snapshot: Box::new(iter::empty()),
     };
+
     let events = stream::unfold(Some((changes, Box::pin(revoked))), async |open| {
         let (mut changes, mut revoked) = open?;
         // An event that has begun is finished, so that the client can parse it.
@@ -100,6 +108,7 @@ impl Changes {
                 self.is_incomplete = false;
                 continue;
             }
+
             let event = tokio::select! {
                 change = self.members.next() => change?.map(member),
                 change = self.keys.next() => match change? {
@@ -115,6 +124,7 @@ impl Changes {
                 }
                 () = sleep_until(keep_alive_at) => Ok(":\n\n".to_owned()),
             };
+
             match event {
                 Ok(event) if event.is_empty() => {}
                 Ok(event) => return Some(event),
@@ -125,7 +135,7 @@ impl Changes {
 
     /// The events for a change of the node's entries, and for all changes of the overrides.
     async fn key_events(&mut self, change: Option<KeyChange>) -> Result<String, NodeError> {
-        let (shared, mut events) = (&self.shared, String::new());
+        let shared = &self.shared;
         let is_write = change.as_ref().is_some_and(|change| change.after.is_some());
         // Most changes are writes while nothing is overridden, and they need not wait for the catalog.
         let (mut old, new) = match &mut self.overrides {
@@ -135,24 +145,19 @@ impl Changes {
             }
             _ => Default::default(),
         };
-        if let Some(change) = change.filter(|change| !new.contains_key(&change.key)) {
+
+        let mut events = String::new();
+        if let Some(change) = change
+            && !new.contains_key(&change.key)
+        {
             old.remove(&change.key);
-            let is_hidden = change.after.is_none() && shared.node.is_hidden(&change.key).await?;
-            events += if is_hidden { ": hidden\n\n" } else { "" };
+            if change.after.is_none() && shared.node.is_hidden(&change.key).await? {
+                events += HIDDEN;
+            }
             events += &key(change);
         }
-        let keys: BTreeSet<_> = old.keys().chain(new.keys()).collect();
-        for name in keys.into_iter().filter(|name| old.get(*name) != new.get(*name)) {
-            let visible = shared.node.visible_entry(name).await?;
-            let [before, after] = [&old, &new].map(|overrides| {
-                overrides.get(name).unwrap_or(&visible).as_ref().map(|entry| entry.value.to_value())
-            });
-            if before != after {
-                // A visible registration is withheld only because its writer is unreachable.
-                events += if new.get(name) == Some(&None) { ": hidden\n\n" } else { "" };
-                events += &key(KeyChange { key: name.clone(), before, after });
-            }
-        }
+
+        append_override_events(&mut events, &shared.node, &old, &new).await?;
         Ok(events)
     }
 
@@ -161,6 +166,7 @@ impl Changes {
         let visible = self.shared.node.visible_entries(&self.prefix).await?;
         let Some(overrides) = &mut self.overrides else { return Ok(visible) };
         *overrides = self.shared.directory.overrides(&self.prefix).await?;
+
         let visible = visible.iter().map(|entry| (&entry.key, Some(entry)));
         let overridden = overrides.iter().map(|(key, entry)| (key, entry.as_ref()));
         let mut all: BTreeMap<_, _> = visible.collect();
@@ -178,9 +184,43 @@ impl Changes {
         let begin = format!(
             ": uptime {uptime}\n\nevent: state\ndata: {{{incomplete}\"members\":{members},\"entries\":"
         );
+
         let entries = EntriesText::new(self.entries().await?);
         Ok(Box::new(iter::once(begin).chain(entries).chain(iter::once("}\n\n".to_owned()))))
     }
+}
+
+/// Appends a `key` event for each key whose value differs between the `old` and `new` overrides.
+async fn append_override_events(
+    events: &mut String,
+    node: &Node,
+    old: &Overrides,
+    new: &Overrides,
+) -> Result<(), NodeError> {
+    let keys: BTreeSet<_> = old.keys().chain(new.keys()).collect();
+    for name in keys {
+        if old.get(name) == new.get(name) {
+            continue;
+        }
+
+        let visible = node.visible_entry(name).await?;
+        let value_with = |overrides: &Overrides| {
+            let served = overrides.get(name).unwrap_or(&visible);
+            served.as_ref().map(|entry| entry.value.to_value())
+        };
+        let before = value_with(old);
+        let after = value_with(new);
+        if before == after {
+            continue;
+        }
+
+        // A visible registration is withheld only because its writer is unreachable.
+        if new.get(name) == Some(&None) {
+            events.push_str(HIDDEN);
+        }
+        events.push_str(&key(KeyChange { key: name.clone(), before, after }));
+    }
+    Ok(())
 }
 
 fn event(name: &str, data: &impl Serialize) -> String {
@@ -197,8 +237,10 @@ fn member(change: MemberChange) -> String {
         #[serde(skip_serializing_if = "Option::is_none")]
         after: Option<&'static str>,
     }
+
     let MemberChange { id, address, before, after } = change;
-    let (before, after) = (before.map(State::name), after.map(State::name));
+    let before = before.map(State::name);
+    let after = after.map(State::name);
     event("member", &Data { id, address, before, after })
 }
 
@@ -212,6 +254,7 @@ fn key(change: KeyChange) -> String {
         #[serde(skip_serializing_if = "Option::is_none")]
         after: Option<Value>,
     }
+
     let KeyChange { key, before, after } = change;
     event("key", &Data { key, before, after })
 }

@@ -33,6 +33,7 @@ impl From<NodeError> for Failure {
             let error = "the node is shutting down; use another node, or retry after its restart";
             return Self::new(StatusCode::SERVICE_UNAVAILABLE, error);
         };
+
         let status = match reason {
             Reason::EntryUnknown => StatusCode::NOT_FOUND,
             Reason::EntryKey | Reason::EntryShape => StatusCode::BAD_REQUEST,
@@ -70,6 +71,7 @@ impl IntoResponse for Failure {
         if let Some(detail) = self.detail {
             body["detail"] = detail.into();
         }
+
         let mut response = (self.status, super::json::json(&body)).into_response();
         if self.status == StatusCode::UNAUTHORIZED {
             let scheme = HeaderValue::from_static("Bearer realm=\"mumbai-gossip\"");

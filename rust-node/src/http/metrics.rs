@@ -5,6 +5,7 @@ use std::fmt::{Display, Write};
 
 use crate::services::{Condition, Instance, InstanceState};
 use mumbai_gossip::Statistics;
+use mumbai_gossip::protocol::Counters;
 
 /// The number of services that get their own series. Anyone who can write keys can add services.
 const MAX_SERVICES: usize = 1_000;
@@ -21,6 +22,7 @@ pub(super) fn text(statistics: &Statistics, services: &Services, started: u64) -
     let mut text = Text(String::with_capacity(4_096));
     let version = [(env!("CARGO_PKG_VERSION"), 1)];
     text.labelled("build_info", "gauge", "The version of the node", "version", version);
+
     let states =
         [("alive", statistics.alive), ("suspect", statistics.suspect), ("dead", statistics.dead)];
     text.labelled("members", "gauge", "Peers by state", "state", states);
@@ -28,21 +30,17 @@ pub(super) fn text(statistics: &Statistics, services: &Services, started: u64) -
     text.gauge("free_entries", "New keys that fit into the store", statistics.free_entries);
     let synchronized = u8::from(statistics.synchronized);
     text.gauge("synchronized", "Whether the node has finished its initial sync", synchronized);
+
     text.condition(services);
     text.instances(&services.instances);
+
     text.counter("sent_datagrams", "Datagrams sent", statistics.sent_datagrams);
     text.counter("sent_bytes", "Bytes sent in datagrams", statistics.sent_bytes);
     text.counter("failed_sends", "Datagrams that could not be sent", statistics.failed_sends);
     text.counter("received_datagrams", "Datagrams received", statistics.received_datagrams);
     text.counter("received_bytes", "Bytes received in datagrams", statistics.received_bytes);
-    let refused = statistics.counters.iter();
-    let help = "Rejected datagrams and skipped items by reason";
-    text.labelled("refused_total", "counter", help, "reason", refused);
-    let accepted = statistics.counters.accepted_by_key();
-    let accepted =
-        accepted.map(|(key, n)| (key.map_or("plain".to_owned(), |key| key.to_string()), n));
-    let help = "Accepted datagrams by encryption key id";
-    text.labelled("accepted_total", "counter", help, "key", accepted);
+    text.outcomes(&statistics.counters);
+
     // The name that every client library uses.
     let help = "Start time of the process since the Unix epoch in seconds";
     text.family("process_start_time_seconds", "gauge", help, [(String::new(), started)]);
@@ -52,17 +50,34 @@ pub(super) fn text(statistics: &Statistics, services: &Services, started: u64) -
 struct Text(String);
 
 impl Text {
+    fn outcomes(&mut self, counters: &Counters) {
+        let help = "Rejected datagrams and skipped items by reason";
+        self.labelled("refused_total", "counter", help, "reason", counters.iter());
+
+        let accepted = counters.accepted_by_key().map(|(key, count)| match key {
+            Some(key) => (key.to_string(), count),
+            None => ("plain".to_owned(), count),
+        });
+        let help = "Accepted datagrams by encryption key id";
+        self.labelled("accepted_total", "counter", help, "key", accepted);
+    }
+
     fn condition(&mut self, Services { condition, retained, .. }: &Services) {
         let help = "Whether the node has lost all its peers at once";
         self.gauge("isolated", help, u8::from(condition.is_isolated));
+
         let help = "Whether the node has lost most or all of its peers at once";
         self.gauge("partitioned", help, u8::from(condition.is_partitioned));
+
         let help = "Registrations that are served only because the node is partitioned";
         self.gauge("retained_registrations", help, retained);
+
         let help = "Peers that send to this node but receive nothing";
         self.gauge("one_way_peers", help, condition.one_way_peers);
+
         let help = "Whether a live peer has this node's id";
         self.gauge("id_conflict", help, u8::from(condition.has_id_conflict));
+
         self.counter("failed_saves", "Failed writes of the state file", condition.failed_saves);
     }
 
@@ -71,17 +86,21 @@ impl Text {
         for instance in instances.iter().filter(|instance| instance.address.is_some()) {
             services.entry(&instance.service).or_default().push(instance);
         }
-        let (mut states, mut served) = (Vec::new(), Vec::new());
+
+        let mut states = Vec::new();
+        let mut served = Vec::new();
         for (service, instances) in services.into_iter().take(MAX_SERVICES) {
-            let service = service.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
+            let service = escape_label(service);
             for state in InstanceState::ALL.map(InstanceState::name) {
                 let count = instances.iter().filter(|instance| instance.state == state).count();
                 states.push((format!(r#"{{service="{service}",state="{state}"}}"#), count));
             }
             served.push((service, instances.iter().filter(|instance| instance.served).count()));
         }
+
         let help = "Instances by service and state";
         self.family("mumbai_gossip_service_instances", "gauge", help, states);
+
         let help = "Instances that DNS, /targets and follow list, by service";
         self.labelled("served_instances", "gauge", help, "service", served);
     }
@@ -122,4 +141,8 @@ impl Text {
             let _ = writeln!(self.0, "{name}{labels} {number}");
         }
     }
+}
+
+fn escape_label(value: &str) -> String {
+    value.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }

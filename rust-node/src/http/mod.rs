@@ -83,11 +83,13 @@ impl Server {
         let router = routes::router(Arc::clone(&shared), access);
         let address = listener.local_addr()?;
         listener.set_nonblocking(true)?;
+
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let expiring = Arc::clone(&shared);
         runtime.spawn(async move {
             expiring.renewals.expire(&expiring.directory, expiring.own.id()).await
         });
+
         let (stop, stopping) = watch::channel(());
         let (ended, stopped) = oneshot::channel();
         thread::Builder::new().name("http".to_owned()).spawn(move || {
@@ -142,8 +144,13 @@ async fn serve(
         match accepted {
             Ok((stream, client)) if connections.make_room(client.ip()) => {
                 let activity = Arc::<Activity>::default();
-                let (router, stopping) = (router.clone(), stopping.clone());
-                let task = connection(stream, client.ip(), router, Arc::clone(&activity), stopping);
+                let task = connection(
+                    stream,
+                    client.ip(),
+                    router.clone(),
+                    Arc::clone(&activity),
+                    stopping.clone(),
+                );
                 connections.add(client.ip(), activity, tokio::spawn(task));
             }
             Ok((_, client)) => tracing::debug!(%client, "refused: too many connections"),
@@ -153,6 +160,7 @@ async fn serve(
             }
         }
     }
+
     drop(listener);
     let _ = tokio::time::timeout(STOP_TIMEOUT, connections.ended()).await;
     Ok(())
@@ -168,12 +176,14 @@ async fn connection(
     let _ = stream.set_nodelay(true);
     let mut stream = TimeoutStream::new(stream);
     stream.set_write_timeout(Some(WRITE_TIMEOUT));
+
     let router = TowerToHyperService::new(router);
     let service = service_fn(|mut request: hyper::Request<_>| {
         request.extensions_mut().insert(client);
-        let (busy, response) = (activity.begin(), router.call(request));
+        let busy = activity.begin();
+        let response = router.call(request);
         async move {
-            // The body owns `busy`, which ends with it.
+            // The closure makes the body own `busy`, so the connection is busy until the body ends.
             let keep = |body: axum::body::Body| {
                 body.map_err(move |why| {
                     let _ = &busy;
@@ -183,12 +193,15 @@ async fn connection(
             Ok::<_, Infallible>(response.await?.map(keep))
         }
     });
+
+    // Completes if the client sends no request in time.
     let silent = async {
         tokio::time::sleep(FIRST_REQUEST).await;
         if activity.has_requested() {
             pending().await
         }
     };
+
     let mut connection = pin!(
         http1::Builder::new()
             .timer(TokioTimer::new())
@@ -196,6 +209,7 @@ async fn connection(
             .max_buf_size(BUFFER)
             .serve_connection(TokioIo::new(Box::pin(stream)), service)
     );
+
     let ended = tokio::select! {
         ended = connection.as_mut() => ended,
         () = silent => return,

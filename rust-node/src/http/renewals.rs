@@ -51,12 +51,16 @@ impl Renewals {
         loop {
             let wake = Instant::now() + INTERVAL;
             sleep(INTERVAL).await;
+
             // A frozen agent could take no renewals, and may not know yet that a key has moved to
             // a fallback agent.
             let pause = wake.elapsed();
             if pause > INTERVAL {
-                self.lock().values_mut().for_each(|end| *end += pause);
+                for end in self.lock().values_mut() {
+                    *end += pause;
+                }
             }
+
             for key in self.due() {
                 // A renewal may have come meanwhile. One that comes later finds the key deleted.
                 if self.take(&key) {
@@ -76,6 +80,9 @@ impl Renewals {
     fn take(&self, key: &str) -> bool {
         let mut ends = self.lock();
         let is_due = ends.get(key).is_some_and(|end| *end <= Instant::now());
-        is_due && ends.remove(key).is_some()
+        if is_due {
+            ends.remove(key);
+        }
+        is_due
     }
 }

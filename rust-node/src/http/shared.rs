@@ -37,20 +37,17 @@ impl Shared {
         lease: Duration,
     ) -> Result<Self, NodeError> {
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let streams = Streams::default();
         let own = Member::own(&node).await?;
-        let (renewals, is_draining) = (Renewals::default(), AtomicBool::new(false));
-        let serves_since = Instant::now();
         Ok(Self {
             node,
             directory,
             own,
             started,
-            streams,
-            renewals,
+            streams: Streams::default(),
+            renewals: Renewals::default(),
             lease,
-            is_draining,
-            serves_since,
+            is_draining: AtomicBool::new(false),
+            serves_since: Instant::now(),
         })
     }
 
@@ -76,9 +73,11 @@ mod tests {
         let config = Config::new("old", "127.0.0.1:0".parse().unwrap());
         let node = Arc::new(Node::start(config).await.unwrap());
         node.loaded().await.unwrap();
+
         let timeouts = crate::services::Timeouts::new(Duration::ZERO, &Default::default());
         let directory = Directory::start(Arc::clone(&node), "old", timeouts);
         let mut shared = Shared::new(node, directory, Duration::ZERO).await.unwrap();
+
         shared.serves_since -= LOADING;
         for _ in 0..100 {
             assert!(shared.loaded().await.unwrap());

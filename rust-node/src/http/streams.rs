@@ -34,13 +34,18 @@ impl Streams {
     pub(super) fn admit(&self, owner: Owner) -> Option<Place> {
         let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         open.retain(|(_, place)| !place.is_closed());
+
         if open.len() >= MAX_STREAMS {
             let count = |owner: &Owner| open.iter().filter(|(other, _)| other == owner).count();
             // `max_by_key` returns the last of equal elements, which here is the oldest.
-            let oldest = (0..open.len()).rev().max_by_key(|at| count(&open[*at].0));
-            let oldest = oldest.filter(|at| count(&open[*at].0) > count(&owner) + 1)?;
+            let (oldest, (busiest, _)) =
+                open.iter().enumerate().rev().max_by_key(|(_, (other, _))| count(other))?;
+            if count(busiest) <= count(&owner) + 1 {
+                return None;
+            }
             open.remove(oldest);
         }
+
         let (sender, place) = oneshot::channel();
         open.push((owner, sender));
         Some(place)

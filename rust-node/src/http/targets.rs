@@ -33,6 +33,7 @@ fn target(key: &str, value: &Value) -> Option<Target> {
         let name: String = name.chars().map(allowed).collect();
         labels.insert(format!("__meta_mumbai_gossip_{name}"), text);
     }
+
     labels.insert("__meta_mumbai_gossip_key".to_owned(), key.to_owned());
     Some(Target { targets: [Address::of(value)?.to_string()], labels })
 }
@@ -46,7 +47,11 @@ mod tests {
     fn other_fields_become_labels() {
         let target =
             target("api/1", &json!({"address": "a:80", "zone.id": "x", "key": 1, "tags": []}));
-        let labels = json!({"__meta_mumbai_gossip_address": "a:80", "__meta_mumbai_gossip_key": "api/1", "__meta_mumbai_gossip_zone_id": "x"});
+        let labels = json!({
+            "__meta_mumbai_gossip_address": "a:80",
+            "__meta_mumbai_gossip_key": "api/1",
+            "__meta_mumbai_gossip_zone_id": "x",
+        });
         assert_eq!(json!(target), json!({"targets": ["a:80"], "labels": labels}));
     }
 }
