@@ -5,6 +5,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use serde_json::Value;
 
+/// The longest DNS name and label, in bytes.
+const MAX_NAME: usize = 253;
+pub(super) const MAX_LABEL: usize = 63;
+
 /// A valid `HOST:PORT`. Its text is safe to put into the configuration of another application.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Address {
@@ -20,8 +24,12 @@ impl Address {
         if let Some(text) = value.as_str().or(value["address"].as_str()) {
             return Self::parse(text);
         }
+
         // A port that came from an environment variable is often a string.
-        let port = value["port"].as_str().map_or_else(|| value["port"].to_string(), str::to_owned);
+        let port = match &value["port"] {
+            Value::String(port) => port.clone(),
+            other => other.to_string(),
+        };
         match value["host"].as_str()? {
             host if host.contains(':') => Self::parse(&format!("[{host}]:{port}")),
             host => Self::parse(&format!("{host}:{port}")),
@@ -31,11 +39,16 @@ impl Address {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (host, port) = text.rsplit_once(':')?;
         let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-            Some(v6) => v6.parse::<Ipv6Addr>().is_ok().then_some(v6)?,
-            None => is_name_or_ipv4(host).then_some(host)?,
+            Some(v6) if v6.parse::<Ipv6Addr>().is_ok() => v6,
+            None if is_name_or_ipv4(host) => host,
+            _ => return None,
         };
-        let is_digits = port.bytes().all(|digit| digit.is_ascii_digit());
-        let port = port.parse().ok().filter(|port| is_digits && *port > 0)?;
+
+        // The parser alone would accept a leading `+`.
+        if !port.bytes().all(|digit| digit.is_ascii_digit()) {
+            return None;
+        }
+        let port = port.parse().ok().filter(|port| *port > 0)?;
         Some(Self { host: host.to_owned(), port })
     }
 
@@ -70,15 +83,16 @@ fn is_name_or_ipv4(host: &str) -> bool {
     if host.chars().all(|c| c.is_ascii_digit() || c == '.') {
         return host.parse::<Ipv4Addr>().is_ok();
     }
+
     let is_label = |label: &str| {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
-        (1..=63).contains(&label.len())
+        (1..=MAX_LABEL).contains(&label.len())
             && label.chars().all(is_allowed)
             && label.trim_matches('-') == label
     };
     // nginx reads `unix:80` as the path of a socket.
     !host.eq_ignore_ascii_case("unix")
-        && host.len() <= 253
+        && host.len() <= MAX_NAME
         && host.strip_suffix('.').unwrap_or(host).split('.').all(is_label)
 }
 
@@ -105,6 +119,7 @@ mod tests {
             address(&json!({"host": "fd00::1", "port": 80})).as_deref(),
             Some("[fd00::1]:80")
         );
+
         for value in [
             json!(80),
             json!("a"),

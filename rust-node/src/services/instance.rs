@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::address::MAX_LABEL;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum InstanceState {
     Passing,
@@ -87,9 +89,12 @@ pub(super) fn names(key: &str) -> (&str, &str) {
 pub(crate) fn dns_problem(key: &str) -> Option<String> {
     let is_label = |label: &str| {
         let is_allowed = |c: char| matches!(c, 'a'..='z' | '0'..='9' | '-' | '_');
-        (1..=63).contains(&label.len()) && label.chars().all(is_allowed) && !label.starts_with('_')
+        (1..=MAX_LABEL).contains(&label.len())
+            && label.chars().all(is_allowed)
+            && !label.starts_with('_')
     };
     let label = key.split('/').find(|label| !is_label(label))?;
+
     let is_listed = key.contains('/') && names(key).0.split('/').all(is_label);
     let effect =
         if is_listed { "this instance has no name of its own" } else { "no query finds it" };

@@ -19,7 +19,9 @@ pub(super) struct NoteIndex {
     failures_by_service: BTreeMap<String, usize>,
     /// When each host was last lost. All times in this module are Unix milliseconds.
     lost: BTreeMap<String, u64>,
+    /// When a partition last healed.
     healed: u64,
+    /// When each host was last retired.
     retired: BTreeMap<String, u64>,
     /// The time and the host of each retirement that was canceled, and when it was canceled.
     returned: BTreeMap<(u64, String), u64>,
@@ -57,18 +59,22 @@ impl NoteIndex {
 
     /// The store drops the oldest tombstones first, so no earlier note outlives the latest.
     fn apply_failure(&mut self, key: &str, note: &Arc<Entry>, is_stored: bool) {
-        let (change, service) = (if is_stored { 1 } else { -1 }, names(key).0);
+        let change = if is_stored { 1 } else { -1 };
+        let (service, _) = names(key);
         self.failure_count = self.failure_count.saturating_add_signed(change);
         match self.count_for(service).saturating_add_signed(change) {
             0 => self.failures_by_service.remove(service),
             count => self.failures_by_service.insert(service.to_owned(), count),
         };
+
         let latest = self.failures.get(key);
-        if is_stored
-            && latest.is_none_or(|it| (it.timestamp, &it.key) < (note.timestamp, &note.key))
-        {
-            self.failures.insert(key.to_owned(), Arc::clone(note));
-        } else if !is_stored && latest == Some(note) {
+        if is_stored {
+            let is_later = latest
+                .is_none_or(|latest| (latest.timestamp, &latest.key) < (note.timestamp, &note.key));
+            if is_later {
+                self.failures.insert(key.to_owned(), Arc::clone(note));
+            }
+        } else if latest == Some(note) {
             self.failures.remove(key);
         }
     }
@@ -93,10 +99,10 @@ impl NoteIndex {
     /// The hosts that are retired, and since when.
     pub(super) fn retired_hosts(&self) -> BTreeMap<String, u64> {
         let mut retired = self.retired.clone();
-        for (_, host) in
-            self.returned.keys().filter(|(at, host)| self.retired.get(host) == Some(at))
-        {
-            retired.remove(host);
+        for (retired_at, host) in self.returned.keys() {
+            if self.retired.get(host) == Some(retired_at) {
+                retired.remove(host);
+            }
         }
         retired
     }
@@ -106,8 +112,10 @@ impl NoteIndex {
     pub(super) fn record_replacement(&mut self, host: &str, started: u64) -> bool {
         let Some(&retired_at) = self.retired.get(host) else { return false };
         let canceled_at = self.returned.get(&(retired_at, host.to_owned()));
-        let is_news = retired_at < started
-            && canceled_at.is_none_or(|at| started <= *at)
+        let started_while_retired =
+            retired_at < started && canceled_at.is_none_or(|at| started <= *at);
+
+        let is_news = started_while_retired
             && self.replaced.get(host).is_none_or(|latest| *latest < retired_at);
         if is_news {
             self.replaced.insert(host.to_owned(), started);
@@ -152,8 +160,10 @@ mod tests {
     #[test]
     fn only_a_run_that_starts_during_a_retirement_replaces_the_host() {
         let notes = [(Note::Retired("a"), 10), (Note::Returned { host: "a", retired_at: 10 }, 20)];
-        let replaces = [5, 15, 25].map(|started| index(&notes).record_replacement("a", started));
-        assert_eq!(replaces, [false, true, false]);
+        let replaces = |started| index(&notes).record_replacement("a", started);
+        assert!(!replaces(5), "before the retirement");
+        assert!(replaces(15));
+        assert!(!replaces(25), "after its cancellation");
     }
 
     #[test]

@@ -89,18 +89,13 @@ pub(super) enum Note<'a> {
 impl<'a> Note<'a> {
     /// Returns `None` for a note that this version does not know.
     pub(super) fn parse(tombstone: &'a Entry) -> Option<Self> {
-        let text = tombstone.key.strip_prefix(NOTE_PREFIX).filter(|_| tombstone.deleted)?;
+        if !tombstone.deleted {
+            return None;
+        }
+
+        let text = tombstone.key.strip_prefix(NOTE_PREFIX)?;
         match text.split_once('/') {
-            Some(("failed", rest)) => {
-                let (cause, rest) = rest.split_once('/')?;
-                let (address, key) = rest.split_once('/')?;
-                let (cause, ahead) = match cause.split_once('@') {
-                    Some((cause, ahead)) => (cause, Some(ahead.parse().ok()?)),
-                    None => (cause, None),
-                };
-                let (cause, address) = (Cause::parse(cause)?, Address::parse(address)?);
-                Some(Self::Failed { key, failure: Failure { cause, address }, ahead })
-            }
+            Some(("failed", rest)) => Self::parse_failure(rest),
             Some(("lost", host)) => Some(Self::Lost(host)),
             Some(("retired", host)) => Some(Self::Retired(host)),
             Some(("returned", rest)) => {
@@ -113,6 +108,19 @@ impl<'a> Note<'a> {
             }
             _ => (text == "healed").then_some(Self::Healed),
         }
+    }
+
+    /// Parses `CAUSE[@AHEAD]/ADDRESS/KEY`.
+    fn parse_failure(text: &'a str) -> Option<Self> {
+        let (cause, rest) = text.split_once('/')?;
+        let (address, key) = rest.split_once('/')?;
+        let (cause, ahead) = match cause.split_once('@') {
+            Some((cause, ahead)) => (cause, Some(ahead.parse().ok()?)),
+            None => (cause, None),
+        };
+
+        let failure = Failure { cause: Cause::parse(cause)?, address: Address::parse(address)? };
+        Some(Self::Failed { key, failure, ahead })
     }
 
     pub(super) fn key(&self) -> String {
@@ -156,14 +164,19 @@ pub(super) fn record_failure(
     has_room: bool,
 ) {
     let was_visible = machine.get(key).is_some() && machine.delete(now, key).is_ok();
-    let ahead = machine.stored_entry(key).map(|it| it.timestamp).filter(|at| *at > now.wall);
+    let timestamp = machine.stored_entry(key).map(|entry| entry.timestamp);
+    let ahead = timestamp.filter(|timestamp| *timestamp > now.wall);
     let note = Note::Failed { key, failure, ahead };
-    let is_outdated = |stored: &Entry| {
-        was_visible
-            || !is_current(machine, stored, key, ahead)
-            || needs_takeover(machine, own_id, stored, now)
+
+    let is_due = match machine.stored_entry(&note.key()) {
+        None => has_room,
+        Some(stored) => {
+            was_visible
+                || !is_current(machine, stored, key, ahead)
+                || needs_takeover(machine, own_id, stored, now)
+        }
     };
-    if machine.stored_entry(&note.key()).map_or(has_room, |stored| is_outdated(stored)) {
+    if is_due {
         note.write(machine, now);
     }
 }
@@ -185,40 +198,48 @@ mod tests {
         Now { wall, mono: 0 }
     }
 
+    /// The machine of the agent `a`, which starts at the time 1,000.
+    fn new_machine() -> Machine {
+        let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
+        Machine::new(config, at(1_000), 1).unwrap()
+    }
+
     #[test]
     fn notes_are_bounded_and_one_service_cannot_use_up_their_room() {
-        let room = |count| [99, 100].map(|of_service| has_room(count, of_service));
-        assert_eq!([4_999, 5_000, 10_000].map(room), [[true; 2], [true, false], [false; 2]]);
+        for (in_store, of_service, expected) in [
+            (4_999, 99, true),
+            (4_999, 100, true),
+            (5_000, 99, true),
+            (5_000, 100, false),
+            (10_000, 99, false),
+            (10_000, 100, false),
+        ] {
+            assert_eq!(has_room(in_store, of_service), expected, "{in_store}, {of_service}");
+        }
     }
 
     #[test]
     fn an_instance_that_fails_on_ever_new_ports_leaves_room_for_other_services() {
-        let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
-        let mut machine = Machine::new(config, at(1_000), 1).unwrap();
+        let mut machine = new_machine();
         let mut index = NoteIndex::default();
         for port in 1..=5_001 {
             let address = Address::parse(&format!("a:{port}")).unwrap();
             let failure = Failure { cause: Cause::Exit, address };
-            record_failure(
-                &mut machine,
-                "a",
-                at(2_000),
-                "loop/1",
-                failure,
-                index.has_room("loop/1"),
-            );
+            let has_room = index.has_room("loop/1");
+            record_failure(&mut machine, "a", at(2_000), "loop/1", failure, has_room);
             for (entry, is_stored) in machine.take_journal() {
                 index.apply(&entry, is_stored);
             }
         }
+
         assert_eq!(index.failure_count, 5_000);
-        assert_eq!(["loop/2", "db/1"].map(|key| index.has_room(key)), [false, true]);
+        assert!(!index.has_room("loop/2"));
+        assert!(index.has_room("db/1"));
     }
 
     #[test]
     fn without_room_a_failure_deletes_its_key_and_is_noted_only_if_it_was_before() {
-        let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
-        let mut machine = Machine::new(config, at(1_000), 1).unwrap();
+        let mut machine = new_machine();
         let noted_at = [(2_000, false), (3_000, true), (4_000, false)].map(|(time, has_room)| {
             machine.register(at(time), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
@@ -231,26 +252,28 @@ mod tests {
 
     #[test]
     fn an_agent_takes_over_an_old_note_of_another_agent_or_run() {
-        let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
-        let mut machine = Machine::new(config, at(1_000), 1).unwrap();
+        let mut machine = new_machine();
         Note::Healed.write(&mut machine, at(2_000));
         let own = machine.stored_entry(&Note::Healed.key()).unwrap();
-        let taken =
-            [("a", 2_000), ("a", 500), ("b", 2_000), ("b", 8_000)].map(|(id, timestamp)| {
-                let note = Entry { source_node: id.into(), timestamp, ..Entry::clone(own) };
-                needs_takeover(&machine, "a", &note, at(9_000))
-            });
-        assert_eq!(taken, [false, true, true, false]);
+
+        let is_taken_over = |writer: &str, timestamp| {
+            let note = Entry { source_node: writer.into(), timestamp, ..Entry::clone(own) };
+            needs_takeover(&machine, "a", &note, at(9_000))
+        };
+        assert!(!is_taken_over("a", 2_000), "this run");
+        assert!(is_taken_over("a", 500), "a previous run");
+        assert!(is_taken_over("b", 2_000), "another agent");
+        assert!(!is_taken_over("b", 8_000), "a recent note");
     }
 
     #[test]
     fn a_failure_lasts_until_the_next_write_even_if_the_key_is_dated_ahead_of_the_clock() {
         for registered_at in [1_000, 60_000] {
-            let config = Config::new("a", "127.0.0.1:1".parse().unwrap());
-            let mut machine = Machine::new(config, at(1_000), 1).unwrap();
+            let mut machine = new_machine();
             machine.register(at(registered_at), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
             record_failure(&mut machine, "a", at(2_000), "api/1", failure, true);
+
             let mut index = NoteIndex::default();
             let mut failures = |machine: &mut Machine| {
                 for (entry, is_stored) in machine.take_journal() {
@@ -258,7 +281,9 @@ mod tests {
                 }
                 Remains::read(machine, index.questions(["api/1".to_owned()].into())).failures.len()
             };
-            assert_eq!((failures(&mut machine), machine.entries("").count()), (1, 0));
+            assert_eq!(failures(&mut machine), 1);
+            assert_eq!(machine.entries("").count(), 0);
+
             machine.force_delete(at(3_000), "api/1").unwrap();
             assert_eq!(failures(&mut machine), 0);
             assert_eq!(machine.take_journal(), [], "nothing is read twice");

@@ -26,10 +26,19 @@ pub(super) struct Remains {
 impl Remains {
     pub(super) fn read(machine: &Machine, questions: Questions) -> Self {
         let mut remains = Self { started: machine.started(), ..Self::default() };
-        for (key, note) in questions.into_iter().filter(|(key, _)| machine.get(key).is_none()) {
-            let stored = [&key, &CheckStatus::key(&key)].map(|key| machine.stored_entry(key));
-            let unseen = stored.into_iter().flatten().filter(|it| machine.get(&it.key).is_none());
-            remains.entries.extend(unseen.map(|entry| (entry.key.clone(), Arc::clone(entry))));
+        for (key, note) in questions {
+            if machine.get(&key).is_some() {
+                continue;
+            }
+
+            for stored_key in [&key, &CheckStatus::key(&key)] {
+                if let Some(entry) = machine.stored_entry(stored_key)
+                    && machine.get(stored_key).is_none()
+                {
+                    remains.entries.insert(entry.key.clone(), Arc::clone(entry));
+                }
+            }
+
             if let Some(note) = &note
                 && let Some(Note::Failed { failure, ahead, .. }) = Note::parse(note)
                 && notes::is_current(machine, note, &key, ahead)

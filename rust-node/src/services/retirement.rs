@@ -30,10 +30,15 @@ impl Returns {
     ) -> Vec<(String, u64)> {
         let live = peers.iter().filter(|peer| peer.state != State::Dead);
         let live: BTreeSet<_> = live.map(|peer| &peer.id).collect();
-        let is_back = |(id, at): &(&String, &u64)| {
-            live.contains(id) && (self.absent.contains(*id) || now.saturating_sub(**at) > GRACE)
-        };
-        let returned = retired.iter().filter(is_back).map(|(id, at)| (id.clone(), *at)).collect();
+
+        let mut returned = Vec::new();
+        for (id, &retired_at) in retired {
+            let is_overdue = now.saturating_sub(retired_at) > GRACE;
+            if live.contains(id) && (self.absent.contains(id) || is_overdue) {
+                returned.push((id.clone(), retired_at));
+            }
+        }
+
         self.absent = retired.keys().filter(|id| !live.contains(id)).cloned().collect();
         returned
     }
@@ -44,8 +49,10 @@ mod tests {
     use super::*;
     use crate::services::partition::tests::peers;
 
+    /// The number of cancellations at each step, if the host `a` was retired at the time 0.
     fn cancellations(steps: &[(u64, &str)]) -> Vec<usize> {
-        let (mut returns, retired) = (Returns::default(), [("a".to_owned(), 0)].into());
+        let mut returns = Returns::default();
+        let retired = [("a".to_owned(), 0)].into();
         steps
             .iter()
             .map(|(now, members)| returns.find(&retired, &peers(members), *now).len())

@@ -44,9 +44,8 @@ mod tests {
         for name in ["10.0.0.2", "WEB-2", "web-2.example", "wbe-2"] {
             assert_eq!(find(name, &hosts), Some("web-2"), "{name}");
         }
-        assert_eq!(
-            ["db", "cache", "b"].map(|it| find(it, &hosts)),
-            [Some("db.example"), None, None]
-        );
+        assert_eq!(find("db", &hosts), Some("db.example"));
+        assert_eq!(find("cache", &hosts), None);
+        assert_eq!(find("b", &hosts), None, "too short to be a typo of `a`");
     }
 }

@@ -34,8 +34,8 @@ impl CheckStatus {
     /// The value for the entry at `key`, with the failure shortened to fit.
     pub(crate) fn into_value(mut self, key: &str) -> Value {
         let key_bytes = json!(key).to_string().len();
-        while key_bytes + json!(self).to_string().len() > MAX_BYTES && self.failure.pop().is_some()
-        {
+        while !self.failure.is_empty() && key_bytes + json!(self).to_string().len() > MAX_BYTES {
+            self.failure.pop();
         }
         json!(self)
     }

@@ -1,7 +1,7 @@
 //! Keeps the catalog in step with the node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem;
+use std::mem::{self, Discriminant};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -16,7 +16,7 @@ use super::retirement::Returns;
 use crate::terminal::one_line;
 use mumbai_gossip::protocol::Machine;
 use mumbai_gossip::wire::Entry;
-use mumbai_gossip::{Event, Node, NodeError, State, Subscription};
+use mumbai_gossip::{Diagnostics, Event, Missed, Node, NodeError, State, Subscription};
 
 /// The longest time between two surveys. Timeouts and changes to hidden keys cause no event.
 const SURVEY: Duration = Duration::from_secs(1);
@@ -99,11 +99,13 @@ impl Tracker {
 
     /// Dropping this future would lose changes, because the node reports each only once.
     pub(super) async fn update(&mut self) -> Result<(), NodeError> {
-        let (now, was_loaded) = (Instant::now(), self.is_loaded);
+        let now = Instant::now();
+        let was_loaded = self.is_loaded;
         // The first query after the initial sync must see all that the sync has brought.
         if self.next_survey <= now || !was_loaded {
             self.require(Need::Survey);
         }
+
         self.take_events();
         for _ in 0..MAX_SURVEYS {
             if self.need == Need::Nothing {
@@ -113,20 +115,29 @@ impl Tracker {
                 self.catalog.reload(&self.node.visible_entries("").await?);
             }
             self.survey().await?;
-            (self.need, self.next_survey) = (Need::Nothing, now + SURVEY);
+            self.need = Need::Nothing;
+            self.next_survey = now + SURVEY;
             self.take_events();
         }
+
         for key in self.catalog.evaluate(unix_seconds(), was_loaded) {
             self.log_instance(&key);
         }
         if self.next_cleanup <= now {
             self.next_cleanup = now + CLEANUP;
-            self.catalog.forget(unix_seconds());
-            if let Some(more @ 1..) = mem::take(&mut self.changes).checked_sub(MAX_LOG_LINES) {
-                tracing::info!("{more} more instances changed; see `mumbai-gossip services`");
-            }
+            self.clean_up();
         }
         Ok(())
+    }
+
+    /// Forgets old instances, and reports how many changes were not logged since the last call.
+    fn clean_up(&mut self) {
+        self.catalog.forget(unix_seconds());
+
+        let more = mem::take(&mut self.changes).saturating_sub(MAX_LOG_LINES);
+        if more > 0 {
+            tracing::info!("{more} more instances changed; see `mumbai-gossip services`");
+        }
     }
 
     /// Whether a failure of the instance at `key` may get a new note.
@@ -142,6 +153,7 @@ impl Tracker {
                 None => self.catalog.notice(&entry),
             }
         }
+
         let reached = |limit| before < limit && self.notes.failure_count >= limit;
         let advice = "delete the keys of short-lived instances before they expire";
         if reached(MAX_FAILURES) {
@@ -165,11 +177,13 @@ impl Tracker {
             let needs_survey = match &event {
                 Ok(Event::Entry { after: Some(entry), .. }) => self.catalog.show(entry),
                 Ok(Event::Entry { key, .. }) => self.catalog.remove(key),
-                _ => true,
+                Ok(_) => true,
+                Err(Missed(_)) => {
+                    self.require(Need::Reload);
+                    continue;
+                }
             };
-            if event.is_err() {
-                self.require(Need::Reload);
-            } else if needs_survey {
+            if needs_survey {
                 self.require(Need::Survey);
             }
         }
@@ -187,34 +201,54 @@ impl Tracker {
         let (mut peers, journal, started) = read.await?;
         self.apply_journal(journal);
         self.is_loaded = is_loaded;
+
         // An agent that is cut off cannot tell on which side of a link the fault is.
         if self.connectivity.is_cut_off() {
-            peers.iter_mut().for_each(|peer| peer.is_one_way = false);
+            for peer in &mut peers {
+                peer.is_one_way = false;
+            }
         }
-        let kind = mem::discriminant(&self.connectivity);
+
+        let previous_state = mem::discriminant(&self.connectivity);
         self.follow_replacements(&peers, started).await?;
         let retired = self.follow_retirements(&peers).await?;
         self.follow_connectivity(&peers, &retired).await?;
-        let is_partitioned = self.connectivity.is_cut_off();
-        let condition = Condition {
-            is_partitioned,
-            is_isolated: is_partitioned && peers.iter().all(|peer| peer.state != State::Alive),
-            has_id_conflict: peers.iter().any(|it| it.id == self.id && it.state != State::Dead),
-            has_lost_id: !diagnostics.holds_id,
-            one_way_peers: peers.iter().filter(|peer| peer.is_one_way).count(),
-            failed_saves: diagnostics.failed_saves,
-        };
-        let before = mem::replace(&mut self.condition, condition);
-        let has_become_isolated = condition.is_isolated && !before.is_isolated;
-        if kind != mem::discriminant(&self.connectivity) || has_become_isolated {
-            self.log_connectivity(before.is_partitioned, peers.iter().any(|it| it.is_unreached));
-        }
+        self.update_condition(&peers, &diagnostics, previous_state);
+
         self.catalog.set_peers(&peers, self.connectivity.outage(), unix_seconds());
         self.catalog.set_retired(retired);
         let questions = self.notes.questions(self.catalog.take_questions());
         let remains = self.node.call(|machine, _| Remains::read(machine, questions)).await?;
         self.catalog.explain_absences(&remains);
         Ok(())
+    }
+
+    /// Updates the condition. Logs the connectivity if it has left `previous_state`, or if this
+    /// agent has become isolated.
+    fn update_condition(
+        &mut self,
+        peers: &[Peer],
+        diagnostics: &Diagnostics,
+        previous_state: Discriminant<Connectivity>,
+    ) {
+        let is_partitioned = self.connectivity.is_cut_off();
+        let condition = Condition {
+            is_partitioned,
+            is_isolated: is_partitioned && peers.iter().all(|peer| peer.state != State::Alive),
+            has_id_conflict: peers
+                .iter()
+                .any(|peer| peer.id == self.id && peer.state != State::Dead),
+            has_lost_id: !diagnostics.holds_id,
+            one_way_peers: peers.iter().filter(|peer| peer.is_one_way).count(),
+            failed_saves: diagnostics.failed_saves,
+        };
+        let before = mem::replace(&mut self.condition, condition);
+
+        let has_become_isolated = condition.is_isolated && !before.is_isolated;
+        if previous_state != mem::discriminant(&self.connectivity) || has_become_isolated {
+            let is_mute = peers.iter().any(|peer| peer.is_unreached);
+            self.log_connectivity(before.is_partitioned, is_mute);
+        }
     }
 
     /// Notes each run that has taken the id of a retired host, including this agent's own run.
@@ -224,7 +258,8 @@ impl Tracker {
         own_start: u64,
     ) -> Result<(), NodeError> {
         let live = peers.iter().filter(|peer| peer.state != State::Dead);
-        for (host, started) in live.map(|it| (&it.id, it.started)).chain([(&self.id, own_start)]) {
+        let runs = live.map(|peer| (&peer.id, peer.started));
+        for (host, started) in runs.chain([(&self.id, own_start)]) {
             // A starting agent may still lack the note that cancels a retirement.
             if self.is_loaded && self.notes.record_replacement(host, started) {
                 let host = host.clone();
@@ -234,6 +269,7 @@ impl Tracker {
                 self.node.call(write).await?;
             }
         }
+
         self.catalog.set_replaced(&self.notes.replaced);
         Ok(())
     }
@@ -265,23 +301,32 @@ impl Tracker {
         let peers = &peers.iter().filter(counts).cloned().collect::<Vec<_>>();
         let is_gone = |id: &str| retired.contains(id) && peers.iter().all(|peer| peer.id != id);
         self.connectivity.forget(is_gone);
-        let (now, timeouts) = (Instant::now(), self.timeouts);
-        let age = |at: u64| Duration::from_secs(unix_seconds().saturating_sub(at / 1_000));
-        let noted = self.notes.lost_hosts().filter(|(id, _)| !retired.contains(*id));
-        let noted = noted.map(|(id, at)| (id, age(at)));
-        let noted: BTreeMap<_, _> =
-            noted.filter(|(id, age)| *id != self.id && *age < timeouts.retention).collect();
-        let (before, was_connected) = (self.lost_peers(), self.is_connected());
+
+        let now = Instant::now();
+        let timeouts = self.timeouts;
+        let mut noted = BTreeMap::new();
+        for (id, lost_at) in self.notes.lost_hosts() {
+            let age = Duration::from_secs(unix_seconds().saturating_sub(lost_at / 1_000));
+            if !retired.contains(id) && id != self.id && age < timeouts.retention {
+                noted.insert(id, age);
+            }
+        }
+
+        let before = self.lost_peers();
+        let was_connected = self.is_connected();
         self.connectivity.adopt(&noted, peers, now, timeouts);
         self.connectivity = mem::take(&mut self.connectivity).next(peers, now, timeouts);
+
         let mut lost = &self.lost_peers() - &before;
         lost.retain(|id| !noted.contains_key(id.as_str()));
         let has_healed = !was_connected && self.is_connected();
         if has_healed || !lost.is_empty() {
             let write = self.node.call(move |machine, now| {
-                let lost = lost.iter().map(|id| Note::Lost(id));
-                for note in lost.chain(has_healed.then_some(Note::Healed)) {
-                    note.write(machine, now);
+                for id in &lost {
+                    Note::Lost(id).write(machine, now);
+                }
+                if has_healed {
+                    Note::Healed.write(machine, now);
                 }
             });
             write.await?;

@@ -55,43 +55,47 @@ impl Catalog {
 
     fn explain_absence(&self, key: &str, remains: &Remains) -> (Event, Option<Description>) {
         if let Some((failure, note)) = remains.failures.get(key) {
-            let (address, cause) = (Some(failure.address.clone()), Some(failure.cause));
-            return (Event::Failed, Some(Description { entry: Arc::clone(note), address, cause }));
+            let description = Description {
+                entry: Arc::clone(note),
+                address: Some(failure.address.clone()),
+                cause: Some(failure.cause),
+            };
+            return (Event::Failed, Some(description));
         }
+
         let stored = remains.entries.get(key);
         let stored_status = remains.entries.get(&CheckStatus::key(key));
+
         // An agent of an earlier release writes no notes, so a status has to count as well.
         let hidden_status = stored_status.filter(|status| {
-            let is_same_host = |it: &Arc<Entry>| it.deleted && it.source_node == status.source_node;
-            !status.deleted && stored.is_none_or(is_same_host)
+            let is_deleted_by_same_host =
+                |entry: &Arc<Entry>| entry.deleted && entry.source_node == status.source_node;
+            !status.deleted && stored.is_none_or(is_deleted_by_same_host)
         });
         if let Some(status) = self.statuses.get(key).or(hidden_status).and_then(describe_status) {
             return (Event::Failed, Some(status));
         }
+
         let record = self.records.get(key);
         match stored {
             Some(hidden) if !hidden.deleted => {
                 let host = &hidden.source_node;
                 let is_cut_off = self.lost.contains(host) && !self.hosts.contains_key(host);
-                (
-                    if is_cut_off { Event::CutOff } else { Event::Hidden },
-                    Some(Description::of(hidden)),
-                )
+                let event = if is_cut_off { Event::CutOff } else { Event::Hidden };
+                (event, Some(Description::of(hidden)))
             }
-            Some(tombstone)
-                if record.is_some_and(|it| self.is_leftover(it, tombstone, remains)) =>
-            {
-                (Event::Failed, None)
+            Some(tombstone) => {
+                let is_leftover =
+                    record.is_some_and(|record| self.is_leftover(record, tombstone, remains));
+                (if is_leftover { Event::Failed } else { Event::Deleted }, None)
             }
-            Some(_) => (Event::Deleted, None),
-            // The service never had its key, and has withdrawn its status.
-            None if stored_status.is_some_and(|status| {
-                status.deleted && record.is_some_and(|it| it.about.entry.key == status.key)
-            }) =>
-            {
-                (Event::Deleted, None)
+            None => {
+                // A service that never had its key has stopped if it has withdrawn its status.
+                let has_withdrawn = stored_status.zip(record).is_some_and(|(status, record)| {
+                    status.deleted && record.about.entry.key == status.key
+                });
+                (if has_withdrawn { Event::Deleted } else { Event::Dropped }, None)
             }
-            None => (Event::Dropped, None),
         }
     }
 
@@ -102,13 +106,15 @@ impl Catalog {
         let Entry { key, timestamp, source_node: host, registered, .. } = &*record.about.entry;
         let started =
             if *host == self.own_id { Some(&remains.started) } else { self.starts.get(host) };
+
         let was_interrupted = started.is_some_and(|started| started > timestamp)
             || matches!(self.host(record), Host::Dead { .. } | Host::Unknown)
             || matches!(record.phase, Phase::Failing | Phase::Down);
-        *registered
-            && (key, host, timestamp + 1)
-                == (&tombstone.key, &tombstone.source_node, tombstone.timestamp)
-            && was_interrupted
+
+        let follows_directly = tombstone.key == *key
+            && tombstone.source_node == *host
+            && tombstone.timestamp == timestamp + 1;
+        *registered && follows_directly && was_interrupted
     }
 }
 

@@ -1,3 +1,6 @@
+//! Tests of the catalog. Peers are written as in `partition::tests::peers`: in `a7 b0`, the host
+//! `a` has been silent for seven seconds, and `b` was just heard from.
+
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
@@ -40,8 +43,12 @@ struct Agent {
 
 impl Agent {
     fn with(keys: &str) -> Self {
-        let (connectivity, start) = (Connectivity::Connected, Instant::now());
-        let mut agent = Self { catalog: Catalog::new("z"), connectivity, start, store: [].into() };
+        let mut agent = Self {
+            catalog: Catalog::new("z"),
+            connectivity: Connectivity::Connected,
+            start: Instant::now(),
+            store: BTreeMap::new(),
+        };
         for key in keys.split_whitespace() {
             agent.catalog.show(&service(key));
         }
@@ -55,12 +62,15 @@ impl Agent {
         for entry in &hidden {
             self.catalog.remove(&entry.key);
         }
+
         let timeouts = Timeouts::new(Duration::from_secs(100), &Default::default());
-        let (peers, now) = (peers(members), self.start + Duration::from_secs(second));
+        let peers = peers(members);
+        let now = self.start + Duration::from_secs(second);
         self.connectivity = mem::take(&mut self.connectivity).next(&peers, now, timeouts);
         self.catalog.set_peers(&peers, self.connectivity.outage(), 1_000 + second);
         self.finds(&hidden);
         self.catalog.evaluate(1_000 + second, true);
+
         let served = self.catalog.served("");
         served.iter().map(|entry| entry.key.as_str()).collect::<Vec<_>>().join(" ")
     }
@@ -73,6 +83,7 @@ impl Agent {
         for entry in before.values().chain(entries.values()) {
             self.catalog.notice(entry);
         }
+
         let keys = self.catalog.take_questions();
         self.catalog.explain_absences(&Remains { keys, entries, ..Remains::default() });
     }
@@ -88,7 +99,9 @@ fn a_crashed_host_is_served_for_its_lease_and_explained_after_it_leaves_the_memb
     let mut agent = Agent::with("api/a");
     assert_eq!(agent.sees(7, "a7 b0 c0", ""), "api/a");
     assert!(agent.explains("api/a").ends_with("served until its lease expires"));
+
     assert_eq!(agent.sees(22, "a22 b0 c0", "api/a"), "");
+
     agent.sees(70, "b0 c0", "api/a");
     agent.catalog.forget(1_100);
     let explanation = "api/a on a is unreachable: its agent is DEAD, last heard from 100 s ago";
@@ -98,8 +111,10 @@ fn a_crashed_host_is_served_for_its_lease_and_explained_after_it_leaves_the_memb
 #[test]
 fn a_partition_keeps_the_instances_of_services_that_no_reachable_peer_has() {
     let mut agent = Agent::with("api/a api/b db/c db/d web/a web/z");
-    let (members, hidden) = ("a7 b7 c7 d0", "api/a api/b db/c web/a");
+    let members = "a7 b7 c7 d0";
+    let hidden = "api/a api/b db/c web/a";
     assert_eq!(agent.sees(7, members, hidden), "api/a api/b db/d web/a web/z");
+
     agent.catalog.remove("db/d");
     assert_eq!(agent.sees(8, members, hidden), "api/a api/b db/c web/a web/z");
     assert_eq!(agent.sees(9, members, "api/a db/c"), "api/a db/c web/z", "deletions still count");
@@ -128,7 +143,8 @@ fn the_first_host_that_returns_does_not_get_all_the_traffic() {
 
 #[test]
 fn a_host_that_receives_nothing_is_not_served() {
-    let (mut agent, mut peers) = (Agent::with("api/a"), peers("a0 b0"));
+    let mut agent = Agent::with("api/a");
+    let mut peers = peers("a0 b0");
     peers[0].is_one_way = true;
     agent.catalog.set_peers(&peers, None, 1_000);
     assert!(agent.explains("api/a").contains("receives none"));
@@ -141,14 +157,18 @@ fn an_instance_is_explained_through_failure_maintenance_and_deletion() {
     let status = json!({"instance": "10.0.0.1:80", "failure": "GET /: status 503"});
     agent.catalog.show(&registration(".status/api/a", "a", &status));
     assert_eq!(agent.explains("api/a"), "api/a on a is passing");
+
     agent.catalog.remove("api/a");
     assert_eq!(agent.sees(1, "a0", ""), "");
     assert_eq!(agent.explains("api/a"), "api/a on a is failing: GET /: status 503");
+
     agent.catalog.show(&registration("api/a", "b", &json!("off")));
     assert_eq!(agent.explains("api/a"), r#"api/a on a is in maintenance: b set the key to "off""#);
+
     agent.catalog.reload(&[]);
     agent.finds(&[tombstone(&service("api/a"), 50)]);
     assert_eq!(agent.explains("api/a"), "api/a on a is deregistered: the key was deleted");
+
     agent.catalog.forget(1_100 + REMEMBER);
     assert!(agent.catalog.instances("", 0).is_empty());
 }
@@ -183,13 +203,17 @@ fn a_retired_host_loses_its_instances_and_its_lease_while_it_is_not_live() {
 
 #[test]
 fn the_instances_of_a_retired_host_do_not_come_back_when_the_note_expires() {
-    let (mut agent, next_day) = (Agent::with("api/a"), 24 * 3_600);
+    let mut agent = Agent::with("api/a");
+    let next_day = 24 * 3_600;
     agent.sees(30, "a30 b0 c0", "api/a");
+
     agent.catalog.set_retired(["a".to_owned()].into());
     agent.sees(100, "b0 c0", "api/a");
+
     agent.catalog.set_retired([].into());
     agent.sees(next_day, "b0 c0", "api/a");
     assert!(agent.catalog.instances("", next_day).is_empty());
+
     agent.sees(next_day, "b0 c0", "");
     agent.catalog.forget(next_day);
     assert!(agent.catalog.records.is_empty());
@@ -200,15 +224,19 @@ fn a_retired_instance_stays_deregistered_when_a_new_machine_takes_the_name() {
     let mut agent = Agent::with("api/a");
     agent.catalog.set_retired(["a".to_owned()].into());
     agent.sees(30, "a30 b0 c0", "api/a");
+
     agent.catalog.set_replaced(&[("a".to_owned(), 2_000)].into());
     agent.catalog.set_retired([].into());
+
     let retired = "api/a on a is deregistered: its host was retired";
     for (second, members) in [(40, "a0 b0 c0"), (50, "a7 b0 c0"), (60, "a0 b0 c0")] {
         agent.sees(second, members, "api/a");
         assert_eq!(agent.explains("api/a"), retired);
     }
+
     agent.finds(&[tombstone(&service("api/a"), 1)]);
     assert_eq!(agent.explains("api/a"), retired);
+
     agent.finds(&[Arc::new(Entry { timestamp: 3_000, ..Entry::clone(&service("api/a")) })]);
     assert!(agent.explains("api/a").contains("failing"), "the new machine's outages count");
 }
@@ -217,7 +245,9 @@ fn a_retired_instance_stays_deregistered_when_a_new_machine_takes_the_name() {
 fn deleting_instances_empties_their_hosts_only_once_the_outage_has_no_other_instance() {
     let mut agent = Agent::with("api/a api/b");
     agent.sees(7, "a7 b7 c7", "api/a api/b");
-    assert_eq!(["api/a", "api/local"].map(|key| agent.catalog.is_in_outage(key)), [true, false]);
+    assert!(agent.catalog.is_in_outage("api/a"));
+    assert!(!agent.catalog.is_in_outage("api/local"));
+
     let [a, b] = ["api/a", "api/b"].map(|key| tombstone(&service(key), 50));
     let emptied = [[Arc::clone(&a), service("api/b")], [a, b]].map(|store| {
         agent.finds(&store);
@@ -249,6 +279,7 @@ fn a_host_that_restarted_during_a_partition_is_served_until_its_entries_arrive()
 fn an_agent_that_starts_during_a_partition_serves_only_the_hosts_that_peers_lost_in_it() {
     let mut agent = Agent::with("");
     assert_eq!(agent.sees(1, "p0", "api/e api/f api/g"), "");
+
     let noted = [("e", Duration::ZERO), ("f", Duration::ZERO)].into();
     let timeouts = Timeouts::new(Duration::from_secs(100), &Default::default());
     agent.connectivity.adopt(&noted, &peers("p0"), agent.start, timeouts);
@@ -267,10 +298,12 @@ fn a_hidden_status_keeps_an_instance_from_looking_stopped() {
 #[test]
 fn a_registration_that_a_restart_deletes_is_failing_but_one_that_a_clean_stop_deletes_is_not() {
     for (started, state) in [(500, "deregistered"), (9_000, "failing")] {
-        let (mut agent, mut peers) = (Agent::with("api/a"), peers("a0"));
+        let mut agent = Agent::with("api/a");
+        let mut peers = peers("a0");
         peers[0].started = started;
         agent.catalog.set_peers(&peers, None, 1_000);
         agent.catalog.remove("api/a");
+
         for _ in 0..2 {
             agent.finds(&[tombstone(&service("api/a"), 1)]);
             assert!(agent.explains("api/a").contains(state), "{state}");
@@ -280,11 +313,13 @@ fn a_registration_that_a_restart_deletes_is_failing_but_one_that_a_clean_stop_de
 
 #[test]
 fn an_outage_outlives_the_stores_entry_until_its_service_has_a_passing_instance() {
-    let (mut agent, next_week) = (Agent::with("api/a"), 7 * 24 * 3_600);
+    let mut agent = Agent::with("api/a");
+    let next_week = 7 * 24 * 3_600;
     agent.sees(30, "a30 b0 c0", "api/a");
     agent.sees(100, "b0 c0", "");
     agent.catalog.forget(next_week);
     assert!(agent.explains("api/a").contains("unreachable"));
+
     agent.catalog.show(&service("api/b"));
     agent.catalog.forget(next_week);
     assert!(agent.catalog.instance("api/a", 0).is_none());
@@ -305,6 +340,7 @@ fn a_crash_outlives_its_note_even_if_the_tombstone_of_its_status_lasts_longer() 
     let mut agent = Agent::with("api/a");
     let failure = Failure { cause: Cause::Exit, address: Address::parse("10.0.0.1:80").unwrap() };
     let failures = [("api/a".to_owned(), (failure, tombstone(&service(".note/a"), 50)))].into();
+
     agent.catalog.remove("api/a");
     let keys = agent.catalog.take_questions();
     agent.catalog.explain_absences(&Remains { keys, failures, ..Remains::default() });

@@ -3,6 +3,16 @@
 //! Silence looks the same whether a peer has crashed or the network has failed. When most peers
 //! fall silent at once, a partition is by far the likelier cause, and their services are probably
 //! still running.
+//!
+//! An *outage* is a set of peers that were lost together. [`Connectivity`] has four states:
+//!
+//! - `Connected` becomes `Partitioned` when most peers are lost together, or do not hear this
+//!   agent.
+//! - `Partitioned` becomes `Recovering` once the outage's missing peers no longer outnumber the
+//!   reachable peers, and `Expired` if the retention time runs out first.
+//! - `Recovering` becomes `Connected` after the recovery time, unless most peers go missing again.
+//! - `Expired` becomes `Connected` once a peer is reachable and none count as lost together, or
+//!   once all hosts of the outage are retired.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -49,7 +59,8 @@ pub(super) struct Peer {
 
 impl Peer {
     pub(super) fn list(machine: &Machine, timeouts: Timeouts) -> Vec<Self> {
-        let (one_way, unreached) = (machine.one_way_members(), machine.unreached_members());
+        let one_way = machine.one_way_members();
+        let unreached = machine.unreached_members();
         let peer = |(address, member): (_, MemberStatus)| Self {
             is_unanswering: machine.is_unanswering(address, member.silence),
             id: member.id,
@@ -61,12 +72,17 @@ impl Peer {
             is_unreached: unreached.contains(&address),
         };
         let mut peers: Vec<_> = machine.members().map(peer).collect();
+
         // In a large rack, each agent gets so few PINGs that it would wait too long for a majority.
-        let count = |is: &dyn Fn(&Self) -> bool| peers.iter().filter(|peer| is(peer)).count();
-        let failing = count(&|it| it.is_unanswering || it.has_just_died(timeouts.together));
-        let answering = count(&|it| it.state != State::Dead && !it.is_unanswering);
-        if failing > answering && machine.members_that_only_probe() >= 2 {
-            peers.iter_mut().for_each(|peer| peer.is_unreached |= peer.is_unanswering);
+        let failing = peers
+            .iter()
+            .filter(|peer| peer.is_unanswering || peer.has_just_died(timeouts.together));
+        let answering =
+            peers.iter().filter(|peer| peer.state != State::Dead && !peer.is_unanswering);
+        if failing.count() > answering.count() && machine.members_that_only_probe() >= 2 {
+            for peer in &mut peers {
+                peer.is_unreached |= peer.is_unanswering;
+            }
         }
         peers
     }
@@ -89,10 +105,15 @@ impl Outage {
     /// Follows the peers' returns. Returns whether most peers are still missing.
     fn update(&mut self, alive: &BTreeSet<&str>, now: Instant, recovery: Duration) -> bool {
         self.peers.retain(|id, returned| {
-            *returned = alive.contains(id.as_str()).then(|| returned.unwrap_or(now));
-            returned.is_none_or(|returned| now < returned + recovery)
+            if !alive.contains(id.as_str()) {
+                *returned = None;
+                return true;
+            }
+            now < *returned.get_or_insert(now) + recovery
         });
-        self.peers.values().filter(|returned| returned.is_none()).count() > alive.len()
+
+        let missing = self.peers.values().filter(|returned| returned.is_none()).count();
+        missing > alive.len()
     }
 }
 
@@ -115,9 +136,11 @@ impl Connectivity {
         // Outside an outage, a peer that does not answer is more likely behind one broken link.
         let is_unreached =
             |peer: &Peer| peer.is_unreached || (peer.is_unanswering && self.is_cut_off());
-        let alive = ids(peers.iter().filter(|it| it.state == State::Alive && !is_unreached(it)));
+        let alive =
+            ids(peers.iter().filter(|peer| peer.state == State::Alive && !is_unreached(peer)));
         let unreached = unreached(peers, is_unreached, timeouts.together);
         let lost = &lost_together(peers, timeouts.together) | &unreached;
+
         let (mut outage, until) = match self {
             Self::Connected | Self::Expired(_) if lost.is_empty() && !alive.is_empty() => {
                 return Self::Connected;
@@ -130,13 +153,19 @@ impl Connectivity {
             Self::Partitioned(outage) => (outage, None),
             Self::Recovering { outage, until } => (outage, Some(until)),
         };
+
         outage.peers.extend(lost.into_iter().map(|id| (id.to_owned(), None)));
         let until = until.unwrap_or(now + timeouts.recovery);
-        match outage.update(&alive, now, timeouts.recovery) {
-            true if now < outage.deadline => Self::Partitioned(outage),
-            true => Self::Expired(outage),
-            false if now < until => Self::Recovering { outage, until },
-            false => Self::Connected,
+        let are_most_missing = outage.update(&alive, now, timeouts.recovery);
+
+        if are_most_missing && now < outage.deadline {
+            Self::Partitioned(outage)
+        } else if are_most_missing {
+            Self::Expired(outage)
+        } else if now < until {
+            Self::Recovering { outage, until }
+        } else {
+            Self::Connected
         }
     }
 
@@ -152,12 +181,15 @@ impl Connectivity {
         let listed = ids(peers.iter());
         let unknown = || noted.iter().filter(|(id, _)| !listed.contains(*id));
         let alive = ids(peers.iter().filter(|peer| peer.state == State::Alive));
-        if let (Self::Connected, Some(age)) = (&self, unknown().map(|(_, age)| *age).max())
+
+        if matches!(self, Self::Connected)
+            && let Some(age) = unknown().map(|(_, age)| *age).max()
             && unknown().count() > alive.len().max(1)
         {
             let deadline = now + timeouts.retention.saturating_sub(age);
             *self = Self::Partitioned(Outage { peers: BTreeMap::new(), deadline });
         }
+
         if let Self::Partitioned(outage) = self {
             outage.peers.extend(unknown().map(|(id, _)| ((*id).to_owned(), None)));
         }
@@ -209,11 +241,15 @@ fn unreached(
 fn lost_together(peers: &[Peer], together: Duration) -> BTreeSet<&str> {
     let crashed = peers.iter().filter(|peer| peer.state == State::Dead && !peer.has_departed);
     let Some(latest) = crashed.map(|peer| peer.silence).min() else { return BTreeSet::new() };
+
+    // Peers that fell silent much earlier count neither as lost nor toward the majority.
     let present = || peers.iter().filter(|peer| peer.silence <= latest + together);
     let staying = ids(present().filter(|peer| peer.state == State::Alive));
     let silent = present().filter(|peer| !peer.has_departed && peer.silence + together >= latest);
     let lost = &ids(silent) - &staying;
-    if lost.len() >= 2 && 2 * lost.len() > ids(present()).len() { lost } else { BTreeSet::new() }
+
+    let was_majority = 2 * lost.len() > ids(present()).len();
+    if lost.len() >= 2 && was_majority { lost } else { BTreeSet::new() }
 }
 
 #[cfg(test)]
@@ -249,12 +285,15 @@ pub(super) mod tests {
         text.split_whitespace().map(peer).collect()
     }
 
+    fn timeouts() -> Timeouts {
+        Timeouts::new(Duration::from_secs(100), &Parameters::default())
+    }
+
     /// The state after seeing these peers at these seconds, with a retention of 100 seconds.
     fn after(steps: &[(u64, &str)]) -> Connectivity {
-        let timeouts = Timeouts::new(Duration::from_secs(100), &Parameters::default());
         let start = Instant::now();
         steps.iter().fold(Connectivity::Connected, |state, (second, text)| {
-            state.next(&peers(text), start + Duration::from_secs(*second), timeouts)
+            state.next(&peers(text), start + Duration::from_secs(*second), timeouts())
         })
     }
 
@@ -266,22 +305,23 @@ pub(super) mod tests {
     fn losing_most_peers_together_is_a_partition() {
         for peers in ["a7 b5 c20", "a7 b7 c0"] {
             let state = after(&[(0, peers)]);
-            assert_eq!((state.is_cut_off(), retained(&state).as_str()), (true, "ab"), "{peers}");
+            assert!(state.is_cut_off(), "{peers}");
+            assert_eq!(retained(&state), "ab", "{peers}");
         }
     }
 
     #[test]
     fn other_losses_are_not_a_partition() {
         for peers in [
-            "",
-            "a7",
-            "a7 a9",
-            "a7 b7 c0 d0",
-            "a7 b20",
-            "a4 b5",
-            "a7 -b7",
-            "a30 b30 -c7 -d7",
-            "a7 a0 b7 b0",
+            "",                // No peers.
+            "a7",              // A single peer.
+            "a7 a9",           // One peer at two addresses.
+            "a7 b7 c0 d0",     // Only half of the peers.
+            "a7 b20",          // One after the other.
+            "a4 b5",           // None is DEAD yet.
+            "a7 -b7",          // One of two has left.
+            "a30 b30 -c7 -d7", // Half of the peers have left since.
+            "a7 a0 b7 b0",     // Both are back at new addresses.
         ] {
             assert!(matches!(after(&[(0, peers)]), Connectivity::Connected), "{peers}");
         }
@@ -300,40 +340,54 @@ pub(super) mod tests {
 
     #[test]
     fn the_remaining_peers_get_time_to_reconnect() {
-        let (lost, one_is_back) = ("a7 b7", "a0 b30");
+        let lost = "a7 b7";
+        let one_is_back = "a0 b30";
         let state = after(&[(0, lost), (20, one_is_back), (29, one_is_back)]);
-        assert_eq!((state.is_cut_off(), retained(&state).as_str()), (false, "ab"));
+        assert!(!state.is_cut_off());
+        assert_eq!(retained(&state), "ab");
+
         assert!(after(&[(0, lost), (20, one_is_back), (30, one_is_back)]).outage().is_none());
         assert!(after(&[(0, lost), (20, one_is_back), (25, "a4")]).is_cut_off());
     }
 
     #[test]
     fn a_noted_outage_is_adopted_for_its_remaining_time_if_most_hosts_are_missing() {
-        let timeouts = Timeouts::new(Duration::from_secs(100), &Parameters::default());
+        let timeouts = timeouts();
         let noted = ["a", "b", "c"].map(|id| (id, Duration::from_secs(60))).into();
         let after = |members, second| {
-            let (mut state, start) = (Connectivity::Connected, Instant::now());
+            let mut state = Connectivity::Connected;
+            let start = Instant::now();
             state.adopt(&noted, &peers(members), start, timeouts);
             retained(&state.next(&peers(members), start + Duration::from_secs(second), timeouts))
         };
-        assert_eq!([after("d0 e0", 39), after("d0 e0", 40)], ["abc", ""]);
-        assert_eq!([after("d0 e0 f0", 0), after("a0 b0", 0), after("a0 d0", 0)], ["", "", ""]);
+
+        assert_eq!(after("d0 e0", 39), "abc");
+        assert_eq!(after("d0 e0", 40), "", "the retention time is over");
+        for members in ["d0 e0 f0", "a0 b0", "a0 d0"] {
+            assert_eq!(after(members, 0), "", "no majority is missing with {members}");
+        }
     }
 
     #[test]
     fn an_agent_that_most_peers_do_not_hear_is_partitioned_even_before_they_fall_silent() {
-        let timeouts = Timeouts::new(Duration::from_secs(100), &Parameters::default());
-        let (mut heard, now) = (peers("a0 b0 c0 d10 e40"), Instant::now());
-        heard[..2].iter_mut().for_each(|peer| peer.is_unreached = true);
+        let timeouts = timeouts();
+        let mut heard = peers("a0 b0 c0 d10 e40");
+        let now = Instant::now();
+        for peer in &mut heard[..2] {
+            peer.is_unreached = true;
+        }
+
         let state = Connectivity::Connected.next(&heard, now, timeouts);
         assert!(state.is_cut_off());
+
         let state = state.next(&peers("a30 b7 c0"), now + Duration::from_secs(70), timeouts);
-        assert_eq!((state.is_cut_off(), retained(&state).as_str()), (true, "abd"));
+        assert!(state.is_cut_off());
+        assert_eq!(retained(&state), "abd");
     }
 
     #[test]
     fn a_partition_ends_when_the_lost_hosts_are_retired_even_if_no_peer_is_left() {
-        let timeouts = Timeouts::new(Duration::from_secs(100), &Parameters::default());
+        let timeouts = timeouts();
         for second in [1, 100] {
             let mut state = after(&[(0, "a7 b7"), (second, "")]);
             assert!(state.is_cut_off());
@@ -345,6 +399,7 @@ pub(super) mod tests {
     #[test]
     fn a_partition_lasts_while_most_peers_are_missing() {
         let state = after(&[(0, "a7 b7 c7"), (70, "a0"), (90, "a0")]);
-        assert_eq!((state.is_cut_off(), retained(&state).as_str()), (true, "bc"));
+        assert!(state.is_cut_off());
+        assert_eq!(retained(&state), "bc");
     }
 }

@@ -30,6 +30,7 @@ impl Rack {
             net.run(30);
         }
         net.run(15_000);
+
         let agents = (0..size).map(|_| Connectivity::Connected).collect();
         Self { net, agents, start: Instant::now() }
     }
@@ -46,8 +47,9 @@ impl Rack {
 
     /// Whether an agent would drop an instance of a service that runs on all nodes outside the rack.
     fn drops_instances(&self, n: usize) -> bool {
-        let is_lost =
-            |id: &String| self.agents[n].outage().is_some_and(|it| it.peers.contains_key(id));
+        let is_lost = |id: &String| {
+            self.agents[n].outage().is_some_and(|outage| outage.peers.contains_key(id))
+        };
         let outside = (self.agents.len()..self.net.addresses().len()).map(|n| format!("node-{n}"));
         outside.clone().any(|id| self.net.machine(host(n)).is_hidden(&id))
             && !outside.clone().all(|id| is_lost(&id))
@@ -62,18 +64,23 @@ fn cannot_send<const SIZE: usize>(from: SocketAddr, to: SocketAddr) -> bool {
 fn a_rack_that_cannot_send_keeps_all_instances_and_is_cut_off_until_it_heals() {
     let mut rack = Rack::new(6, 30, 1);
     rack.net.cut = cannot_send::<6>;
+
     let mut cut_off = [false; 6];
     for step in 0..50_000 / STEP {
         rack.step();
         for (n, was_cut_off) in cut_off.iter_mut().enumerate() {
             let is_cut_off = rack.agents[n].is_cut_off();
-            assert!(is_cut_off >= mem::replace(was_cut_off, is_cut_off), "{n} at step {step}");
+            assert!(is_cut_off || !*was_cut_off, "{n} at step {step}");
+            *was_cut_off = is_cut_off;
             assert!(!rack.drops_instances(n), "{n} at step {step}");
         }
     }
     assert_eq!(cut_off, [true; 6]);
+
     rack.net.cut = |_, _| false;
-    (0..20_000 / STEP).for_each(|_| rack.step());
+    for _ in 0..20_000 / STEP {
+        rack.step();
+    }
     assert!(!rack.agents.iter().any(Connectivity::is_cut_off));
 }
 
@@ -81,9 +88,11 @@ fn a_rack_that_cannot_send_keeps_all_instances_and_is_cut_off_until_it_heals() {
 fn neither_a_short_fault_nor_packet_loss_is_a_partition() {
     let mut rack = Rack::new(3, 12, 1);
     rack.net.cut = cannot_send::<3>;
+
     for step in 0..60_000 / STEP {
         if step == 4_500 / STEP {
-            (rack.net.cut, rack.net.loss) = (|_, _| false, 0.2);
+            rack.net.cut = |_, _| false;
+            rack.net.loss = 0.2;
         }
         rack.step();
         assert!(!rack.agents.iter().any(Connectivity::is_cut_off), "step {step}");
