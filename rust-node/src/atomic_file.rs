@@ -20,6 +20,7 @@ impl Replacement {
     pub(crate) fn create(path: PathBuf, mode: u32) -> io::Result<Self> {
         // If the path is still taken after this, `create_new` reports it.
         let _ = fs::remove_file(&path);
+
         let mut options = File::options();
         #[cfg(unix)]
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, mode);
@@ -37,10 +38,11 @@ impl Replacement {
     pub(crate) fn commit(self, target: &Path) -> io::Result<()> {
         self.file.sync_all()?;
         fs::rename(&self.path, target)?;
+
         // The rename is durable once the directory is flushed. Windows and some network file
         // systems cannot do that, and the file has been replaced either way.
         let directory = target.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let _ = File::open(directory.unwrap_or(Path::new("."))).and_then(|it| it.sync_all());
+        let _ = File::open(directory.unwrap_or(Path::new("."))).and_then(|file| file.sync_all());
         Ok(())
     }
 }

@@ -39,6 +39,7 @@ pub(crate) fn follow(path: PathBuf, worker: &Worker) {
                 }
             }
         }
+
         if !worker.sleep(INTERVAL) {
             return;
         }
@@ -52,7 +53,8 @@ pub(crate) fn inspect(path: PathBuf) {
     if path.is_file() {
         let mut file = KeyFile::new(path);
         // Only the second read parses the file.
-        let _ = (file.check(), file.check());
+        let _ = file.check();
+        let _ = file.check();
     }
 }
 
@@ -77,15 +79,19 @@ impl KeyFile {
     fn check(&mut self) -> Result<Option<Keyring>, KeyFileError> {
         let text = read_key_file(&self.path)?;
         let found = Some(Sha256::digest(&text).into());
+
         if self.becomes_shared(found) {
             let path = self.path.display();
             tracing::warn!(
                 "{path}: every user on this host can read or write the encryption keys; run `chmod o= {path}`"
             );
         }
-        if std::mem::replace(&mut self.last, found) != found || self.used == found {
+
+        let previous = std::mem::replace(&mut self.last, found);
+        if previous != found || self.used == found {
             return Ok(None);
         }
+
         let keyring = parse_key_file(&self.path, &text)?;
         self.used = found;
         if let Some(line) = key_in_comment(&String::from_utf8_lossy(&text)) {
@@ -100,8 +106,9 @@ impl KeyFile {
     /// Whether all users of this host have access to a text for the first time. It is not an error,
     /// because files in containers often have this mode.
     fn becomes_shared(&mut self, text: Option<[u8; 32]>) -> bool {
-        let shared = text.filter(|_| is_shared(&self.path));
-        std::mem::replace(&mut self.shared, shared) != shared && shared.is_some()
+        let shared = if is_shared(&self.path) { text } else { None };
+        let previous = std::mem::replace(&mut self.shared, shared);
+        shared.is_some() && shared != previous
     }
 }
 
@@ -119,7 +126,8 @@ fn key_in_comment(text: &str) -> Option<usize> {
 #[cfg(unix)]
 fn is_shared(path: &Path) -> bool {
     use std::os::unix::fs::PermissionsExt;
-    std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & 0o006 != 0)
+    const OTHERS_READ_OR_WRITE: u32 = 0o006;
+    std::fs::metadata(path).is_ok_and(|file| file.permissions().mode() & OTHERS_READ_OR_WRITE != 0)
 }
 
 #[cfg(not(unix))]
@@ -154,6 +162,7 @@ mod tests {
             fs::write(&file.path, half).unwrap();
             assert!(file.check().unwrap().is_none());
         }
+
         fs::write(&file.path, format!("{NEW}\n{OLD}")).unwrap();
         assert!(file.check().unwrap().is_none(), "it could still be half written");
         assert_eq!(file.check().unwrap().unwrap().ids().count(), 2);
@@ -169,6 +178,7 @@ mod tests {
             fs::set_permissions(&file.path, fs::Permissions::from_mode(mode)).unwrap();
             file.becomes_shared(Some([text; 32]))
         };
+
         assert!(!noticed(0o640, 1));
         assert!(noticed(0o644, 1));
         assert!(!noticed(0o644, 1));
@@ -194,8 +204,10 @@ mod tests {
             let error = file.check().unwrap_err().to_string();
             assert!(error.starts_with(&*file.path.to_string_lossy()), "{error}");
         }
+
         fs::remove_file(&file.path).unwrap();
         assert!(matches!(file.check(), Err(KeyFileError::Read { .. })));
+
         fs::write(&file.path, NEW).unwrap();
         file.check().unwrap();
         assert!(file.check().unwrap().is_some(), "a valid file is used again");

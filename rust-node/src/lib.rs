@@ -161,6 +161,7 @@ mod secrets;
 #[cfg(feature = "cli")]
 mod services;
 mod state_file;
+mod state_format;
 #[cfg(feature = "cli")]
 mod terminal;
 #[cfg(feature = "cli")]

@@ -10,6 +10,7 @@ const MIN_DIGITS: usize = 32;
 pub(crate) fn hide(message: &str) -> String {
     let is_delimiter = |c: char| c.is_whitespace() || "`'\"".contains(c);
     let message: String = message.split_inclusive(is_delimiter).map(hide_credentials).collect();
+
     let is_in_word = |c: char| c.is_ascii_alphanumeric() || "/._-".contains(c);
     let hide_word = |part: &str| {
         let word = part.trim_end_matches(|c| !is_in_word(c));
@@ -32,7 +33,7 @@ fn hide_credentials(word: &str) -> String {
 /// A path stays, because it may contain the id of a container.
 fn has_secret(word: &str) -> bool {
     !word.contains('/')
-        && word.split(|c: char| !c.is_ascii_hexdigit()).any(|it| it.len() >= MIN_DIGITS)
+        && word.split(|c: char| !c.is_ascii_hexdigit()).any(|digits| digits.len() >= MIN_DIGITS)
 }
 
 #[cfg(test)]

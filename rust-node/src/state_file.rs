@@ -1,21 +1,20 @@
 //! The file from which a node continues after a restart.
 
-use std::collections::HashSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant, SystemTime};
 
-use mumbai_gossip_proto::internal::{Json, parse_value, parts, read_address, shell_advice};
+use mumbai_gossip_proto::internal::shell_advice;
 use thiserror::Error;
 
 use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
 use crate::runtime::{Interval, Worker};
-use crate::wire::{Entry, Reason};
+use crate::state_format::{self, Content, Fields, VERSION};
+use crate::wire::Reason;
 
 /// The minimum time between two writes.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -23,8 +22,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const PAUSE_FACTOR: u32 = 20;
 /// The most time between two writes, apart from the time that they take.
 const MAX_INTERVAL: Duration = Duration::from_secs(10);
-/// The version of the format.
-const VERSION: u64 = 1;
 
 /// The reason why a state directory cannot be used.
 #[derive(Debug, Error)]
@@ -68,6 +65,7 @@ pub(crate) struct StateFile {
     /// node ran; `state.json` is only written when the state changes. `None` if the directory
     /// has no lock file, and none can be created.
     lock: Option<File>,
+    /// Until when the previous run lasted, as the lock file showed before this run touched it.
     last_run: Option<SystemTime>,
 }
 
@@ -75,7 +73,9 @@ impl Drop for StateFile {
     /// Closing the file does not release the lock while a child process that is just starting has
     /// a copy of the descriptor.
     fn drop(&mut self) {
-        let _ = self.lock.as_ref().map(File::unlock);
+        if let Some(lock) = &self.lock {
+            let _ = lock.unlock();
+        }
     }
 }
 
@@ -85,6 +85,7 @@ impl StateFile {
         let access = |why| StateError::Access { path: directory.to_owned(), why };
         warn_if_unexpanded(directory);
         fs::create_dir_all(directory).map_err(access)?;
+
         let lock = directory.join("lock");
         let last_run = last_run(directory);
         let path = directory.join("state.json");
@@ -100,6 +101,7 @@ impl StateFile {
             Err(TryLockError::Error(why)) => tracing::debug!(%why, "cannot lock"),
             Ok(()) => {}
         }
+
         let file = Self { path, cluster: cluster.to_owned(), written: None, lock, last_run };
         file.touch();
         Ok(file)
@@ -114,7 +116,9 @@ impl StateFile {
     pub(crate) fn read(&self) -> Result<Option<Snapshot>, StateError> {
         let Some(text) = read_text(&self.path)? else { return Ok(None) };
         let invalid = self.path.with_extension("json.invalid");
-        let (path, kept) = (self.path.display(), invalid.display());
+        let path = self.path.display();
+        let kept = invalid.display();
+
         let Some(Content { snapshot, skipped, .. }) = parse(&self.path, &text, &self.cluster)?
         else {
             fs::rename(&self.path, &invalid).map_err(|why| self.access(why))?;
@@ -124,6 +128,7 @@ impl StateFile {
             );
             return Ok(None);
         };
+
         if let Some(skipped) = describe_skipped(&self.path, &skipped) {
             // The next write loses them.
             self.replace(&invalid, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
@@ -148,7 +153,9 @@ impl StateFile {
 
     /// Notes that the node runs.
     fn touch(&self) {
-        if let Some(Err(why)) = self.lock.as_ref().map(|it| it.set_modified(SystemTime::now())) {
+        if let Some(lock) = &self.lock
+            && let Err(why) = lock.set_modified(SystemTime::now())
+        {
             tracing::debug!(%why, "cannot set the time of the lock file");
         }
     }
@@ -168,7 +175,7 @@ impl StateFile {
     /// Replaces the file if the state has changed.
     pub(crate) fn write(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
         if self.written.as_ref() != Some(&snapshot) {
-            self.replace(&self.path, |file| self.encode(&snapshot, file))
+            self.replace(&self.path, |file| state_format::encode(&self.cluster, &snapshot, file))
                 .map_err(|why| self.access(why))?;
             self.written = Some(snapshot);
         }
@@ -188,19 +195,6 @@ impl StateFile {
         file.into_inner()?;
         replacement.commit(target)
     }
-
-    fn encode(&self, snapshot: &Snapshot, file: &mut dyn Write) -> io::Result<()> {
-        write!(file, r#"{{"cluster":"{}","entries":{{"#, self.cluster)?;
-        let mut comma = "";
-        for entry in &snapshot.entries {
-            write!(file, "{comma}{}", entry.canonical())?;
-            comma = ",";
-        }
-        let members: Vec<_> =
-            snapshot.members.iter().map(|address| format!("\"{address}\"")).collect();
-        let (members, updated) = (members.join(","), snapshot.updated);
-        writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
-    }
 }
 
 /// The state with which a node would start. Neither changes nor locks the directory.
@@ -217,19 +211,24 @@ pub(crate) fn inspect(
         Err(why) if path.is_file() => tracing::warn!("{}", access(why)),
         checked => checked.map_err(access)?,
     }
+
     let Some(text) = read_text(&path)? else { return Ok(None) };
     // A node does not start unless it can keep an invalid file under another name.
     let Some(Content { snapshot, skipped, .. }) = parse(&path, &text, cluster)? else {
         check_writable(directory).map_err(access)?;
-        let (path, cause) = (path.display(), describe_damage(&text));
+        let path = path.display();
+        let cause = describe_damage(&text);
         tracing::warn!("{path} is invalid, so the node would start without it: {cause}");
         return Ok(None);
     };
+
     if let Some(skipped) = describe_skipped(&path, &skipped) {
         check_writable(directory).map_err(access)?;
         tracing::warn!("{skipped}");
     }
-    let (cluster, last_run) = (cluster.to_owned(), last_run(directory));
+
+    let cluster = cluster.to_owned();
+    let last_run = last_run(directory);
     StateFile { path, cluster, written: None, lock: None, last_run }
         .check_age(&snapshot, retention);
     Ok(Some(snapshot))
@@ -283,6 +282,7 @@ fn parse<'a>(
         let why = io::Error::new(io::ErrorKind::InvalidData, why);
         return Err(StateError::Access { path, why });
     }
+
     match file.content() {
         Some(Content { cluster, .. }) if cluster != own_cluster => {
             Err(StateError::Cluster { path, cluster })
@@ -299,7 +299,8 @@ fn describe_damage(text: &[u8]) -> String {
 }
 
 fn describe_skipped(path: &Path, skipped: &[(&str, Reason)]) -> Option<String> {
-    let ((name, reason), count) = (skipped.first()?, skipped.len());
+    let (name, reason) = skipped.first()?;
+    let count = skipped.len();
     Some(format!(
         "{} has invalid entries or members: skipping {count}, starting with {name:.80} ({reason})",
         path.display()
@@ -332,62 +333,6 @@ fn open_lock(path: &Path) -> io::Result<File> {
     }
 }
 
-/// What a file of this version says.
-struct Content<'a> {
-    cluster: String,
-    snapshot: Snapshot,
-    /// The keys of invalid entries and the invalid members, as in the text.
-    skipped: Vec<(&'a str, Reason)>,
-}
-
-/// The names and values of the fields of a file, as strings. Each entry and member is read by
-/// itself, so that one that is invalid costs no other.
-struct Fields<'a>(Vec<&'a str>);
-
-impl<'a> Fields<'a> {
-    fn read(text: &'a [u8]) -> Option<Self> {
-        parts(std::str::from_utf8(text).ok()?, '{').map(Self)
-    }
-
-    /// The text of a field, if there is exactly one of that name.
-    fn text(&self, name: &str) -> Option<&'a str> {
-        let (fields, _) = self.0.as_chunks();
-        let mut found = fields.iter().filter(|[field, _]| field.trim_matches('"') == name);
-        let [_, text] = found.next()?;
-        found.next().is_none().then_some(text)
-    }
-
-    fn value(&self, name: &str) -> Option<Json<'a>> {
-        parse_value(self.text(name)?, 0).ok()
-    }
-
-    fn version(&self) -> Option<u64> {
-        self.value("version")?.as_integer().filter(|version| *version > 0)
-    }
-
-    fn content(&self) -> Option<Content<'a>> {
-        self.version()?;
-        let (mut entries, mut members, mut skipped) = (Vec::new(), Vec::new(), Vec::new());
-        let mut keys = HashSet::new();
-        for [key, item] in parts(self.text("entries")?, '{')?.as_chunks().0 {
-            match Entry::read_text(key, item) {
-                Ok(entry) if keys.insert(entry.key.clone()) => entries.push(Arc::new(entry)),
-                Ok(_) => skipped.push((*key, Reason::JsonDuplicate)),
-                Err(reason) => skipped.push((*key, reason)),
-            }
-        }
-        for text in parts(self.text("members")?, '[')? {
-            match parse_value(text, 0).ok().and_then(|json| read_address(json.as_str()?)) {
-                Some(member) => members.push(member),
-                None => skipped.push((text, Reason::EnvelopeAddress)),
-            }
-        }
-        let updated = self.value("updated")?.as_integer()?;
-        let cluster = self.value("cluster")?.as_str()?.to_owned();
-        Some(Content { cluster, snapshot: Snapshot { updated, members, entries }, skipped })
-    }
-}
-
 /// Writes the state of a node when it changes, until the node stops. `last` then gets the last
 /// state, except after a crash. Blocks.
 pub(crate) fn follow(
@@ -396,31 +341,28 @@ pub(crate) fn follow(
     last: &Receiver<Snapshot>,
     failures: &AtomicU64,
 ) {
-    let (mut warnings, mut touches) = (Interval::new(60), Interval::new(60));
-    let (mut pause, mut seen) = (INTERVAL, None);
+    let mut warnings = Interval::new(60);
+    let mut touches = Interval::new(60);
+    let mut pause = INTERVAL;
+    // The revision of the last snapshot. A failed write clears it, so that the write is retried.
+    let mut seen = None;
+
     loop {
         let last_state = last.recv_timeout(pause);
         let is_last = last_state.is_ok();
         let snapshot = match last_state {
             Ok(snapshot) => Some(snapshot),
             Err(RecvTimeoutError::Disconnected) => return,
-            Err(RecvTimeoutError::Timeout) => {
-                let before = seen;
-                let changed = worker.call(move |machine, _| {
-                    let now = Some(machine.revision());
-                    (now != before).then(|| (now, machine.snapshot()))
-                });
-                changed.flatten().map(|(now, snapshot)| {
-                    seen = now;
-                    snapshot
-                })
-            }
+            Err(RecvTimeoutError::Timeout) => snapshot_if_changed(worker, &mut seen),
         };
+
         let begin = Instant::now();
         if touches.begin() {
             file.touch();
         }
-        if let Some(Err(why)) = snapshot.map(|snapshot| file.write(snapshot)) {
+        if let Some(snapshot) = snapshot
+            && let Err(why) = file.write(snapshot)
+        {
             seen = None;
             failures.fetch_add(1, Ordering::Relaxed);
             if is_last {
@@ -431,6 +373,19 @@ pub(crate) fn follow(
         }
         pause = (begin.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, MAX_INTERVAL);
     }
+}
+
+/// Returns the node's state if its revision differs from `seen`, and updates `seen`.
+fn snapshot_if_changed(worker: &Worker, seen: &mut Option<u64>) -> Option<Snapshot> {
+    let before = *seen;
+    let changed = worker.call(move |machine, _| {
+        let revision = machine.revision();
+        (Some(revision) != before).then(|| (revision, machine.snapshot()))
+    });
+
+    let (revision, snapshot) = changed.flatten()?;
+    *seen = Some(revision);
+    Some(snapshot)
 }
 
 #[cfg(test)]

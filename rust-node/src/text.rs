@@ -21,6 +21,7 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
     let file =
         File::open(path).map_err(|why| fault(&why) + shell_advice(path).unwrap_or_default())?;
     file.take(MAX_FILE + 1).read_to_end(&mut bytes).map_err(|why| fault(&why))?;
+
     if bytes.len() as u64 > MAX_FILE {
         return Err(fault(&"it is larger than 1 MiB; check the path"));
     }
@@ -29,18 +30,21 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
 
 /// UTF-8, or UTF-16 with a byte-order mark.
 pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
-    let units = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks::<2>();
-        let text =
-            String::from_utf16(&pairs.iter().map(|pair| unit(*pair)).collect::<Vec<_>>()).ok();
-        text.filter(|_| rest.is_empty())
-    };
     match bytes {
-        [0xff, 0xfe, rest @ ..] => units(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => units(rest, u16::from_be_bytes),
+        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
         _ => String::from_utf8(bytes.to_vec()).ok(),
     }
+}
+
+fn decode_utf16(bytes: &[u8], read_unit: fn([u8; 2]) -> u16) -> Option<String> {
+    let (pairs, odd_byte) = bytes.as_chunks::<2>();
+    if !odd_byte.is_empty() {
+        return None;
+    }
+    let units: Vec<_> = pairs.iter().copied().map(read_unit).collect();
+    String::from_utf16(&units).ok()
 }
 
 /// Parses a value from the command line as JSON, or else takes it as a string.
@@ -54,6 +58,7 @@ pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
     let is_kept = |value: &Value| {
         CanonicalJson::from_value(value).is_ok_and(|kept| kept.as_str() == typed.trim())
     };
+
     match serde_json::from_str::<Value>(typed) {
         Ok(value) if value.is_number() && !is_kept(&value) => Ok(typed.into()),
         Ok(_) => json(typed),
@@ -76,14 +81,18 @@ pub(crate) fn json(text: &str) -> Result<Value, String> {
             format!("the value is not JSON: {why}; a string needs quotes, as in \"text\"")
         }
     })?;
-    check_integers(text).map(|()| value)
+    check_integers(text)?;
+    Ok(value)
 }
 
 /// Names the first integer of a JSON text that nodes would change.
 pub(crate) fn check_integers(json: &str) -> Result<(), String> {
-    changed_integer(json).map_or(Ok(()), |number| {
-        Err(format!("{number} has more digits than a JSON number can hold; write it as a string"))
-    })
+    match changed_integer(json) {
+        None => Ok(()),
+        Some(number) => Err(format!(
+            "{number} has more digits than a JSON number can hold; write it as a string"
+        )),
+    }
 }
 
 /// A value without repeated names.
@@ -162,7 +171,9 @@ mod tests {
             utf_16(u16::to_le_bytes),
             utf_16(u16::to_be_bytes),
         ];
-        assert!(forms.iter().all(|form| decode(form).as_deref() == Some("id")));
+        for form in &forms {
+            assert_eq!(decode(form).as_deref(), Some("id"));
+        }
         assert_eq!(decode(b"\xff\xfea"), None);
     }
 

@@ -59,8 +59,10 @@ pub(super) fn flaw(token: &str, following: &[&str]) -> Option<Flaw> {
         Some(Flaw::Malformed)
     } else if token.starts_with('#') {
         Some(Flaw::Comment)
+    } else if is_placeholder(token, following) {
+        Some(Flaw::Placeholder)
     } else {
-        is_placeholder(token, following).then_some(Flaw::Placeholder)
+        None
     }
 }
 
@@ -72,8 +74,10 @@ pub(super) fn remark(token: &str) -> Option<Remark> {
         Some(Remark::Appended)
     } else if token.starts_with(QUOTES) && token.ends_with(QUOTES) {
         Some(Remark::Quoted)
+    } else if assigned_value(token).is_some() {
+        Some(Remark::Named)
     } else {
-        assigned_value(token).map(|_| Remark::Named)
+        None
     }
 }
 
@@ -84,8 +88,9 @@ pub(super) fn is_generated(text: &str) -> bool {
 fn is_placeholder(token: &str, following: &[&str]) -> bool {
     let text = assigned_value(token).unwrap_or(token).trim_matches(QUOTES);
     let is_closed =
-        |end| [text].iter().chain(following).any(|it| it.trim_matches(QUOTES).ends_with(end));
+        |end| [text].iter().chain(following).any(|word| word.trim_matches(QUOTES).ends_with(end));
     let inside = |(start, end)| text.strip_prefix(start)?.strip_suffix(end);
+
     text.is_empty()
         || AROUND_TEXT.into_iter().any(|(start, end)| text.starts_with(start) && is_closed(end))
         || AROUND_NAME.into_iter().filter_map(inside).any(is_name)

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use crate::terminal::report;
 pub(crate) use format::TokenFormat;
+use parse::Loaded;
 pub(crate) use reload::follow;
 
 pub(crate) const VARIABLE: &str = "MUMBAI_GOSSIP_HTTP_TOKEN";
@@ -67,10 +68,14 @@ impl Token {
                 _ => return Ok(None),
             },
         };
+
         let contents = parse::parse(&text).map_err(|why| format!("{source}: {why}"))?;
-        let (secrets, warnings) = contents.at_startup();
+        let Loaded { secrets, warnings } = contents.at_startup();
         format.check(&secrets).map_err(|why| format!("{source}: {why}"))?;
-        warnings.iter().for_each(|warning| warn(&format!("{source}: {warning}")));
+        for warning in warnings {
+            warn(&format!("{source}: {warning}"));
+        }
+
         let file = file.filter(|path| Path::new(path).is_file());
         let file =
             file.map(|path| Arc::new(Source { path: path.to_owned(), format, first_text: text }));
@@ -104,10 +109,13 @@ impl Token {
 /// error, because a rotation would turn its first word into a valid token.
 pub(crate) fn first_in(path: &str) -> Result<String, String> {
     let text = read_file(path)?;
-    let loaded =
-        parse::parse(&text).map_err(|why| why.to_string()).and_then(|it| it.at_reload(&[]));
-    let (secrets, warnings) = loaded.map_err(|why| format!("{path}: {why}"))?;
-    warnings.iter().for_each(|warning| report(&format!("{path}: {warning}")));
+    let contents = parse::parse(&text).map_err(|why| format!("{path}: {why}"))?;
+    let Loaded { secrets, warnings } =
+        contents.at_reload(&[]).map_err(|why| format!("{path}: {why}"))?;
+
+    for warning in warnings {
+        report(&format!("{path}: {warning}"));
+    }
     Ok(secrets.into_iter().next().unwrap_or_default())
 }
 

@@ -13,7 +13,11 @@ pub(super) struct Contents<'a> {
 }
 
 /// The secrets to use, and the warnings about them.
-type Loaded = (Vec<String>, Vec<String>);
+#[derive(Default)]
+pub(super) struct Loaded {
+    pub(super) secrets: Vec<String>,
+    pub(super) warnings: Vec<String>,
+}
 
 /// The first token is the first word that is not in a comment.
 pub(super) fn parse(text: &str) -> Result<Contents<'_>, Flaw> {
@@ -21,11 +25,13 @@ pub(super) fn parse(text: &str) -> Result<Contents<'_>, Flaw> {
     if words.is_empty() {
         words.push(lone_comment(text).ok_or(Flaw::Missing)?);
     }
+
     let token_at = |at: usize| {
         let token = if at == 0 { words[at] } else { words[at].strip_prefix(ALSO_ACCEPT)? };
         Some((token, flaws::flaw(token, &words[at + 1..])))
     };
     let tokens: Vec<_> = (0..words.len()).filter_map(token_at).collect();
+
     match tokens.first() {
         Some(&(_, Some(flaw @ (Flaw::Malformed | Flaw::OnlyFurtherToken)))) => Err(flaw),
         _ => Ok(Contents { has_ignored_words: words.len() > tokens.len(), tokens }),
@@ -34,7 +40,7 @@ pub(super) fn parse(text: &str) -> Result<Contents<'_>, Flaw> {
 
 /// The words of a line up to its comment.
 fn words(line: &str) -> impl Iterator<Item = &str> {
-    line.trim_start_matches('\u{feff}').split_whitespace().take_while(|it| !it.starts_with('#'))
+    line.trim_start_matches('\u{feff}').split_whitespace().take_while(|word| !word.starts_with('#'))
 }
 
 /// A token may start with `#` if nothing follows it but a `# comment` on the same line.
@@ -55,50 +61,64 @@ fn about(position: usize, problem: impl Display) -> String {
 impl Contents<'_> {
     /// A process that starts has no old token to keep, so it uses even a flawed first token.
     pub(super) fn at_startup(&self) -> Loaded {
-        let (mut secrets, mut warnings) = (Vec::new(), Vec::new());
-        for (at, &(token, flaw)) in self.tokens.iter().enumerate() {
-            match flaw.map(|flaw| about(at, flaw)) {
-                Some(why) if at > 0 => warnings.push(format!("{why}; not accepting that token")),
-                why => {
-                    secrets.push(token.to_owned());
-                    warnings.extend(why.or(flaws::remark(token).map(|it| about(at, it))));
+        let mut loaded = Loaded::default();
+        for (position, &(token, flaw)) in self.tokens.iter().enumerate() {
+            if let Some(flaw) = flaw {
+                let why = about(position, flaw);
+                if position > 0 {
+                    loaded.warnings.push(format!("{why}; not accepting that token"));
+                    continue;
                 }
+                loaded.warnings.push(why);
+            } else if let Some(remark) = flaws::remark(token) {
+                loaded.warnings.push(about(position, remark));
             }
+            loaded.secrets.push(token.to_owned());
         }
-        warnings.extend(self.has_ignored_words.then(|| Remark::Ignored.to_string()));
-        (secrets, warnings)
+
+        if self.has_ignored_words {
+            loaded.warnings.push(Remark::Ignored.to_string());
+        }
+        loaded
     }
 
     /// Replaces the secrets in `current`. Fails if a new token has a flaw, because a template that
     /// has lost its secret must not open the API to whoever knows the template.
     pub(super) fn at_reload(&self, current: &[String]) -> Result<Loaded, String> {
-        let (mut secrets, mut warnings) = (Vec::new(), Vec::new());
-        for (at, &(token, flaw)) in self.tokens.iter().enumerate() {
+        let mut loaded = Loaded::default();
+        for (position, &(token, flaw)) in self.tokens.iter().enumerate() {
+            let is_new = current.iter().all(|old| old != token);
             // `>>` joins its text to a token that has no line feed after it. Running clients have the
             // token itself, whereas a command that starts now reads the joined text.
             if let Some(old) = self.extended_by(token, current) {
-                secrets.push(old.clone());
-                warnings
-                    .push(about(at, Remark::Appended) + "; the old token is valid until a restart");
-            } else if let Some(flaw) = flaw.filter(|_| current.iter().all(|old| old != token)) {
-                return Err(about(at, flaw));
-            } else {
-                warnings.extend(flaws::remark(token).map(|it| about(at, it)));
+                let why = about(position, Remark::Appended);
+                loaded.secrets.push(old.clone());
+                loaded.warnings.push(why + "; the old token is valid until a restart");
+            } else if is_new && let Some(flaw) = flaw {
+                return Err(about(position, flaw));
+            } else if let Some(remark) = flaws::remark(token) {
+                loaded.warnings.push(about(position, remark));
             }
-            secrets.push(token.to_owned());
+            loaded.secrets.push(token.to_owned());
         }
-        warnings.extend(self.has_ignored_words.then(|| Remark::Ignored.to_string()));
-        Ok((secrets, warnings))
+
+        if self.has_ignored_words {
+            loaded.warnings.push(Remark::Ignored.to_string());
+        }
+        Ok(loaded)
     }
 
     /// The current secret that is missing from the text, because `token` joins it to a comment, to
     /// `also-accept=` or to the output of the command `token`. Any other suffix makes a new token,
     /// which must revoke the current secret.
     fn extended_by<'c>(&self, token: &str, current: &'c [String]) -> Option<&'c String> {
-        let is_appended = |it: &str| {
-            it.starts_with('#') || it.starts_with(ALSO_ACCEPT) || flaws::is_generated(it)
+        let is_appended = |suffix: &str| {
+            suffix.starts_with('#')
+                || suffix.starts_with(ALSO_ACCEPT)
+                || flaws::is_generated(suffix)
         };
-        let mut missing = current.iter().filter(|old| self.tokens.iter().all(|(it, _)| it != old));
+        let is_in_text = |secret: &str| self.tokens.iter().any(|(listed, _)| *listed == secret);
+        let mut missing = current.iter().filter(|old| !is_in_text(old));
         missing.find(|old| token.strip_prefix(*old).is_some_and(is_appended))
     }
 }
@@ -116,13 +136,15 @@ mod tests {
 
     /// The secrets, and the number of warnings.
     fn at_startup(text: &str) -> (Vec<String>, usize) {
-        let (secrets, warnings) = parse(text).unwrap().at_startup();
+        let Loaded { secrets, warnings } = parse(text).unwrap().at_startup();
         (secrets, warnings.len())
     }
 
+    /// The secrets that replace [`TOKEN`], and whether there is a warning.
     fn at_reload(text: &str) -> Result<(Vec<String>, bool), String> {
-        let reloaded = parse(text).map_err(|why| why.to_string())?.at_reload(&[TOKEN.to_owned()]);
-        reloaded.map(|(secrets, warnings)| (secrets, !warnings.is_empty()))
+        let contents = parse(text).map_err(|why| why.to_string())?;
+        let Loaded { secrets, warnings } = contents.at_reload(&[TOKEN.to_owned()])?;
+        Ok((secrets, !warnings.is_empty()))
     }
 
     #[test]
@@ -133,7 +155,8 @@ mod tests {
 
     #[test]
     fn a_banner_is_no_token() {
-        assert!(parse(BANNER).is_err() && parse(&format!("{BANNER}short")).is_err());
+        assert!(parse(BANNER).is_err());
+        assert!(parse(&format!("{BANNER}short")).is_err());
     }
 
     #[test]
@@ -163,6 +186,7 @@ mod tests {
             assert_eq!(at_reload(&text), Ok((vec![TOKEN.into(), OTHER.into()], false)));
             assert_eq!(at_startup(&format!("{TOKEN}{separator}{OTHER}")), (vec![TOKEN.into()], 1));
         }
+
         let commented = format!("{TOKEN} # {ALSO_ACCEPT}{OTHER}");
         assert_eq!(at_startup(&commented), (vec![TOKEN.into()], 0));
     }
@@ -194,7 +218,8 @@ mod tests {
             "<html><head><title>502 Bad Gateway</title></head>",
         ] {
             let (secrets, warnings) = at_startup(text);
-            assert!(secrets == [first_word(text)] && warnings > 0, "{text}");
+            assert!(secrets == [first_word(text)], "{text}");
+            assert!(warnings > 0, "{text}");
             assert!(at_reload(text).is_err(), "{text}");
             assert!(at_reload(&format!("{OTHER} {ALSO_ACCEPT}{text}")).is_err(), "{text}");
         }
@@ -236,6 +261,7 @@ mod tests {
         for text in [format!("'{OTHER}'"), format!("TOKEN={OTHER}"), "1f".repeat(32) + "#new"] {
             assert_eq!(at_startup(&text), (vec![text.clone()], 1));
             assert_eq!(at_reload(&text), Ok((vec![text.clone()], true)));
+
             let both = format!("{TOKEN} {ALSO_ACCEPT}{text}");
             assert_eq!(at_startup(&both), (vec![TOKEN.into(), text.clone()], 1));
             assert_eq!(at_reload(&both), Ok((vec![TOKEN.into(), text], true)));
@@ -262,7 +288,8 @@ mod tests {
         let current = ["$a-token-of-our-own".to_owned()];
         for (first, second) in [(&*current[0], OTHER), (OTHER, &current[0])] {
             let text = format!("{first} {ALSO_ACCEPT}{second}");
-            assert_eq!(parse(&text).unwrap().at_reload(&current).unwrap().0, [first, second]);
+            let loaded = parse(&text).unwrap().at_reload(&current).unwrap();
+            assert_eq!(loaded.secrets, [first, second]);
         }
     }
 }

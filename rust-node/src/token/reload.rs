@@ -5,7 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::format::warning_about_change;
-use super::parse::parse;
+use super::parse::{Loaded, parse};
 use super::{Source, Token, Warn};
 
 /// The time between two reads. An agent and its clients can disagree on the token for this long.
@@ -17,11 +17,16 @@ pub(crate) fn follow(tokens: Vec<Token>, warn: Warn) {
     if files.is_empty() {
         return;
     }
+
     // A file system can block, and requests must not wait for it.
     let started = thread::Builder::new().name("tokens".to_owned()).spawn(move || {
         loop {
             thread::sleep(INTERVAL);
-            files.iter_mut().filter_map(|file| file.check(&tokens)).for_each(|why| warn(&why));
+            for file in &mut files {
+                if let Some(warning) = file.check(&tokens) {
+                    warn(&warning);
+                }
+            }
         }
     });
     if let Err(why) = started {
@@ -49,34 +54,42 @@ impl TokenFile {
     /// a row have found it, because the file could be half written.
     fn check(&mut self, all: &[Token]) -> Option<String> {
         let read = crate::text::read(&self.source.path);
-        if self.last_read.replace(read.clone())? != read {
+        let previous_read = self.last_read.replace(read.clone())?;
+        if previous_read != read {
             return None;
         }
+
         let path = self.source.path.clone();
         let adopt = |text: String| self.adopt(&text, all).map_err(|why| format!("{path}: {why}"));
         let warning = match read.and_then(adopt) {
             Ok(warning) => warning.map(|warning| format!("{path}: {warning}")),
             Err(why) => Some(format!("{why}; the old token is still valid for this process")),
         };
-        let previous = std::mem::replace(&mut self.last_warning, warning.clone());
-        warning.filter(|_| previous != self.last_warning)
+
+        if warning == self.last_warning {
+            return None;
+        }
+        self.last_warning.clone_from(&warning);
+        warning
     }
 
     /// Returns a warning about a text that was adopted.
     fn adopt(&mut self, text: &str, all: &[Token]) -> Result<Option<String>, String> {
         let current = self.token.accepted();
-        let (secrets, mut warnings) =
-            parse(text).map_err(|why| why.to_string())?.at_reload(&current)?;
+        let contents = parse(text).map_err(|why| why.to_string())?;
+        let Loaded { secrets, mut warnings } = contents.at_reload(&current)?;
         self.source.format.check(&secrets)?;
         if text == self.adopted {
             return Ok(None);
         }
+
         if let Some(warning) = warning_about_change(&current, &secrets) {
             warnings.push(warning.to_owned());
         }
         if secrets != *current {
             self.replace(secrets, all)?;
         }
+
         text.clone_into(&mut self.adopted);
         if warnings.is_empty() {
             return Ok(None);
@@ -85,10 +98,12 @@ impl TokenFile {
     }
 
     fn replace(&self, secrets: Vec<String>, all: &[Token]) -> Result<(), String> {
-        let mut others = all.iter().filter(|it| !it.secrets.same_channel(&self.token.secrets));
+        let mut others =
+            all.iter().filter(|token| !token.secrets.same_channel(&self.token.secrets));
         if others.any(|other| other.accepts_any(&secrets)) {
             return Err("the read-only token must differ from the token for writing".to_owned());
         }
+
         let accepted = secrets.len();
         self.token.secrets.send_replace(secrets.into());
         tracing::info!(file = %self.source.path, accepted, "loaded a new token");
@@ -116,12 +131,18 @@ mod tests {
         (path, TokenFile::of(&token).unwrap())
     }
 
+    /// Reads the file often enough to notice a change and to repeat a warning.
+    fn count_warnings(file: &mut TokenFile, all: &[Token]) -> usize {
+        (0..4).filter_map(|_| file.check(all)).count()
+    }
+
     #[test]
     fn a_half_written_token_is_not_used() {
         let (path, mut file) = file_with(OLD);
         for (text, used) in [(&NEW[..16], OLD), (NEW, OLD), (NEW, NEW)] {
             fs::write(&path, text).unwrap();
-            assert_eq!((file.check(&[]), &*file.token.current()), (None, used));
+            assert_eq!(file.check(&[]), None);
+            assert_eq!(file.token.current(), used);
         }
     }
 
@@ -130,8 +151,8 @@ mod tests {
         for appended in ["# note", &format!("\n{NEW}")] {
             let (path, mut file) = file_with(OLD);
             fs::write(&path, format!("{OLD}{appended}")).unwrap();
-            let warnings = (0..4).filter_map(|_| file.check(&[])).count();
-            assert_eq!((warnings, &*file.token.current()), (1, OLD));
+            assert_eq!(count_warnings(&mut file, &[]), 1);
+            assert_eq!(file.token.current(), OLD);
         }
     }
 
@@ -145,8 +166,8 @@ mod tests {
         ] {
             let (path, mut file) = file_with(&"1f".repeat(32));
             fs::write(&path, text).unwrap();
-            let warnings = (0..4).filter_map(|_| file.check(&[])).count();
-            assert_eq!((warnings, &*file.token.current()), (expected, first_word(text)));
+            assert_eq!(count_warnings(&mut file, &[]), expected);
+            assert_eq!(file.token.current(), first_word(text));
         }
     }
 
@@ -155,7 +176,7 @@ mod tests {
         let (path, mut file) = file_with(OLD);
         let all = [file.token.clone(), file_with(NEW).1.token];
         fs::write(&path, format!("{OLD} also-accept={NEW}")).unwrap();
-        assert_eq!((0..4).filter_map(|_| file.check(&all)).count(), 1);
+        assert_eq!(count_warnings(&mut file, &all), 1);
         assert_eq!(*file.token.accepted(), [OLD]);
     }
 
@@ -166,9 +187,13 @@ mod tests {
             [None, Some(""), Some("#managed-by-ansible"), Some("${THE_HTTP_TOKEN}"), Some(NEW)]
         {
             let (path, mut file) = file_with(OLD);
-            text.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();
-            let warnings = (0..4).filter_map(|_| file.check(&others)).count();
-            assert_eq!((warnings, &*file.token.current()), (1, OLD), "{text:?}");
+            match text {
+                Some(text) => fs::write(&path, text).unwrap(),
+                None => fs::remove_file(&path).unwrap(),
+            }
+
+            assert_eq!(count_warnings(&mut file, &others), 1, "{text:?}");
+            assert_eq!(file.token.current(), OLD, "{text:?}");
         }
     }
 }

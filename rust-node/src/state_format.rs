@@ -1,0 +1,89 @@
+//! The JSON text of the state file, which `state_file.rs` stores.
+
+use std::collections::HashSet;
+use std::io::{self, Write};
+use std::sync::Arc;
+
+use mumbai_gossip_proto::internal::{Json, parse_value, parts, read_address};
+
+use crate::protocol::Snapshot;
+use crate::wire::{Entry, Reason};
+
+/// The version of the format.
+pub(crate) const VERSION: u64 = 1;
+
+pub(crate) fn encode(cluster: &str, snapshot: &Snapshot, file: &mut dyn Write) -> io::Result<()> {
+    write!(file, r#"{{"cluster":"{cluster}","entries":{{"#)?;
+    let mut comma = "";
+    for entry in &snapshot.entries {
+        write!(file, "{comma}{}", entry.canonical())?;
+        comma = ",";
+    }
+
+    let members: Vec<_> = snapshot.members.iter().map(|address| format!("\"{address}\"")).collect();
+    let members = members.join(",");
+    let updated = snapshot.updated;
+    writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
+}
+
+/// What a file of this version says.
+pub(crate) struct Content<'a> {
+    pub(crate) cluster: String,
+    pub(crate) snapshot: Snapshot,
+    /// The keys of invalid entries and the invalid members, as in the text.
+    pub(crate) skipped: Vec<(&'a str, Reason)>,
+}
+
+/// The names and values of the fields of a file, as strings. Each entry and member is read by
+/// itself, so that one that is invalid costs no other.
+pub(crate) struct Fields<'a>(Vec<&'a str>);
+
+impl<'a> Fields<'a> {
+    pub(crate) fn read(text: &'a [u8]) -> Option<Self> {
+        parts(std::str::from_utf8(text).ok()?, '{').map(Self)
+    }
+
+    /// The text of a field, if there is exactly one of that name.
+    fn text(&self, name: &str) -> Option<&'a str> {
+        let (fields, _) = self.0.as_chunks();
+        let mut found = fields.iter().filter(|[field, _]| field.trim_matches('"') == name);
+        let [_, text] = found.next()?;
+        found.next().is_none().then_some(text)
+    }
+
+    fn value(&self, name: &str) -> Option<Json<'a>> {
+        parse_value(self.text(name)?, 0).ok()
+    }
+
+    pub(crate) fn version(&self) -> Option<u64> {
+        self.value("version")?.as_integer().filter(|version| *version > 0)
+    }
+
+    /// Returns `None` if a field is missing, repeated or invalid.
+    pub(crate) fn content(&self) -> Option<Content<'a>> {
+        self.version()?;
+        let mut skipped = Vec::new();
+
+        let mut entries = Vec::new();
+        let mut keys = HashSet::new();
+        for [key, item] in parts(self.text("entries")?, '{')?.as_chunks().0 {
+            match Entry::read_text(key, item) {
+                Ok(entry) if keys.insert(entry.key.clone()) => entries.push(Arc::new(entry)),
+                Ok(_) => skipped.push((*key, Reason::JsonDuplicate)),
+                Err(reason) => skipped.push((*key, reason)),
+            }
+        }
+
+        let mut members = Vec::new();
+        for text in parts(self.text("members")?, '[')? {
+            match parse_value(text, 0).ok().and_then(|json| read_address(json.as_str()?)) {
+                Some(member) => members.push(member),
+                None => skipped.push((text, Reason::EnvelopeAddress)),
+            }
+        }
+
+        let updated = self.value("updated")?.as_integer()?;
+        let cluster = self.value("cluster")?.as_str()?.to_owned();
+        Some(Content { cluster, snapshot: Snapshot { updated, members, entries }, skipped })
+    }
+}
