@@ -12,7 +12,7 @@ pub(crate) enum InstanceState {
     /// A value without an address has replaced the instance.
     Maintenance,
     Deregistered,
-    /// This agent does not know how the instance is, because it has lost the instance's host.
+    /// The instance's health is unknown, because this agent has lost the instance's host.
     Unreachable,
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct Retirement {
     pub(crate) instances: usize,
     /// The host is still a live member, so its instances stay until it is lost.
     pub(crate) live: bool,
-    /// No member or instance has this id. Agents of earlier releases do not tell.
+    /// No member or instance has this id. Agents of earlier releases do not send this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) unknown: bool,
     /// The id of a host that resembles the unknown host.

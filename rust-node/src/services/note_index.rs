@@ -1,5 +1,5 @@
-//! The notes that the store holds. Each is parsed when it arrives and when it goes, so old notes
-//! cause no work. This module does no I/O.
+//! An index of the notes in the store. A note is parsed only when it is added or removed, so old
+//! notes cause no work. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,6 +88,7 @@ impl NoteIndex {
         notes::has_room(self.failure_count, self.count_for(names(key).0))
     }
 
+    /// Pairs each key with the latest note of its failure.
     pub(super) fn questions(&self, keys: BTreeSet<String>) -> Questions {
         let question = |key: String| {
             let note = self.failures.get(&key).cloned();
@@ -129,6 +130,7 @@ impl NoteIndex {
     }
 }
 
+/// Sets a host's time, or removes the host.
 fn set(times: &mut BTreeMap<String, u64>, host: &str, time: Option<u64>) {
     match time {
         Some(time) => times.insert(host.to_owned(), time),
@@ -168,10 +170,12 @@ mod tests {
 
     #[test]
     fn a_host_is_replaced_once_for_each_retirement() {
-        let replaces = [10, 20].map(|retired_at| {
+        // A run has replaced the host at the time 15, and another run starts at 25.
+        let replaces_again = |retired_at| {
             let replaced = Note::Replaced { host: "a", started: 15 };
             index(&[(Note::Retired("a"), retired_at), (replaced, 16)]).record_replacement("a", 25)
-        });
-        assert_eq!(replaces, [false, true]);
+        };
+        assert!(!replaces_again(10), "the same retirement");
+        assert!(replaces_again(20), "a later retirement");
     }
 }

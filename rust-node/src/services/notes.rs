@@ -146,7 +146,7 @@ impl<'a> Note<'a> {
     }
 }
 
-/// Whether a note of a failure is still the last word on the instance at `key`.
+/// Whether a note of a failure still applies, because `key` has not been written since.
 pub(super) fn is_current(machine: &Machine, note: &Entry, key: &str, ahead: Option<u64>) -> bool {
     let covered = note.timestamp.max(ahead.unwrap_or(0));
     machine.get(key).is_none()
@@ -240,14 +240,18 @@ mod tests {
     #[test]
     fn without_room_a_failure_deletes_its_key_and_is_noted_only_if_it_was_before() {
         let mut machine = new_machine();
-        let noted_at = [(2_000, false), (3_000, true), (4_000, false)].map(|(time, has_room)| {
+        // Registers and fails the instance, and returns the second at which it was last noted.
+        let mut fail_at = |time, has_room| {
             machine.register(at(time), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
             record_failure(&mut machine, "a", at(time + 10), "api/1", failure, has_room);
             assert_eq!(machine.get("api/1"), None);
             machine.stored_entry(".note/failed/exit/a:1/api/1").map(|note| note.timestamp / 1_000)
-        });
-        assert_eq!(noted_at, [None, Some(3), Some(4)]);
+        };
+
+        assert_eq!(fail_at(2_000, false), None);
+        assert_eq!(fail_at(3_000, true), Some(3));
+        assert_eq!(fail_at(4_000, false), Some(4), "an existing note is renewed");
     }
 
     #[test]

@@ -1,4 +1,5 @@
-//! What the store has about instances that readers do not see. No event reports any of it.
+//! The *remains* of instances that readers do not see: their tombstones, hidden registrations and
+//! failure notes. No event reports these, so a survey reads them from the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -29,7 +29,8 @@ fn likeness(name: &str, id: &str, address: Option<&str>) -> Option<Likeness> {
         Some(Likeness::Name)
     } else {
         let typos = strsim::osa_distance(name, &id);
-        (typos <= MAX_TYPOS && 2 * typos < name.len()).then_some(Likeness::Typos(typos))
+        let is_mostly_right = 2 * typos < name.len();
+        (typos <= MAX_TYPOS && is_mostly_right).then_some(Likeness::Typos(typos))
     }
 }
 

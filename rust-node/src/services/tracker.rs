@@ -1,4 +1,7 @@
 //! Keeps the catalog in step with the node.
+//!
+//! The node's events report the changes of visible entries. A *survey* asks the node for the rest:
+//! the member list, and the tombstones, notes and hidden registrations in its store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{self, Discriminant};
@@ -232,12 +235,12 @@ impl Tracker {
         previous_state: Discriminant<Connectivity>,
     ) {
         let is_partitioned = self.connectivity.is_cut_off();
+        let has_id_conflict =
+            peers.iter().any(|peer| peer.id == self.id && peer.state != State::Dead);
         let condition = Condition {
             is_partitioned,
             is_isolated: is_partitioned && peers.iter().all(|peer| peer.state != State::Alive),
-            has_id_conflict: peers
-                .iter()
-                .any(|peer| peer.id == self.id && peer.state != State::Dead),
+            has_id_conflict,
             has_lost_id: !diagnostics.holds_id,
             one_way_peers: peers.iter().filter(|peer| peer.is_one_way).count(),
             failed_saves: diagnostics.failed_saves,
@@ -297,6 +300,7 @@ impl Tracker {
         peers: &[Peer],
         retired: &BTreeSet<String>,
     ) -> Result<(), NodeError> {
+        // A retired host that has fallen silent is not part of an outage.
         let counts = |peer: &&Peer| peer.state == State::Alive || !retired.contains(&peer.id);
         let peers = &peers.iter().filter(counts).cloned().collect::<Vec<_>>();
         let is_gone = |id: &str| retired.contains(id) && peers.iter().all(|peer| peer.id != id);
@@ -304,6 +308,8 @@ impl Tracker {
 
         let now = Instant::now();
         let timeouts = self.timeouts;
+
+        // The hosts that agents have noted as lost, and how long ago.
         let mut noted = BTreeMap::new();
         for (id, lost_at) in self.notes.lost_hosts() {
             let age = Duration::from_secs(unix_seconds().saturating_sub(lost_at / 1_000));
@@ -312,12 +318,12 @@ impl Tracker {
             }
         }
 
-        let before = self.lost_peers();
+        let lost_before = self.lost_peers();
         let was_connected = self.is_connected();
         self.connectivity.adopt(&noted, peers, now, timeouts);
         self.connectivity = mem::take(&mut self.connectivity).next(peers, now, timeouts);
 
-        let mut lost = &self.lost_peers() - &before;
+        let mut lost = &self.lost_peers() - &lost_before;
         lost.retain(|id| !noted.contains_key(id.as_str()));
         let has_healed = !was_connected && self.is_connected();
         if has_healed || !lost.is_empty() {

@@ -36,7 +36,7 @@ impl Catalog {
         self.is_missing(key) || self.vanished.contains(key) || self.statuses.contains_key(key)
     }
 
-    /// Applies what the store has left.
+    /// Answers the questions with the tombstones, hidden registrations and notes in the store.
     pub(in crate::services) fn explain_absences(&mut self, remains: &Remains) {
         let is_hidden = |key: &str| remains.entries.get(key).is_some_and(|entry| !entry.deleted);
         for key in &remains.keys {
@@ -45,7 +45,8 @@ impl Catalog {
                 || is_hidden(key)
                 || is_hidden(&CheckStatus::key(key));
             let has_value = self.records.get(key).is_some_and(Record::has_value);
-            // Otherwise the event that hides the key is still to come.
+
+            // If the record still has a value, the event that hides its key has yet to arrive.
             if is_instance && (!has_value || self.vanished.contains(key)) {
                 let (event, description) = self.explain_absence(key, remains);
                 self.apply(key, event, description);

@@ -34,14 +34,17 @@ fn tombstone(entry: &Entry, after: u64) -> Arc<Entry> {
     Arc::new(Entry { timestamp, deleted: true, registered: false, ..entry.clone() })
 }
 
+/// The agent `z`, which drives its catalog as the tracker does. Its wall clock starts at 1,000 s.
 struct Agent {
     catalog: Catalog,
     connectivity: Connectivity,
     start: Instant,
+    /// The hidden registrations and the tombstones.
     store: BTreeMap<String, Arc<Entry>>,
 }
 
 impl Agent {
+    /// An agent that sees these instances, and has the live peers `a` to `d`.
     fn with(keys: &str) -> Self {
         let mut agent = Self {
             catalog: Catalog::new("z"),
@@ -88,6 +91,7 @@ impl Agent {
         self.catalog.explain_absences(&Remains { keys, entries, ..Remains::default() });
     }
 
+    /// The summary of an instance, 100 seconds after the start.
     fn explains(&mut self, key: &str) -> String {
         self.catalog.evaluate(1_100, true);
         self.catalog.instance(key, 1_100).unwrap().summary()
@@ -179,6 +183,7 @@ fn an_explained_instance_causes_no_work_while_other_instances_and_hosts_change()
     agent.sees(30, "a30 b0 c0 d0", "api/a");
     agent.catalog.remove("api/b");
     agent.catalog.set_peers(&peers("a31 b0 c0 e0"), None, 1_031);
+
     assert_eq!(agent.catalog.take_questions(), ["api/b".to_owned()].into());
     assert!(matches!(&agent.catalog.outdated, Outdated::Keys(keys) if keys.is_empty()));
 }
@@ -187,7 +192,9 @@ fn an_explained_instance_causes_no_work_while_other_instances_and_hosts_change()
 fn an_agent_that_finds_a_host_already_lost_does_not_count_from_the_registration() {
     let mut agent = Agent::with("api/a");
     agent.sees(30, "a0 b0", "api/e");
+
     let ages = agent.catalog.instances("", 1_040).into_iter().map(|instance| instance.age);
+    // `api/a` was registered at 1 s, and `api/e` was found to be unreachable at 1,030 s.
     assert_eq!(ages.collect::<Vec<_>>(), [1_039, 10]);
 }
 
@@ -249,12 +256,13 @@ fn deleting_instances_empties_their_hosts_only_once_the_outage_has_no_other_inst
     assert!(!agent.catalog.is_in_outage("api/local"));
 
     let [a, b] = ["api/a", "api/b"].map(|key| tombstone(&service(key), 50));
-    let emptied = [[Arc::clone(&a), service("api/b")], [a, b]].map(|store| {
-        agent.finds(&store);
+    let mut emptied_with = |store: &[Arc<Entry>]| {
+        agent.finds(store);
         agent.catalog.evaluate(1_010, true);
         agent.catalog.emptied_hosts().into_iter().collect::<String>()
-    });
-    assert_eq!(emptied, ["", "ab"]);
+    };
+    assert_eq!(emptied_with(&[Arc::clone(&a), service("api/b")]), "");
+    assert_eq!(emptied_with(&[a, b]), "ab");
 }
 
 #[test]
@@ -263,6 +271,7 @@ fn a_setting_is_not_an_instance() {
     let setting =
         Entry { registered: false, ..(*registration("api/size", "a", &json!(5))).clone() };
     agent.catalog.show(&Arc::new(setting));
+
     assert_eq!(agent.sees(1, "a0", ""), "api/a");
     assert_eq!(agent.catalog.instances("", 0).len(), 1);
 }
@@ -291,6 +300,7 @@ fn a_hidden_status_keeps_an_instance_from_looking_stopped() {
     let mut agent = Agent::with("api/a");
     let status = json!({"instance": "10.0.0.1:80", "failure": "GET /: status 503"});
     agent.sees(7, "a7 b0 c0", "api/a");
+
     agent.finds(&[registration(".status/api/a", "a", &status), tombstone(&service("api/a"), 50)]);
     assert!(agent.explains("api/a").contains("unreachable: its agent is DEAD"));
 }
@@ -330,6 +340,7 @@ fn an_address_that_nobody_can_use_is_pointed_out() {
     let mut agent = Agent::with("");
     agent.catalog.show(&registration("api/any", "a", &json!("0.0.0.0:80")));
     agent.catalog.show(&registration("api/none", "a", &json!(80)));
+
     assert!(agent.explains("api/any").contains("other hosts cannot connect to 0.0.0.0"));
     let served = agent.catalog.instances("", 0).into_iter().map(|instance| instance.served);
     assert_eq!(served.collect::<Vec<_>>(), [true, false]);

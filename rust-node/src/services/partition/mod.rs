@@ -74,12 +74,12 @@ impl Peer {
         let mut peers: Vec<_> = machine.members().map(peer).collect();
 
         // In a large rack, each agent gets so few PINGs that it would wait too long for a majority.
-        let failing = peers
-            .iter()
-            .filter(|peer| peer.is_unanswering || peer.has_just_died(timeouts.together));
-        let answering =
-            peers.iter().filter(|peer| peer.state != State::Dead && !peer.is_unanswering);
-        if failing.count() > answering.count() && machine.members_that_only_probe() >= 2 {
+        let is_failing =
+            |peer: &&Self| peer.is_unanswering || peer.has_just_died(timeouts.together);
+        let is_answering = |peer: &&Self| peer.state != State::Dead && !peer.is_unanswering;
+        let failing = peers.iter().filter(is_failing).count();
+        let answering = peers.iter().filter(is_answering).count();
+        if failing > answering && machine.members_that_only_probe() >= 2 {
             for peer in &mut peers {
                 peer.is_unreached |= peer.is_unanswering;
             }
@@ -87,6 +87,7 @@ impl Peer {
         peers
     }
 
+    /// Whether the peer has become DEAD recently, without announcing its departure.
     fn has_just_died(&self, together: Duration) -> bool {
         self.state == State::Dead && !self.has_departed && self.silence <= 3 * together
     }
@@ -132,6 +133,7 @@ pub(super) enum Connectivity {
 }
 
 impl Connectivity {
+    /// The state that follows from seeing these peers.
     pub(super) fn next(self, peers: &[Peer], now: Instant, timeouts: Timeouts) -> Self {
         // Outside an outage, a peer that does not answer is more likely behind one broken link.
         let is_unreached =
@@ -141,6 +143,7 @@ impl Connectivity {
         let unreached = unreached(peers, is_unreached, timeouts.together);
         let lost = &lost_together(peers, timeouts.together) | &unreached;
 
+        // Return early unless there is an outage to update. `until` is the end of a recovery.
         let (mut outage, until) = match self {
             Self::Connected | Self::Expired(_) if lost.is_empty() && !alive.is_empty() => {
                 return Self::Connected;
@@ -265,6 +268,7 @@ pub(super) mod tests {
         let peer = |word: &str| {
             let (id, silence) = word.trim_start_matches('-').split_at(1);
             let silence = Duration::from_secs(silence.parse().unwrap());
+            // These are the default timeouts.
             let state = match silence.as_secs() {
                 0..=3 => State::Alive,
                 4..=6 => State::Suspect,

@@ -10,9 +10,10 @@ use std::net::SocketAddr;
 use super::*;
 use network::{Network, host};
 
+/// The time between two surveys, in milliseconds.
 const STEP: u64 = 500;
 
-/// A cluster in which each node has registered its id, and the first nodes are agents.
+/// A cluster in which each node has registered its id. Its first nodes are the agents of one rack.
 struct Rack {
     net: Network,
     agents: Vec<Connectivity>,
@@ -20,6 +21,7 @@ struct Rack {
 }
 
 impl Rack {
+    /// Starts a cluster of `nodes` nodes, of which `size` are in the rack, and lets it settle.
     fn new(size: usize, nodes: usize, seed: u64) -> Self {
         let mut net = Network::new(seed);
         for n in 0..nodes {
@@ -38,6 +40,7 @@ impl Rack {
     fn step(&mut self) {
         self.net.run(STEP);
         let timeouts = Timeouts::new(Duration::from_secs(3_600), &Parameters::default());
+
         let now = self.start + Duration::from_millis(self.net.now);
         for (n, agent) in self.agents.iter_mut().enumerate() {
             let peers = Peer::list(self.net.machine(host(n)), timeouts);
@@ -56,6 +59,7 @@ impl Rack {
     }
 }
 
+/// Cuts all traffic out of a rack with `SIZE` nodes, but not into it.
 fn cannot_send<const SIZE: usize>(from: SocketAddr, to: SocketAddr) -> bool {
     from < host(SIZE) && to >= host(SIZE)
 }
