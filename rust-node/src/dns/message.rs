@@ -18,6 +18,7 @@ const POINTER: u16 = 0xc000;
 /// Services come and go, so nothing may be cached, including negative answers.
 const TTL: u32 = 0;
 
+/// The record types.
 pub(super) mod kind {
     pub(crate) const A: u16 = 1;
     pub(crate) const NS: u16 = 2;
@@ -206,8 +207,8 @@ impl Query {
         let reserved = if self.edns.is_some() { OPT_SIZE } else { 0 };
         let mut out =
             Writer { bytes: vec![0; HEADER_SIZE], limit: usize::from(max_size) - reserved };
-        let questions = out.add_all(self.question.iter().map(|question| question.bytes.clone()));
 
+        let questions = out.add_all(self.question.iter().map(|question| question.bytes.clone()));
         let (answers, addresses) = out.add_answers(&answer.records);
 
         // A negative answer carries the zone's SOA record (RFC 2308).
@@ -243,6 +244,7 @@ impl Query {
     }
 }
 
+/// The bytes of a query that have not been read yet.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -250,6 +252,7 @@ impl<'a> Reader<'a> {
         self.0.split_off(..length)
     }
 
+    /// Reads big-endian 16-bit numbers.
     fn words<const N: usize>(&mut self) -> Option<[u16; N]> {
         let (pairs, _) = self.take(2 * N)?.as_chunks();
         Some(std::array::from_fn(|at| u16::from_be_bytes(pairs[at])))
@@ -259,10 +262,14 @@ impl<'a> Reader<'a> {
     fn name(&mut self) -> Option<(Vec<&'a [u8]>, bool)> {
         let mut labels = Vec::new();
         loop {
+            // The first byte is the length of a label, or else the first half of a pointer.
             match self.take(1)?[0] {
                 0 => return Some((labels, false)),
                 length @ 1..64 => labels.push(self.take(length.into())?),
-                0xc0.. => return self.take(1).map(|_| (labels, true)),
+                0xc0.. => {
+                    self.take(1)?;
+                    return Some((labels, true));
+                }
                 _ => return None,
             }
         }
@@ -298,6 +305,7 @@ impl<'a> Reader<'a> {
                 continue;
             }
 
+            // A second OPT record is a format error, which a missing question stands for.
             let is_duplicate = edns.is_some();
             let [_, version] = status_and_version.to_be_bytes();
             edns = Some(Edns { udp_size, version, flags });
@@ -311,6 +319,7 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// A response that may grow to `limit` bytes.
 struct Writer {
     bytes: Vec<u8>,
     limit: usize,
@@ -371,6 +380,7 @@ impl Writer {
     }
 }
 
+/// Encodes 16-bit numbers in big-endian order.
 fn words(words: &[u16]) -> Vec<u8> {
     words.iter().flat_map(|word| word.to_be_bytes()).collect()
 }

@@ -16,14 +16,15 @@ use tokio::time::timeout;
 use crate::services::Directory;
 use message::{MAX_QUERY_SIZE, Query};
 
-/// Connections served at once. Clients connect only after a truncated UDP response.
+/// The number of connections that are served at once. Clients connect only after a truncated UDP
+/// response.
 const MAX_CONNECTIONS: usize = 64;
-/// Time for the next query of a connection.
+/// How long each read or write on a connection may take, including the wait for the next query.
 const IDLE: Duration = Duration::from_secs(5);
-/// Pause after an error of a socket, such as too many open files.
+/// The pause after a socket has failed, for example because too many files are open.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 
-/// The sockets of the interface, both at one port.
+/// The server's UDP and TCP sockets, which have the same port.
 #[derive(Debug)]
 pub(crate) struct Sockets {
     udp: UdpSocket,
@@ -41,13 +42,13 @@ impl Sockets {
         self.udp.local_addr()
     }
 
-    /// Answers queries until it is dropped.
+    /// Answers queries until this future is dropped.
     pub(crate) async fn serve(self, directory: Directory) {
-        tokio::join!(datagrams(self.udp, &directory), connections(self.tcp, &directory));
+        tokio::join!(serve_udp(self.udp, &directory), serve_tcp(self.tcp, &directory));
     }
 }
 
-async fn datagrams(socket: UdpSocket, directory: &Directory) {
+async fn serve_udp(socket: UdpSocket, directory: &Directory) {
     let mut buffer = vec![0; MAX_QUERY_SIZE.into()];
     loop {
         let Ok((length, client)) = socket.recv_from(&mut buffer).await else {
@@ -62,7 +63,7 @@ async fn datagrams(socket: UdpSocket, directory: &Directory) {
     }
 }
 
-async fn connections(listener: TcpListener, directory: &Directory) {
+async fn serve_tcp(listener: TcpListener, directory: &Directory) {
     let free = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let Ok(permit) = Arc::clone(&free).acquire_owned().await else { return };
@@ -74,14 +75,14 @@ async fn connections(listener: TcpListener, directory: &Directory) {
         let directory = directory.clone();
         tokio::spawn(async move {
             let _permit = permit;
-            // A client that goes away needs no answer.
-            let _ = connection(stream, &directory).await;
+            // A client that has disconnected or timed out needs no answer.
+            let _ = serve_connection(stream, &directory).await;
         });
     }
 }
 
 /// Serves a TCP connection, on which each message is preceded by its length.
-async fn connection(mut stream: TcpStream, directory: &Directory) -> io::Result<()> {
+async fn serve_connection(mut stream: TcpStream, directory: &Directory) -> io::Result<()> {
     loop {
         let length = timeout(IDLE, stream.read_u16()).await??;
         let mut bytes = vec![0; length.into()];

@@ -160,8 +160,12 @@ mod tests {
 
     /// Adds an OPT record to a query.
     fn with_edns(mut query: Vec<u8>, size: u16, version: u8) -> Vec<u8> {
-        query[11] += 1;
-        [&query[..], &[0, 0, 41], &size.to_be_bytes(), &[0, version, 0, 0, 0, 0]].concat()
+        let additional_count = &mut query[11];
+        *additional_count += 1;
+
+        let root_name_and_type = [0, 0, 41];
+        let version_flags_and_length = [0, version, 0, 0, 0, 0];
+        [&query[..], &root_name_and_type, &size.to_be_bytes(), &version_flags_and_length].concat()
     }
 
     fn udp_response(query: &[u8], entries: Option<&[Arc<Entry>]>) -> Vec<u8> {
@@ -170,7 +174,7 @@ mod tests {
     }
 
     fn instances(count: u32) -> Vec<Arc<Entry>> {
-        let address = |n| json!(format!("{}:80", Ipv4Addr::from((10 << 24) + n)));
+        let address = |n| json!(format!("{}:80", Ipv4Addr::from(0x0A00_0000 + n)));
         (0..count).map(|n| entry(&format!("api/{n}"), &address(n))).collect()
     }
 
@@ -276,19 +280,32 @@ mod tests {
 
     #[test]
     fn unusual_queries_get_the_status_that_the_rfcs_require() {
+        const NO_ERROR: u8 = 0;
+        const FORMAT_ERROR: u8 = 1;
+        const NOT_IMPLEMENTED: u8 = 4;
+        const REFUSED: u8 = 5;
+
         let plain = query("api.gossip", TYPE::A);
         let changed = |at: usize, byte: u8| {
             let mut query = plain.clone();
             query[at] = byte;
             query
         };
+
+        // The offsets of the bytes that are changed.
+        let flags = 2;
+        let question_count = 5;
+        let type_high = plain.len() - 4;
+        let type_low = plain.len() - 3;
+        let class = plain.len() - 1;
+
         for (what, query, status) in [
-            ("unknown type", changed(plain.len() - 4, 3), 0),
-            ("two questions", changed(5, 2), 1),
-            ("two OPT records", with_edns(with_edns(plain.clone(), 512, 0), 512, 0), 1),
-            ("opcode STATUS", changed(2, 2 << 3), 4),
-            ("class CH", changed(plain.len() - 1, 3), 5),
-            ("zone transfer", changed(plain.len() - 3, 252), 5),
+            ("unknown type", changed(type_high, 3), NO_ERROR),
+            ("two questions", changed(question_count, 2), FORMAT_ERROR),
+            ("two OPT records", with_edns(with_edns(plain.clone(), 512, 0), 512, 0), FORMAT_ERROR),
+            ("opcode STATUS", changed(flags, 2 << 3), NOT_IMPLEMENTED),
+            ("class CH", changed(class, 3), REFUSED),
+            ("zone transfer", changed(type_low, 252), REFUSED),
         ] {
             let reply = udp_response(&query, Some(&entries()));
             let opcode = reply[2] & 0x78;
@@ -300,7 +317,7 @@ mod tests {
 
         let reply = udp_response(&with_edns(plain.clone(), 512, 1), Some(&entries()));
         assert_eq!(reply[reply.len() - 6..][..2], [1, 0], "BADVERS, in version 0");
-        assert!(Query::parse(&changed(2, 0x80)).is_none(), "a response gets no response");
+        assert!(Query::parse(&changed(flags, 0x80)).is_none(), "a response gets no response");
     }
 
     #[test]

@@ -15,8 +15,8 @@ use subtle::ConstantTimeEq;
 use super::failure::Failure;
 use crate::token::{self, Token, Warn, first_word};
 
-/// Probes cannot send a token, and a browser gets the page before its user can enter one. None of
-/// these responses tells anything about the cluster.
+/// The paths that need no token. Health checks cannot send one, and a browser loads the page before
+/// its user can enter one. None of these responses reveals anything about the cluster.
 const PUBLIC: [&str; 4] = ["/health", "/ready", "/", "/openapi.json"];
 
 /// Which requests are answered.

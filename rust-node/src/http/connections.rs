@@ -1,4 +1,4 @@
-//! The open connections, and which of them ends when there are too many.
+//! The open connections, and which of them is closed when there are too many.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::task::JoinHandle;
 
-/// Connections served at once.
+/// The number of connections that are served at once.
 const MAX_CONNECTIONS: usize = 256;
 
-/// What a connection does.
+/// Whether a connection has had a request, and whether one is in progress.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
     has_requested: AtomicBool,
@@ -18,7 +18,8 @@ pub(super) struct Activity {
 }
 
 impl Activity {
-    /// The head of a request is complete. The connection is busy until the result is dropped.
+    /// Records that a request's headers have arrived. The connection is busy until the returned
+    /// guard is dropped.
     pub(super) fn begin(self: &Arc<Self>) -> Busy {
         self.has_requested.store(true, Ordering::Relaxed);
         self.is_busy.store(true, Ordering::Relaxed);
@@ -52,10 +53,11 @@ struct Connection {
 pub(super) struct Connections(Vec<Connection>);
 
 impl Connections {
-    /// Makes room for a connection of a client; returns false if it must be refused.
+    /// Makes room for a new connection. Returns false if it must be refused.
     ///
-    /// Idle connections end first, and those of the client with the most. A busy one ends only for
-    /// a client with fewer. So no client can keep others out, such as the probes of Kubernetes.
+    /// Idle connections are closed first, starting with the client that has the most connections. A
+    /// busy connection is closed only in favor of a client that has fewer. So no client can lock
+    /// out others, such as the probes of Kubernetes.
     pub(super) fn make_room(&mut self, client: IpAddr) -> bool {
         self.0.retain(|connection| !connection.task.is_finished());
         if self.0.len() < MAX_CONNECTIONS {
@@ -88,7 +90,7 @@ impl Connections {
         self.0.push(Connection { client, activity, task });
     }
 
-    /// Returns when all have ended.
+    /// Waits until all connections are closed.
     pub(super) async fn ended(self) {
         for connection in self.0 {
             // An error means that the task was aborted, which also closes its connection.

@@ -1,4 +1,4 @@
-//! The JSON text of entries, made while the client reads it.
+//! Produces the JSON text of entries piece by piece, while the client reads it.
 
 use std::sync::Arc;
 use std::vec;
@@ -6,8 +6,8 @@ use std::vec;
 use super::json::text;
 use mumbai_gossip::wire::Entry;
 
-/// The least length of a part, in bytes. A store has up to 40 MB: a client that reads slowly must
-/// not keep its text in memory, and one that reads fast must not delay the others.
+/// The minimum length of each part but the last, in bytes. A store has up to 40 MB, so building the
+/// whole text would let a slow client waste memory, and a fast client delay the others.
 const PART: usize = 1 << 13;
 
 /// The parts of a JSON object with the value of each key.

@@ -27,11 +27,11 @@ use crate::token::REVOKED;
 use mumbai_gossip::wire::Entry;
 use mumbai_gossip::{KeyChange, MemberChange, Missed, Node, NodeError, State, Subscription};
 
-/// Pause after which a client gets a comment: a connection without traffic may be dead.
+/// An idle stream gets a comment after this time, because a connection without traffic may be dead.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
-/// Changes that can wait for a client. One that misses some gets the whole state again, and many
-/// clients that read nothing must not take the memory of the node.
+/// The number of changes that can be queued for a client, so that clients that read nothing cannot
+/// use up the node's memory. A client that misses changes gets the whole state again.
 const MAX_WAITING: usize = 1_000;
 
 /// The time between two checks for changes of the catalog that cause no event in the node.
@@ -42,7 +42,7 @@ const HIDDEN: &str = ": hidden\n\n";
 
 type Parts = Box<dyn Iterator<Item = String> + Send>;
 
-/// What one client follows.
+/// The state of one client's stream.
 struct Changes {
     shared: Arc<Shared>,
     prefix: String,
@@ -50,9 +50,9 @@ struct Changes {
     overrides: Option<Overrides>,
     keys: Subscription<KeyChange>,
     members: Subscription<MemberChange>,
-    /// Changes are missing, or none has been sent yet.
+    /// A `state` event is due, because none has been sent yet or the client has missed changes.
     is_incomplete: bool,
-    /// Whether the node had loaded the entries of the cluster at the last `state` event.
+    /// Whether the node was ready at the last `state` event.
     was_loaded: bool,
     /// The rest of a `state` event.
     snapshot: Parts,
@@ -78,6 +78,7 @@ pub(super) fn stream(
         snapshot: Box::new(iter::empty()),
     };
 
+    // The state is `None` after the message that the token was revoked, which ends the stream.
     let events = stream::unfold(Some((changes, Box::pin(revoked))), async |open| {
         let (mut changes, mut revoked) = open?;
         // An event that has begun is finished, so that the client can parse it.
@@ -110,7 +111,7 @@ impl Changes {
             }
 
             let event = tokio::select! {
-                change = self.members.next() => change?.map(member),
+                change = self.members.next() => change?.map(member_event),
                 change = self.keys.next() => match change? {
                     Ok(change) => Ok(self.key_events(Some(change)).await.ok()?),
                     Err(missed) => Err(missed),
@@ -137,7 +138,8 @@ impl Changes {
     async fn key_events(&mut self, change: Option<KeyChange>) -> Result<String, NodeError> {
         let shared = &self.shared;
         let is_write = change.as_ref().is_some_and(|change| change.after.is_some());
-        // Most changes are writes while nothing is overridden, and they need not wait for the catalog.
+
+        // Most changes are writes while nothing is overridden, and need not wait for the catalog.
         let (mut old, new) = match &mut self.overrides {
             Some(old) if !(is_write && old.is_empty()) => {
                 let new = shared.directory.overrides(&self.prefix).await?;
@@ -154,7 +156,7 @@ impl Changes {
             if change.after.is_none() && shared.node.is_hidden(&change.key).await? {
                 events += HIDDEN;
             }
-            events += &key(change);
+            events += &key_event(change);
         }
 
         append_override_events(&mut events, &shared.node, &old, &new).await?;
@@ -218,7 +220,7 @@ async fn append_override_events(
         if new.get(name) == Some(&None) {
             events.push_str(HIDDEN);
         }
-        events.push_str(&key(KeyChange { key: name.clone(), before, after }));
+        events.push_str(&key_event(KeyChange { key: name.clone(), before, after }));
     }
     Ok(())
 }
@@ -227,7 +229,7 @@ fn event(name: &str, data: &impl Serialize) -> String {
     format!("event: {name}\ndata: {}\n\n", text(data))
 }
 
-fn member(change: MemberChange) -> String {
+fn member_event(change: MemberChange) -> String {
     #[derive(Serialize)]
     struct Data {
         id: String,
@@ -244,8 +246,8 @@ fn member(change: MemberChange) -> String {
     event("member", &Data { id, address, before, after })
 }
 
-/// `null` is a value: without an entry, the field is missing.
-fn key(change: KeyChange) -> String {
+/// If the key has no entry, the field is left out, because `null` is a valid value.
+fn key_event(change: KeyChange) -> String {
     #[derive(Serialize)]
     struct Data {
         key: String,

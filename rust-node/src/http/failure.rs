@@ -7,7 +7,7 @@ use serde_json::json;
 use mumbai_gossip::NodeError;
 use mumbai_gossip::wire::Reason;
 
-/// A request that failed: `{"error": "…"}`, and for a refused write its `reason`.
+/// An error response. Its body is `{"error": "…"}`, with a `reason` if a write was refused.
 #[derive(Debug)]
 pub(super) struct Failure {
     status: StatusCode,
@@ -45,7 +45,7 @@ impl From<NodeError> for Failure {
     }
 }
 
-/// Why a node refuses a write, for whoever wrote.
+/// Explains to a client why its write was refused.
 fn refusal(reason: Reason) -> &'static str {
     match reason {
         Reason::EntryUnknown => "no such key",

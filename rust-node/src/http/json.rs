@@ -6,7 +6,7 @@ use serde::Serialize;
 
 pub(super) const JSON: [(HeaderName, &str); 1] = [(header::CONTENT_TYPE, "application/json")];
 
-/// The JSON text of names and values, which always have one.
+/// Serializes a value as JSON. That cannot fail for the types that the server sends.
 pub(super) fn text(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }

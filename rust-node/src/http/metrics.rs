@@ -13,6 +13,7 @@ const MAX_SERVICES: usize = 1_000;
 /// What the catalog contributes to the metrics.
 pub(super) struct Services {
     pub(super) condition: Condition,
+    /// The number of registrations that are served although they are hidden.
     pub(super) retained: usize,
     pub(super) instances: Vec<Instance>,
 }
@@ -47,6 +48,7 @@ pub(super) fn text(statistics: &Statistics, services: &Services, started: u64) -
     text.0
 }
 
+/// The response that is being written.
 struct Text(String);
 
 impl Text {
@@ -114,7 +116,7 @@ impl Text {
         self.family(&name, "counter", help, [(String::new(), value)]);
     }
 
-    /// The values of the label must already be escaped.
+    /// Writes a metric with one label, whose values must already be escaped.
     fn labelled(
         &mut self,
         name: &str,
@@ -128,6 +130,7 @@ impl Text {
         self.family(&format!("mumbai_gossip_{name}"), kind, help, samples);
     }
 
+    /// Writes a metric's description, and a line for each sample with its formatted labels.
     fn family(
         &mut self,
         name: &str,

@@ -43,18 +43,18 @@ use shared::Shared;
 
 pub(crate) use access::Access;
 
-/// Time in which a client sends the head of its first request.
+/// How long a client may take to send the headers of its first request.
 const FIRST_REQUEST: Duration = Duration::from_secs(5);
-/// Time between two requests. Many clients keep a connection for a minute, and would lose a request
-/// that they send when the node ends it.
+/// How long a connection may be idle. Many clients keep a connection for a minute, and would lose a
+/// request that they send just as the node closes it.
 const NEXT_REQUEST: Duration = Duration::from_secs(75);
-/// Most bytes of a request or response in memory; more than any head needs.
+/// The size limit of a connection's buffer, in bytes. The headers of a request must fit into it.
 const BUFFER: usize = 1 << 16;
-/// Time in which a client takes the next part of a response.
+/// How long a client may take to read the next part of a response.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Pause after an error of the listener, such as too many open files.
+/// The pause after the listener has failed, for example because too many files are open.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
-/// Time for responses that are under way when the server stops.
+/// How long a stopping server waits for responses that are under way.
 const STOP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The time that services get to deregister when the node stops. It delays each restart of an agent.
@@ -96,7 +96,7 @@ impl Server {
             if let Err(why) = runtime.block_on(serve(listener, router, stopping)) {
                 tracing::error!(%why, "the HTTP server has stopped");
             }
-            // Ends the connections that are left.
+            // Dropping the runtime closes the remaining connections.
             drop(runtime);
             let _ = ended.send(());
         })?;
@@ -107,8 +107,8 @@ impl Server {
         self.address
     }
 
-    /// Tells load balancers and clients to use another node: `/ready` fails, and each response ends
-    /// its connection. All else works as before.
+    /// Tells load balancers and clients to use another node: `/ready` fails, and each response
+    /// closes its connection. Everything else works as before.
     pub(crate) fn drain(&self) {
         self.shared.is_draining.store(true, Ordering::Relaxed);
     }
@@ -122,13 +122,14 @@ impl Server {
         }
     }
 
-    /// Ends all connections, and returns when the port is free.
+    /// Closes all connections, and returns when the port is free.
     pub(crate) async fn stop(self) {
         drop(self.stop);
         let _ = self.stopped.await;
     }
 }
 
+/// Accepts connections until the sender of `stopping` is dropped.
 async fn serve(
     listener: TcpListener,
     router: Router,
@@ -166,6 +167,7 @@ async fn serve(
     Ok(())
 }
 
+/// Serves one connection until it closes, times out, or the server stops.
 async fn connection(
     stream: TcpStream,
     client: IpAddr,

@@ -1,4 +1,4 @@
-//! Registrations that end with the program that wrote them: it repeats its request, or the node
+//! Registrations with a `ttl`. The client must repeat its request within that time, or the node
 //! deletes the key.
 
 use std::collections::HashMap;
@@ -12,7 +12,7 @@ use crate::services::Directory;
 /// Time between two searches for keys that were not renewed.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-/// When to delete which key.
+/// The time at which each key expires.
 #[derive(Debug, Default)]
 pub(super) struct Renewals(Mutex<HashMap<String, Instant>>);
 
@@ -21,7 +21,7 @@ impl Renewals {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces the time for a key; `None` means never. Returns the time before.
+    /// Sets when a key expires, or with `None` that it never does. Returns the previous expiry.
     pub(super) fn set(&self, key: &str, end: Option<Instant>) -> Option<Instant> {
         match end {
             Some(end) => self.lock().insert(key.to_owned(), end),
@@ -52,8 +52,8 @@ impl Renewals {
             let wake = Instant::now() + INTERVAL;
             sleep(INTERVAL).await;
 
-            // A frozen agent could take no renewals, and may not know yet that a key has moved to
-            // a fallback agent.
+            // A frozen agent could not receive renewals, and may not know yet that a key has moved
+            // to a fallback agent. So the time for which it was frozen does not count.
             let pause = wake.elapsed();
             if pause > INTERVAL {
                 for end in self.lock().values_mut() {
@@ -62,7 +62,7 @@ impl Renewals {
             }
 
             for key in self.due() {
-                // A renewal may have come meanwhile. One that comes later finds the key deleted.
+                // The key may have been renewed meanwhile. A later renewal finds the key deleted.
                 if self.take(&key) {
                     // Somebody else may have deleted or replaced the entry.
                     let _ = directory.expire(key, own_id.to_owned()).await;

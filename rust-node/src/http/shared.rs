@@ -10,7 +10,7 @@ use super::streams::Streams;
 use crate::services::Directory;
 use mumbai_gossip::{Node, NodeError};
 
-/// A starting node lets requests wait for the entries of the cluster, until this time.
+/// For this long after the server has started, requests wait until the node is ready.
 const LOADING: Duration = Duration::from_secs(5);
 
 /// What all requests use.
@@ -51,7 +51,7 @@ impl Shared {
         })
     }
 
-    /// Waits until the node has the entries of the cluster, but not for long. Returns whether it has.
+    /// Waits until the node is ready, at most until [`LOADING`] is over. Returns whether it is.
     pub(super) async fn loaded(&self) -> Result<bool, NodeError> {
         let until = self.serves_since + LOADING;
         let loaded = tokio::time::timeout_at(until.into(), self.node.loaded()).await;
