@@ -25,7 +25,7 @@ pub(crate) fn follow(path: PathBuf, worker: &Worker) {
             Ok(None) => {}
             Ok(Some(keyring)) => {
                 tracing::info!(file = %file.path.display(), keys = ?keyring, "loaded encryption keys");
-                // It has keys, so this cannot fail.
+                // A node with a key file has keys, so this cannot fail.
                 worker.call(|machine, _| drop(machine.replace_keys(keyring)));
             }
             Err(why) => {
@@ -58,15 +58,18 @@ pub(crate) fn inspect(path: PathBuf) {
     }
 }
 
-/// A key file, with hashes of its contents: they show changes and reveal no key.
+/// The SHA-256 hash of a file's text. It shows changes, and reveals no key.
+type TextHash = [u8; 32];
+
+/// A key file, and what earlier reads have found in it.
 struct KeyFile {
     path: PathBuf,
     /// The text that the last read found.
-    last: Option<[u8; 32]>,
+    last: Option<TextHash>,
     /// The text whose keys are used.
-    used: Option<[u8; 32]>,
+    used: Option<TextHash>,
     /// The text that all users of this host could read or write at the last read.
-    shared: Option<[u8; 32]>,
+    shared: Option<TextHash>,
 }
 
 impl KeyFile {
@@ -74,8 +77,8 @@ impl KeyFile {
         Self { path, last: None, used: None, shared: None }
     }
 
-    /// Reads the file. Returns its keys if they are new and two reads in a row found the same text:
-    /// a file that changes could be half written (MGP1-SEA-013).
+    /// Reads the file. Returns its keys if they are new and two reads in a row found the same text,
+    /// because a file that is changing could be half written (MGP1-SEA-013).
     fn check(&mut self) -> Result<Option<Keyring>, KeyFileError> {
         let text = read_key_file(&self.path)?;
         let found = Some(Sha256::digest(&text).into());
@@ -105,7 +108,7 @@ impl KeyFile {
 
     /// Whether all users of this host have access to a text for the first time. It is not an error,
     /// because files in containers often have this mode.
-    fn becomes_shared(&mut self, text: Option<[u8; 32]>) -> bool {
+    fn becomes_shared(&mut self, text: Option<TextHash>) -> bool {
         let shared = if is_shared(&self.path) { text } else { None };
         let previous = std::mem::replace(&mut self.shared, shared);
         shared.is_some() && shared != previous

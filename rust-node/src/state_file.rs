@@ -1,4 +1,11 @@
-//! The file from which a node continues after a restart.
+//! Stores the state from which a node continues after a restart.
+//!
+//! | File in the state directory | Purpose |
+//! |---|---|
+//! | `state.json` | The last complete state |
+//! | `state.json.new` | The next state, while it is being written |
+//! | `state.json.invalid` | The last file that was invalid in whole or in part |
+//! | `lock` | Keeps other nodes out, and shows by its date when a node last ran |
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufWriter, Write};
@@ -20,7 +27,7 @@ use crate::wire::Reason;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A large file is written less often: the pause is this many times as long as the last write.
 const PAUSE_FACTOR: u32 = 20;
-/// The most time between two writes, apart from the time that they take.
+/// The longest pause between two writes.
 const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The reason why a state directory cannot be used.
@@ -55,15 +62,16 @@ fn remedy(why: &io::Error) -> &'static str {
     }
 }
 
-/// `state.json` in a directory of this node. A crash leaves the last complete file.
+/// A node's `state.json`. It is replaced atomically, so a crash leaves the last complete file.
 #[derive(Debug)]
 pub(crate) struct StateFile {
     path: PathBuf,
     cluster: String,
+    /// The state that this run last wrote.
     written: Option<Snapshot>,
-    /// The system releases it when the process ends. The time of its last change says until when a
-    /// node ran; `state.json` is only written when the state changes. `None` if the directory
-    /// has no lock file, and none can be created.
+    /// The operating system releases the lock when the process exits. The file's modification time
+    /// shows when a node last ran, because `state.json` is written only when the state changes.
+    /// `None` if the directory has no lock file, and none can be created.
     lock: Option<File>,
     /// Until when the previous run lasted, as the lock file showed before this run touched it.
     last_run: Option<SystemTime>,
@@ -86,13 +94,13 @@ impl StateFile {
         warn_if_unexpanded(directory);
         fs::create_dir_all(directory).map_err(access)?;
 
-        let lock = directory.join("lock");
+        let lock_path = directory.join("lock");
         let last_run = last_run(directory);
         let path = directory.join("state.json");
-        let lock = match open_lock(&lock) {
+        let lock = match open_lock(&lock_path) {
             Ok(lock) => Some(lock),
             // A file that is open only for reading can be locked too.
-            Err(why) if is_survivable(&why, &path) => File::open(lock).ok(),
+            Err(why) if is_survivable(&why, &path) => File::open(lock_path).ok(),
             Err(why) => return Err(access(why)),
         };
         match lock.as_ref().map_or(Ok(()), File::try_lock) {
@@ -130,14 +138,14 @@ impl StateFile {
         };
 
         if let Some(skipped) = describe_skipped(&self.path, &skipped) {
-            // The next write loses them.
+            // Keep a copy, because the next write omits the skipped items.
             self.replace(&invalid, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
             tracing::warn!("{skipped}; saved a copy of the file as {kept}");
         }
         Ok(Some(snapshot))
     }
 
-    /// Warns if the entries are older than tombstones live: deletions were missed.
+    /// Warns if the node was down for longer than tombstones live, so it may have missed deletions.
     pub(crate) fn check_age(&self, snapshot: &Snapshot, retention: Duration) {
         // An error means that the clock was corrected.
         let away = self.last_run.and_then(|time| time.elapsed().ok()).unwrap_or_default();
@@ -151,7 +159,7 @@ impl StateFile {
         }
     }
 
-    /// Notes that the node runs.
+    /// Records in the lock file's modification time that the node is still running.
     fn touch(&self) {
         if let Some(lock) = &self.lock
             && let Err(why) = lock.set_modified(SystemTime::now())
@@ -229,8 +237,8 @@ pub(crate) fn inspect(
 
     let cluster = cluster.to_owned();
     let last_run = last_run(directory);
-    StateFile { path, cluster, written: None, lock: None, last_run }
-        .check_age(&snapshot, retention);
+    let file = StateFile { path, cluster, written: None, lock: None, last_run };
+    file.check_age(&snapshot, retention);
     Ok(Some(snapshot))
 }
 
@@ -239,7 +247,7 @@ pub(crate) fn inspect(
 fn check_writable(directory: &Path) -> io::Result<()> {
     match directory.ancestors().find(|part| part.symlink_metadata().is_ok()) {
         Some(existing) if existing.is_dir() => check_access(&existing.join(".")),
-        // A file is in the way, so this creates nothing and fails with the error of a start.
+        // A file is in the way, so this creates nothing, and fails as a real start would.
         _ => fs::create_dir_all(directory),
     }
 }
@@ -333,8 +341,8 @@ fn open_lock(path: &Path) -> io::Result<File> {
     }
 }
 
-/// Writes the state of a node when it changes, until the node stops. `last` then gets the last
-/// state, except after a crash. Blocks.
+/// Saves the node's state whenever it changes, and blocks until the node stops. A node that stops
+/// cleanly sends its final state through `last`.
 pub(crate) fn follow(
     mut file: StateFile,
     worker: &Worker,

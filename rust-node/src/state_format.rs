@@ -26,7 +26,7 @@ pub(crate) fn encode(cluster: &str, snapshot: &Snapshot, file: &mut dyn Write) -
     writeln!(file, r#"}},"members":[{members}],"updated":{updated},"version":{VERSION}}}"#)
 }
 
-/// What a file of this version says.
+/// The valid contents of a state file.
 pub(crate) struct Content<'a> {
     pub(crate) cluster: String,
     pub(crate) snapshot: Snapshot,
@@ -34,8 +34,8 @@ pub(crate) struct Content<'a> {
     pub(crate) skipped: Vec<(&'a str, Reason)>,
 }
 
-/// The names and values of the fields of a file, as strings. Each entry and member is read by
-/// itself, so that one that is invalid costs no other.
+/// The alternating names and values of a file's fields, as unparsed JSON. Each entry and member is
+/// parsed separately, so that an invalid item does not affect the others.
 pub(crate) struct Fields<'a>(Vec<&'a str>);
 
 impl<'a> Fields<'a> {
@@ -51,6 +51,7 @@ impl<'a> Fields<'a> {
         found.next().is_none().then_some(text)
     }
 
+    /// The value of a field, unless it is an array or an object.
     fn value(&self, name: &str) -> Option<Json<'a>> {
         parse_value(self.text(name)?, 0).ok()
     }
@@ -66,7 +67,9 @@ impl<'a> Fields<'a> {
 
         let mut entries = Vec::new();
         let mut keys = HashSet::new();
-        for [key, item] in parts(self.text("entries")?, '{')?.as_chunks().0 {
+        let items = parts(self.text("entries")?, '{')?;
+        let (items, _) = items.as_chunks();
+        for [key, item] in items {
             match Entry::read_text(key, item) {
                 Ok(entry) if keys.insert(entry.key.clone()) => entries.push(Arc::new(entry)),
                 Ok(_) => skipped.push((*key, Reason::JsonDuplicate)),

@@ -11,24 +11,24 @@ use mumbai_gossip_proto::internal::shell_advice;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-/// No file that a node reads at its start is longer.
+/// The size limit of the files that a node reads at startup, in bytes.
 const MAX_FILE: u64 = 1 << 20;
 
 /// The text of a small file, without the byte-order mark that some editors write.
 pub(crate) fn read(path: &str) -> Result<String, String> {
-    let fault = |why: &dyn fmt::Display| format!("cannot read {path}: {why}");
+    let error = |why: &dyn fmt::Display| format!("cannot read {path}: {why}");
     let mut bytes = Vec::new();
     let file =
-        File::open(path).map_err(|why| fault(&why) + shell_advice(path).unwrap_or_default())?;
-    file.take(MAX_FILE + 1).read_to_end(&mut bytes).map_err(|why| fault(&why))?;
+        File::open(path).map_err(|why| error(&why) + shell_advice(path).unwrap_or_default())?;
+    file.take(MAX_FILE + 1).read_to_end(&mut bytes).map_err(|why| error(&why))?;
 
     if bytes.len() as u64 > MAX_FILE {
-        return Err(fault(&"it is larger than 1 MiB; check the path"));
+        return Err(error(&"it is larger than 1 MiB; check the path"));
     }
-    decode(&bytes).ok_or_else(|| fault(&"it is neither UTF-8 nor UTF-16; save it as UTF-8"))
+    decode(&bytes).ok_or_else(|| error(&"it is neither UTF-8 nor UTF-16; save it as UTF-8"))
 }
 
-/// UTF-8, or UTF-16 with a byte-order mark.
+/// Decodes UTF-8, or UTF-16 with a byte-order mark.
 pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
@@ -72,7 +72,7 @@ pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
     }
 }
 
-/// A JSON value that nodes can keep as it is, or what is wrong with it.
+/// Parses JSON, and refuses a value that nodes could not store unchanged.
 pub(crate) fn json(text: &str) -> Result<Value, String> {
     let Exact(value) = serde_json::from_str(text).map_err(|why| {
         if why.is_data() {

@@ -172,10 +172,11 @@ impl NodeBuilder {
             machine.inherit_registrations(milliseconds(lease));
         }
 
-        let (calls, waiting) = mpsc::channel(CALLS);
-        let (stops, requested) = mpsc::unbounded_channel();
+        let (calls, queued_calls) = mpsc::channel(CALLS);
+        let (stops, queued_stops) = mpsc::unbounded_channel();
         let reports = Arc::new(Reports::new());
         let workers = Arc::clone(&reports.workers);
+
         // `finished` closes once every clone of `running` has been dropped.
         let (finished, running) = mpsc::channel(1);
         let running = Arc::new(running);
@@ -184,26 +185,22 @@ impl NodeBuilder {
             workers.spawn(&calls, move |worker| seeds::follow(seeds, worker));
         }
         let last_state = file.map(|file| {
-            spawn_saver(
-                file,
-                &workers,
-                &calls,
-                Arc::clone(&reports.failed_saves),
-                Arc::clone(&running),
-            )
+            let failures = Arc::clone(&reports.failed_saves);
+            spawn_saver(file, &workers, &calls, failures, Arc::clone(&running))
         });
 
         let task = Task::new(
             machine,
             socket,
             clocks,
-            waiting,
-            requested,
+            queued_calls,
+            queued_stops,
             Arc::clone(&reports),
             last_state,
         );
         let task = tokio::spawn(task.run());
         let abort = task.abort_handle();
+
         tokio::spawn(async move {
             // The threads are joined no matter whether the task left, was killed or panicked.
             let _ = task.await;
@@ -234,8 +231,8 @@ async fn create_machine(
     Ok((machine, Some(file)))
 }
 
-/// Starts the thread that saves the state. Returns the channel for the state after the node has
-/// left.
+/// Starts the thread that saves the state. Returns the channel on which the task sends the final
+/// state, once the node has left.
 fn spawn_saver(
     file: StateFile,
     workers: &Arc<Workers>,
@@ -266,6 +263,7 @@ fn restart(
         let retention = Duration::from_millis(config.parameters.tombstone_retention);
         file.check_age(earlier, retention);
     }
+
     let machine = Machine::restart(config, clocks.now(), rand::random(), earlier)?;
     file.write_first(machine.snapshot())?;
     Ok((machine, file))

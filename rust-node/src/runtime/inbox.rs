@@ -94,14 +94,17 @@ struct Turns {
 impl Turns {
     fn add(&mut self, queued: Queued) {
         let queue = self.queues.entry(queued.sender).or_default();
-        queue.insert(queue.partition_point(|other| other.number < queued.number), queued);
+        let position = queue.partition_point(|other| other.number < queued.number);
+        queue.insert(position, queued);
     }
 
     /// Returns the sender whose turn it is.
     fn next_sender(&mut self) -> Option<Sender> {
+        // After the last sender, start again with the first.
         let later = self.queues.range((Bound::Excluded(self.last_turn), Bound::Unbounded));
-        self.last_turn = *later.chain(&self.queues).next()?.0;
-        Some(self.last_turn)
+        let (&sender, _) = later.chain(&self.queues).next()?;
+        self.last_turn = sender;
+        Some(sender)
     }
 
     /// Removes and returns the newest datagram of the next sender.

@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv6Addr, UdpSocket};
 const ROUTES: &str = "/proc/self/net/ipv6_route";
 /// A router's full table would take too long to read.
 const MAX_ROUTES: usize = 4_096;
+/// Linux's flag for a route to an address of this host.
 const RTF_LOCAL: u128 = 0x8000_0000;
 
 // The columns of a line in `ROUTES`, all of which are hexadecimal.
@@ -14,7 +15,8 @@ const PREFIX_COLUMN: usize = 0;
 const LENGTH_COLUMN: usize = 1;
 const FLAGS_COLUMN: usize = 8;
 
-/// Binding alone does not show this, because `ip_nonlocal_bind` lets a socket bind to any address.
+/// Whether this host has the address. Binding alone does not show this, because `ip_nonlocal_bind`
+/// lets a socket bind to any address.
 pub(super) fn is_own(address: IpAddr) -> bool {
     is_own_source(address) || matches!(address, IpAddr::V6(address) if has_local_route(address))
 }

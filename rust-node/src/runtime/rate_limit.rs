@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// The burst allowance, which is enough for a whole cluster that starts at once.
-const MAX: Duration = Duration::from_millis(100);
+const BURST: Duration = Duration::from_millis(100);
 
 /// Limits datagrams from non-members to a quarter of the node's time. Without a limit, a few
 /// datagrams that are expensive to parse could keep a node from answering its members.
@@ -22,7 +22,7 @@ impl TimeBudget {
     pub(super) fn has_time(&mut self, now: Instant) -> bool {
         self.spent = self.spent.saturating_sub((now - self.updated) / 4);
         self.updated = now;
-        self.spent < MAX
+        self.spent < BURST
     }
 
     pub(super) fn spend(&mut self, time: Duration) {
@@ -70,6 +70,7 @@ mod tests {
                 spent += 1;
             }
         }
+        // A quarter of ten seconds, plus the burst allowance.
         assert!((2_500..=2_700).contains(&spent), "{spent}");
     }
 }

@@ -52,21 +52,25 @@ pub(super) fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     (host, port).to_socket_addrs().map(Iterator::collect)
 }
 
-/// Seeds with names, and the addresses that each had last.
+/// A host name and a port.
+type Name = (String, u16);
+
+/// A node's seeds, and the addresses to which their names last resolved.
 pub(super) struct Seeds {
-    /// Seeds that are addresses.
+    /// The seeds that were given as addresses.
     fixed: Vec<SocketAddr>,
-    names: BTreeMap<(String, u16), Option<Vec<SocketAddr>>>,
+    /// `None` if a name has never resolved.
+    names: BTreeMap<Name, Option<Vec<SocketAddr>>>,
     resolver: Resolver,
     /// Whether the node can also send to IPv6 addresses.
     ipv6: bool,
-    warnings: BTreeMap<(String, u16), Interval>,
+    warnings: BTreeMap<Name, Interval>,
 }
 
 impl Seeds {
     pub(super) fn new(
         fixed: Vec<SocketAddr>,
-        names: impl IntoIterator<Item = (String, u16)>,
+        names: impl IntoIterator<Item = Name>,
         resolver: Resolver,
         ipv6: bool,
     ) -> Self {
@@ -79,11 +83,14 @@ impl Seeds {
     }
 
     /// Resolves a name. If that fails, the name keeps its previous addresses.
-    fn look_up(&mut self, name: &(String, u16)) {
+    fn look_up(&mut self, name: &Name) {
         let (host, port) = name;
         let found = match (self.resolver)(host, *port) {
             Ok(found) => found,
-            Err(why) => return self.warn(name, &why),
+            Err(why) => {
+                self.warn(name, &why);
+                return;
+            }
         };
 
         let is_reachable =
@@ -98,7 +105,7 @@ impl Seeds {
     }
 
     /// Warns that a name has no address, at most once a minute for each name.
-    fn warn(&mut self, name: &(String, u16), why: &dyn fmt::Display) {
+    fn warn(&mut self, name: &Name, why: &dyn fmt::Display) {
         let interval = self.warnings.entry(name.clone()).or_insert_with(|| Interval::new(60));
         if interval.begin() {
             let (host, port) = name;
@@ -110,7 +117,8 @@ impl Seeds {
     fn known(&self) -> (Vec<SocketAddr>, bool) {
         let found = self.names.values().flatten().flatten();
         let all: BTreeSet<_> = self.fixed.iter().chain(found).copied().collect();
-        (all.into_iter().collect(), self.names.values().any(Option::is_none))
+        let awaits_more = self.names.values().any(Option::is_none);
+        (all.into_iter().collect(), awaits_more)
     }
 }
 
@@ -236,6 +244,7 @@ mod tests {
         let config = |id| Config::new(id, "127.0.0.1:0".parse().unwrap());
         let old = Node::start(config("old")).await.unwrap();
         SEED.store(old.local_addr().port(), Ordering::Relaxed);
+
         let mut a = Node::builder(config("a")).seed("gossip:9100");
         a.resolver = |_, _| Ok(vec![([127, 0, 0, 1], SEED.load(Ordering::Relaxed)).into()]);
         let a = a.start().await.unwrap();

@@ -1,4 +1,4 @@
-//! Events that wait for their subscriber, so that a slow one never blocks the node.
+//! Queues events for each subscriber, so that a slow subscriber never blocks the node.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -44,6 +44,7 @@ pub struct Missed(pub u64);
 #[must_use = "a subscription is a stream: call `next`"]
 pub struct Subscription<T> {
     queue: Arc<Queue>,
+    /// Converts a queued event to an item.
     read: fn(Event) -> Option<T>,
 }
 
@@ -227,7 +228,7 @@ impl Subscribers {
         }
     }
 
-    /// Ends all subscriptions. Their subscribers still get what waits.
+    /// Ends all subscriptions. Subscribers still receive the events that are queued.
     pub(super) fn close(&self) {
         let queues = self.lock().take();
         for queue in queues.iter().flatten().filter_map(Weak::upgrade) {

@@ -76,9 +76,12 @@ impl Token {
             warn(&format!("{source}: {warning}"));
         }
 
-        let file = file.filter(|path| Path::new(path).is_file());
-        let file =
-            file.map(|path| Arc::new(Source { path: path.to_owned(), format, first_text: text }));
+        let file = match file {
+            Some(path) if Path::new(path).is_file() => {
+                Some(Arc::new(Source { path: path.to_owned(), format, first_text: text }))
+            }
+            _ => None,
+        };
         Ok(Some(Self { secrets: watch::Sender::new(secrets.into()), file }))
     }
 

@@ -1,10 +1,18 @@
 //! Finds the tokens in the text of a file or an environment variable.
+//!
+//! ```text
+//! # A comment runs to the end of its line.
+//! THE-TOKEN-THAT-CLIENTS-SEND also-accept=A-TOKEN-THAT-IS-BEING-ROTATED
+//! ```
+//!
+//! A token with a [`Flaw`] can be refused, whereas a [`Remark`] only causes a warning. The rules
+//! are stricter for a reload than at startup, because a reload can keep the old token.
 
 use std::fmt::Display;
 
 use super::flaws::{self, ALSO_ACCEPT, Flaw, Remark};
 
-/// What a text says.
+/// The tokens in a text, each with its flaw if it has one.
 #[derive(Debug, PartialEq)]
 pub(super) struct Contents<'a> {
     /// The token that clients send, and then the values of `also-accept=`.
@@ -88,8 +96,9 @@ impl Contents<'_> {
         let mut loaded = Loaded::default();
         for (position, &(token, flaw)) in self.tokens.iter().enumerate() {
             let is_new = current.iter().all(|old| old != token);
-            // `>>` joins its text to a token that has no line feed after it. Running clients have the
-            // token itself, whereas a command that starts now reads the joined text.
+
+            // The shell's `>>` joins its text to a token without a final line feed. Both stay
+            // valid, because running clients send the old token, and new ones the joined text.
             if let Some(old) = self.extended_by(token, current) {
                 let why = about(position, Remark::Appended);
                 loaded.secrets.push(old.clone());
