@@ -54,10 +54,10 @@ fn remedy(path: &Path, why: &io::Error) -> &'static str {
 }
 
 impl Keyring {
-    /// Reads a key file. `Node::follow_key_file` notices changes.
+    /// Reads a key file. Use `Node::follow_key_file` to reload it when it changes.
     ///
     /// # Errors
-    /// [`KeyFileError`].
+    /// Returns a [`KeyFileError`] if the file cannot be read, or if its contents are invalid.
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, KeyFileError> {
         let path = path.as_ref();
         parse(path, &read(path)?)

@@ -36,7 +36,7 @@ const TAG: usize = 16;
 const FOR_KEY_ID: &[u8] = &[0];
 const FOR_SALT: &[u8] = &[1];
 
-/// Most keys in a file (MGP1-SEA-012).
+/// The maximum number of keys in a file (MGP1-SEA-012).
 const MAX_KEYS: usize = 8;
 
 /// Identifies an encryption key in datagrams, logs and key files. It is a truncated hash, so it is
@@ -56,7 +56,8 @@ impl fmt::Display for KeyId {
     }
 }
 
-/// A key, as the state of HMAC after its first block: this part is the same for all datagrams.
+/// An encryption key. It is kept as an initialized HMAC, because that state is the same for all
+/// datagrams.
 #[derive(Clone)]
 struct Key {
     id: KeyId,
@@ -65,7 +66,7 @@ struct Key {
 
 impl Key {
     fn new(bytes: &[u8; 32]) -> Self {
-        // HMAC fills up a key to its block size with zeros.
+        // HMAC pads a key with zeros to its block size.
         let mut block = [0; 64];
         block[..32].copy_from_slice(bytes);
         let mut key = Self { id: KeyId([0; 4]), hmac: KeyInit::new(&block.into()) };
@@ -84,6 +85,7 @@ impl Key {
         hmac
     }
 
+    /// The cipher and the nonce for the datagram with this header.
     fn cipher(&self, header: &[u8; HEADER]) -> (Aes256Gcm, Nonce<aes_gcm::aead::consts::U12>) {
         let mut nonce = Nonce::default();
         nonce.copy_from_slice(&header[NONCE]);
@@ -176,6 +178,7 @@ impl Keyring {
     /// Panics if the frame is longer than 64 GB.
     pub fn seal(&self, frame: &[u8], wall: u64) -> Vec<u8> {
         let key = &self.0[0];
+        // The header has room for the lower six bytes.
         let time = &wall.to_be_bytes()[2..];
         let salt = key.hash(&[FOR_SALT, time, frame]).finalize().into_bytes();
 

@@ -1,11 +1,11 @@
-//! Addresses have exactly one text each (chapter 4).
+//! Reads and writes node addresses. Each address has exactly one valid text (chapter 4).
 
 use core::net::SocketAddr;
 
 use super::jcs::write_integer;
 use crate::prelude::*;
 
-/// Reads the text of an address; `None` for any other text.
+/// Parses an address. Returns `None` unless it is usable, and the text is its canonical form.
 pub fn read_address(text: &str) -> Option<SocketAddr> {
     let address: SocketAddr = text.parse().ok()?;
     let canonical = match address {
@@ -16,7 +16,8 @@ pub fn read_address(text: &str) -> Option<SocketAddr> {
     (canonical && is_usable(address)).then_some(address)
 }
 
-/// Appends the text of an address. Much faster than its `Display`, which large clusters feel.
+/// Appends the text of an address. This is much faster than `Display`, which matters for the
+/// heartbeats of a large cluster.
 pub(super) fn write_address(out: &mut String, address: SocketAddr) {
     let SocketAddr::V4(v4) = address else {
         out.push_str(&address.to_string());
@@ -40,7 +41,7 @@ pub fn is_usable(address: SocketAddr) -> bool {
     is_valid_in_family && address.port() > 0 && !ip.is_unspecified() && !ip.is_multicast()
 }
 
-/// The address as nodes write it: IPv4-mapped ones as IPv4, without scope.
+/// The address as nodes write it, with an IPv4-mapped address as IPv4, and without a scope.
 pub fn canonical_address(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }

@@ -53,7 +53,8 @@ impl Entry {
         })
     }
 
-    /// Reads a key and its item in a file, both as JSON, as if they came in a message.
+    /// Reads an entry from the JSON texts of its key and its item, by the same rules as in a
+    /// message.
     #[doc(hidden)]
     pub fn read_text(key: &str, item: &str) -> Result<Self, Reason> {
         let key = parse_value(key, 0)?;
@@ -61,7 +62,8 @@ impl Entry {
         Self::read(key.as_str().ok_or(Reason::EntryKey)?, &item)
     }
 
-    /// Checks an entry in the order of chapter 6; `shape` answers `None` for a wrong shape.
+    /// Builds and checks an entry in the order of chapter 6. `shape` returns `None` if a field is
+    /// missing or has the wrong type.
     pub(super) fn checked(key: &str, shape: impl FnOnce() -> Option<Self>) -> Result<Self, Reason> {
         if !(1..=MAX_KEY).contains(&key.len()) {
             return Err(Reason::EntryKey);
@@ -93,6 +95,7 @@ impl Entry {
     fn is_too_large(&self) -> bool {
         /// The longest escape of one byte in a key, such as `\u0001`.
         const ESCAPE: usize = 6;
+
         let texts = ESCAPE * self.key.len() + self.source_node.len() + self.value.as_str().len();
         FIXED_PART + texts > MAX_ENTRY && self.canonical().len() > MAX_ENTRY
     }

@@ -1,4 +1,4 @@
-//! Bytes of a datagram ⇄ JSON text (chapter 2).
+//! Converts between a datagram's bytes and its JSON text, which may be compressed (chapter 2).
 
 extern crate std;
 
@@ -10,10 +10,13 @@ use super::constants::MAX_TEXT;
 use super::reason::Reason;
 use crate::prelude::*;
 
-/// Most bytes by which a zlib stream is longer than a text of up to `MAX_TEXT` bytes.
+/// A zlib stream is at most this many bytes longer than a text of up to `MAX_TEXT` bytes.
 const DEFLATE_OVERHEAD: usize = 64;
+/// Selects the zlib format instead of raw DEFLATE.
+const WITH_HEADER: bool = true;
 
-/// Compressor and decompressor of a thread. Making them costs more than using them.
+/// A thread's zlib state and buffers. They are reused, because creating them costs more than
+/// processing a datagram.
 struct Zlib {
     decompress: Decompress,
     text: Vec<u8>,
@@ -23,9 +26,10 @@ struct Zlib {
 
 std::thread_local! {
     static ZLIB: RefCell<Zlib> = RefCell::new(Zlib {
-        decompress: Decompress::new(true),
+        decompress: Decompress::new(WITH_HEADER),
+        // One byte more than the limit shows that a text is too long.
         text: vec![0; MAX_TEXT + 1],
-        compress: Compress::new(Compression::default(), true),
+        compress: Compress::new(Compression::default(), WITH_HEADER),
         stream: vec![0; MAX_TEXT + DEFLATE_OVERHEAD],
     });
 }
@@ -33,7 +37,8 @@ std::thread_local! {
 /// Hands the text of a datagram to `read`.
 ///
 /// # Errors
-/// That of `read`, or `size.empty`, `frame.unknown`, `inflate.too-big`, `inflate.invalid`.
+/// Returns the error of `read`, or `size.empty`, `frame.unknown`, `inflate.too-big` or
+/// `inflate.invalid`.
 pub(super) fn with_text<T>(
     datagram: &[u8],
     read: impl FnOnce(&[u8]) -> Result<T, Reason>,
@@ -93,8 +98,8 @@ pub(super) fn deflate(text: &[u8]) -> Vec<u8> {
 
 impl Zlib {
     fn inflate(&mut self, datagram: &[u8]) -> Result<&[u8], Reason> {
-        self.decompress.reset(true);
-        // One call for the whole stream: growing the output has other verdicts on other back ends.
+        self.decompress.reset(WITH_HEADER);
+        // Inflate in one call. With a growing buffer, the verdict would depend on the zlib backend.
         let status = self.decompress.decompress(datagram, &mut self.text, FlushDecompress::Finish);
 
         let written = usize::try_from(self.decompress.total_out()).unwrap_or(usize::MAX);

@@ -26,6 +26,7 @@ pub(super) fn extract(text: &[u8]) -> Option<(Heartbeats, Vec<u8>)> {
     found.sort_unstable_by_key(|heartbeat| heartbeat.address);
     let is_unique = found.windows(2).all(|pair| pair[0].address != pair[1].address);
     let heartbeats: Heartbeats = found.iter().map(Packed::unpack).collect();
+
     let is_valid = heartbeats.iter().all(|(address, age)| is_usable(*address) && *age > 0);
     let is_closed = cursor.0.starts_with(b"}");
     (is_unique && is_valid && is_closed).then(|| (heartbeats, [before, cursor.0].concat()))
@@ -67,6 +68,7 @@ mod tests {
     use super::*;
     use crate::wire::{DecodeOptions, decode, decode_without_shortcuts};
 
+    /// A message with these heartbeats. `rest` has the fields between `data` and `senderId`.
     fn text(cluster: &str, heartbeats: &str, rest: &str) -> Vec<u8> {
         let start = format!(r#"{{"address":"10.0.0.1:9"{cluster},"data":{{"heartbeats":"#);
         let end = r#""senderId":"a","timestamp":2,"updated":1}"#;

@@ -55,7 +55,7 @@ pub(super) fn write_double(out: &mut String, value: f64) {
     out.push_str(ryu_js::Buffer::new().format_finite(value));
 }
 
-/// Integers up to here are doubles without loss, and print alike either way.
+/// A double holds every integer up to this one exactly, and prints it with the same digits.
 const EXACT: u64 = 1 << 53;
 /// Every integer with at most this many digits is below [`EXACT`].
 const SAFE_DIGITS: usize = 15;
@@ -97,20 +97,23 @@ fn number_length(json: &str) -> usize {
 /// Whether an integer keeps its value when it is stored as a double and printed again.
 fn is_kept(integer: &str) -> bool {
     let value: f64 = integer.parse().unwrap_or(f64::INFINITY);
+
+    // ECMAScript prints smaller numbers without an exponent.
     if value.abs() < 1e21 {
         return ryu_js::Buffer::new().format(value) == integer;
     }
-    // Readers get an exponent, and compare numbers.
+    // A larger number is sent with an exponent, so only its value has to be the same.
     format!("{value:.0}") == integer
 }
 
-/// Appends any JSON value in canonical form, or only the beginning of one that is too large for an
-/// entry: the rest is never used.
+/// Appends a JSON value in canonical form. The output is cut short once it is too large for an
+/// entry, because such a value is never used.
 #[expect(clippy::cast_precision_loss, reason = "numbers are doubles by chapter 3")]
 pub fn write_json(out: &mut String, value: &Json<'_>) {
     if out.len() > MAX_ENTRY {
         return;
     }
+
     match value {
         Json::Null => out.push_str("null"),
         Json::Bool(true) => out.push_str("true"),

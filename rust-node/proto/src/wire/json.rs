@@ -1,7 +1,7 @@
-//! JSON text, read strictly (chapter 3).
+//! Parses JSON text by the strict rules of chapter 3.
 //!
-//! `serde_json` reads grammar, numbers and escapes. Its visitor here adds what it does not check:
-//! equal names and depth.
+//! `serde_json` handles the grammar, numbers and escapes. This module adds the checks that it
+//! lacks: duplicate names, the depth of nesting, and the length of numbers.
 
 use alloc::borrow::Cow;
 use core::cmp::Ordering;
@@ -13,7 +13,7 @@ use super::constants::{MAX_DEPTH, MAX_INTEGER, MAX_NUMBER};
 use super::reason::Reason;
 use crate::prelude::*;
 
-/// A JSON value that borrows from its text wherever no escape is in the way.
+/// A JSON value. Strings without escapes are borrowed from the text.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Json<'a> {
     /// `null`
@@ -38,7 +38,7 @@ pub enum Json<'a> {
 pub type Members<'a> = Vec<(Cow<'a, str>, Json<'a>)>;
 
 impl<'a> Json<'a> {
-    /// The members, where this is an object.
+    /// Returns the members if this is an object.
     pub fn as_object(&self) -> Option<&Members<'a>> {
         match self {
             Json::Object(members) => Some(members),
@@ -46,7 +46,7 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// The text, where this is a string.
+    /// Returns the text if this is a string.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Json::String(text) => Some(text),
@@ -54,7 +54,7 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// The number, where this is an integer from 0 to 2^53 − 1 (MGP1-JSN-013).
+    /// Returns the number if this is an integer from 0 to 2^53 − 1 (MGP1-JSN-013).
     pub fn as_integer(&self) -> Option<u64> {
         match self {
             Json::Natural(n) if *n <= MAX_INTEGER => Some(*n),
@@ -63,7 +63,7 @@ impl<'a> Json<'a> {
     }
 }
 
-/// Order of two strings by UTF-16 code units.
+/// Compares two strings by their UTF-16 code units.
 ///
 /// UTF-8 bytes give the same order except that supplementary characters (lead byte from F0) sort
 /// before U+E000 to U+FFFF (lead bytes EE and EF).
@@ -75,7 +75,7 @@ pub fn utf16_order(a: &str, b: &str) -> Ordering {
     }
 }
 
-/// The member of that name.
+/// Returns the member with this name.
 pub fn member<'m, 'a>(members: &'m Members<'a>, name: &str) -> Option<&'m Json<'a>> {
     /// Up to this many members, a scan is used instead of a binary search.
     const FEW_MEMBERS: usize = 8;
@@ -88,7 +88,7 @@ pub fn member<'m, 'a>(members: &'m Members<'a>, name: &str) -> Option<&'m Json<'
     Some(&members[found].1)
 }
 
-/// The member of that name; `null` counts as absence (MGP1-JSN-012).
+/// Like [`member`], but treats `null` as absent (MGP1-JSN-012).
 pub fn optional<'m, 'a>(members: &'m Members<'a>, name: &str) -> Option<&'m Json<'a>> {
     member(members, name).filter(|value| **value != Json::Null)
 }
@@ -124,9 +124,10 @@ pub fn parse_value(text: &str, max_depth: u32) -> Result<Json<'_>, Reason> {
     }
 }
 
-/// The names and values of an object in turn, as strings, or of the items of an array; `None` for
-/// text that is not JSON or does not begin with `open`. Parts may break the other rules of
-/// chapter 3, so that [`parse_value`] finds the valid ones.
+/// Splits an array into the texts of its items, or an object into its alternating names and values.
+/// Returns `None` if the text is not JSON, or does not begin with `open`.
+///
+/// The parts may violate the other rules of chapter 3. Check each with [`parse_value`].
 pub fn parts(text: &str, open: char) -> Option<Vec<&str>> {
     let mut rest = text.trim_ascii_start().strip_prefix(open)?;
     serde_json::from_str::<IgnoredAny>(text).ok()?;
@@ -158,6 +159,7 @@ fn reason(error: &str) -> Reason {
     found.map_or(Reason::JsonSyntax, |(_, reason)| reason)
 }
 
+/// Whether a byte can be part of a JSON number.
 pub(super) fn in_number(byte: u8) -> bool {
     byte.is_ascii_digit() || matches!(byte, b'+' | b'-' | b'.' | b'e' | b'E')
 }
@@ -195,12 +197,14 @@ fn has_long_number(text: &[u8]) -> bool {
     false
 }
 
+/// Reads a value that may open `depth_left` more levels of arrays and objects.
 #[derive(Clone, Copy)]
 struct ValueSeed {
     depth_left: u32,
 }
 
 impl ValueSeed {
+    /// The seed for the items of an array or object.
     fn inside<E: de::Error>(self) -> Result<Self, E> {
         match self.depth_left.checked_sub(1) {
             Some(depth_left) => Ok(Self { depth_left }),
@@ -269,6 +273,7 @@ impl<'de> Visitor<'de> for ValueSeed {
             if let Some((last, _)) = members.last() {
                 ascending &= utf16_order(last, &name).is_lt();
             } else {
+                // Allocate once for a typical object, and not at all for an empty one.
                 members.reserve(8);
             }
             members.push((name, source.next_value_seed(inside)?));
@@ -285,6 +290,7 @@ impl<'de> Visitor<'de> for ValueSeed {
     }
 }
 
+/// Reads the name of an object's member, and borrows it if possible.
 struct NameSeed;
 
 impl<'de> DeserializeSeed<'de> for NameSeed {

@@ -93,10 +93,10 @@ fn read(
 fn entry(key: &str, item: &Json<'_>, dialect: Dialect) -> Result<Entry, Reason> {
     Entry::checked(key, || {
         let members = item.as_object()?;
+        let value = CanonicalJson::from_json(member(members, "value").unwrap_or(&Json::Null));
         Some(Entry {
             key: key.to_owned(),
-            value: member(members, "value")
-                .map_or_else(CanonicalJson::null, CanonicalJson::from_json),
+            value,
             timestamp: time(member(members, "timestamp")?, dialect)?,
             source_node: SOURCE.to_owned(),
             deleted: false,
@@ -105,7 +105,8 @@ fn entry(key: &str, item: &Json<'_>, dialect: Dialect) -> Result<Entry, Reason> 
     })
 }
 
-/// Milliseconds from 0 to 2^53 − 1. Seconds are multiplied as doubles and rounded half to even.
+/// Reads a timestamp as milliseconds from 0 to 2^53 − 1. The Python dialect sends seconds, which
+/// are multiplied as doubles and rounded half to even.
 #[expect(
     clippy::cast_precision_loss,
     clippy::cast_possible_truncation,

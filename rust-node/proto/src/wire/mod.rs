@@ -106,9 +106,9 @@ pub(crate) fn decode_extended(
     frame::with_text(datagram, |text| read_with_shortcuts(text, accept, held))
 }
 
-// Each shortcut cuts its field out of the text, lets the next reader handle the rest, and puts the
-// field back. A message of version 0, or of a type without that field, ignores it.
-
+/// Reads a message with the shortcuts for heartbeats and entries. Each shortcut cuts its field out
+/// of the text, lets the next reader handle the rest, and puts the field back if the message is of
+/// version 1 and its type has that field.
 fn read_with_shortcuts(
     text: &[u8],
     accept: DecodeOptions<'_>,
@@ -143,11 +143,13 @@ fn read_with_entry_shortcut(
             }
             Ok((decoded, extensions))
         }
-        // Version 0 has its own rules for entries, and only the whole text decides an error.
+        // Read the whole text again, because version 0 has its own rules for entries, and because
+        // the reason for a rejection must not depend on the shortcut.
         _ => read_general(text, accept),
     }
 }
 
+/// Reads a message by building its whole JSON tree.
 fn read_general(text: &[u8], accept: DecodeOptions<'_>) -> Result<(Decoded, Extensions), Reason> {
     let top = json::parse(text)?;
     Ok((read::message(&top, accept)?, read::extensions(&top)))

@@ -1,4 +1,7 @@
-//! From JSON to the meaning of a message (chapters 4, 5 and 8), in the order of chapter 10.
+//! Reads a message from its JSON tree (chapters 4, 5 and 8).
+//!
+//! The order of the checks matters, because chapter 10 prescribes which reason is reported if a
+//! message has several flaws.
 
 use alloc::sync::Arc;
 
@@ -26,6 +29,7 @@ pub struct DecodeOptions<'a> {
     pub legacy: bool,
 }
 
+/// Reads a message from the members of its top-level object.
 pub(super) fn message(top: &Members<'_>, accept: DecodeOptions<'_>) -> Result<Decoded, Reason> {
     match member(top, "protocolVersion") {
         Some(Json::Natural(1)) => {}
@@ -46,7 +50,7 @@ pub(super) fn message(top: &Members<'_>, accept: DecodeOptions<'_>) -> Result<De
     let address = text("address").and_then(read_address).ok_or(Reason::EnvelopeAddress)?;
     let updated = time("updated").ok_or(Reason::EnvelopeUpdated)?;
     let timestamp = time("timestamp").ok_or(Reason::EnvelopeTimestamp)?;
-    let members = member(top, "data").and_then(Json::as_object).ok_or(Reason::EnvelopeData)?;
+    let body = member(top, "data").and_then(Json::as_object).ok_or(Reason::EnvelopeData)?;
 
     let mut skipped = Vec::new();
     let message = Message {
@@ -57,12 +61,12 @@ pub(super) fn message(top: &Members<'_>, accept: DecodeOptions<'_>) -> Result<De
         address,
         updated,
         timestamp,
-        data: data(kind, members, &mut skipped)?,
+        data: data(kind, body, &mut skipped)?,
     };
     Ok(Decoded { message, skipped })
 }
 
-/// The fields of later profiles. An invalid one counts as absent.
+/// Reads the envelope fields of later profiles. An invalid field counts as absent.
 pub(super) fn extensions(top: &Members<'_>) -> Extensions {
     let run = member(top, "run").and_then(Json::as_str);
     let run = run.filter(|run| run.len() >= MIN_RUN && is_ping_id(run)).map(str::to_owned);
@@ -167,11 +171,11 @@ fn more(body: &Members<'_>) -> Result<String, Reason> {
 
 /// Returns an optional field that must be an object, or `reason` if it is something else.
 fn object<'m, 'a>(
-    data: &'m Members<'a>,
+    body: &'m Members<'a>,
     name: &str,
     reason: Reason,
 ) -> Result<Option<&'m Json<'a>>, Reason> {
-    match optional(data, name) {
+    match optional(body, name) {
         Some(value) if value.as_object().is_none() => Err(reason),
         value => Ok(value),
     }
@@ -192,13 +196,15 @@ fn heartbeats(beats: &Json<'_>, skipped: &mut Vec<Skipped>) -> Heartbeats {
     valid
 }
 
-fn digests(data: &Members<'_>) -> Option<Digests> {
+/// Reads an object whose names are single hex digits, and whose values have 16 hex digits.
+fn digests(body: &Members<'_>) -> Option<Digests> {
     let mut digests = Digests::default();
-    for (digit, digest) in member(data, "digests")?.as_object()? {
+    for (digit, digest) in member(body, "digests")?.as_object()? {
         let digest = digest.as_str()?;
         if digit.len() != 1 || digest.len() != 16 || !is_hex(digit) || !is_hex(digest) {
             return None;
         }
+
         let digit = usize::from_str_radix(digit, 16).ok()?;
         digests[digit] = Some(u64::from_str_radix(digest, 16).ok()?);
     }

@@ -1,4 +1,5 @@
-//! From the meaning of a message to canonical text.
+//! Writes a message as JSON text, with the members of each object in canonical order. Only
+//! heartbeats on the wire have another order.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -12,7 +13,7 @@ use super::message::{Data, Decoded, Dialect, Digests, Extensions, Heartbeats, Le
 use super::reason::Reason;
 use crate::prelude::*;
 
-/// Writes the members of an object; the caller names them in canonical order.
+/// Writes the members of an object. The caller must add them in canonical order.
 struct Object<'o> {
     out: &'o mut String,
     empty: bool,
@@ -24,6 +25,7 @@ impl<'o> Object<'o> {
         Self { out, empty: true }
     }
 
+    /// Writes a member's name, and returns the output to which its value must be appended.
     fn name(&mut self, name: &str) -> &mut String {
         self.out.push_str(if self.empty { "\"" } else { ",\"" });
         self.empty = false;
@@ -32,7 +34,7 @@ impl<'o> Object<'o> {
         self.out
     }
 
-    /// A text that needs no escapes.
+    /// Writes a string that needs no escapes.
     fn text(&mut self, name: &str, plain: &str) {
         let out = self.name(name);
         out.push('"');
@@ -53,9 +55,9 @@ impl<'o> Object<'o> {
 pub(super) fn message_text(message: &Message, extensions: &Extensions, form: Form) -> String {
     let mut out = String::with_capacity(2048);
     let mut top = Object::open(&mut out);
-    let version_1 = message.dialect.is_none();
+    let is_version_1 = message.dialect.is_none();
 
-    if version_1 {
+    if is_version_1 {
         top.text("address", &message.address.to_string());
         if form == Form::Meaning || !message.cluster.is_empty() {
             top.text("cluster", &message.cluster);
@@ -75,14 +77,14 @@ pub(super) fn message_text(message: &Message, extensions: &Extensions, form: For
         write_leases(top.name("leases"), &extensions.leases);
     }
 
-    top.integer("protocolVersion", u64::from(version_1));
+    top.integer("protocolVersion", if is_version_1 { 1 } else { 0 });
     if let Some(run) = &extensions.run {
         top.text("run", run);
     }
     top.text("senderId", &message.sender_id);
     top.integer("timestamp", message.timestamp);
     top.text("type", message.kind.name());
-    if version_1 {
+    if is_version_1 {
         top.integer("updated", message.updated);
     }
 
@@ -112,11 +114,14 @@ fn write_data(out: &mut String, data: &Data, form: Form) {
     if let Some(metadata) = &data.metadata {
         members.name("metadata").push_str(metadata.as_str());
     }
-    for (name, text) in [("more", &data.more), ("pingId", &data.ping_id), ("prefix", &data.prefix)]
-    {
-        if let Some(text) = text {
-            members.text(name, text);
-        }
+    if let Some(more) = &data.more {
+        members.text("more", more);
+    }
+    if let Some(ping_id) = &data.ping_id {
+        members.text("pingId", ping_id);
+    }
+    if let Some(prefix) = &data.prefix {
+        members.text("prefix", prefix);
     }
     members.close();
 }
