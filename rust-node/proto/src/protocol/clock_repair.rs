@@ -26,7 +26,7 @@ impl ClockRepair {
     pub(super) fn check(&mut self, store: &mut Store, wall: Wall) -> bool {
         let was_idle = *self == Self::Idle;
         if was_idle && store.may_hold_future_entries(wall) {
-            // The entry may be long gone, and then this node has found nothing.
+            // The future-dated entry may have been replaced since, which needs no repair.
             store.find_latest();
         }
 

@@ -30,11 +30,13 @@ impl Holders {
     }
 }
 
-/// The number of addresses that had got a SYNC request at some moment.
+/// A period between two first SYNC requests. The epoch advances whenever this node sends its first
+/// request to another address. Each entry records the epoch in which it arrived, which shows
+/// whether the store already held it at the first request to an address.
 pub(super) type Epoch = u16;
 
-/// The epoch that the first SYNC request to each address ended. An address outlasts its member,
-/// as a delayed request can.
+/// For each address, the epoch that ended with the first SYNC request to it. An address is kept
+/// after its member is gone, because a delayed request can still arrive there.
 #[derive(Debug, Default)]
 pub(super) struct FirstRequests {
     epochs: BTreeMap<SocketAddr, Epoch>,

@@ -72,7 +72,8 @@ impl Join {
     }
 }
 
-/// The partner of a completed exchange.
+/// A *donor* is the partner of a completed exchange. An older donor is better, because it is less
+/// likely to lack entries itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Donor {
     pub(super) address: SocketAddr,
@@ -176,7 +177,8 @@ impl Bootstrap {
         matches!(self, Self::Discovering { needs_exchange: true, .. })
     }
 
-    /// A discovering node's oldest donor, if even that donor may have been in its first exchange.
+    /// A discovering node's oldest donor, if even that donor started so recently that it may not
+    /// have finished its own initial sync.
     pub(super) fn young_donor(self, parameters: &Parameters) -> Option<Donor> {
         let Self::Discovering { oldest_donor, .. } = self else {
             return None;

@@ -437,7 +437,7 @@ impl Members {
         let mut is_due = |report| {
             self.reports.entry((address, report)).or_default().admit(REPORT_INTERVAL, now.mono)
         };
-        // MGP1-LIV-021
+        // Another node uses this node's id (MGP1-LIV-021).
         if message.sender_id == self.id && is_due(Report::IdConflict) {
             events.push(Event::IdConflict { address });
         }
@@ -571,12 +571,8 @@ impl Members {
 
             member.state = member.due_state(parameters, now);
             if member.state != before {
-                events.push(Event::member(
-                    &member.identity.id,
-                    address,
-                    Some(before),
-                    Some(member.state),
-                ));
+                let id = &member.identity.id;
+                events.push(Event::member(id, address, Some(before), Some(member.state)));
             }
             if member.state == State::Dead {
                 member.died = now;
@@ -587,14 +583,15 @@ impl Members {
         }
 
         if !died.is_empty() {
+            // `died` is sorted, because it was filled in the order of `members`.
             self.live.retain(|address| died.binary_search(address).is_err());
         }
         for address in to_remove {
             self.remove(address, now, events);
         }
 
-        self.remembered
-            .retain(|_, since| now.since(*since) < self.parameters.remembered_retention());
+        let retention = self.parameters.remembered_retention();
+        self.remembered.retain(|_, since| now.since(*since) < retention);
         self.reports.retain(|_, throttle| !throttle.is_due(REPORT_INTERVAL, now));
         to_probe
     }
@@ -627,7 +624,8 @@ impl Members {
         let is_target =
             |member: &Member| member.is_live() && almost_silent.contains(&now.since(member.heard));
         let targets = self.members.iter().filter(|(_, member)| is_target(member));
-        targets.map(|(address, _)| *address).collect::<Vec<_>>().choose(random).copied()
+        let targets: Vec<_> = targets.map(|(address, _)| *address).collect();
+        targets.choose(random).copied()
     }
 
     /// The next member to gossip with. All live members take turns, in random order
@@ -651,9 +649,9 @@ impl Members {
     pub(super) fn broadcast_targets(&mut self, random: &mut StdRng) -> Vec<SocketAddr> {
         self.sort_live();
         let own = (self.id.as_str(), self.address);
-        let successor = self
-            .live
-            .partition_point(|address| compare_places(place(&self.members, *address), own).is_lt());
+        let is_before =
+            |address: &SocketAddr| compare_places(place(&self.members, *address), own).is_lt();
+        let successor = self.live.partition_point(is_before);
 
         // The live members form a ring. Each target is some steps ahead of this node's successor.
         let fanout = count(self.parameters.fanout);
@@ -709,6 +707,7 @@ impl Members {
 
         let mut fresher = Vec::with_capacity(self.live.len());
         for (&address, member) in &self.members {
+            // Skip their heartbeats for addresses before this one.
             while theirs.next_if(|(named, _)| *named < address).is_some() {}
 
             let age = now.since(member.heard).0 / HEARTBEAT_UNIT.0 + 1;

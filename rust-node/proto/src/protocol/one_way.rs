@@ -13,7 +13,7 @@ use crate::wire::Type;
 
 /// Fewer PINGs in a row than this can be ordinary packet loss.
 const MIN_PINGS: u32 = 6;
-/// One unanswered probe can be lost, and the latest can be under way.
+/// Fewer unanswered probes prove nothing, because one can be lost, and the latest can be in flight.
 const MIN_PROBES: u32 = 3;
 
 /// A run of PINGs from a member, or of probes to a member.
@@ -45,7 +45,8 @@ pub(super) struct OneWayLinks {
     mute: Option<Mute>,
 }
 
-/// At least two members, and most of them, miss our answers, so the fault is on our side.
+/// This node is *mute* if at least two members, and most of them, miss its answers. The fault is
+/// then on this node's side.
 #[derive(Debug, Clone, Copy)]
 struct Mute {
     /// The number of live members that got our answers when this began. The condition lasts until

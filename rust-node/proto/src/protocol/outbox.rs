@@ -108,7 +108,7 @@ impl Outbox {
             return Vec::new();
         };
 
-        // The estimate was the limit, so the next message tries a few more heartbeats.
+        // If the message is as large as estimated, the next one tries about 3% more heartbeats.
         if heartbeat_count(&message.data) == self.room {
             self.room += 1 + self.room / 32;
         }
@@ -174,6 +174,7 @@ fn encode(
     let Some(keyring) = &config.keyring else {
         return wire::encode_extended(message, extensions, sizes);
     };
+
     let frame = sealed::encode_extended(message, extensions, sizes)?;
     Ok(if config.plain == Plain::Send { frame } else { keyring.seal(&frame, message.timestamp) })
 }
@@ -274,6 +275,7 @@ mod tests {
 
     #[test]
     fn the_oldest_heartbeats_are_left_out_of_a_full_message() {
+        // Scattered ports keep the heartbeats from compressing well.
         let heartbeat = |age: u16| (SocketAddr::new(address(1).ip(), age * 61), u64::from(age));
         let heartbeats = Some((1..=1_000).rev().map(heartbeat).collect());
         let sent = send(&config(), Type::Gossip, Data { heartbeats, ..Data::default() });
@@ -286,6 +288,7 @@ mod tests {
 
     #[test]
     fn many_recent_entries_do_not_crowd_out_the_only_heartbeat() {
+        // Keys that look random keep the entries from compressing well.
         let entries =
             (1..100_u64).map(|n| entry(&format!("{:x}", (2 * n + 1).wrapping_pow(41)), n, "own"));
         let heartbeats = Some(vec![(address(1), 1)]);

@@ -171,7 +171,7 @@ impl Parameters {
     }
 }
 
-/// A count as an index.
+/// Converts a limit to a `usize`, saturating on platforms where it does not fit.
 pub(super) fn count(value: u64) -> usize {
     usize::try_from(value).unwrap_or(usize::MAX)
 }

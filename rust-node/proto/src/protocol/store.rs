@@ -26,6 +26,7 @@ const DIGITS: usize = 16;
 /// There is one block for each prefix of two digits.
 const BLOCKS: usize = DIGITS * DIGITS;
 
+/// A stored entry, and what the store has computed or learned about it.
 #[derive(Debug)]
 struct Held {
     entry: Arc<Entry>,
@@ -37,11 +38,30 @@ struct Held {
     holders: Holders,
 }
 
-/// Number and digest of the entries whose paths have the same first byte.
+/// The number and the digest of the entries whose paths have the same first byte.
 #[derive(Debug, Clone, Copy, Default)]
 struct Block {
     entries: usize,
     digest: u64,
+}
+
+/// The kinds of entries that expire after `tombstoneRetention`.
+#[derive(Debug, Clone, Copy)]
+enum Expiring {
+    Tombstone,
+    Registration,
+}
+
+impl Expiring {
+    fn of(entry: &Entry) -> Option<Self> {
+        if entry.deleted {
+            Some(Self::Tombstone)
+        } else if entry.registered {
+            Some(Self::Registration)
+        } else {
+            None
+        }
+    }
 }
 
 /// What became of a received entry.
@@ -73,7 +93,8 @@ pub(super) struct Store {
     /// Tombstones and registrations by timestamp: the oldest go first.
     tombstones: BTreeSet<(Wall, Path)>,
     registrations: BTreeSet<(Wall, Path)>,
-    /// Each tombstone or registration that has come (`true`) or gone, once a reader has asked.
+    /// Each tombstone or registration that was added (`true`) or removed (`false`). `None` until
+    /// the first call of [`take_journal`](Self::take_journal).
     journal: Option<Vec<(Arc<Entry>, bool)>>,
     max_entries: usize,
     max_tombstones: usize,
@@ -106,6 +127,7 @@ impl Store {
         self.held.values().map(|held| &held.entry)
     }
 
+    /// Takes the changes of tombstones and registrations. The first call returns all that are held.
     pub(super) fn take_journal(&mut self) -> Vec<(Arc<Entry>, bool)> {
         self.journal.replace(Vec::new()).unwrap_or_else(|| {
             let held = self.iter().filter(|entry| entry.deleted || entry.registered);
@@ -113,6 +135,7 @@ impl Store {
         })
     }
 
+    /// Whether this very entry is stored, and not only an equal one.
     pub(super) fn holds(&self, entry: &Arc<Entry>) -> bool {
         self.get(&entry.key).is_some_and(|held| Arc::ptr_eq(held, entry))
     }
@@ -151,7 +174,7 @@ impl Store {
         held.is_some_and(|held| !Arc::ptr_eq(held, entry) && !is_dropped_tombstone(held))
     }
 
-    /// Number of entries without tombstones.
+    /// The number of entries, not counting tombstones.
     pub(super) fn entries(&self) -> usize {
         self.held.len() - self.tombstones.len()
     }
@@ -238,14 +261,14 @@ impl Store {
     ) -> Result<Arc<Entry>, Reason> {
         let path = self.path(&entry.key);
         let held = self.held.get(&path).map(|held| &held.entry);
-        let present = held.is_some_and(|held| !held.deleted);
+        let is_present = held.is_some_and(|held| !held.deleted);
         if let Some(held) = held.filter(|held| !self.is_future(Wall(held.timestamp), wall)) {
             entry.timestamp = entry.timestamp.max(held.timestamp + 1);
         }
 
         entry.check()?;
         // Tombstones do not count toward `maxEntries`, so a full store can still rewrite one.
-        if !present && !entry.deleted && self.free_entries() == 0 {
+        if !is_present && !entry.deleted && self.free_entries() == 0 {
             return Err(Reason::EntryCapacity);
         }
 
@@ -298,6 +321,7 @@ impl Store {
         }
     }
 
+    /// The paths of the entries that a witness is known to hold.
     pub(super) fn shown_by(&self, witness: WitnessId) -> impl Iterator<Item = Path> {
         let shown = self.held.iter().filter(move |(_, held)| held.holders.contains(witness));
         shown.map(|(path, _)| *path)
@@ -310,8 +334,8 @@ impl Store {
 
     /// Drops old tombstones and registrations (MGP1-STO-010).
     pub(super) fn expire(&mut self, wall: Wall, events: &mut Vec<Event>) {
-        for deleted in [true, false] {
-            while let Some((timestamp, path)) = self.by_age(deleted).first().copied()
+        for kind in [Expiring::Tombstone, Expiring::Registration] {
+            while let Some((timestamp, path)) = self.by_age(kind).first().copied()
                 && self.is_expired(timestamp, wall)
             {
                 self.remove(path, events);
@@ -335,12 +359,12 @@ impl Store {
         self.is_future(self.latest, wall)
     }
 
-    /// Forgets the timestamps of entries that were replaced.
+    /// Recomputes the latest timestamp, which may belong to an entry that was replaced since.
     pub(super) fn find_latest(&mut self) {
         self.latest = self.iter().map(|entry| Wall(entry.timestamp)).max().unwrap_or(Wall::MIN);
     }
 
-    /// Whether a node whose clock shows `wall` takes an entry for neither future-dated nor expired.
+    /// Whether an entry is neither future-dated nor expired for a node whose clock shows `wall`.
     pub(super) fn is_acceptable(&self, entry: &Entry, wall: Wall) -> bool {
         !self.is_future(Wall(entry.timestamp), wall) && !self.has_expired(entry, wall)
     }
@@ -353,8 +377,11 @@ impl Store {
         timestamp < wall - self.retention
     }
 
-    fn by_age(&mut self, deleted: bool) -> &mut BTreeSet<(Wall, Path)> {
-        if deleted { &mut self.tombstones } else { &mut self.registrations }
+    fn by_age(&mut self, kind: Expiring) -> &mut BTreeSet<(Wall, Path)> {
+        match kind {
+            Expiring::Tombstone => &mut self.tombstones,
+            Expiring::Registration => &mut self.registrations,
+        }
     }
 
     fn insert(&mut self, path: Path, entry: Arc<Entry>, events: &mut Vec<Event>) {
@@ -374,8 +401,8 @@ impl Store {
         if !entry.registered {
             self.revision += 1;
         }
-        if entry.deleted || entry.registered {
-            self.by_age(entry.deleted).insert((Wall(entry.timestamp), path));
+        if let Some(kind) = Expiring::of(&entry) {
+            self.by_age(kind).insert((Wall(entry.timestamp), path));
             if let Some(journal) = &mut self.journal {
                 journal.push((Arc::clone(&entry), true));
             }
@@ -405,8 +432,8 @@ impl Store {
     /// Takes an entry that is no longer held out of the digests and the lists by age.
     fn uncount(&mut self, path: Path, Held { entry, digest, .. }: Held) -> Arc<Entry> {
         self.unconfirmed.remove(&path);
-        if entry.deleted || entry.registered {
-            self.by_age(entry.deleted).remove(&(Wall(entry.timestamp), path));
+        if let Some(kind) = Expiring::of(&entry) {
+            self.by_age(kind).remove(&(Wall(entry.timestamp), path));
             if let Some(journal) = &mut self.journal {
                 journal.push((Arc::clone(&entry), false));
             }
@@ -486,6 +513,7 @@ fn digit_at(path: &Path, index: usize) -> usize {
 
 /// The paths below a prefix of up to 64 hex digits.
 pub(super) fn paths_below(prefix: &str) -> RangeInclusive<Path> {
+    // Each bound has the digits of the prefix, followed by the filler.
     let bound = |filler: u8| {
         let mut bound = [filler; 32];
         for (index, digit) in prefix.bytes().enumerate() {

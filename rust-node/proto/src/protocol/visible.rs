@@ -182,11 +182,14 @@ mod tests {
         let mut events = Vec::new();
         visible.replace(None, Some(&registration("web", 100, "peer")), &mut events);
 
-        let shown = [None, Some(Wall(100)), Some(Wall(101))].map(|from| {
+        let mut is_shown_from = |from| {
             visible.set_visible_from("peer", from, &mut events);
             visible.get("web").is_some()
-        });
-        assert_eq!(shown, [false, true, false]);
+        };
+        assert!(!is_shown_from(None));
+        assert!(is_shown_from(Some(Wall(100))));
+        assert!(!is_shown_from(Some(Wall(101))));
+
         assert!(visible.has_hidden_registrations());
         assert_eq!(events.len(), 2, "the registration came and went");
     }

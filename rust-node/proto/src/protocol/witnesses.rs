@@ -68,12 +68,12 @@ pub(super) struct Witnesses {
 impl Witnesses {
     /// Returns the sender of a message, and records the message's `timestamp`.
     fn sender(&mut self, message: &Message) -> &mut Witness {
-        let peer =
-            self.peers.entry((message.address, Wall(message.updated))).or_insert_with(|| {
-                self.issued_ids = self.issued_ids.wrapping_add(1);
-                let id = WitnessId::MIN.saturating_add(self.issued_ids);
-                Witness { id, digests: None, latest: Wall::MIN, shown: Vec::new() }
-            });
+        let run = (message.address, Wall(message.updated));
+        let peer = self.peers.entry(run).or_insert_with(|| {
+            self.issued_ids = self.issued_ids.wrapping_add(1);
+            let id = WitnessId::MIN.saturating_add(self.issued_ids);
+            Witness { id, digests: None, latest: Wall::MIN, shown: Vec::new() }
+        });
         peer.latest = peer.latest.max(Wall(message.timestamp));
         peer
     }
@@ -117,12 +117,13 @@ impl Witnesses {
                 }
             }
             (Some(prefix), None) if is_complete => {
-                self.sender(message).on_response(store, prefix, message)
+                self.sender(message).on_response(store, prefix, message);
             }
             _ => {}
         }
     }
 
+    /// Records the entries that a probe has carried, which its answer confirms.
     pub(super) fn probed(&mut self, ping_id: String, carried: Vec<Arc<Entry>>) {
         self.carried.insert(ping_id, carried);
     }
@@ -212,9 +213,11 @@ pub(super) fn sample(store: &Store) -> Vec<Arc<Entry>> {
         if unconfirmed.doubt == Doubt::Skipped {
             continue;
         }
+
         let start = u32::from_be_bytes([path[0], path[1], path[2], path[3]]);
         let shared_bits = previous.map_or(0, |previous| (previous ^ start).leading_zeros());
-        ranked.push((shared_bits / 4, path));
+        let shared_digits = shared_bits / 4;
+        ranked.push((shared_digits, path));
         previous = Some(start);
     }
 
@@ -275,6 +278,7 @@ mod tests {
         }
     }
 
+    /// A message that the peer has written at this time.
     fn peer(time: u64, data: Data) -> Message {
         Message { data, timestamp: time, ..answer(1, "peer", 0) }
     }
@@ -315,7 +319,8 @@ mod tests {
     #[test]
     fn a_response_confirms_nothing_below_a_digit_that_differs() {
         let more = Data { more: Some("c".to_owned()), ..empty() };
-        assert_eq!([more, with_entry("w7", 1)].map(after), [["b", "a"]; 2]);
+        assert_eq!(after(more), ["b", "a"]);
+        assert_eq!(after(with_entry("w7", 1)), ["b", "a"]);
     }
 
     #[test]
