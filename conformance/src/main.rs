@@ -11,5 +11,6 @@ fn main() -> ExitCode {
     if arguments.next().is_some_and(|first| first == REFERENCE_NODE_COMMAND) {
         return mumbai_gossip::cli::main(["mumbai-gossip".into()].into_iter().chain(arguments));
     }
+
     conformance::cli::main()
 }

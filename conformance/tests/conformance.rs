@@ -32,7 +32,7 @@ use conformance::spec::groups;
 use conformance::udp::{Nodes, slowdown};
 use conformance::verdict::Verdict;
 use conformance_allocator as _;
-use libtest_mimic::{Arguments, Completion, Failed, FormatSetting, Trial};
+use libtest_mimic::{Arguments, Completion, Conclusion, Failed, FormatSetting, Trial};
 use serde_json::json;
 
 /// Test cases over UDP mostly wait, so one thread for each CPU would be far too few.
@@ -48,10 +48,7 @@ static SLOWDOWN: LazyLock<u64> = LazyLock::new(slowdown);
 static NOTABLE: Mutex<Vec<Outcome>> = Mutex::new(Vec::new());
 
 fn main() -> ExitCode {
-    // libtest-mimic knows only the older spelling of this flag.
-    let respell = |word| if word == "--no-capture" { "--nocapture".into() } else { word };
-    let mut arguments = Arguments::from_iter(std::env::args_os().map(respell));
-    arguments.test_threads.get_or_insert(THREADS);
+    let arguments = arguments();
     let seed = match std::env::var("CONFORMANCE_SEED").map(|text| text.parse::<u64>()) {
         Ok(Ok(seed)) => seed,
         Ok(Err(_)) => {
@@ -60,54 +57,78 @@ fn main() -> ExitCode {
         }
         Err(_) => 1,
     };
-    // Every reference node has an adapter, through which its timelines run.
-    let cases = cases::quick(seed).into_iter().filter(|case| case.timeline().is_none());
-    let mut cases: Vec<Arc<Case>> = cases.map(Arc::new).collect();
-    // The cases that wait start first, so that the other cases can use the CPUs meanwhile.
-    cases.sort_by_key(|case| case.needs != Needs::Wire);
-    let present = built_in().into_iter().map(|it| Subject::new(it, OnceLock::new()));
-    let subjects = Vec::from_iter(present.chain(absent().into_iter().map(Subject::absent)));
+
+    let cases = cases_in_starting_order(seed);
+    let subjects = subjects();
     let mut selection = Selection::new(&arguments, &subjects);
-    for subject in &subjects {
-        let name = &subject.implementation.name;
-        selection.add(Trial::test(format!("{name}::set-up"), || Ok(())), &[name], Needs::Core);
-        selection.add(preflight_trial(subject), &[name], Needs::Core);
+    selection.add_preflights();
+    selection.add_cases(&cases, seed);
+    for trial in interop_trials(seed) {
+        selection.add(trial, &["rust", "java"], Needs::Wire);
     }
-    let nodes = Vec::from_iter(subjects.iter().map(|_| SharedNodes::default()));
-    // The implementations take turns, because none of them alone keeps all CPUs busy.
-    for case in &cases {
-        for (subject, nodes) in subjects.iter().zip(&nodes) {
-            if subject.implementation.offers(case.needs) {
-                let trial = case_trial(subject, nodes, case, seed);
-                selection.add(trial, &[&subject.implementation.name], case.needs);
-            }
-        }
-    }
-    drop(nodes);
-    interop_trials(seed).for_each(|trial| selection.add(trial, &["rust", "java"], Needs::Wire));
+
     // Measure the load now, before the timing-sensitive cases run.
     LazyLock::force(&SLOWDOWN);
     let conclusion = libtest_mimic::run(&arguments, selection.trials);
 
-    let outcomes = std::mem::take(&mut *NOTABLE.lock().unwrap());
-    let results = Results { outcomes, seed, ..Results::default() };
-    let mut summary = if conclusion.num_passed > 0 { retries(&results) } else { String::new() };
-    if let Some(cause) = console::cause(&results) {
-        summary += &format!("\n{cause}\n{PROPERTIES_ADVICE}\n");
-    }
-    let built = subjects.iter().filter(|it| it.built.get() == Some(&Ok(())));
-    for unavailable in built.filter_map(|it| it.implementation.unavailable_profile()) {
-        summary += &format!("\n{}\n", unavailable.advice);
-    }
-    // The reason of a sole failure is already at the end.
-    if conclusion.num_failed > 1 {
-        summary.extend(selection.unreachable.values().map(|why| format!("\n{why}\n")));
-    }
+    let summary = summary(&conclusion, &subjects, &selection.unreachable, seed);
     match arguments.format {
         Some(FormatSetting::Json) => eprint!("{summary}"),
         _ => print!("{summary}"),
     }
     conclusion.exit_code()
+}
+
+fn arguments() -> Arguments {
+    // libtest-mimic knows only the older spelling of this flag.
+    let respell = |word| if word == "--no-capture" { "--nocapture".into() } else { word };
+    let mut arguments = Arguments::from_iter(std::env::args_os().map(respell));
+    arguments.test_threads.get_or_insert(THREADS);
+    arguments
+}
+
+fn cases_in_starting_order(seed: u64) -> Vec<Arc<Case>> {
+    // Every reference node has an adapter, through which its timelines run.
+    let cases = cases::quick(seed).into_iter().filter(|case| case.timeline().is_none());
+    let mut cases: Vec<Arc<Case>> = cases.map(Arc::new).collect();
+
+    // The cases that wait start first, so that the other cases can use the CPUs meanwhile.
+    cases.sort_by_key(|case| case.needs != Needs::Wire);
+    cases
+}
+
+/// Returns the reference nodes, including any that this checkout lacks.
+fn subjects() -> Vec<Arc<Subject>> {
+    let present = built_in().into_iter().map(|node| Subject::new(node, Check::new()));
+    let missing = absent().into_iter().map(Subject::absent);
+    present.chain(missing).collect()
+}
+
+/// Returns the text that follows the harness's own report.
+fn summary(
+    conclusion: &Conclusion,
+    subjects: &[Arc<Subject>],
+    unreachable: &BTreeMap<&str, String>,
+    seed: u64,
+) -> String {
+    let outcomes = std::mem::take(&mut *NOTABLE.lock().unwrap());
+    let results = Results { outcomes, seed, ..Results::default() };
+
+    let mut summary = if conclusion.num_passed > 0 { retries(&results) } else { String::new() };
+    if let Some(cause) = console::cause(&results) {
+        summary += &format!("\n{cause}\n{PROPERTIES_ADVICE}\n");
+    }
+
+    let built = subjects.iter().filter(|subject| subject.built.get() == Some(&Ok(())));
+    for unavailable in built.filter_map(|subject| subject.implementation.unavailable_profile()) {
+        summary += &format!("\n{}\n", unavailable.advice);
+    }
+
+    // The reason of a sole failure is already at the end.
+    if conclusion.num_failed > 1 {
+        summary.extend(unreachable.values().map(|why| format!("\n{why}\n")));
+    }
+    summary
 }
 
 /// Lists the test cases that passed only after a retry. A growing number points to a race.
@@ -119,6 +140,7 @@ fn retries(results: &Results) -> String {
     format!("test cases of the reference nodes that needed a retry: {count}\n{}", lines.concat())
 }
 
+/// Keeps an outcome for the summary if it is [`NOTABLE`].
 fn note(outcome: &Outcome) {
     if outcome.is_problem() || outcome.retry.is_some() {
         NOTABLE.lock().unwrap().push(outcome.clone());
@@ -139,15 +161,42 @@ impl<'a> Selection<'a> {
         Self { arguments, subjects, trials: Vec::new(), unreachable: BTreeMap::new() }
     }
 
+    /// Adds the tests that each node builds, and that its adapter works.
+    fn add_preflights(&mut self) {
+        for subject in self.subjects {
+            let name = &subject.implementation.name;
+            // `add` builds the node, and replaces this empty test if that fails.
+            self.add(Trial::test(format!("{name}::set-up"), || Ok(())), &[name], Needs::Core);
+            self.add(preflight_trial(subject), &[name], Needs::Core);
+        }
+    }
+
+    /// Adds a test for each case and each node that offers what the case needs.
+    fn add_cases(&mut self, cases: &[Arc<Case>], seed: u64) {
+        let nodes = Vec::from_iter(self.subjects.iter().map(|_| SharedNodes::default()));
+
+        // The implementations take turns, because none of them alone keeps all CPUs busy.
+        for case in cases {
+            for (subject, nodes) in self.subjects.iter().zip(&nodes) {
+                if subject.implementation.offers(case.needs) {
+                    let trial = case_trial(subject, nodes, case, seed);
+                    self.add(trial, &[&subject.implementation.name], case.needs);
+                }
+            }
+        }
+    }
+
     /// Adds a test of the named nodes. Only the first test that cannot reach a node fails, because
     /// thousands of equal failures would bury the remedy.
     fn add(&mut self, trial: Trial, nodes: &[&str], needs: Needs) {
         let is_selected = !self.arguments.list && !self.arguments.is_filtered_out(&trial);
-        let is_needed = |name| is_selected && (nodes.contains(&name) || nodes == ["mixed"]);
-        let mut needed = self.subjects.iter().filter(|it| is_needed(&*it.implementation.name));
-        let problem = needed.find_map(|it| Some((&it.implementation.name, it.reach(needs).err()?)));
-        let Some((node, problem)) = problem else { return self.trials.push(trial) };
-        let result = if self.unreachable.contains_key(node.as_str()) {
+        let problem = if is_selected { self.first_unreachable(nodes, needs) } else { None };
+        let Some((node, problem)) = problem else {
+            self.trials.push(trial);
+            return;
+        };
+
+        let result = if self.unreachable.contains_key(node) {
             Ok(Completion::ignored_with(format!("cannot test {node}; a failed test says why")))
         } else {
             let why = format!("cannot test {node}: {problem}");
@@ -155,6 +204,19 @@ impl<'a> Selection<'a> {
             Err(why.into())
         };
         self.trials.push(Trial::ignorable_test(trial.name(), || result).with_kind(trial.kind()));
+    }
+
+    /// Returns the name of the first node that a test cannot reach, and the reason. A test of the
+    /// `mixed` implementation needs all nodes.
+    fn first_unreachable(&self, nodes: &[&str], needs: Needs) -> Option<(&'a str, &'a String)> {
+        for subject in self.subjects {
+            let name = subject.implementation.name.as_str();
+            let is_needed = nodes.contains(&name) || nodes == ["mixed"];
+            if is_needed && let Err(problem) = subject.reach(needs) {
+                return Some((name, problem));
+            }
+        }
+        None
     }
 }
 
@@ -190,13 +252,14 @@ impl Subject {
 
     /// Stands in for a node that the checkout lacks, so that filters still select its tests.
     fn absent(Absent { name, why }: Absent) -> Arc<Self> {
-        let rust = built_in().into_iter().find(|it| it.reference == Some(Reference::Rust));
+        let rust = built_in().into_iter().find(|node| node.reference == Some(Reference::Rust));
         Self::new(Implementation { name, ..rust.expect(&why) }, Err(why).into())
     }
 
     /// Builds the node, and checks that a test with these needs can reach it.
     fn reach(&self, needs: Needs) -> Result<(), &String> {
         self.built.get_or_init(|| self.implementation.prepare()).as_ref()?;
+
         let reached = match needs {
             // Another process can take the port of the first attempt.
             Needs::Wire => self.node_starts.get_or_init(|| self.start().or_else(|_| self.start())),
@@ -212,6 +275,7 @@ impl Subject {
         if self.implementation.reference == Some(Reference::Rust) {
             test_paths::find_suite_binary()?;
         }
+
         let nodes = Nodes::with_slowdown(self.implementation.launcher()?.into(), 1);
         nodes.start(NodeSettings::default()).map(drop).map_err(|error| error.to_string())
     }
@@ -225,13 +289,18 @@ impl Subject {
     fn run_through_adapter(&self, case: &Case) -> Result<Outcome, String> {
         let turn = self.next_adapter.fetch_add(1, Ordering::Relaxed) % ADAPTERS_PER_NODE;
         let mut slot = self.adapters[turn].lock().map_err(|error| error.to_string())?;
-        let mut adapter = slot.take().map_or_else(|| self.implementation.adapter(), Ok)?;
+        let mut adapter = match slot.take() {
+            Some(adapter) => adapter,
+            None => self.implementation.adapter()?,
+        };
+
         let outcome = run_case(&self.implementation, case, || match &case.procedure {
             Procedure::Adapter(procedure) => checks::record(|| procedure(adapter.as_mut())).into(),
             Procedure::Wire(_) | Procedure::Timeline(_) => {
                 Outcome::from(Verdict::Error("this case needs a node process".to_owned()))
             }
         });
+
         *slot = Some(adapter);
         Ok(outcome)
     }
@@ -242,6 +311,7 @@ fn preflight_trial(subject: &Arc<Subject>) -> Trial {
     Trial::test(format!("{}::adapter-is-sane", subject.implementation.name), move || {
         let claimed = preflight::check(subject.implementation.adapter()?.as_mut())?.profiles;
         let expected = &subject.implementation.profiles;
+
         if BTreeSet::from_iter(&claimed) != BTreeSet::from_iter(expected) {
             return Err(format!("the adapter claims {claimed:?} instead of {expected:?}").into());
         }
@@ -251,26 +321,36 @@ fn preflight_trial(subject: &Arc<Subject>) -> Trial {
 
 fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, seed: u64) -> Trial {
     let name = format!("{}::{}::{}", subject.implementation.name, groups::of(&case.id), case.id);
-    let (tags, case) = (tags(&subject.implementation, case), Arc::clone(case));
+    let tags = tags(&subject.implementation, case);
+    let case = Arc::clone(case);
     let nodes = (case.needs == Needs::Wire).then(|| Arc::clone(nodes));
     let subject = Arc::clone(subject);
+
     let trial = Trial::ignorable_test(name, move || {
         if let Some(reason) = case.reason_not_to_apply(&subject.implementation.profiles) {
             return Ok(Completion::ignored_with(reason));
-        } else if let Some(reason) = reason_to_skip(&subject.implementation, &case) {
+        }
+        if let Some(reason) = reason_to_skip(&subject.implementation, &case) {
             return skip(&case, &reason);
         }
+
         let outcome = match &nodes {
             Some(nodes) => subject.run_over_udp(&case, nodes)?,
             None => subject.run_through_adapter(&case)?,
         };
         note(&outcome);
+
         if let Verdict::Skipped(reason) = &outcome.verdict {
             return skip(&case, reason);
         }
+
         // The reference nodes must also follow every SHOULD, so a warning fails the test.
-        console::problem(&outcome, seed).map_or(Ok(Completion::Completed), |it| Err(it.into()))
+        match console::problem(&outcome, seed) {
+            Some(problem) => Err(problem.into()),
+            None => Ok(Completion::Completed),
+        }
     });
+
     // libtest-mimic adds the outer brackets.
     trial.with_kind(tags.join("] ["))
 }
@@ -291,29 +371,33 @@ fn tags(implementation: &Implementation, case: &Case) -> Vec<&'static str> {
     tags
 }
 
+/// Ignores a test, or fails it if `CONFORMANCE_MAY_SKIP` is set and has no pattern for its case.
 fn skip(case: &Case, reason: &str) -> Result<Completion, Failed> {
-    match std::env::var("CONFORMANCE_MAY_SKIP") {
-        Ok(patterns)
-            if !patterns.split_whitespace().any(|it| cases::glob::matches(it, &case.id)) =>
-        {
-            Err(format!("skipped, which CONFORMANCE_MAY_SKIP does not allow: {reason}").into())
-        }
-        _ => Ok(Completion::ignored_with(reason)),
+    let matches_case = |pattern| cases::glob::matches(pattern, &case.id);
+    if let Ok(patterns) = &std::env::var("CONFORMANCE_MAY_SKIP")
+        && !patterns.split_whitespace().any(matches_case)
+    {
+        return Err(format!("skipped, which CONFORMANCE_MAY_SKIP does not allow: {reason}").into());
     }
+    Ok(Completion::ignored_with(reason))
 }
 
 /// Returns one test for each interop scenario, in a cluster of the Rust and the Java node.
 fn interop_trials(seed: u64) -> impl Iterator<Item = Trial> {
     static PAIR: OnceLock<Result<(Vec<Participant>, u64), String>> = OnceLock::new();
     let prepare = move || {
-        let pair = built_in().into_iter().filter(|it| ["rust", "java"].contains(&it.name.as_str()));
-        Ok((pair.map(Participant::prepare).collect::<Result<_, String>>()?, initial_slowdown()))
+        let is_in_pair = |node: &Implementation| ["rust", "java"].contains(&node.name.as_str());
+        let nodes = built_in().into_iter().filter(is_in_pair);
+        let pair = nodes.map(Participant::prepare).collect::<Result<_, String>>()?;
+        Ok((pair, initial_slowdown()))
     };
+
     SCENARIOS.iter().map(move |scenario| {
         Trial::test(format!("interop::rust+java::{}", scenario.name), move || {
             let (pair, slowdown) = PAIR.get_or_init(prepare).as_ref()?;
             let outcome = Lineup::new(pair.iter().collect(), seed, *slowdown).run(scenario);
             note(&outcome);
+
             if outcome.verdict != Verdict::Pass {
                 return Err(console::problem(&outcome, seed).unwrap_or(outcome.summary()).into());
             }

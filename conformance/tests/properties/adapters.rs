@@ -8,9 +8,13 @@ use crate::children;
 /// Builds the node if necessary, and starts its adapter. Panics with advice if a toolchain is missing.
 pub fn start(language: Reference) -> Box<dyn Adapter> {
     language.set_up().unwrap_or_else(|problem| panic!("{problem}"));
+
     let node = match language {
         Reference::Python => children::python_with_adapter("adapter.py"),
-        _ => built_in().into_iter().find(|it| it.reference == Some(language)).expect("a checkout"),
+        _ => {
+            let node = built_in().into_iter().find(|node| node.reference == Some(language));
+            node.expect("a checkout")
+        }
     };
     node.adapter().unwrap_or_else(|problem| panic!("{problem}"))
 }

@@ -16,8 +16,9 @@ const CLOSE_FILES_AND_RUN: &str = "import os, runpy, sys; os.closerange(3, 16384
 
 /// Returns the Python node with this script as its adapter. The script inherits no sockets.
 pub fn python_with_adapter(script: &str) -> Implementation {
-    let is_python = |it: &Implementation| it.reference == Some(Reference::Python);
+    let is_python = |node: &Implementation| node.reference == Some(Reference::Python);
     let mut python = built_in().into_iter().find(is_python).expect("a checkout");
+
     let directory = python.adapter_command.as_ref().and_then(CommandLine::directory).unwrap();
     let command = format!("python3 -c {} {}", quote(CLOSE_FILES_AND_RUN), quote(script));
     let command = CommandLine::parse(&command).unwrap().in_directory(directory.to_owned());
@@ -32,6 +33,7 @@ pub fn start_helpers() {
     STARTED.call_once(|| {
         // This can run pip. A test that needs Python reports a failure.
         let _ = Reference::Python.set_up();
+
         // The first process group starts the watchdog.
         let mut tests = Command::new(std::env::current_exe().unwrap());
         drop(Group::spawn(tests.arg("--list").stdout(Stdio::null())).unwrap());

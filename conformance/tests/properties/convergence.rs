@@ -32,6 +32,7 @@ use crate::runner::{self, Input, SHRINK_TIME};
 pub fn of(languages: &[Reference]) {
     let mut nodes = start(languages);
     let features = Features::of(&Support::of(&mut nodes).expect("adapters that work"));
+
     for input in runner::inputs(FOCUSES) {
         let schedule = draw(input, languages, features);
         match FailingSchedule::check(input.number, schedule, &mut nodes) {
@@ -46,9 +47,11 @@ pub fn of(languages: &[Reference]) {
 }
 
 fn start(languages: &[Reference]) -> Mixed {
-    let adapters = languages.iter().map(|it| (it.name().to_owned(), adapters::start(*it)));
-    let nodes = Mixed::new(adapters.collect());
-    for unavailable in languages.iter().filter_map(|it| it.unavailable_profile()) {
+    let named_adapters =
+        languages.iter().map(|language| (language.name().to_owned(), adapters::start(*language)));
+    let nodes = Mixed::new(named_adapters.collect());
+
+    for unavailable in languages.iter().filter_map(|language| language.unavailable_profile()) {
         // The test harness would hide what `eprintln!` prints in a test that passes.
         let _ = writeln!(std::io::stderr(), "{}", unavailable.advice);
     }
@@ -57,8 +60,9 @@ fn start(languages: &[Reference]) -> Mixed {
 
 fn draw(input: Input, languages: &[Reference], features: Features) -> Scenario {
     // The first nodes are the seed nodes, so each language gets its turn at the front.
-    let mut mix = Vec::from_iter(languages.iter().map(|it| it.name().to_owned()));
+    let mut mix = Vec::from_iter(languages.iter().map(|language| language.name().to_owned()));
     mix.rotate_left(input.number as usize % languages.len());
+
     let schedule = search::schedule(input.seed, input.number, mix, features).expect("a schedule");
     let (keys, values) = input.draw(&(awkward_keys(), awkward_values())).current();
     with_contents(schedule, keys, &values)
@@ -94,9 +98,11 @@ fn is_beyond_53_bits(integer: i64) -> bool {
 
 /// Replaces a schedule's plain keys and small integers. Equal keys and values stay equal.
 fn with_contents(mut schedule: Scenario, keys: Vec<String>, values: &[Value]) -> Scenario {
-    let writes = Vec::from_iter(schedule.events.iter_mut().filter_map(|it| it.write.as_mut()));
+    let writes =
+        Vec::from_iter(schedule.events.iter_mut().filter_map(|event| event.write.as_mut()));
     let plain_keys = BTreeSet::from_iter(writes.iter().map(|write| write.key.clone()));
     let new_keys = BTreeMap::from_iter(plain_keys.into_iter().zip(keys));
+
     for write in writes {
         write.key = new_keys[&write.key].clone();
         if let Some(integer) = write.value.as_ref().and_then(Value::as_u64) {
@@ -108,8 +114,9 @@ fn with_contents(mut schedule: Scenario, keys: Vec<String>, values: &[Value]) ->
 
 fn report(FailingSchedule { violation, scenario, .. }: &FailingSchedule, input: Input) -> String {
     let schedule = serde_json::to_string(scenario).expect("JSON");
-    let file =
-        save(&schedule, &format!("{}-{}-{}", scenario.mix.join("-"), input.seed, input.number));
+    let name = format!("{}-{}-{}", scenario.mix.join("-"), input.seed, input.number);
+    let file = save(&schedule, &name);
+
     format!(
         "{} is violated\n  expected {}\n  actual   {}\n\n\
          The smallest failing schedule found:\n{schedule}\n\n\

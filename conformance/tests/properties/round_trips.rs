@@ -20,17 +20,23 @@ use serde_json::{Value, json};
 use crate::{adapters, runner};
 
 const MESSAGES: u64 = 200;
+/// zlib's default level.
+const COMPRESSION_LEVEL: u32 = 6;
 
 /// Each of these languages encodes each message, and each of them decodes every result.
 pub fn between(languages: &[Reference]) {
     let mut codecs = Vec::from_iter(languages.iter().copied().map(Codec::start));
     runner::for_all(MESSAGES, messages(), |message| {
         let meaning = meaning_of(message);
+
         // The original has fields that are not part of the meaning, and may omit optional fields.
         let mut datagrams = vec![("the generator", message.to_string().into_bytes())];
         for writer in &mut codecs {
-            datagrams.extend(writer.encode(&meaning)?.map(|datagram| (writer.name, datagram)));
+            if let Some(datagram) = writer.encode(&meaning)? {
+                datagrams.push((writer.name, datagram));
+            }
         }
+
         for (writer, datagram) in datagrams {
             for (frame, datagram) in in_both_frames(datagram) {
                 for reader in &mut codecs {
@@ -53,6 +59,7 @@ pub fn through_gossip_message() {
     let mut rust = Codec::start(Reference::Rust);
     Reference::Java.set_up().unwrap_or_else(|problem| panic!("{problem}"));
     let java = JavaClass::load("mumbai/gossip/adapter/library/Messages").expect("the Java bridge");
+
     runner::for_all(MESSAGES, messages(), |message| {
         let meaning = meaning_of(message);
         let Some(datagram) = rust.encode(&meaning)? else { return Ok(()) };
@@ -63,13 +70,13 @@ pub fn through_gossip_message() {
             "messageId": meaning["data"]["pingId"].as_str().unwrap_or_default(),
             "data": meaning["data"],
         });
+
         for (frame, datagram) in in_both_frames(datagram) {
             let response: Value = serde_json::from_slice(&java.handle(&datagram)?).expect("JSON");
-            let Some(rewritten) = datagram_in(&response, &meaning)
-                .map_err(|problem| format!("GossipMessage {problem}"))?
-            else {
-                continue;
-            };
+            let rewritten = datagram_in(&response, &meaning)
+                .map_err(|problem| format!("GossipMessage {problem}"))?;
+            let Some(rewritten) = rewritten else { continue };
+
             check_equal(&public_fields, &response["fields"])
                 .map_err(|problem| format!("GossipMessage misreads {frame}: {problem}"))?;
             rust.reads(&rewritten, &meaning)
@@ -121,6 +128,7 @@ fn datagram_in(response: &Value, meaning: &Value) -> Result<Option<Vec<u8>>, Str
         }
         None => return Ok(None),
     };
+
     let cluster = meaning["cluster"].as_str().unwrap_or_default().to_owned();
     let sent = oracle::check_datagram(&datagram, &Sender { cluster, ..Sender::default() }, None)
         .map_err(|violation| format!("violates {}: {}", violation.requirement, violation.actual))?;
@@ -131,9 +139,11 @@ fn datagram_in(response: &Value, meaning: &Value) -> Result<Option<Vec<u8>>, Str
 
 /// Whether a message fits into a datagram, even with a compressor that is worse than the oracle's.
 fn must_fit(meaning: &Value) -> bool {
+    const MARGIN: usize = 100;
+
     let text = oracle::canonical(meaning);
-    let compressed = frame::deflate(text.as_bytes(), 6);
-    text.len() <= MAX_TEXT_SIZE && compressed.len() + 100 <= Sender::default().max_packet_size
+    let compressed = frame::deflate(text.as_bytes(), COMPRESSION_LEVEL);
+    text.len() <= MAX_TEXT_SIZE && compressed.len() + MARGIN <= Sender::default().max_packet_size
 }
 
 fn check_equal(expected: &Value, actual: &Value) -> Result<(), String> {
@@ -146,7 +156,7 @@ fn check_equal(expected: &Value, actual: &Value) -> Result<(), String> {
 /// A sender chooses whether it compresses, so this adds the frame that it did not choose.
 fn in_both_frames(datagram: Vec<u8>) -> [(&'static str, Vec<u8>); 2] {
     let (plain, compressed) = match frame::text_of(&datagram).expect("a valid datagram") {
-        (Frame::Raw, text) => (datagram, frame::deflate(&text, 6)),
+        (Frame::Raw, text) => (datagram, frame::deflate(&text, COMPRESSION_LEVEL)),
         (Frame::Zlib, text) => (text, datagram),
     };
     [("plain JSON", plain), ("zlib", compressed)]

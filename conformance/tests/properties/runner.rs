@@ -40,6 +40,7 @@ fn shrink<T: ValueTree>(
 ) -> (T::Value, String) {
     let deadline = Instant::now() + SHRINK_TIME;
     let mut smallest = (tree.current(), problem);
+
     let mut has_candidate = tree.simplify();
     while has_candidate && Instant::now() < deadline {
         let candidate = tree.current();
@@ -59,6 +60,7 @@ pub fn inputs(usual: u64) -> impl Iterator<Item = Input> {
     let seed = variable("CONFORMANCE_SEED").unwrap_or(seed::DEFAULT);
     let scale = variable("CONFORMANCE_SCALE").unwrap_or(1);
     assert!(scale > 0, "CONFORMANCE_SCALE is 0, so nothing would be tested; set it to 1 or more");
+
     let numbers = match variable("CONFORMANCE_INPUT") {
         Some(number) => number..=number,
         None => 0..=usual.saturating_mul(scale) - 1,
@@ -95,6 +97,7 @@ impl Input {
             None | Some("main") => String::new(),
             Some(test) => format!(" -- --exact {test}"),
         };
+
         panic!(
             "{report}\n\nTo replay this failure:\n  CONFORMANCE_SEED={seed} \
              CONFORMANCE_INPUT={number} cargo test -p conformance --test properties{filter}\n"

@@ -31,13 +31,16 @@ const KINDS: [&str; 7] = [
 /// Compares what nodes of this language send with its snapshot.
 pub fn of(language: Reference) {
     let sent = converse(adapters::start(language)).unwrap_or_else(|error| panic!("{error}"));
+
     let mut longest = BTreeMap::<&str, String>::new();
     for datagram in &sent {
-        let (shown, text) = (longest.entry(kind_of(datagram)).or_default(), show(datagram));
+        let shown = longest.entry(kind_of(datagram)).or_default();
+        let text = show(datagram);
         if text.len() > shown.len() {
             *shown = text;
         }
     }
+
     let sections = KINDS.map(|kind| {
         let text = longest.get(kind).unwrap_or_else(|| panic!("no node sent a {kind}"));
         format!("{kind}, {text}")
@@ -55,18 +58,22 @@ pub fn of(language: Reference) {
 fn converse(adapter: Box<dyn Adapter>) -> Result<Vec<SentDatagram>, CaseError> {
     let mut network = Network { adapter, nodes: BTreeMap::new(), elapsed: 0, sent: Vec::new() };
     let bandra = network.start("bandra", 9001, &[])?;
+
     let awkward =
         json!({"é😀": ["\"\\/<\n\u{0}\u{7f}\u{2028}", null], "\u{ffff}": [1e21, 1e-7, 2.0]});
     network.command(bandra, "set", json!({"key": "awkward", "value": awkward}))?;
     network.command(bandra, "set", json!({"key": "api", "value": 80, "registered": true}))?;
     network.command(bandra, "set", json!({"key": "old", "value": true}))?;
     network.command(bandra, "delete", json!({"key": "old"}))?;
+
     // These entries are no longer recent when the second node joins, so it has to sync.
-    (0..4).try_for_each(|_| network.next_round())?;
+    network.run_rounds(4)?;
+
     let colaba = network.start("colaba", 9002, &[bandra])?;
-    (0..3).try_for_each(|_| network.next_round())?;
+    network.run_rounds(3)?;
+
     network.command(colaba, "set", json!({"key": "tide", "value": 4.2}))?;
-    network.next_round()?;
+    network.run_rounds(1)?;
     network.command(colaba, "leave", json!({}))?;
     Ok(network.sent)
 }
@@ -91,11 +98,13 @@ impl Network {
         port: u16,
         seeds: &[SocketAddr],
     ) -> Result<SocketAddr, CaseError> {
-        let (address, now) = (SocketAddr::from(([127, 0, 0, 1], port)), self.now());
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        let now = self.now();
         let config = json!({
             "nodeId": id, "host": address.ip(), "port": port, "seeds": seeds, "randomSeed": port,
             "cluster": "mumbai", "metadata": {"zone": "west"}, "lease": 15_000,
         });
+
         let (node, effects) = AdapterNode::create(&mut *self.adapter, &config, now)?;
         self.nodes.insert(address, node);
         self.deliver(address, effects)?;
@@ -110,10 +119,15 @@ impl Network {
     }
 
     /// Each node's gossip is due after 1,100 ms at the latest, so random jitter changes nothing.
-    fn next_round(&mut self) -> Result<(), CaseError> {
-        self.elapsed += 1_100;
-        let addresses = Vec::from_iter(self.nodes.keys().copied());
-        addresses.into_iter().try_for_each(|address| self.command(address, "tick", json!({})))
+    fn run_rounds(&mut self, rounds: usize) -> Result<(), CaseError> {
+        for _ in 0..rounds {
+            self.elapsed += 1_100;
+            let addresses = Vec::from_iter(self.nodes.keys().copied());
+            for address in addresses {
+                self.command(address, "tick", json!({}))?;
+            }
+        }
+        Ok(())
     }
 
     fn deliver(&mut self, from: SocketAddr, effects: Effects) -> Result<(), CaseError> {
@@ -122,9 +136,11 @@ impl Network {
         while let Some((from, sent)) = queue.pop_front() {
             assert!(self.sent.len() < 1_000, "the nodes never stop replying to each other");
             self.sent.push(sent.clone());
+
             if kind_of(&sent) == "GOSSIP broadcast" {
                 continue;
             }
+
             let receiver = self.nodes.get_mut(&sent.to).expect("a datagram to the other node");
             let effects = receiver.datagram_of(&mut *self.adapter, now, from, &sent)?;
             queue.extend(effects.sent.into_iter().map(|reply| (sent.to, reply)));
@@ -147,10 +163,12 @@ fn kind_of(datagram: &SentDatagram) -> &str {
 fn show(datagram: &SentDatagram) -> String {
     let (frame, text) = frame::text_of(&datagram.bytes).expect("a valid datagram");
     let mut text = String::from_utf8(text).expect("UTF-8");
+
     let ping_id = datagram.message["data"]["pingId"].as_str();
     for random in ping_id.into_iter().chain(datagram.extensions.run.as_deref()) {
         text = text.replace(random, &"?".repeat(random.len()));
     }
+
     for invisible in ['\u{7f}', '\u{2028}', '\u{ffff}'] {
         text = text.replace(invisible, &format!("<U+{:04X}>", u32::from(invisible)));
     }

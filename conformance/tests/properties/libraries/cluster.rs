@@ -32,6 +32,13 @@ const PARAMETERS: [(&str, u64); 7] = [
     ("broadcastInterval", 1),
 ];
 
+/// A node listens on its own port, but its peers know only the port of the relay in front of it.
+#[derive(Clone, Copy)]
+struct Ports {
+    own: u16,
+    relayed: u16,
+}
+
 /// Dropping a cluster kills its nodes.
 pub struct Cluster<'a> {
     applications: &'a Applications,
@@ -50,41 +57,47 @@ impl<'a> Cluster<'a> {
         applications: &'a Applications,
         pace: Pace,
     ) -> Result<Self, Failure> {
-        let (relay, directory) = (Relay::start(1).unwrap(), TempDir::new().unwrap());
+        let relay = Relay::start(1).unwrap();
+        let directory = TempDir::new().unwrap();
         let key_file = (program.is_encrypted && can_encrypt(program)).then(|| KeyFile::new(&[0]));
-        let ports = |node: Language| {
-            let port = free_port(SocketAddr::from((LOCALHOST, 0))).unwrap();
-            let public = relay.add(Role::Node(node as usize), (LOCALHOST, port).into()).unwrap();
-            (node, (port, public.port()))
+
+        let mut ports = BTreeMap::new();
+        for node in program.languages() {
+            let own = free_port(SocketAddr::from((LOCALHOST, 0))).unwrap();
+            let relayed = relay.add(Role::Node(node as usize), (LOCALHOST, own).into()).unwrap();
+            ports.insert(node, Ports { own, relayed: relayed.port() });
+        }
+
+        let settings_of = |node: Language| Settings {
+            node_id: node.node_id(),
+            cluster: "properties".to_owned(),
+            port: ports[&node].own,
+            advertised_port: ports[&node].relayed,
+            seed_ports: seed_ports(node, &ports, program.joining),
+            state_dir: directory.path().join(node.node_id()),
+            key_file: key_file.as_ref().map(|file| file.path().to_owned()),
+            lease_ms: match program.nodes[&node].lease {
+                Lease::None => 0,
+                Lease::Short => pace.scale(100),
+                Lease::Long => 3_600_000,
+            },
+            metadata: json!({"language": node, "extra": program.metadata}),
+            parameters: PARAMETERS.map(|(name, time)| (name, pace.scale(time))).into(),
         };
-        let ports = BTreeMap::from_iter(program.languages().into_iter().map(ports));
-        let joining = program.joining;
-        let uses_seeds = |node| node != Language::Java || joining == Joining::Seeds;
-        let settings = ports.iter().map(|(&node, &(port, advertised_port))| {
-            let is_seed = |peer| peer != node && uses_seeds(peer) && uses_seeds(node);
-            let seeds = ports.iter().filter(|(peer, _)| is_seed(**peer));
-            let settings = Settings {
-                node_id: node.node_id(),
-                cluster: "properties".to_owned(),
-                port,
-                advertised_port,
-                seed_ports: seeds.map(|(_, (_, public))| *public).collect(),
-                state_dir: directory.path().join(node.node_id()),
-                key_file: key_file.as_ref().map(|file| file.path().to_owned()),
-                lease_ms: match program.nodes[&node].lease {
-                    Lease::None => 0,
-                    Lease::Short => pace.scale(100),
-                    Lease::Long => 3_600_000,
-                },
-                metadata: json!({"language": node, "extra": program.metadata}),
-                parameters: PARAMETERS.map(|(name, time)| (name, pace.scale(time))).into(),
-            };
-            (node, settings)
-        });
-        let (settings, faults) = (settings.collect(), Faults::default());
-        let _files = (directory, key_file);
-        let cluster = Self { applications, pace, settings, joining, relay, faults, _files };
-        program.languages().into_iter().try_for_each(|node| cluster.create(node))?;
+        let settings = ports.keys().map(|&node| (node, settings_of(node))).collect();
+
+        let cluster = Self {
+            applications,
+            pace,
+            settings,
+            joining: program.joining,
+            relay,
+            faults: Faults::default(),
+            _files: (directory, key_file),
+        };
+        for node in program.languages() {
+            cluster.create(node)?;
+        }
         Ok(cluster)
     }
 
@@ -109,20 +122,23 @@ impl<'a> Cluster<'a> {
         self.add_nodes_if(Joining::AddNodeAfterStart, node)
     }
 
+    /// Tells the Java node about its peers, if the program has it join in this way.
     fn add_nodes_if(&self, joining: Joining, node: Language) -> Result<(), Failure> {
         if node != Language::Java || self.joining != joining {
             return Ok(());
         }
-        self.settings.iter().filter(|(peer, _)| **peer != node).try_for_each(|(peer, settings)| {
+
+        for (peer, settings) in self.settings.iter().filter(|(peer, _)| **peer != node) {
             let call = Call::AddNode { id: peer.node_id(), port: settings.advertised_port };
-            self.applications.ask(node, &call)
-        })
+            self.applications.ask::<()>(node, &call)?;
+        }
+        Ok(())
     }
 
     /// Returns the messages of one type that a node has sent so far.
     pub fn messages(&self, node: Language, kind: &str) -> Vec<Value> {
         let sent = self.relay.records(|record| record.from == Role::Node(node as usize));
-        sent.iter().filter_map(Record::message).filter(|it| it["type"] == kind).collect()
+        sent.iter().filter_map(Record::message).filter(|message| message["type"] == kind).collect()
     }
 
     pub fn isolate(&mut self, node: Language) {
@@ -147,28 +163,33 @@ impl<'a> Cluster<'a> {
 
     /// Reads each node's lease from its last answer, because no program outlasts a long lease.
     pub fn check_leases(&self) -> Result<(), Failure> {
-        let is_answer = |record: &&Record| record.message().is_some_and(|it| it["type"] == "PONG");
+        let is_answer =
+            |record: &&Record| record.message().is_some_and(|message| message["type"] == "PONG");
         let lease =
             |record: &Record| Extensions::of_datagram(&sealed::readable(&record.payload)).lease;
-        self.settings.iter().try_for_each(|(&node, settings)| {
+
+        for (&node, settings) in &self.settings {
             let sent = self.relay.records(|record| record.from == Role::Node(node as usize));
             let announced = sent.iter().rfind(is_answer).map(lease);
             Rule::Leases.require(announced == Some(settings.lease_ms), || {
                 format!("{node:?} announces {announced:?} instead of {} ms", settings.lease_ms)
-            })
-        })
+            })?;
+        }
+        Ok(())
     }
 
     /// Checks that the nodes, which have all stopped, left nothing behind.
     pub fn check_leftovers(&self) -> Result<(), Failure> {
-        self.settings.iter().try_for_each(|(&node, settings)| {
+        for (&node, settings) in &self.settings {
             self.pace.eventually(|| {
                 let mut found: Vec<String> = self.applications.ask(node, &Call::Leftovers)?;
-                let port = UdpSocket::bind((LOCALHOST, settings.port));
-                found.extend(port.err().map(|error| format!("its port ({error})")));
+                if let Err(error) = UdpSocket::bind((LOCALHOST, settings.port)) {
+                    found.push(format!("its port ({error})"));
+                }
                 Rule::Leftovers.require(found.is_empty(), || format!("{node:?} left {found:?}"))
-            })
-        })
+            })?;
+        }
+        Ok(())
     }
 }
 
@@ -181,9 +202,20 @@ impl Drop for Cluster<'_> {
     }
 }
 
+/// All nodes are each other's seeds, except for a Java node that joins through `addNode`.
+fn seed_ports(node: Language, ports: &BTreeMap<Language, Ports>, joining: Joining) -> Vec<u16> {
+    let uses_seeds = |node| node != Language::Java || joining == Joining::Seeds;
+    let is_seed = |peer| peer != node && uses_seeds(peer) && uses_seeds(node);
+    ports.iter().filter(|(peer, _)| is_seed(**peer)).map(|(_, ports)| ports.relayed).collect()
+}
+
 /// The Python node needs an optional package for encryption.
 fn can_encrypt(program: &Program) -> bool {
-    let has_python = program.nodes.contains_key(&Language::Python);
-    let missing = has_python.then(|| Reference::Python.unavailable_profile()).flatten();
-    missing.inspect(|it| eprintln!("playing without encryption, because {}", it.reason)).is_none()
+    if program.nodes.contains_key(&Language::Python)
+        && let Some(missing) = Reference::Python.unavailable_profile()
+    {
+        eprintln!("playing without encryption, because {}", missing.reason);
+        return false;
+    }
+    true
 }

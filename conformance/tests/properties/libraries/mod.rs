@@ -55,8 +55,14 @@ const CLUSTERS: usize = 4;
 /// Plays random programs on one node of each language.
 pub fn random_programs(languages: &[Reference]) {
     let all_applications = [(); CLUSTERS].map(|()| Applications::start(languages));
-    let (inputs, first_failure) = (Mutex::new(runner::inputs(PROGRAMS)), OnceLock::new());
-    let next_input = || inputs.lock().unwrap().next().filter(|_| first_failure.get().is_none());
+    let inputs = Mutex::new(runner::inputs(PROGRAMS));
+    let first_failure = OnceLock::new();
+
+    let next_input = || {
+        let mut inputs = inputs.lock().unwrap();
+        let input = inputs.next();
+        if first_failure.get().is_some() { None } else { input }
+    };
     let play_some = |applications: &Applications| {
         // The clusters measure at the same time, so each finds only its own share of the machine.
         let mut pace = Pace::measure();
@@ -68,11 +74,13 @@ pub fn random_programs(languages: &[Reference]) {
             }
         }
     };
+
     std::thread::scope(|scope| {
         for applications in &all_applications {
             scope.spawn(move || play_some(applications));
         }
     });
+
     if let Some((input, program, failure, pace)) = first_failure.into_inner() {
         let (program, failure) = shrink::shrink(program, failure, &all_applications[0], pace);
         input.fail(format!("{failure}\n\nThe smallest failing program found:\n{program}"));
@@ -90,26 +98,29 @@ pub fn random_values(languages: &[Reference]) {
 
 /// Replays the saved programs whose nodes have exactly these languages, and the saved values.
 pub fn saved_inputs(languages: &[Reference]) {
-    let (applications, mut pace) = (Applications::start(languages), Pace::measure());
+    let applications = Applications::start(languages);
+    let mut pace = Pace::measure();
     let saved = Path::new(&in_checkout("conformance")).join("tests/properties/libraries/saved");
-    let files = saved.join("programs").read_dir().unwrap().map(|file| file.unwrap().path());
-    let files = files.filter(|file| is_source(file, "json"));
-    let mut programs: Vec<(Program, PathBuf)> = files.map(|file| (load(&file), file)).collect();
+    let mut failures = Vec::new();
+
+    let mut programs = load_programs(&saved.join("programs"));
     programs.retain(|(program, _)| program.languages() == applications.languages());
     assert!(!programs.is_empty(), "no saved program has the languages {languages:?}");
-    let mut failures = Vec::new();
     for (program, file) in programs {
-        let failure = play(&program, &applications, &mut pace).err();
-        failures.extend(failure.map(|failure| format!("{}: {failure}", file.display())));
+        if let Err(failure) = play(&program, &applications, &mut pace) {
+            failures.push(format!("{}: {failure}", file.display()));
+        }
     }
 
     let _cluster = values::start_cluster(&applications);
     let mut writes: Vec<NativeWrite> = load(&saved.join("values.json"));
     writes.retain(|write| applications.languages().contains(&write.writer));
     for write in writes {
-        let failure = values::check(&write, &applications).err();
-        failures.extend(failure.map(|failure| format!("{write}: {failure}")));
+        if let Err(failure) = values::check(&write, &applications) {
+            failures.push(format!("{write}: {failure}"));
+        }
     }
+
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
@@ -117,12 +128,23 @@ pub fn saved_inputs(languages: &[Reference]) {
 /// for their timers. Any other retry could hide a race.
 fn play(program: &Program, applications: &Applications, pace: &mut Pace) -> Result<(), Failure> {
     loop {
-        match player::play(program, applications, *pace) {
-            Err(Failure { rule: Rule::Members | Rule::Agreement, .. })
-                if pace.slow_down_if_busier() => {}
-            result => return result,
+        let result = player::play(program, applications, *pace);
+        let is_unconverged =
+            matches!(result, Err(Failure { rule: Rule::Members | Rule::Agreement, .. }));
+        if !is_unconverged {
+            return result;
+        }
+
+        let has_slowed_down = pace.slow_down_if_busier();
+        if !has_slowed_down {
+            return result;
         }
     }
+}
+
+fn load_programs(directory: &Path) -> Vec<(Program, PathBuf)> {
+    let files = directory.read_dir().unwrap().map(|file| file.unwrap().path());
+    files.filter(|file| is_source(file, "json")).map(|file| (load(&file), file)).collect()
 }
 
 fn load<T: DeserializeOwned>(file: &Path) -> T {

@@ -3,6 +3,9 @@
 //! All nodes share one clock, and the steps of a program are milliseconds apart. A write therefore
 //! beats the writes of all earlier steps, unless it is lost. The model only needs to know which
 //! nodes certainly hold each write, and not what was delivered when.
+//!
+//! A write is *safe* if it cannot have been lost. The *winners* of a key are the writes that no
+//! safe write certainly beats, and a quiet cluster must show one of them.
 
 use std::collections::BTreeSet;
 
@@ -90,7 +93,8 @@ impl Model {
     /// A node's queued writes get their timestamps when it starts.
     pub fn start(&mut self, node: Language, step: usize) {
         for write in self.queued.extract_if(.., |write| write.writer == node) {
-            self.writes.push(Write { step, dated_by: write.dated_by.and(Some(step)), ..write });
+            let dated_by = write.dated_by.and(Some(step));
+            self.writes.push(Write { step, dated_by, ..write });
         }
     }
 
@@ -147,34 +151,39 @@ impl Model {
     /// Checks the entry that a node shows for a key.
     pub fn check(&self, node: Language, key: &str, found: Option<&Entry>) -> Result<(), Failure> {
         let winners = self.winners(key);
-        let may_be_absent = !self.history(key).iter().any(|write| self.is_safe(write))
-            || winners.iter().any(|it| it.content.value().is_none() || it.content.is_uncertain());
-        let allowed = winners.iter().filter_map(|it| Some((it.writer, it.content.value()?)));
-        let allowed = Vec::from_iter(allowed);
-        let is_allowed = found.map_or(may_be_absent, |entry| {
-            let wrote = |(writer, value): &(Language, &Value)| {
+        let has_safe_write = self.history(key).iter().any(|write| self.is_safe(write));
+        let may_hide_key =
+            |write: &&Write| write.content.value().is_none() || write.content.is_uncertain();
+        let may_be_absent = !has_safe_write || winners.iter().any(may_hide_key);
+        let allowed: Vec<(Language, &Value)> = winners
+            .iter()
+            .filter_map(|write| Some((write.writer, write.content.value()?)))
+            .collect();
+
+        let is_allowed = match found {
+            None => may_be_absent,
+            Some(entry) => allowed.iter().any(|(writer, value)| {
                 entry.writer == writer.node_id() && json_equal(&entry.value, value)
-            };
-            allowed.iter().any(wrote)
-        });
+            }),
+        };
         Rule::Winner.require(is_allowed, || {
             let or_absent = if may_be_absent { ", or no entry" } else { "" };
-            let (found, allowed) = (json!(found), json!(allowed));
+            let found = json!(found);
+            let allowed = json!(allowed);
             format!("{node:?} has {found} for {key:?}, but may only have {allowed}{or_absent}")
         })
     }
 
     /// Returns the writes to a key that no safe write certainly beats.
     fn winners(&self, key: &str) -> Vec<&Write> {
-        let mut history = self.history(key);
+        let history = self.history(key);
         let mut winners = Vec::new();
-        while !history.is_empty() {
-            let write = history.remove(0);
+        for (index, &write) in history.iter().enumerate() {
             let beats = |later: &&Write| {
                 let is_same_thread = (later.step, later.thread) == (write.step, write.thread);
                 is_same_thread || write.dated_by.is_some_and(|step| later.step > step)
             };
-            if !history.iter().any(|later| self.is_safe(later) && beats(later)) {
+            if !history[index + 1..].iter().any(|later| self.is_safe(later) && beats(later)) {
                 winners.push(write);
             }
         }

@@ -50,41 +50,31 @@ pub enum Native {
 impl Native {
     /// Returns what readers get if this language writes the value, or `None` if it must refuse.
     pub fn expected(&self, writer: Language) -> Option<Value> {
-        let double = |text: &str| text.parse::<f64>().unwrap();
         match (self, writer) {
             (Self::Null, _) => Some(Value::Null),
-            (Self::Bool(it), _) => Some(json!(it)),
-            (Self::Text(it), _) => Some(json!(it)),
-            (Self::Char(it), _) => Some(json!(it)),
+            (Self::Bool(flag), _) => Some(json!(flag)),
+            (Self::Text(text), _) => Some(json!(text)),
+            (Self::Char(character), _) => Some(json!(character)),
             (Self::Enum, _) => Some(json!("RED")),
             (Self::Surrogate(_) | Self::Instant, _) => None,
 
-            (Self::Integer(it), Rust)
-                if it.parse::<i64>().is_err() && it.parse::<u64>().is_err() =>
-            {
-                None
-            }
-            (Self::Integer(it) | Self::Counter(it), _) if double(it).abs() >= 1e21 => {
-                (format!("{:.0}", double(it)) == *it).then(|| json!(double(it)))
-            }
+            (Self::Integer(digits), Rust) if !fits_64_bits(digits) => None,
+            (Self::Integer(digits) | Self::Counter(digits), _) => exact_integer(digits),
             (Self::Decimal(_), Python) => None,
-            (Self::Integer(it) | Self::Counter(it) | Self::Decimal(it), _) => {
-                let number = json!(double(it));
-                (significant_digits(&canonical(&number)) == significant_digits(it))
-                    .then_some(number)
-            }
-            (Self::Float(it) | Self::Double(it), _) if !double(it).is_finite() => {
+            (Self::Decimal(text), _) => exact_decimal(text),
+            (Self::Float(text) | Self::Double(text), _) if !double(text).is_finite() => {
                 (writer == Rust).then_some(Value::Null)
             }
-            (Self::Float(it), Rust) => Some(json!(f64::from(it.parse::<f32>().unwrap()))),
-            (Self::Float(it) | Self::Double(it), _) => Some(json!(double(it))),
+            (Self::Float(text), Rust) => Some(json!(f64::from(text.parse::<f32>().unwrap()))),
+            (Self::Float(text) | Self::Double(text), _) => Some(json!(double(text))),
 
             (Self::Bytes(_) | Self::Record(_) | Self::Set(_), Python) => None,
-            (Self::Bytes(it), Rust) => Some(json!(hex::decode(it).unwrap())),
-            (Self::Bytes(it), Java) => {
-                Some(json!(BASE64_STANDARD.encode(hex::decode(it).unwrap())))
+            (Self::Bytes(digits), Rust) => Some(json!(hex::decode(digits).unwrap())),
+            (Self::Bytes(digits), Java) => {
+                Some(json!(BASE64_STANDARD.encode(hex::decode(digits).unwrap())))
             }
-            (Self::Optional(inner), _) => inner.expected(writer).filter(|_| writer == Rust),
+            (Self::Optional(inner), Rust) => inner.expected(writer),
+            (Self::Optional(_), _) => None,
             (Self::Record(inner), _) => Some(json!({"field": inner.expected(writer)?})),
             (Self::Set(item), _) => Some(json!([item])),
             (Self::List(items) | Self::Tuple(items), _) => {
@@ -129,9 +119,33 @@ impl Native {
     }
 }
 
+fn double(text: &str) -> f64 {
+    text.parse().unwrap()
+}
+
+fn fits_64_bits(digits: &str) -> bool {
+    digits.parse::<i64>().is_ok() || digits.parse::<u64>().is_ok()
+}
+
+/// Returns an integer as a JSON number, unless readers would get other digits.
+fn exact_integer(digits: &str) -> Option<Value> {
+    let number = double(digits);
+    // From here on, the JSON text has an exponent, so the double's exact value counts.
+    if number.abs() >= 1e21 {
+        return (format!("{number:.0}") == digits).then(|| json!(number));
+    }
+    exact_decimal(digits)
+}
+
+/// Returns a decimal as a JSON number, unless its JSON text would have other digits.
+fn exact_decimal(text: &str) -> Option<Value> {
+    let number = json!(double(text));
+    (significant_digits(&canonical(&number)) == significant_digits(text)).then_some(number)
+}
+
 fn significant_digits(number: &str) -> String {
-    let mantissa = number.chars().take_while(|it| *it != 'e').filter(char::is_ascii_digit);
-    String::from_iter(mantissa).trim_matches('0').to_owned()
+    let mantissa = number.chars().take_while(|character| *character != 'e');
+    String::from_iter(mantissa.filter(char::is_ascii_digit)).trim_matches('0').to_owned()
 }
 
 pub fn natives() -> impl Strategy<Value = Native> {
@@ -140,12 +154,13 @@ pub fn natives() -> impl Strategy<Value = Native> {
         keys.extend([Native::Integer("7".to_owned()), Native::Bool(true), Native::Enum]);
         keys.extend([Native::Null, Native::Surrogate(0xd800)]);
         let pairs = (subsequence(keys, 0..=3), vec(inner.clone(), 3));
+
         prop_oneof![
             3 => pairs.prop_map(|(keys, items)| Native::Map(keys.into_iter().zip(items).collect())),
             1 => vec(inner.clone(), 0..3).prop_map(Native::List),
             1 => vec(inner.clone(), 0..3).prop_map(Native::Tuple),
-            1 => inner.clone().prop_map(|it| Native::Record(it.into())),
-            1 => inner.prop_map(|it| Native::Optional(it.into())),
+            1 => inner.clone().prop_map(|field| Native::Record(field.into())),
+            1 => inner.prop_map(|value| Native::Optional(value.into())),
         ]
     });
     prop_oneof![leaves(), nested]
@@ -159,21 +174,22 @@ fn leaves() -> impl Strategy<Value = Native> + Clone {
     let doubles = prop_oneof![
         4 => decimals(-99..100, -3..45),
         4 => decimals(0..i64::MAX, -20..3),
-        2 => any::<f64>().prop_map(|it| format!("{it:e}")),
+        2 => any::<f64>().prop_map(|number| format!("{number:e}")),
         1 => special(),
     ];
     let prices = prop_oneof![decimals(-9_999..9_999, -6..6), decimals(0..1 << 57, -20..4)];
+
     prop_oneof![
         2 => select(vec![Native::Null, Native::Bool(true), Native::Enum, Native::Instant]),
         2 => names().prop_map(Native::Text),
         1 => select(&['a', '\0', '"', 'é', '\u{ffff}'][..]).prop_map(Native::Char),
         1 => (0xd800..=0xdfff_u16).prop_map(Native::Surrogate),
-        6 => integers().prop_map(|it| Native::Integer(it.to_string())),
-        2 => integers().prop_map(|it| Native::Counter((it as i64).to_string())),
+        6 => integers().prop_map(|integer| Native::Integer(integer.to_string())),
+        2 => integers().prop_map(|integer| Native::Counter((integer as i64).to_string())),
         3 => prices.prop_map(Native::Decimal),
         2 => prop_oneof![5 => decimals(-9_999..9_999, -9..1), 1 => special()].prop_map(Native::Float),
         5 => doubles.prop_map(Native::Double),
-        1 => vec(any::<u8>(), 0..70).prop_map(|it| Native::Bytes(hex::encode(it))),
+        1 => vec(any::<u8>(), 0..70).prop_map(|bytes| Native::Bytes(hex::encode(bytes))),
         1 => names().prop_map(Native::Set),
     ]
     .boxed()
@@ -201,11 +217,12 @@ impl Serialize for AsRust<'_> {
         struct Holder<'a> {
             field: AsRust<'a>,
         }
+
         match self.0 {
             Native::Null => to.serialize_none(),
-            Native::Bool(it) => it.serialize(to),
-            Native::Text(it) => it.serialize(to),
-            Native::Char(it) => it.serialize(to),
+            Native::Bool(flag) => flag.serialize(to),
+            Native::Text(text) => text.serialize(to),
+            Native::Char(character) => character.serialize(to),
             Native::Integer(text) => match (text.parse(), text.parse()) {
                 (Ok(small), _) => to.serialize_i64(small),
                 (_, Ok(large)) => to.serialize_u64(large),
@@ -220,7 +237,9 @@ impl Serialize for AsRust<'_> {
             Native::Record(inner) => Holder { field: AsRust(inner) }.serialize(to),
             Native::Set(item) => BTreeSet::from([item]).serialize(to),
             Native::List(items) | Native::Tuple(items) => to.collect_seq(items.iter().map(AsRust)),
-            Native::Map(pairs) => to.collect_map(pairs.iter().map(|(a, b)| (AsRust(a), AsRust(b)))),
+            Native::Map(pairs) => {
+                to.collect_map(pairs.iter().map(|(key, item)| (AsRust(key), AsRust(item))))
+            }
             Native::Surrogate(_) | Native::Decimal(_) | Native::Instant => {
                 unreachable!("Rust has no such type")
             }

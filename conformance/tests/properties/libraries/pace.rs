@@ -48,17 +48,22 @@ impl Pace {
         mut check: impl FnMut() -> Result<T, Failure>,
     ) -> Result<T, Failure> {
         let began = Instant::now();
-        let mut furthest = None;
+        let mut furthest: Option<Failure> = None;
         loop {
             let failure = match check() {
                 Err(failure) if failure.rule != Rule::Returns => failure,
                 result => return result,
             };
-            let worst = furthest.filter(|it: &Failure| it.rule > failure.rule).unwrap_or(failure);
+
+            let worst = match furthest {
+                Some(earlier) if earlier.rule > failure.rule => earlier,
+                _ => failure,
+            };
             if began.elapsed() > Duration::from_millis(self.scale(self.patience_ms)) {
                 return Err(worst);
             }
             furthest = Some(worst);
+
             let pause = Duration::from_millis(1) + began.elapsed() / 4;
             std::thread::sleep(pause.min(Duration::from_millis(self.scale(200))));
         }

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use conformance::implementation::reference::Reference;
+use serde_json::Value;
 
 use super::application::Language::{Java, Rust};
 use super::application::{Applications, Call};
@@ -22,7 +23,9 @@ pub fn probes_only_a_member() {
         assert!(Instant::now() < deadline, "pingNode causes no probes that the Rust node answers");
         std::thread::sleep(Duration::from_millis(20));
     }
+
     assert!(!ping("stranger"), "pingNode returns true for an unknown id");
+
     applications.ask::<()>(Java, &Call::Kill).unwrap();
     assert!(!ping("Rust"), "pingNode returns true although the node is not running");
 }
@@ -30,11 +33,20 @@ pub fn probes_only_a_member() {
 /// Returns whether Rust has answered 16 GOSSIPs from ten intervals, of which at most 12 can be
 /// periodic.
 fn has_extra_probes(cluster: &Cluster<'_>) -> bool {
+    const PROBES: usize = 16;
+    const INTERVALS: u64 = 10;
+
     let mut answers = cluster.messages(Rust, "PONG");
     // Until an answer has heartbeats, a node sends further probes to its seeds (MGP1-LIV-014).
     answers.retain(|answer| answer["data"]["heartbeats"].is_object());
+
+    let is_answered = |probe: &Value| {
+        answers.iter().any(|answer| answer["data"]["pingId"] == probe["data"]["pingId"])
+    };
     let mut probes = cluster.messages(Java, "GOSSIP");
-    probes.retain(|probe| answers.iter().any(|it| it["data"]["pingId"] == probe["data"]["pingId"]));
+    probes.retain(is_answered);
+
     let times = Vec::from_iter(probes.iter().filter_map(|probe| probe["timestamp"].as_u64()));
-    times.windows(16).any(|it| it[15] < it[0] + 10 * Pace::SLOWEST.scale(GOSSIP_INTERVAL_MS))
+    let period = INTERVALS * Pace::SLOWEST.scale(GOSSIP_INTERVAL_MS);
+    times.windows(PROBES).any(|window| window[PROBES - 1] < window[0] + period)
 }

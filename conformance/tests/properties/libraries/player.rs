@@ -30,19 +30,32 @@ pub fn play(program: &Program, applications: &Applications, pace: Pace) -> Resul
         model: Model::default(),
         step: 0,
     };
-    let early = nodes.iter().filter(|node| !program.nodes[node].is_late);
-    let stop_all = || nodes.iter().map(|node| Step::End(*node, Ending::Stop));
-    // Every program ends with a restart of all nodes, which must keep every ordinary entry.
-    let mut steps = Vec::from_iter(early.map(|node| Step::Start(*node)));
-    steps.extend(program.steps.iter().cloned().chain([Step::Settle]));
-    steps.extend(stop_all().chain([Step::Settle]).chain(stop_all()));
-    for step in steps {
+
+    for step in complete_steps(program) {
         player.play(&step).map_err(|Failure { rule, evidence }| {
             rule.violated(format!("{evidence}\nat the step {}", json!(step)))
         })?;
     }
+
     player.cluster.check_leases()?;
     player.cluster.check_leftovers()
+}
+
+/// Surrounds a program's steps with the start of its nodes, and with a restart of all nodes, which
+/// must keep every ordinary entry.
+fn complete_steps(program: &Program) -> Vec<Step> {
+    let nodes = program.languages();
+    let early = nodes.iter().filter(|node| !program.nodes[node].is_late);
+    let stop_all = || nodes.iter().map(|node| Step::End(*node, Ending::Stop));
+
+    let mut steps = Vec::from_iter(early.map(|node| Step::Start(*node)));
+    steps.extend(program.steps.iter().cloned());
+    steps.push(Step::Settle);
+
+    steps.extend(stop_all());
+    steps.push(Step::Settle);
+    steps.extend(stop_all());
+    steps
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -53,6 +66,9 @@ enum Phase {
     Ready,
     Ended(Ending),
 }
+
+/// One node's part in a race: the writes of each of its threads.
+type RacePlan = Vec<Vec<Write>>;
 
 struct Player<'a> {
     program: &'a Program,
@@ -112,6 +128,7 @@ impl Player<'_> {
         let before = self.values(node, &write.key)?;
         let outcome = self.applications.call(node, &call_for(&write))?;
         let after = self.values(node, &write.key)?;
+
         let is_accepted = self.is_accepted(&write, &outcome)?;
         self.check_effect(&write, is_accepted, before, &after)?;
         if is_accepted {
@@ -120,20 +137,28 @@ impl Player<'_> {
         Ok(())
     }
 
+    /// Returns what the model needs to know about a write in the current step.
     fn describe(&self, writer: Language, key: String, content: Content) -> Write {
         let is_renewed_later = content.is_registration() && self.phases[&writer] != Phase::Ready;
         let dated_by = (!is_renewed_later).then_some(self.step);
+
         // Rust's `register_leased` does nothing if the node has registered the same value before.
         let may_do_nothing = writer == Language::Rust
             && self.program.nodes[&writer].lease != Lease::None
-            && self.model.history(&key).iter().any(|earlier| match (&earlier.content, &content) {
-                (Content::Registration(old, _), Content::Registration(new, _)) => {
-                    earlier.writer == writer && json_equal(old, new)
-                }
-                _ => false,
-            });
-        let holders = BTreeSet::from_iter((!may_do_nothing).then_some(writer));
+            && self.has_registered(writer, &key, &content);
+        let holders = if may_do_nothing { BTreeSet::new() } else { BTreeSet::from([writer]) };
+
         Write { writer, key, content, step: self.step, thread: 0, dated_by, holders }
+    }
+
+    /// Whether `content` is a registration that this node has already written to the key.
+    fn has_registered(&self, writer: Language, key: &str, content: &Content) -> bool {
+        self.model.history(key).iter().any(|earlier| match (&earlier.content, content) {
+            (Content::Registration(old, _), Content::Registration(new, _)) => {
+                earlier.writer == writer && json_equal(old, new)
+            }
+            _ => false,
+        })
     }
 
     fn record(&mut self, write: Write) {
@@ -147,9 +172,11 @@ impl Player<'_> {
     /// Checks a write's outcome against the manuals.
     fn is_accepted(&self, write: &Write, outcome: &Outcome) -> Result<bool, Failure> {
         let Write { writer, key, content, .. } = write;
+        let is_registration = content.is_registration();
         let is_valid =
-            content.value().is_none_or(|it| fits(*writer, key, it, content.is_registration()));
+            content.value().is_none_or(|value| fits(*writer, key, value, is_registration));
         let is_possible = self.is_running(*writer) || can_queue(write);
+
         let is_right = match outcome {
             Outcome::Returned(_) => is_possible && is_valid,
             Outcome::Refused(_) => !is_valid,
@@ -159,6 +186,7 @@ impl Player<'_> {
         Rule::Refusals.require(is_right, || {
             format!("{writer:?} reported {outcome:?} for {}", json!(call_for(write)))
         })?;
+
         Ok(matches!(outcome, Outcome::Returned(result) if *result != json!(false)))
     }
 
@@ -172,36 +200,82 @@ impl Player<'_> {
     ) -> Result<(), Failure> {
         let Write { writer, key, content, .. } = write;
         let is_frozen = !self.is_running(*writer);
-        let history = self.model.history(key);
         if *content == Content::Deletion && (!is_frozen || can_queue(write)) {
-            let shown = before.contains_key(key);
-            // On a running node, a key can come and go between two reads, unless its history is
-            // too simple for that.
-            let is_steady = history.iter().all(|it| matches!(it.content, Content::Value(_)));
-            let is_known = is_frozen || history.is_empty() || is_steady && shown;
-            Rule::Refusals.require(!is_known || is_accepted == shown, || {
-                format!("{writer:?} shows {}, but deleting returned {is_accepted}", json!(before))
-            })?;
+            self.check_deletion(write, is_accepted, &before)?;
         }
+
         let mut expected = before;
-        match content.value().filter(|_| is_accepted) {
-            Some(value) => drop(expected.insert(key.clone(), value.clone())),
-            None if is_accepted => drop(expected.remove(key)),
-            None => {}
+        if is_accepted {
+            match content.value() {
+                Some(value) => expected.insert(key.clone(), value.clone()),
+                None => expected.remove(key),
+            };
         }
-        let is_contested =
-            write.holders.is_empty() || history.iter().any(|it| it.dated_by.is_none());
-        let is_predictable = is_frozen || is_accepted && !is_contested;
+
+        let has_undated_rival =
+            self.model.history(key).iter().any(|rival| rival.dated_by.is_none());
+        let is_contested = write.holders.is_empty() || has_undated_rival;
+        let is_predictable = is_frozen || (is_accepted && !is_contested);
         let is_right = !is_predictable || json_equal(&json!(after), &json!(expected));
         Rule::OwnWrites.require(is_right, || {
             format!("{writer:?} shows {} instead of {}", json!(after), json!(expected))
         })
     }
 
+    /// Checks that a deletion succeeds exactly if the writer showed the key before.
+    fn check_deletion(
+        &self,
+        Write { writer, key, .. }: &Write,
+        is_accepted: bool,
+        before: &Map<String, Value>,
+    ) -> Result<(), Failure> {
+        let history = self.model.history(key);
+        let is_shown = before.contains_key(key);
+
+        // On a running node, a key can come and go between two reads, unless its history is
+        // too simple for that.
+        let is_steady = history.iter().all(|write| matches!(write.content, Content::Value(_)));
+        let is_known = !self.is_running(*writer) || history.is_empty() || (is_steady && is_shown);
+        Rule::Refusals.require(!is_known || is_accepted == is_shown, || {
+            format!("{writer:?} shows {}, but deleting returned {is_accepted}", json!(before))
+        })
+    }
+
+    // Races
+
     fn race(&mut self, threads: &[Writer], stopping: Option<Language>) -> Result<(), Failure> {
         let stopping = stopping.filter(|node| self.is_running(*node));
-        let mut plans: BTreeMap<Language, Vec<Vec<Write>>> = BTreeMap::new();
-        plans.extend(stopping.map(|node| (node, Vec::new())));
+        let plans = self.plan_race(threads, stopping);
+
+        let this = &*self;
+        let accepted: Result<Vec<Vec<Write>>, Failure> = std::thread::scope(|scope| {
+            let spawn = |(node, plan)| scope.spawn(move || this.race_on(node, plan, stopping));
+            let running = Vec::from_iter(plans.into_iter().map(spawn));
+            running.into_iter().map(|thread| thread.join().unwrap()).collect()
+        });
+        let accepted = accepted?.concat();
+
+        self.advance(accepted.len());
+        for write in accepted {
+            self.record(write);
+        }
+        if let Some(node) = stopping {
+            self.note_end(node, Ending::Stop, Visibility::Uncertain);
+        }
+        Ok(())
+    }
+
+    /// Groups the threads of a race by node. The stopping node has a plan even without writes.
+    fn plan_race(
+        &self,
+        threads: &[Writer],
+        stopping: Option<Language>,
+    ) -> BTreeMap<Language, RacePlan> {
+        let mut plans = BTreeMap::new();
+        if let Some(node) = stopping {
+            plans.insert(node, RacePlan::new());
+        }
+
         for (thread, (node, writes)) in threads.iter().enumerate() {
             let dated_by = (stopping != Some(*node)).then_some(self.step);
             let describe = |(key, value): (String, Value)| Write {
@@ -211,32 +285,24 @@ impl Player<'_> {
             };
             plans.entry(*node).or_default().push(writes.iter().cloned().map(describe).collect());
         }
-        let this = &*self;
-        let accepted: Result<Vec<Vec<Write>>, Failure> = std::thread::scope(|scope| {
-            let spawn = |(node, plan)| scope.spawn(move || this.race_on(node, plan, stopping));
-            let running = Vec::from_iter(plans.into_iter().map(spawn));
-            running.into_iter().map(|thread| thread.join().unwrap()).collect()
-        });
-        let accepted = accepted?.concat();
-        self.advance(accepted.len());
-        accepted.into_iter().for_each(|write| self.record(write));
-        if let Some(node) = stopping {
-            self.note_end(node, Ending::Stop, Visibility::Uncertain);
-        }
-        Ok(())
+        plans
     }
 
     /// Runs one node's threads of a race, and returns the accepted writes.
     fn race_on(
         &self,
         node: Language,
-        plan: Vec<Vec<Write>>,
+        plan: RacePlan,
         stopping: Option<Language>,
     ) -> Result<Vec<Write>, Failure> {
         let is_stopping = stopping == Some(node);
         let calls = plan.iter().map(|writes| writes.iter().map(call_for).collect());
-        let threads = calls.chain(is_stopping.then(|| vec![STOP])).collect();
+        let mut threads: Vec<Vec<Call>> = calls.collect();
+        if is_stopping {
+            threads.push(vec![STOP]);
+        }
         let outcomes: Vec<Vec<Outcome>> = self.applications.ask(node, &Call::Race { threads })?;
+
         let mut outcomes = outcomes.concat().into_iter();
         let mut accepted = Vec::new();
         for (write, outcome) in plan.concat().into_iter().zip(&mut outcomes) {
@@ -245,6 +311,8 @@ impl Player<'_> {
                 accepted.push(write);
             }
         }
+
+        // Only the outcome of the stop is left.
         let failed = outcomes.find(|stop| *stop != Outcome::Returned(Value::Null));
         Rule::Returns
             .require(failed.is_none(), || format!("{node:?}'s stop reported {failed:?}"))?;
@@ -260,6 +328,7 @@ impl Player<'_> {
         if node == Language::Rust && self.phases[&node] == Phase::Ended(Ending::Kill) {
             self.model.lose_store(node);
         }
+
         self.cluster.start(node)?;
         self.phases.insert(node, Phase::Joining);
         self.model.start(node, self.step);
@@ -275,6 +344,7 @@ impl Player<'_> {
             self.model.lose_store(node);
         }
         self.model.lose_queue(node);
+
         self.cluster.create(node)
     }
 
@@ -283,10 +353,18 @@ impl Player<'_> {
         if !self.is_running(node) {
             return Ok(());
         }
-        self.applications
-            .ask::<()>(node, if ending == Ending::Stop { &STOP } else { &Call::Kill })?;
+
+        let call = match ending {
+            Ending::Stop => STOP,
+            Ending::Kill => Call::Kill,
+        };
+        self.applications.ask::<()>(node, &call)?;
         self.note_end(node, ending, leased);
-        self.pace.eventually(|| self.read(node)?.map_or(Ok(()), |it| it.check_watchers(node)))
+
+        self.pace.eventually(|| match self.read(node)? {
+            Some(reading) => reading.check_watchers(node),
+            None => Ok(()),
+        })
     }
 
     fn note_end(&mut self, node: Language, ending: Ending, leased: Visibility) {
@@ -300,9 +378,15 @@ impl Player<'_> {
     fn settle(&mut self) -> Result<(), Failure> {
         let nodes = self.program.languages();
         self.cluster.heal();
-        nodes.iter().try_for_each(|node| self.start(*node))?;
+        for &node in &nodes {
+            self.start(node)?;
+        }
+
         let shown = self.pace.eventually(|| self.check_running_nodes())?;
-        self.phases.values_mut().for_each(|phase| *phase = Phase::Ready);
+
+        for phase in self.phases.values_mut() {
+            *phase = Phase::Ready;
+        }
         self.model.settle(self.step, &nodes, &shown);
         self.advance(1);
         Ok(())
@@ -316,24 +400,41 @@ impl Player<'_> {
             self.check_members(node, &reading)?;
             readings.insert(node, reading);
         }
+
         let listed = readings.values().flat_map(|reading| reading.entries.keys());
         let keys = BTreeSet::from_iter(self.keys.iter().chain(listed));
+        let shown = self.check_agreement(&readings, &keys)?;
+
+        for (&node, reading) in &readings {
+            for &key in &keys {
+                self.model.check(node, key, reading.entries.get(key))?;
+            }
+        }
+
+        readings.iter().try_for_each(|(node, reading)| reading.check_getters(*node))?;
+        readings.iter().try_for_each(|(node, reading)| reading.check_watchers(*node))?;
+        Ok(shown)
+    }
+
+    /// Checks the keys on which the nodes must agree, and returns those that have an entry.
+    fn check_agreement(
+        &self,
+        readings: &BTreeMap<Language, Reading>,
+        keys: &BTreeSet<&String>,
+    ) -> Result<Vec<String>, Failure> {
         let mut shown = Vec::new();
-        for key in keys.iter().filter(|key| self.model.requires_agreement(key)) {
+        for &key in keys.iter().filter(|key| self.model.requires_agreement(key)) {
             let entries: BTreeMap<_, Option<&Entry>> =
-                readings.iter().map(|(node, reading)| (node, reading.entries.get(*key))).collect();
+                readings.iter().map(|(node, reading)| (node, reading.entries.get(key))).collect();
             let first = entries.values().next().copied().flatten();
             Rule::Agreement.require(entries.values().all(|entry| *entry == first), || {
                 format!("for {key:?}, the nodes have {}", json!(entries))
             })?;
-            shown.extend(first.map(|_| (*key).clone()));
+
+            if first.is_some() {
+                shown.push(key.clone());
+            }
         }
-        for (node, reading) in &readings {
-            keys.iter()
-                .try_for_each(|key| self.model.check(*node, key, reading.entries.get(*key)))?;
-        }
-        readings.iter().try_for_each(|(node, reading)| reading.check_getters(*node))?;
-        readings.iter().try_for_each(|(node, reading)| reading.check_watchers(*node))?;
         Ok(shown)
     }
 
@@ -343,7 +444,9 @@ impl Player<'_> {
             (peer.node_id(), json!({"state": "ALIVE", "metadata": self.cluster.metadata(*peer)}))
         }));
         let live = reading.members.iter().filter(|(_, member)| member.state != "DEAD");
-        let (live, expected) = (json!(BTreeMap::from_iter(live)), json!(expected));
+        let live = json!(BTreeMap::from_iter(live));
+        let expected = json!(expected);
+
         Rule::Members.require(json_equal(&live, &expected), || {
             format!("{node:?} lists {live} instead of {expected}")
         })?;
@@ -362,6 +465,7 @@ impl Player<'_> {
         if node == Language::Rust && !self.is_running(node) {
             return Ok(None);
         }
+
         let reading: Reading = self.applications.ask(node, &self.read_call())?;
         // Nothing changes in a node that is not running, so its getters must agree at once.
         if !self.is_running(node) {
@@ -377,6 +481,7 @@ impl Player<'_> {
         if !self.is_running(node) {
             return Ok(self.read(node)?.map(|reading| reading.values()).unwrap_or_default());
         }
+
         let entry: Option<Entry> =
             self.applications.ask(node, &Call::Get { key: key.to_owned() })?;
         Ok(entry.into_iter().map(|entry| (key.to_owned(), entry.value)).collect())

@@ -135,9 +135,11 @@ pub fn programs(languages: Vec<Language>) -> impl Strategy<Value = Program> {
     let leases = select(&[Lease::None, Lease::None, Lease::Short, Lease::Long][..]);
     let plan = (prop::bool::weighted(0.3), leases);
     let plans = vec(plan.prop_map(|(is_late, lease)| NodePlan { is_late, lease }), languages.len());
+
     let nodes = languages.clone();
     let steps = keys().prop_flat_map(move |keys| Steps { nodes: nodes.clone(), keys }.sequences());
     let add_node = select(&[Joining::AddNodeBeforeStart, Joining::AddNodeAfterStart][..]);
+
     let parts = (plans, any::<bool>(), names(), steps, prop_oneof![Just(Joining::Seeds), add_node]);
     parts.prop_map(move |(plans, is_encrypted, name, steps, joining)| {
         let nodes = languages.iter().copied().zip(plans).collect();
@@ -150,7 +152,8 @@ pub fn programs(languages: Vec<Language>) -> impl Strategy<Value = Program> {
 fn keys() -> impl Strategy<Value = Vec<String>> {
     let long = (127..130_usize).prop_map(|length| "é".repeat(length));
     (names(), names(), prop_oneof![9 => names(), 1 => long]).prop_map(|(first, second, third)| {
-        let third = if third.len() > 200 { third } else { format!("{third}{first}") };
+        let is_long = third.len() > 200;
+        let third = if is_long { third } else { format!("{third}{first}") };
         vec![first.clone(), format!("{first}{second}"), third]
     })
 }
@@ -205,8 +208,8 @@ impl Steps {
     fn call(&self) -> impl Strategy<Value = Step> + use<> {
         let target = || (select(self.nodes.clone()), select(self.keys.clone()));
         prop_oneof![
-            3 => (target(), value()).prop_map(|((node, key), it)| Step::Set(node, key, it)),
-            3 => (target(), value()).prop_map(|((node, key), it)| Step::Register(node, key, it)),
+            3 => (target(), value()).prop_map(|((node, key), new)| Step::Set(node, key, new)),
+            3 => (target(), value()).prop_map(|((node, key), new)| Step::Register(node, key, new)),
             3 => target().prop_map(|(node, key)| Step::Delete(node, key)),
             2 => target().prop_map(|(node, key)| Step::Watch(node, key)),
         ]
@@ -222,6 +225,7 @@ impl Steps {
                 vec![Step::Settle, Step::End(node, ending)],
                 vec![Step::Depart(node, ending)],
             ]);
+
             let before = vec(prop_oneof![down.call(), all.call()], 1..7);
             let during = vec(prop_oneof![3 => down.call(), 1 => all.call()], 0..12);
             (before, end, during).prop_map(|(before, end, during)| {

@@ -86,6 +86,7 @@ impl Reading {
                 format!("{node:?} lists {listed} {subject}, but its statistics have {counted:?}")
             })?;
         }
+
         self.check_views(node, Rule::Getters, |view| view.changes.is_none())
     }
 
@@ -101,6 +102,7 @@ impl Reading {
     ) -> Result<(), Failure> {
         let states = self.members.iter().map(|(id, member)| (id.clone(), member.state.clone()));
         let subjects = [(&self.key_views, self.values()), (&self.member_views, states.collect())];
+
         for (views, all) in subjects {
             for view in views.iter().filter(is_selected) {
                 view.check(&all).map_err(|problem| {
@@ -126,7 +128,9 @@ impl View {
         let mut expected = all.clone();
         expected.retain(|key, _| key.starts_with(&self.prefix));
         expected.retain(|_, value| !(self.hides_null && value.is_null()));
-        let (shown, expected) = (Value::from(self.replay()?), Value::from(expected));
+
+        let shown = Value::from(self.replay()?);
+        let expected = Value::from(expected);
         if json_equal(&shown, &expected) {
             return Ok(());
         }
@@ -135,7 +139,8 @@ impl View {
 
     /// Applies the changes to the first read. Each change must continue its key's previous change.
     fn replay(&self) -> Result<Map<String, Value>, String> {
-        let (mut mirror, mut latest) = (self.values.clone(), BTreeMap::new());
+        let mut mirror = self.values.clone();
+        let mut latest = BTreeMap::new();
         for change in self.changes.iter().flatten() {
             if let Some(previous) = latest.insert(&change.key, &change.after)
                 && !self.lacks_before

@@ -22,13 +22,20 @@ pub fn shrink(
     let violation = |program: &Program, pace| {
         play(program, applications, pace).err().filter(|found| found.rule == failure.rule)
     };
+
     let deadline = Instant::now() + SHRINK_TIME;
     let smallest = simplify(original.clone(), |program| {
         Instant::now() < deadline && violation(program, pace.impatient()).is_some()
     });
+    if smallest == original {
+        return (original, failure);
+    }
+
     // An impatient attempt can fail merely because the machine is busy.
-    let confirmed = (smallest != original).then(|| violation(&smallest, pace));
-    confirmed.flatten().map_or((original, failure), |failure| (smallest, failure))
+    match violation(&smallest, pace) {
+        Some(confirmed) => (smallest, confirmed),
+        None => (original, failure),
+    }
 }
 
 /// Removes ever shorter runs of steps, and then simplifies the settings, keys and values.
@@ -40,25 +47,38 @@ fn simplify(mut program: Program, still_fails: impl Fn(&Program) -> bool) -> Pro
             *program = simpler;
         }
     };
+
     let mut length = program.steps.len() + 1;
     while length > 1 {
         length = length.div_ceil(2);
         for end in (1..=program.steps.len()).rev().step_by(length) {
-            attempt(&mut program, &|it| drop(it.steps.drain(end.saturating_sub(length)..end)));
+            let start = end.saturating_sub(length);
+            attempt(&mut program, &|simpler| drop(simpler.steps.drain(start..end)));
         }
     }
-    attempt(&mut program, &|it| it.joining = Joining::Seeds);
-    attempt(&mut program, &|it| {
-        (it.is_encrypted, it.metadata) = (false, Value::Null);
-        it.nodes.values_mut().for_each(|plan| *plan = NodePlan::default());
-    });
-    attempt(&mut program, &|it| {
-        let keys = it.keys();
-        let arguments = it.steps.iter_mut().flat_map(Step::arguments);
-        for (number, (key, value)) in arguments.enumerate() {
-            *key = format!("k{}", keys.partition_point(|other| other < key));
-            value.into_iter().for_each(|value| *value = json!(number));
-        }
-    });
+
+    attempt(&mut program, &|simpler| simpler.joining = Joining::Seeds);
+    attempt(&mut program, &use_default_settings);
+    attempt(&mut program, &use_plain_keys_and_values);
     program
+}
+
+fn use_default_settings(program: &mut Program) {
+    program.is_encrypted = false;
+    program.metadata = Value::Null;
+    for plan in program.nodes.values_mut() {
+        *plan = NodePlan::default();
+    }
+}
+
+/// Renames the keys to `k0`, `k1` and so on in their order, and makes each value a unique number.
+fn use_plain_keys_and_values(program: &mut Program) {
+    let keys = program.keys();
+    let arguments = program.steps.iter_mut().flat_map(Step::arguments);
+    for (number, (key, value)) in arguments.enumerate() {
+        *key = format!("k{}", keys.partition_point(|other| other < key));
+        if let Some(value) = value {
+            *value = json!(number);
+        }
+    }
 }

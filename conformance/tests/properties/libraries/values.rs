@@ -54,6 +54,7 @@ pub fn start_cluster(applications: &Applications) -> Cluster<'_> {
     let program = Program { nodes: nodes.collect(), ..Program::default() };
     let cluster = Cluster::new(&program, applications, Pace::SLOWEST);
     let cluster = cluster.unwrap_or_else(|failure| panic!("{failure}"));
+
     for node in applications.languages() {
         cluster.start(node).unwrap_or_else(|failure| panic!("{failure}"));
     }
@@ -62,17 +63,21 @@ pub fn start_cluster(applications: &Applications) -> Cluster<'_> {
 
 /// Writes a value in one library, and reads it in all. The cluster must be running.
 pub fn check(write: &NativeWrite, applications: &Applications) -> Result<(), Failure> {
-    let (writer, native, key) = (write.writer, write.native.clone(), KEY.to_owned());
+    let writer = write.writer;
+    let native = write.native.clone();
+    let key = KEY.to_owned();
     let expected = native.expected(writer).filter(|value| fits(writer, KEY, value, false));
+
     let before = agreed_entry(applications)?;
     let outcome = applications.call(writer, &Call::SetNative { key, native })?;
     let after = agreed_entry(applications)?;
+
     match (outcome, expected) {
         (Outcome::Refused(_), None) => Rule::Refusals.require(after == before, || {
             format!("{writer:?} refused the value, but the nodes now have {}", json!(after))
         }),
         (Outcome::Returned(_), Some(expected)) => {
-            let is_stored = after.as_ref().is_some_and(|it| json_equal(&it.value, &expected));
+            let is_stored = after.as_ref().is_some_and(|entry| json_equal(&entry.value, &expected));
             Rule::Values.require(is_stored, || {
                 format!("the nodes have {} instead of {expected}", json!(after))
             })?;
@@ -80,8 +85,10 @@ pub fn check(write: &NativeWrite, applications: &Applications) -> Result<(), Fai
             applications.languages().into_iter().try_for_each(check)
         }
         (outcome, expected) => {
-            let expected =
-                expected.map_or("refuse the value".to_owned(), |it| format!("store {it}"));
+            let expected = match expected {
+                Some(value) => format!("store {value}"),
+                None => "refuse the value".to_owned(),
+            };
             Err(Rule::Refusals.violated(format!("{writer:?} must {expected}, but {outcome:?}")))
         }
     }
@@ -107,6 +114,7 @@ fn agreed_entry(applications: &Applications) -> Result<Option<Entry>, Failure> {
         for node in applications.languages() {
             entries.insert(node, applications.ask(node, &Call::Get { key: KEY.to_owned() })?);
         }
+
         let first = entries.values().next().cloned().flatten();
         Rule::Agreement.require(entries.values().all(|entry| *entry == first), || {
             format!("the nodes have {}", json!(entries))
@@ -124,14 +132,17 @@ fn check_conversions(
     let written = (reader == write.writer).then(|| write.native.clone());
     let read: Conversions =
         applications.ask(reader, &Call::Convert { key: KEY.to_owned(), written })?;
+
     if let Native::Integer(digits) | Native::Counter(digits) = &write.native {
         Rule::Values.require(read.digits.as_ref() == Some(digits), || {
             format!("{reader:?} reads {digits} as {:?}", read.digits)
         })?;
     }
+
     if let Some(changed) = read.changed {
         return Err(Rule::Values.violated(format!("{reader:?} reads its own value as {changed}")));
     }
+
     for (class, text) in &read.typed {
         let found = text.as_ref().map(|text| text.parse::<f64>().unwrap());
         let narrow = |number: f64| if class == "Float" { f64::from(number as f32) } else { number };

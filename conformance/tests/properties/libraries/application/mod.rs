@@ -133,27 +133,23 @@ pub enum Outcome {
 /// A way to make calls in one language.
 type Transport = Box<dyn FnMut(&Call) -> Result<Outcome, String> + Send>;
 
+/// A call, and where to send its outcome.
+type Request = (Call, Sender<Outcome>);
+
 /// The applications of one test. Each has its own thread, so that the test can report a hang.
-pub struct Applications(BTreeMap<Language, Sender<(Call, Sender<Outcome>)>>);
+pub struct Applications(BTreeMap<Language, Sender<Request>>);
 
 impl Applications {
     /// Panics with advice if a language's toolchain is missing.
     pub fn start(references: &[Reference]) -> Self {
         let start = |reference: &Reference| {
             reference.set_up().unwrap_or_else(|advice| panic!("{advice}"));
-            let (language, mut transport) = match reference {
+            let (language, transport) = match reference {
                 Reference::Rust => (Language::Rust, on_tokio()),
                 Reference::Java => (Language::Java, through_jni()),
                 Reference::Python => (Language::Python, in_child_process()),
             };
-            let (calls, waiting) = mpsc::channel::<(Call, Sender<Outcome>)>();
-            std::thread::spawn(move || {
-                for (call, caller) in waiting {
-                    // The caller has gone if it took the call for hung.
-                    let _ = caller.send(transport(&call).unwrap_or_else(Outcome::Threw));
-                }
-            });
-            (language, calls)
+            (language, serve_in_thread(transport))
         };
         Self(references.iter().map(start).collect())
     }
@@ -167,6 +163,7 @@ impl Applications {
         let (caller, outcome) = mpsc::channel();
         // If the application's thread has panicked, receiving fails too.
         drop(self.0[&language].send((call.clone(), caller)));
+
         let problem = match outcome.recv_timeout(HANG) {
             Ok(Outcome::Threw(exception)) => format!("threw {exception}"),
             Ok(outcome) => return Ok(outcome),
@@ -188,6 +185,18 @@ impl Applications {
     }
 }
 
+/// Starts a thread that makes the requested calls one after the other.
+fn serve_in_thread(mut transport: Transport) -> Sender<Request> {
+    let (requests, waiting) = mpsc::channel::<Request>();
+    std::thread::spawn(move || {
+        for (call, caller) in waiting {
+            // The caller has gone if it took the call for hung.
+            let _ = caller.send(transport(&call).unwrap_or_else(Outcome::Threw));
+        }
+    });
+    requests
+}
+
 fn on_tokio() -> Transport {
     let mut application = rust::Application::new();
     Box::new(move |call| Ok(application.handle(call)))
@@ -195,10 +204,12 @@ fn on_tokio() -> Transport {
 
 fn through_jni() -> Transport {
     children::start_helpers();
+
     // All tests share one virtual machine, in which this number selects the application.
     static APPLICATIONS: AtomicU64 = AtomicU64::new(0);
     let number = APPLICATIONS.fetch_add(1, Ordering::Relaxed);
     let class = JavaClass::load("mumbai/gossip/adapter/library/Application").unwrap();
+
     Box::new(move |call| {
         let request = json!({"application": number, "call": call});
         let response = class.handle(request.to_string().as_bytes())?;
@@ -213,6 +224,7 @@ fn in_child_process() -> Transport {
     let mut python = children::python_with_adapter(&script);
     python.limits.answer = HANG;
     let mut process = python.stdio_adapter().unwrap();
+
     Box::new(move |call| {
         let response = process.request(json!(call)).map_err(|error| error.to_string())?;
         serde_json::from_value(response).map_err(|error| error.to_string())

@@ -66,10 +66,14 @@ class Application(logging.Handler):
         # No stop ends the subscriptions of a node that was never started.
         while self.subscriptions:
             self.subscriptions.pop().close()
+
         # `on_event` reports the entries again after a restart, so it cannot name their previous values.
-        keys, members = watcher("on_event", "", {}, has_before=False), watcher("on_event", "", {})
-        self.on_event = keys, members
-        parameters = {re.sub("([A-Z])", r"_\1", name).lower(): it for name, it in settings["parameters"].items()}
+        keys = watcher("on_event", "", {}, has_before=False)
+        members = watcher("on_event", "", {})
+        self.key_events = keys
+        self.member_events = members
+
+        parameters = {snake_case(name): value for name, value in settings["parameters"].items()}
         self.node = ProductionGossipProtocol(
             settings["node_id"],
             HOST,
@@ -84,8 +88,10 @@ class Application(logging.Handler):
             parameters=Parameters(**parameters),
             on_event=lambda event: record(members if isinstance(event, MemberChanged) else keys, event),
         )
+
         with self.node.watch_keys() as closed:
             closed.call(lambda event: self.errors.append(f"a closed subscription got {event!a}"))
+
         self.errors.clear()
         self.prefixes = [""]
         self.has_started = False
@@ -140,12 +146,15 @@ class Application(logging.Handler):
         self.key_watchers: list[Json] = []
         for prefix in self.prefixes:
             self.follow_keys(prefix)
+
         changes = self.node.watch_members()
-        self.member_watcher = watcher("watch_members", "", {it.id: it.state for it in self.node.members()})
+        states = {member.id: member.state for member in self.node.members()}
+        self.member_watcher = watcher("watch_members", "", states)
         self.follow(changes, self.member_watcher)
 
     def follow_keys(self, prefix: str) -> None:
-        changes, updates = self.node.watch_keys(prefix), self.node.watch_entries(prefix)
+        changes = self.node.watch_keys(prefix)
+        updates = self.node.watch_entries(prefix)
         first = values(self.node.entries(prefix))
         self.key_watchers.append(self.follow(changes, watcher("watch_keys", prefix, first)))
         self.key_watchers.append(self.follow(updates, watcher("watch_entries", prefix, first, has_before=False)))
@@ -157,31 +166,43 @@ class Application(logging.Handler):
 
     def read(self, keys: list[str], prefixes: list[str]) -> Json:
         node = self.node
+        self.scribble_on_reads(keys)
+
+        status = node.get_cluster_status()
+        key_getters = self.key_getters(keys, prefixes, status)
+        states = {name: member["state"].upper() for name, member in status["cluster_nodes"].items()}
+        metrics = {(metric.name, *labels): value for metric in node.metrics() for labels, value in metric.samples}
+
+        return {
+            "entries": {key: entry(found) for key, found in node.entries().items()},
+            "members": {member.id: {"state": member.state, "metadata": member.metadata} for member in node.members()},
+            # The metrics do not count queued writes.
+            "entry_count": metrics["mumbai_gossip_entries",] if node.running else None,
+            "alive_count": metrics.get(("mumbai_gossip_members", "alive")),
+            "key_views": [*key_getters, *self.key_watchers, self.key_events],
+            "member_views": [getter("get_cluster_status", "", states), self.member_watcher, self.member_events],
+            "is_ready": node.running and node.is_synchronized and node.wait_until_loaded(0),
+        }
+
+    def scribble_on_reads(self, keys: list[str]) -> None:
+        """Modifies what the getters return, so that the next read shows whether they return copies."""
+        node = self.node
         for value in [*values(node.entries()).values(), *map(node.get_cluster_data, keys)]:
             scribble(value)
         for member in node.members():
             scribble(member.metadata)
-        status = node.get_cluster_status()
-        each = {key: value for key in keys if (value := node.get_cluster_data(key)) is not None}
+
+    def key_getters(self, keys: list[str], prefixes: list[str], status: Any) -> list[Json]:
+        """Returns one view for each way to read the values of keys."""
+        node = self.node
+        by_key = {key: value for key in keys if (value := node.get_cluster_data(key)) is not None}
         awaited = self.event_loop.run_until_complete(AsyncNode(node).entries(prefixes[-1]))
-        key_views = [
+        return [
             *(getter("entries", prefix, values(node.entries(prefix))) for prefix in prefixes),
             getter("AsyncNode.entries", prefixes[-1], values(awaited)),
-            getter("get_cluster_data", "", each, hides_null=True),
-            getter("get_cluster_status", "", {key: it["value"] for key, it in status["local_state"].items()}),
+            getter("get_cluster_data", "", by_key, hides_null=True),
+            getter("get_cluster_status", "", {key: found["value"] for key, found in status["local_state"].items()}),
         ]
-        states = {name: it["state"].upper() for name, it in status["cluster_nodes"].items()}
-        metrics = {(it.name, *labels): value for it in node.metrics() for labels, value in it.samples}
-        return {
-            "entries": {key: entry(it) for key, it in node.entries().items()},
-            "members": {it.id: {"state": it.state, "metadata": it.metadata} for it in node.members()},
-            # The metrics do not count queued writes.
-            "entry_count": metrics["mumbai_gossip_entries",] if node.running else None,
-            "alive_count": metrics.get(("mumbai_gossip_members", "alive")),
-            "key_views": [*key_views, *self.key_watchers, self.on_event[0]],
-            "member_views": [getter("get_cluster_status", "", states), self.member_watcher, self.on_event[1]],
-            "is_ready": node.running and node.is_synchronized and node.wait_until_loaded(0),
-        }
 
     def race(self, threads: list[list[Json]]) -> list[list[object]]:
         with ThreadPoolExecutor(len(threads)) as pool:
@@ -189,6 +210,10 @@ class Application(logging.Handler):
 
     def leftovers(self) -> list[str]:
         return self.errors + [thread.name for thread in threading.enumerate() if thread.name.startswith("gossip-")]
+
+
+def snake_case(name: str) -> str:
+    return re.sub("([A-Z])", r"_\1", name).lower()
 
 
 def getter(name: str, prefix: str, found: Json, *, hides_null: bool = False) -> Json:
@@ -200,10 +225,12 @@ def watcher(name: str, prefix: str, first: Json, *, has_before: bool = True) -> 
 
 
 def record(view: Json, event: object) -> None:
+    """Adds an event to a watcher's view, in the form of a `Change` in reading.rs."""
     if isinstance(event, EntryUpdate):
         event = EntryChanged(event.key, None, event.entry and event.entry.value, deleted=event.entry is None)
     elif isinstance(event, MemberChanged):
         event = EntryChanged(event.id, event.before, event.after, deleted=event.after is None)
+
     if isinstance(event, EntryChanged):
         view["changes"].append(json.loads(json.dumps(event._asdict())))
         scribble(event.after)
@@ -265,8 +292,10 @@ def build(native: Json) -> object:
 
 def main() -> None:
     application = Application()
+
     logging.getLogger().addHandler(application)
     threading.excepthook = lambda failure: application.errors.append(ascii(failure))
+
     for line in sys.stdin:
         call = json.loads(line)
         number = call.pop("id")

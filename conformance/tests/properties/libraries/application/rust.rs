@@ -46,23 +46,7 @@ impl Application {
                 self.settings = Some(settings.clone());
                 self.prefixes = vec![String::new()];
             }
-            Call::Start => {
-                let settings = self.settings.as_ref().expect("Create comes first");
-                match self.runtime.block_on(start(settings)) {
-                    Ok(node) => {
-                        let lease = Duration::from_millis(settings.lease_ms);
-                        let run = Run::follow(node, lease, &self.prefixes);
-                        return outcome(self.runtime.block_on(run).map(|run| {
-                            self.run = Some(run);
-                            Value::Null
-                        }));
-                    }
-                    Err(StartError::Bind { why, .. }) if why.kind() == ErrorKind::AddrInUse => {
-                        return Outcome::PortInUse;
-                    }
-                    Err(error) => return Outcome::Threw(error.to_string()),
-                }
-            }
+            Call::Start => return self.start(),
             Call::Kill => {
                 if let Some(run) = self.run.take() {
                     self.runtime.block_on(run.node.kill());
@@ -85,17 +69,40 @@ impl Application {
         Outcome::Returned(Value::Null)
     }
 
+    fn start(&mut self) -> Outcome {
+        let settings = self.settings.as_ref().expect("Create comes first");
+        let node = match self.runtime.block_on(start_node(settings)) {
+            Ok(node) => node,
+            Err(StartError::Bind { why, .. }) if why.kind() == ErrorKind::AddrInUse => {
+                return Outcome::PortInUse;
+            }
+            Err(error) => return Outcome::Threw(error.to_string()),
+        };
+
+        let lease = Duration::from_millis(settings.lease_ms);
+        match self.runtime.block_on(Run::follow(node, lease, &self.prefixes)) {
+            Ok(run) => {
+                self.run = Some(run);
+                Outcome::Returned(Value::Null)
+            }
+            Err(error) => outcome(Err(error)),
+        }
+    }
+
     fn race(&self, threads: &[Vec<Call>]) -> Vec<Vec<Outcome>> {
         let run = |calls: &[Call]| calls.iter().map(|call| self.call_node(call)).collect();
         std::thread::scope(|scope| {
-            let running = Vec::from_iter(threads.iter().map(|it| scope.spawn(move || run(it))));
+            let running =
+                Vec::from_iter(threads.iter().map(|calls| scope.spawn(move || run(calls))));
             running.into_iter().map(|thread| thread.join().unwrap()).collect()
         })
     }
 
     fn call_node(&self, call: &Call) -> Outcome {
-        let result = |run: &Run| outcome(self.runtime.block_on(run.call(call)));
-        self.run.as_ref().map_or(Outcome::Stopped, result)
+        match &self.run {
+            Some(run) => outcome(self.runtime.block_on(run.call(call))),
+            None => Outcome::Stopped,
+        }
     }
 }
 
@@ -107,8 +114,9 @@ fn outcome(result: Result<Value, NodeError>) -> Outcome {
     }
 }
 
-async fn start(settings: &Settings) -> Result<Node, StartError> {
+async fn start_node(settings: &Settings) -> Result<Node, StartError> {
     let address = |port: u16| SocketAddr::from(([127, 0, 0, 1], port));
+
     let mut config = Config::new(&settings.node_id, address(settings.advertised_port));
     config.cluster.clone_from(&settings.cluster);
     config.keyring = settings.key_file.as_ref().map(|path| Keyring::from_file(path).unwrap());
@@ -116,12 +124,15 @@ async fn start(settings: &Settings) -> Result<Node, StartError> {
     for (name, value) in &settings.parameters {
         config.parameters.set(name, *value).unwrap();
     }
-    let builder = Node::builder(config)
+
+    let mut builder = Node::builder(config)
         .listen(address(settings.port))
         .state_dir(&settings.state_dir)
         .lease(Duration::from_millis(settings.lease_ms));
-    let seeds = settings.seed_ports.iter().map(|port| address(*port).to_string());
-    seeds.fold(builder, |builder, seed| builder.seed(seed)).start().await
+    for &port in &settings.seed_ports {
+        builder = builder.seed(address(port).to_string());
+    }
+    builder.start().await
 }
 
 impl Run {
@@ -168,24 +179,29 @@ impl Run {
 
     async fn read(&self, keys: &[String], prefixes: &[String]) -> Result<Reading, NodeError> {
         let node = &self.node;
-        let mut each = Map::new();
+        let mut by_key = Map::new();
         for key in keys {
-            each.extend(node.get(key).await?.map(|value| (key.clone(), value)));
+            if let Some(value) = node.get(key).await? {
+                by_key.insert(key.clone(), value);
+            }
         }
-        let mut key_views = vec![View::getter("get", "", each)];
+
+        let mut key_views = vec![View::getter("get", "", by_key)];
         for prefix in prefixes {
             key_views.push(View::getter("entries", prefix, node.entries(prefix).await?));
         }
-        key_views.extend(self.key_watchers.iter().map(|it| it.lock().unwrap().clone()));
+        key_views.extend(self.key_watchers.iter().map(|view| view.lock().unwrap().clone()));
+
         let entries = node.visible_entries("").await?.into_iter();
-        let members =
-            node.members().await?.into_values().map(|it| {
-                (it.id, Member { state: state(it.state), metadata: it.metadata.to_value() })
-            });
+        let members = node.members().await?.into_values().map(|member| {
+            let metadata = member.metadata.to_value();
+            (member.id, Member { state: state(member.state), metadata })
+        });
         let statistics = node.statistics().await?;
         let member_views = vec![self.member_watcher.lock().unwrap().clone()];
+
         Ok(Reading {
-            entries: entries.map(|it| (it.key.clone(), entry(it))).collect(),
+            entries: entries.map(|found| (found.key.clone(), entry(found))).collect(),
             members: members.collect(),
             entry_count: Some(statistics.entries),
             alive_count: Some(statistics.alive),
@@ -199,14 +215,17 @@ impl Run {
 async fn watch_keys(node: &Node, prefix: &str) -> Result<Arc<Mutex<View>>, NodeError> {
     let changes = node.watch_keys(prefix);
     let first = View::getter("watch_keys", prefix, node.entries(prefix).await?);
-    Ok(record(first, changes, |it| change(it.key, it.before, it.after)))
+    Ok(record(first, changes, |event| change(event.key, event.before, event.after)))
 }
 
 async fn watch_members(node: &Node) -> Result<Arc<Mutex<View>>, NodeError> {
     let changes = node.watch_members();
-    let members = node.members().await?.into_values().map(|it| (it.id, state(it.state)));
+    let members =
+        node.members().await?.into_values().map(|member| (member.id, state(member.state)));
     let first = View::getter("watch_members", "", BTreeMap::from_iter(members));
-    Ok(record(first, changes, |it| change(it.id, it.before.map(state), it.after.map(state))))
+    Ok(record(first, changes, |event| {
+        change(event.id, event.before.map(state), event.after.map(state))
+    }))
 }
 
 /// Adds a subscription's changes to a view, in the background.
@@ -216,6 +235,7 @@ fn record<T: Send + 'static>(
     convert: fn(T) -> Change,
 ) -> Arc<Mutex<View>> {
     let view = Arc::new(Mutex::new(View { changes: Some(Vec::new()), ..first }));
+
     let recorded = Arc::clone(&view);
     tokio::spawn(async move {
         while let Some(Ok(change)) = changes.next().await {
