@@ -30,7 +30,7 @@ impl InvalidPart {
             Some(_) => self.value["timestamp"] == other.value["timestamp"],
             None => self.value == other.value,
         };
-        (&self.reason, &self.key) == (&other.reason, &other.key) && is_same_value
+        self.reason == other.reason && self.key == other.key && is_same_value
     }
 }
 
@@ -38,7 +38,7 @@ impl InvalidPart {
 /// the requirement to skip or reject it. That datagram is then the first of the evidence. Returns
 /// any other violation unchanged.
 pub fn blame_acceptance(violation: Violation, received: &[LoggedDatagram]) -> Violation {
-    let sent = violation.evidence.first().filter(|it| it.direction == Direction::Sent);
+    let sent = violation.evidence.first().filter(|datagram| datagram.direction == Direction::Sent);
     sent.and_then(|sent| acceptance(sent, received)).unwrap_or(violation)
 }
 
@@ -46,11 +46,11 @@ fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Viol
     let repeated = invalid_parts(&sent.bytes).into_iter().next()?;
     let (source, InvalidPart { reason, key, value }) =
         received.iter().rev().find_map(|source| {
-            Some((
-                source,
-                invalid_parts(&source.bytes).into_iter().find(|it| it.is_same(&repeated))?,
-            ))
+            let part =
+                invalid_parts(&source.bytes).into_iter().find(|part| part.is_same(&repeated))?;
+            Some((source, part))
         })?;
+
     // A report shows only the beginning of a datagram, which need not have the invalid part.
     // That part comes last here, because a report also cuts long lines.
     let value = short(&value);
@@ -64,6 +64,7 @@ fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Viol
             "a reply that repeats this value",
         ),
     };
+
     let violation = Violation::proven(requirement_of(&reason)?, expected, actual);
     Some(Violation { evidence: vec![source.clone(), sent.clone()], ..violation })
 }
@@ -80,22 +81,25 @@ fn invalid_parts(datagram: &[u8]) -> Vec<InvalidPart> {
         let text = frame::text_of(&datagram).map(|(_, text)| text).unwrap_or_default();
         serde_json::from_slice::<Value>(&text).unwrap_or_default()["data"].clone()
     };
+
     match oracle::decode(&datagram) {
         Decoded::Accepted { skipped, .. } if skipped.is_empty() => Vec::new(),
         Decoded::Accepted { skipped, .. } => {
             let data = data();
             let entry = |item: &Value| {
-                let (key, reason) = (item["name"].as_str()?, item["reason"].as_str()?.to_owned());
+                let key = item["name"].as_str()?;
+                let reason = item["reason"].as_str()?.to_owned();
                 let value = data["localData"].get(key)?.clone();
                 Some(InvalidPart { reason, key: Some(key.to_owned()), value })
             };
             skipped.iter().filter_map(entry).collect()
         }
         Decoded::Rejected { reason } => {
-            let field = reason.strip_prefix("body.").filter(|it| REPEATED_FIELDS.contains(it));
-            let value = field.and_then(|field| data().get(field).cloned());
-            let part = |value| InvalidPart { reason: reason.to_owned(), key: None, value };
-            value.map(part).into_iter().collect()
+            let field = reason.strip_prefix("body.").filter(|name| REPEATED_FIELDS.contains(name));
+            match field.and_then(|field| data().get(field).cloned()) {
+                Some(value) => vec![InvalidPart { reason: reason.to_owned(), key: None, value }],
+                None => Vec::new(),
+            }
         }
     }
 }
@@ -117,8 +121,10 @@ mod tests {
         let sent = logged(Direction::Sent, kind, invalid.clone());
         let found = oracle::check_datagram(&sent.bytes, &oracle::Sender::default(), None);
         let found = Violation { evidence: vec![sent.clone()], ..found.unwrap_err() };
+
         let unrelated = [logged(Direction::Received, kind, unrelated)];
         assert_eq!(blame_acceptance(found.clone(), &unrelated), found);
+
         let source = logged(Direction::Received, kind, invalid);
         let blamed = blame_acceptance(found, std::slice::from_ref(&source));
         assert_eq!(blamed.evidence, [source, sent]);

@@ -58,7 +58,7 @@ pub struct ModelReport {
 impl ModelReport {
     /// Returns the undecided finding if it would fail the case, and what is missing to decide it.
     pub fn undecided_failure(&self) -> Option<(&Violation, Gap)> {
-        let violation = self.undecided.as_ref().filter(|it| !it.is_warning())?;
+        let violation = self.undecided.as_ref().filter(|violation| !violation.is_warning())?;
         let missing = format!(
             "time to rule out that an unclaimed profile explains a violation of {}",
             violation.requirement
@@ -146,7 +146,10 @@ pub fn note_missing_field<T>(
 
 /// Records in how many generated sequences the model applied each requirement, and what it found.
 pub fn of_model(sequences: BTreeMap<RequirementId, u64>, model: ModelReport) {
-    RECORD.with_borrow_mut(|record| (record.sequences, record.model) = (sequences, model));
+    RECORD.with_borrow_mut(|record| {
+        record.sequences = sequences;
+        record.model = model;
+    });
 }
 
 /// Datagrams that help to explain a violation. They are collected only if an assertion is false.
@@ -255,7 +258,8 @@ pub fn of_traffic(
     result: Result<Judged, Violation>,
 ) -> Result<Judged, Violation> {
     let judged = result?;
-    let (kind, data) = (&judged.message["type"], &judged.message["data"]);
+    let kind = &judged.message["type"];
+    let data = &judged.message["data"];
     let is_probe = kind != "PONG" && !data["pingId"].is_null();
     let is_sealed = checker.key().is_some();
     let applied: [(bool, &[&str]); 6] = [
@@ -266,6 +270,7 @@ pub fn of_traffic(
         (is_sealed, &["MGP1-SEA-001"]),
         (is_sealed && data["localData"].is_object(), &["MGP1-SEA-002"]),
     ];
+
     RECORD.with_borrow_mut(|record| {
         for id in applied.iter().filter(|(applies, _)| *applies).flat_map(|(_, ids)| *ids) {
             // This runs for every datagram of a cluster, and looking up an id takes longer.
@@ -290,9 +295,12 @@ mod tests {
             expect("MGP1-LIV-003", "x").that(false, "y")?;
             expect("MGP1-LIV-004", "x").that(true, "y")
         });
+
         assert_eq!(result, Err(CaseError::violated("MGP1-LIV-003", "x", "y")));
-        let ids = ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-LIV-003", "MGP1-LIV-004"];
-        assert_eq!(ids.map(|id| checked.contains(id)), [true, false, true, false]);
+        assert!(checked.contains("MGP1-LIV-001"), "it held");
+        assert!(!checked.contains("MGP1-LIV-002"), "it was never evaluated");
+        assert!(checked.contains("MGP1-LIV-003"), "it did not hold");
+        assert!(!checked.contains("MGP1-LIV-004"), "it was not reached");
     }
 
     #[test]
@@ -305,9 +313,12 @@ mod tests {
     fn a_violation_carries_a_few_distinct_datagrams() {
         let logged =
             |at_ms| LoggedDatagram { at_ms, direction: Direction::Sent, peer: None, bytes: vec![] };
-        let (culprit, context) = (logged(3), Vec::from_iter((0..20).map(logged)));
+        let culprit = logged(3);
+        let context = Vec::from_iter((0..20).map(logged));
+
         let result =
             expect("MGP1-LIV-001", "x").showing(&culprit).showing(&context).that(false, "");
+
         let Err(CaseError::Violated(violation)) = result else { panic!("{result:?}") };
         assert_eq!(violation.evidence, [3, 0, 1, 2, 4, 5].map(logged));
     }

@@ -16,6 +16,7 @@ pub fn ascii_json(value: &Value) -> String {
     if text.is_ascii() {
         return text;
     }
+
     let mut ascii = String::with_capacity(text.len());
     for unit in text.encode_utf16() {
         match u8::try_from(unit) {

@@ -24,6 +24,7 @@ pub fn wrap(body: Value, id: u64) -> Result<(String, Value), AdapterError> {
     let Some(op) = request.get("op").and_then(Value::as_str).map(str::to_owned) else {
         return Err(garbage("?", &Value::Object(request), "the suite to name an operation"));
     };
+
     request.insert("id".to_owned(), json!(id));
     Ok((op, Value::Object(request)))
 }
@@ -36,6 +37,7 @@ pub fn unwrap(op: &str, id: u64, answer: Value) -> Result<Value, AdapterError> {
     if answer.get("id") != Some(&json!(id)) {
         return Err(garbage(op, &answer, &format!("an object with \"id\":{id}")));
     }
+
     if let Some(error) = answer.get("error") {
         let text = |name: &str| Some(shorten(error.get(name)?.as_str()?, MAX_MESSAGE));
         return match (text("code"), text("message")) {
@@ -45,6 +47,7 @@ pub fn unwrap(op: &str, id: u64, answer: Value) -> Result<Value, AdapterError> {
             _ => Err(garbage(op, &answer, "an error with strings \"code\" and \"message\"")),
         };
     }
+
     match answer {
         Value::Object(mut members) => match members.remove("ok") {
             Some(ok) => Ok(ok),
@@ -62,34 +65,39 @@ pub fn unwrap(op: &str, id: u64, answer: Value) -> Result<Value, AdapterError> {
 /// The response is invalid JSON in any other way.
 pub fn parse(answer: &[u8]) -> serde_json::Result<Value> {
     serde_json::from_slice(answer).or_else(|why| {
-        let text = String::from_utf8_lossy(answer);
-        let text = ["-Infinity", "Infinity", "NaN"]
-            .iter()
-            .fold(text.into_owned(), |text, number| text.replace(number, "null"));
+        let mut text = String::from_utf8_lossy(answer).into_owned();
+        for number in ["-Infinity", "Infinity", "NaN"] {
+            text = text.replace(number, "null");
+        }
         serde_json::from_str(&without_half_pairs(&text)).map_err(|_| why)
     })
 }
 
 /// JSON text with U+FFFD for each half of a surrogate pair.
 fn without_half_pairs(text: &str) -> String {
-    let unit = |at: usize| {
-        let digits = text.get(at..at + 6)?.strip_prefix("\\u")?;
+    /// The length of `\uXXXX`.
+    const UNIT: usize = 6;
+    let unit_at = |at: usize| {
+        let digits = text.get(at..at + UNIT)?.strip_prefix("\\u")?;
         u16::from_str_radix(digits, 16).ok()
     };
-    let (mut read, mut at) = (String::new(), 0);
+
+    let mut repaired = String::new();
+    let mut at = 0;
     while let Some(found) = text[at..].find('\\') {
         let start = at + found;
-        let (length, is_half) = match (unit(start), unit(start + 6)) {
-            (Some(0xD800..=0xDBFF), Some(0xDC00..=0xDFFF)) => (12, false),
-            (Some(0xD800..=0xDFFF), _) => (6, true),
+        let (length, is_half) = match (unit_at(start), unit_at(start + UNIT)) {
+            (Some(0xD800..=0xDBFF), Some(0xDC00..=0xDFFF)) => (2 * UNIT, false),
+            (Some(0xD800..=0xDFFF), _) => (UNIT, true),
             _ => (2, false),
         };
         let Some(escape) = text.get(start..start + length) else { break };
-        read += &text[at..start];
-        read += if is_half { "\\ufffd" } else { escape };
+
+        repaired += &text[at..start];
+        repaired += if is_half { "\\ufffd" } else { escape };
         at = start + length;
     }
-    read + &text[at..]
+    repaired + &text[at..]
 }
 
 fn garbage(op: &str, got: &Value, expected: &str) -> AdapterError {
@@ -105,6 +113,7 @@ mod tests {
         for answer in [json!({"id": 2, "ok": {}}), json!({"id": 1})] {
             assert!(matches!(unwrap("hello", 1, answer), Err(AdapterError::Garbage { .. })));
         }
+
         let answer = json!({"id": 1, "error": {"code": "unknown-op", "message": "no"}});
         assert!(unwrap("x", 1, answer).unwrap_err().is_unknown_op());
     }
@@ -120,6 +129,7 @@ mod tests {
     fn a_long_error_message_is_shortened() {
         let answer = json!({"id": 1, "error": {"code": "internal", "message": "é".repeat(9_999)}});
         let error = unwrap("decode", 1, answer).unwrap_err().to_string();
-        assert!(error.ends_with("é…") && error.chars().count() < MAX_MESSAGE + 100);
+        assert!(error.ends_with("é…"));
+        assert!(error.chars().count() < MAX_MESSAGE + 100);
     }
 }

@@ -14,9 +14,12 @@ pub fn without_unknown_fields(mut decoded: Value) -> Value {
             fields.retain(|name, _| names.contains(&name.as_str()));
         }
     };
+
     keep(&mut decoded, &["verdict", "message", "skipped", "reason"]);
     if let Some(Value::Array(items)) = decoded.get_mut("skipped") {
-        items.iter_mut().for_each(|item| keep(item, &["name", "reason"]));
+        for item in items {
+            keep(item, &["name", "reason"]);
+        }
     }
     decoded
 }
@@ -50,6 +53,7 @@ impl Adapter for FieldWatcher<'_> {
         if op == "leave" {
             self.departed.insert(node.to_owned());
         }
+
         let is_watched = self.missing.is_none() && !self.departed.contains(node);
         let response = self.adapter.request(body)?;
         if is_watched && let Err(field) = check_response(&op, &response) {
@@ -103,10 +107,12 @@ fn check_defaults(message: &Value) -> Presence {
     for (_, entry) in data["localData"].as_object().into_iter().flatten() {
         require(entry, "message.data.localData.*.", &["deleted", "registered"])?;
     }
+
     // Chapter 9 gives such a message other fields.
     if message["protocolVersion"] == 0 {
         return Ok(());
     }
+
     require(message, "message.", &["cluster", "data"])?;
     let names: &[&str] = match message["type"].as_str() {
         Some("GOSSIP") => &["heartbeats", "localData"],
@@ -122,6 +128,7 @@ fn check_effects(effects: &Value) -> Presence {
     if !effects["wake"].is_u64() {
         return Err("`wake` as a non-negative integer".to_owned());
     }
+
     for event in effects["events"].as_array().into_iter().flatten() {
         let names: &[&str] = match event["event"].as_str() {
             Some("member" | "restarted") => &["id", "address"],
@@ -132,6 +139,7 @@ fn check_effects(effects: &Value) -> Presence {
         };
         require(event, "events[].", names)?;
     }
+
     match &effects["state"] {
         Value::Null => Ok(()),
         state => check_state(state),
@@ -142,13 +150,17 @@ fn check_outcome(outcome: &Value) -> Presence {
     if outcome["verdict"] != "accepted" {
         return require(outcome, "outcome.", &["verdict", "reason"]);
     }
-    let mut items = outcome["skipped"].as_array().into_iter().flatten();
-    items.try_for_each(|item| require(item, "outcome.skipped[].", &["name", "reason"]))
+
+    for item in outcome["skipped"].as_array().into_iter().flatten() {
+        require(item, "outcome.skipped[].", &["name", "reason"])?;
+    }
+    Ok(())
 }
 
 fn check_state(state: &Value) -> Presence {
     require(state, "", &["self", "members", "entries", "counters"])?;
     require(&state["self"], "self.", &["id", "address", "updated"])?;
+
     for (_, member) in state["members"].as_object().into_iter().flatten() {
         require(member, "members.*.", &["id", "state", "updated", "metadata"])?;
     }

@@ -41,13 +41,19 @@ impl Adapter for StatePrefetcher<'_> {
                 Ok(hello)
             }
             "state" => match prefetched {
-                Some(it) if it.node == body["node"] && it.now == body["now"] => Ok(it.state),
+                Some(Prefetched { node, now, state })
+                    if node == body["node"] && now == body["now"] =>
+                {
+                    Ok(state)
+                }
                 _ => self.adapter.request(body),
             },
             op if self.has_capability && STEPS.contains(&op) => {
-                let (node, now) = (body["node"].clone(), body["now"].clone());
+                let node = body["node"].clone();
+                let now = body["now"].clone();
                 body["withState"] = json!(true);
                 let mut effects = self.adapter.request(body)?;
+
                 let state = effects.as_object_mut().and_then(|fields| fields.remove("state"));
                 self.prefetched = state.map(|state| Prefetched { node, now, state });
                 Ok(effects)
@@ -105,7 +111,8 @@ mod tests {
     fn the_state_after_a_step_needs_no_request_of_its_own() {
         let (state, sent) =
             ask(CAPABILITY, &[("tick", "a", 1), ("tick", "a", 1), ("state", "a", 1)]);
-        assert_eq!((state, sent.len()), (json!(2), 2));
+        assert_eq!(state, json!(2));
+        assert_eq!(sent.len(), 2);
     }
 
     #[test]
@@ -117,8 +124,11 @@ mod tests {
     #[test]
     fn the_state_of_another_node_or_time_or_after_another_request_is_requested() {
         for rest in [
+            // Another node.
             &[("state", "b", 1)][..],
+            // Another time.
             &[("state", "a", 2)],
+            // Another request in between.
             &[("leave", "a", 1), ("state", "a", 1)],
             &[("set", "a", 1), ("state", "a", 1)],
         ] {

@@ -40,8 +40,10 @@ impl Adapter for RecordingAdapter<'_> {
             let from = address(&body["from"]);
             self.note(at_ms, Direction::Received, from, &body["datagram"]);
         }
+
         let is_encode = body["op"] == "encode";
         let answer = self.adapter.request(body)?;
+
         if is_encode {
             self.note(at_ms, Direction::Sent, None, &answer["datagram"]);
         }
@@ -75,15 +77,18 @@ mod tests {
     fn datagrams_are_recorded_with_time_and_direction() {
         let mut adapter = FixedAnswer;
         let mut recording = RecordingAdapter::new(&mut adapter);
+
         recording
             .request(json!({"op": "datagram", "now": {"wall": 9, "mono": 7}, "from": "127.0.0.1:9002", "datagram": "ff"}))
             .unwrap();
+
         let datagrams = recording.into_datagrams();
         let seen: Vec<_> = datagrams
             .iter()
             .map(|logged| (logged.at_ms, logged.direction, logged.peer, &logged.bytes[..]))
             .collect();
-        let (to, from) = ("127.0.0.1:9001".parse().ok(), "127.0.0.1:9002".parse().ok());
+        let to = "127.0.0.1:9001".parse().ok();
+        let from = "127.0.0.1:9002".parse().ok();
         assert_eq!(
             seen,
             [(7, Direction::Received, from, &[0xff_u8][..]), (7, Direction::Sent, to, &[1][..])]
@@ -97,6 +102,7 @@ mod tests {
         for mono in 0..1_000 {
             recording.request(json!({"op": "tick", "now": {"wall": 9, "mono": mono}})).unwrap();
         }
+
         let datagrams = recording.into_datagrams();
         assert_eq!(datagrams.len(), KEPT);
         assert_eq!(datagrams[0].at_ms, 0);

@@ -112,5 +112,8 @@ impl From<CaseError> for Verdict {
 
 /// Converts the result of a case into its verdict.
 pub fn verdict_of(result: Result<(), CaseError>) -> Verdict {
-    result.map_or_else(Verdict::from, |()| Verdict::Pass)
+    match result {
+        Ok(()) => Verdict::Pass,
+        Err(error) => error.into(),
+    }
 }

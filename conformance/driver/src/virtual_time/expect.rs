@@ -14,34 +14,47 @@ impl TimelineRunner<'_> {
         let state = self.ask("state", json!({}))?;
         self.check_state(expect, &state)?;
         self.check_counters(expect, &state)?;
+        self.check_reads(expect)?;
+        self.check_outcome(expect)?;
+        self.check_unsent(expect)?;
+        self.check_events(expect)?;
+        self.check_sent(expect, &state)?;
+
+        self.events.clear();
+        self.sent.clear();
+        Ok(())
+    }
+
+    fn check_reads(&mut self, expect: &Expect) -> Result<(), CaseError> {
         for (key, wanted) in &expect.reads {
             let entry = self.ask("get", json!({"key": key}))?;
             let subject = format!("the entry {key:?} that readers see");
             note_missing_field(self.holds(wanted, entry.get("entry"), &subject), &entry, "entry")?;
         }
-        let [wanted_outcome, outcome] = [&expect.outcome, &self.outcome].map(in_order);
-        for (subject, wanted, actual) in [
-            ("the outcome of the datagram", &wanted_outcome, &outcome),
-            ("the reason for refusing the write", &expect.refused, &self.refused),
-        ] {
-            if let Some(wanted) = wanted {
-                self.holds(wanted, actual.as_ref(), subject)?;
-            }
+        Ok(())
+    }
+
+    /// Checks how the node took the datagram or the write of this step.
+    fn check_outcome(&self, expect: &Expect) -> Result<(), CaseError> {
+        if let Some(wanted) = in_order(&expect.outcome) {
+            self.holds(&wanted, in_order(&self.outcome).as_ref(), "the outcome of the datagram")?;
         }
+        if let Some(wanted) = &expect.refused {
+            self.holds(wanted, self.refused.as_ref(), "the reason for refusing the write")?;
+        }
+        Ok(())
+    }
+
+    fn check_unsent(&self, expect: &Expect) -> Result<(), CaseError> {
         match expect.unsent {
             Some(true) => self
                 .expect("the node to keep waiting for a member before it leaves")
-                .that(self.has_unsent_entries(), "effects without `\"unsent\":true`")?,
+                .that(self.has_unsent_entries(), "effects without `\"unsent\":true`"),
             Some(false) => self
                 .expect("the node to be ready to leave")
-                .that(!self.has_unsent_entries(), "effects with `\"unsent\":true`")?,
-            None => {}
+                .that(!self.has_unsent_entries(), "effects with `\"unsent\":true`"),
+            None => Ok(()),
         }
-        self.check_events(expect)?;
-        self.check_sent(expect, &state)?;
-        self.events.clear();
-        self.sent.clear();
-        Ok(())
     }
 
     fn check_state(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
@@ -55,8 +68,10 @@ impl TimelineRunner<'_> {
             let size = json!(state[table].as_object().map_or(0, Map::len));
             self.holds(wanted, Some(&size), &format!("the number of {table}"))?;
         }
-        let name = |is_it: bool| if is_it { "synchronized" } else { "not synchronized" };
+
         let Some(wanted) = expect.synchronized else { return Ok(()) };
+        let name =
+            |is_synchronized| if is_synchronized { "synchronized" } else { "not synchronized" };
         let result = self
             .expect(format!("a node that is {}", name(wanted)))
             .that(wanted == (state["synchronized"] == true), format!("it is {}", name(!wanted)));
@@ -71,11 +86,13 @@ impl TimelineRunner<'_> {
                 format!("the counter {reason} to be {given}, as often as it gave this reason");
             checks::expect("MGP1-ERR-003", expected)
                 .that(count.as_u64() >= Some(given), count.to_string())?;
+
             self.holds(wanted, Some(&count), &format!("the counter {reason}"))?;
         }
         Ok(())
     }
 
+    /// Asserts that a value matches a pattern. `subject` names the value in the report.
     fn holds(
         &self,
         wanted: &Value,
@@ -93,6 +110,7 @@ impl TimelineRunner<'_> {
                 actual.map_or("there is none".to_owned(), short),
             ),
         });
+
         let result = expect_no_mismatch(&self.requirement, mismatch);
         match (actual, unmet.and_then(|unmet| unmet.path.first())) {
             (Some(actual), Some(name)) if !belongs_to_other_verdict(actual, name) => {
@@ -107,6 +125,7 @@ impl TimelineRunner<'_> {
             self.events.iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
         };
         let describe = |wanted: &Value| pattern::list(&pattern::conditions(wanted));
+
         for wanted in &expect.events {
             let actual = match self.events.as_slice() {
                 [] => "no events".to_owned(),
@@ -115,15 +134,15 @@ impl TimelineRunner<'_> {
             let result = self
                 .expect(format!("an event where {}", describe(wanted)))
                 .some(found(wanted), actual);
-            match self
-                .events
-                .iter()
-                .find_map(|event| Some((event, sole_difference(wanted, event)?)))
-            {
+
+            let near_miss =
+                self.events.iter().find_map(|event| Some((event, sole_difference(wanted, event)?)));
+            match near_miss {
                 Some((event, name)) => note_missing_field(result, event, &name)?,
                 None => result?,
             };
         }
+
         for unwanted in &expect.not_events {
             self.expect(format!("no event where {}", describe(unwanted)))
                 .none(found(unwanted), short)?;
@@ -135,14 +154,11 @@ impl TimelineRunner<'_> {
         if expect.sent.is_empty() && expect.not_sent.is_empty() {
             return Ok(());
         }
+
         let sighting =
             |datagram| Sighting { datagram, readings: vec![flattened(datagram)], is_certain: true };
-        check_sent(
-            &self.requirement,
-            expect,
-            &Vec::from_iter(self.sent.iter().map(sighting)),
-            state,
-        )
+        let sightings = Vec::from_iter(self.sent.iter().map(sighting));
+        check_sent(&self.requirement, expect, &sightings, state)
     }
 }
 

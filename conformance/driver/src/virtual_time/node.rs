@@ -57,7 +57,7 @@ impl SentDatagram {
 
     /// Whether it is a PONG or a SYNC response, which no timer sends.
     fn is_reply(&self) -> bool {
-        self.kind() == "PONG" || self.kind() == "SYNC" && !self.is_request()
+        self.kind() == "PONG" || (self.kind() == "SYNC" && !self.is_request())
     }
 
     /// Whether it is a SYNC request for the empty prefix.
@@ -115,29 +115,13 @@ impl AdapterNode {
         config: &Value,
         now: Now,
     ) -> Result<(Self, Effects), CaseError> {
-        let text = |name: &str| config[name].as_str().unwrap_or_default().to_owned();
-        let number =
-            |name: &str| config[name].as_u64().unwrap_or_else(|| parameters::default(name));
-        let port = u16::try_from(config["port"].as_u64().unwrap_or_default()).unwrap_or_default();
-        let address = text("host").parse().map(|ip| SocketAddr::new(ip, port).to_string());
-        let bytes = |name: &str| usize::try_from(number(name)).unwrap_or(usize::MAX);
-        let sender = Sender {
-            id: Some(text("nodeId")),
-            address: address.ok(),
-            cluster: text("cluster"),
-            metadata: Some(config.get("metadata").cloned().unwrap_or_else(|| json!({}))),
-            // With saved state, a node starts later than its previous run whatever its clock says.
-            updated: config.get("saved").is_none().then_some(now.wall),
-            max_packet_size: bytes("maxPacketSize"),
-            compression_threshold: bytes("compressionThreshold"),
-            keyring: keyring(config),
-            seals_with_any_key: false,
-        };
+        let sender = sender(config, now);
         let seeds = config["seeds"].as_array().into_iter().flatten();
         let seeds = seeds.filter_map(|seed| seed.as_str()?.parse().ok());
         let legacy = config["legacy"] == true;
         let has_keys = sender.keyring.is_some();
-        let checker = TrafficChecker::new(sender, seeds, number("gossipInterval"), legacy);
+        let checker =
+            TrafficChecker::new(sender, seeds, parameter(config, "gossipInterval"), legacy);
         Self::start(adapter, config, now, Some(checker), has_keys)
     }
 
@@ -168,6 +152,7 @@ impl AdapterNode {
             has_keys,
             last_tick: None,
         };
+
         let effects = node.call(adapter, now, "create", json!({"config": config}))?;
         Ok((node, effects))
     }
@@ -176,6 +161,7 @@ impl AdapterNode {
     pub fn tick(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, CaseError> {
         let effects = self.call(adapter, now, "tick", json!({}))?;
         self.last_tick = Some(now);
+
         match self.wake {
             Some(wake) if wake <= now.mono => Err(CaseError::Adapter(AdapterError::Garbage {
                 op: "tick".to_owned(),
@@ -215,6 +201,7 @@ impl AdapterNode {
         if self.has_keys {
             return self.datagram(adapter, now, from, &sent.bytes);
         }
+
         if let Some(checker) = &mut self.checker {
             checker.received_message(from, &sent.message);
         }
@@ -232,9 +219,12 @@ impl AdapterNode {
         // Any call may run the timers that are due, even before `wake`. The datagram is therefore
         // the cause of a probe only if a tick has just run them.
         let has_run_timers = self.last_tick == Some(now);
-        let is_caused = |sent: &&SentDatagram| sent.is_reply() || has_run_timers && sent.is_probe();
+        let is_caused =
+            |sent: &&SentDatagram| sent.is_reply() || (has_run_timers && sent.is_probe());
+
         let effects = self.call(adapter, now, "datagram", body)?;
         let Some(checker) = &mut self.checker else { return Ok(effects) };
+
         let rejected =
             effects.outcome.as_ref().is_some_and(|outcome| outcome["verdict"] == "rejected");
         if rejected && let Some(sent) = effects.sent.iter().find(is_caused) {
@@ -245,6 +235,7 @@ impl AdapterNode {
                 actual,
             ));
         }
+
         checker.settled()?;
         Ok(effects)
     }
@@ -311,6 +302,7 @@ impl AdapterNode {
         adapter.request(json!({"op": "destroy", "node": self.handle})).map(drop)
     }
 
+    /// Sends a request that has effects, and checks the datagrams among them.
     fn call(
         &mut self,
         adapter: &mut dyn Adapter,
@@ -321,10 +313,12 @@ impl AdapterNode {
         self.last_tick = None;
         let mut answer = self.ask(adapter, now, op, body)?;
         let outcome = answer.get_mut("outcome").map(Value::take);
+
         if let Some(reason) = answer.get("refused").filter(|reason| !reason.is_null()) {
             let refused = Some(reason.as_str().map_or_else(|| reason.to_string(), str::to_owned));
             return Ok(Effects { refused, ..Effects::default() });
         }
+
         let garbage = |expected: &str| {
             CaseError::Adapter(AdapterError::Garbage {
                 op: op.to_owned(),
@@ -335,11 +329,13 @@ impl AdapterNode {
         let list = |name: &str| {
             answer[name].as_array().ok_or_else(|| garbage("effects: `sent`, `events` and `wake`"))
         };
+
         if op == "leave" {
             self.has_left = true;
         }
         self.wake = if self.has_left { None } else { answer["wake"].as_u64() };
         self.has_unsent_entries = answer["unsent"] == true;
+
         let mut effects =
             Effects { events: list("events")?.clone(), outcome, ..Effects::default() };
         for item in list("sent")? {
@@ -347,24 +343,64 @@ impl AdapterNode {
             let bytes = item["datagram"].as_str().and_then(|text| hex::decode(text).ok());
             let (to, bytes) =
                 to.zip(bytes).ok_or_else(|| garbage("`to` as an address and `datagram` in hex"))?;
-            let (frame, message, extensions) = match &mut self.checker {
-                Some(checker) => {
-                    let result = checker.sent(to, &bytes, now.mono, Some(now.wall..=now.wall));
-                    let checked = checks::of_traffic(checker, result).map_err(|violation| {
-                        Violation { evidence: vec![logged(now.mono, to, &bytes)], ..violation }
-                    })?;
-                    // MGP1-LIV-019 forbids other messages only after the first leave message.
-                    if op == "leave" && checked.message["type"] == "MEMBERSHIP" {
-                        checker.leaves();
-                    }
-                    (checked.frame, checked.message, checked.extensions)
-                }
-                None => (Frame::Raw, Value::Null, Extensions::default()),
-            };
-            effects.sent.push(SentDatagram { at: now.mono, to, bytes, frame, message, extensions });
+            let sent = self.check_sent(now, to, bytes)?;
+            // MGP1-LIV-019 forbids other messages only after the first leave message.
+            if op == "leave"
+                && sent.kind() == "MEMBERSHIP"
+                && let Some(checker) = &mut self.checker
+            {
+                checker.leaves();
+            }
+            effects.sent.push(sent);
         }
         Ok(effects)
     }
+
+    /// Has the oracle check and decode a datagram, unless the node can send anything.
+    fn check_sent(
+        &mut self,
+        now: Now,
+        to: SocketAddr,
+        bytes: Vec<u8>,
+    ) -> Result<SentDatagram, Violation> {
+        let (frame, message, extensions) = match &mut self.checker {
+            Some(checker) => {
+                let result = checker.sent(to, &bytes, now.mono, Some(now.wall..=now.wall));
+                let checked = checks::of_traffic(checker, result).map_err(|violation| {
+                    Violation { evidence: vec![logged(now.mono, to, &bytes)], ..violation }
+                })?;
+                (checked.frame, checked.message, checked.extensions)
+            }
+            None => (Frame::Raw, Value::Null, Extensions::default()),
+        };
+        Ok(SentDatagram { at: now.mono, to, bytes, frame, message, extensions })
+    }
+}
+
+/// Returns what the messages of a node with this `config` must say about it, and its limits.
+fn sender(config: &Value, now: Now) -> Sender {
+    let text = |name: &str| config[name].as_str().unwrap_or_default().to_owned();
+    let bytes = |name: &str| usize::try_from(parameter(config, name)).unwrap_or(usize::MAX);
+    let port = u16::try_from(config["port"].as_u64().unwrap_or_default()).unwrap_or_default();
+    let address = text("host").parse().map(|ip| SocketAddr::new(ip, port).to_string());
+
+    Sender {
+        id: Some(text("nodeId")),
+        address: address.ok(),
+        cluster: text("cluster"),
+        metadata: Some(config.get("metadata").cloned().unwrap_or_else(|| json!({}))),
+        // With saved state, a node starts later than its previous run whatever its clock says.
+        updated: config.get("saved").is_none().then_some(now.wall),
+        max_packet_size: bytes("maxPacketSize"),
+        compression_threshold: bytes("compressionThreshold"),
+        keyring: keyring(config),
+        seals_with_any_key: false,
+    }
+}
+
+/// Returns a parameter of a `config`, or its default.
+pub(super) fn parameter(config: &Value, name: &str) -> u64 {
+    config[name].as_u64().unwrap_or_else(|| parameters::default(name))
 }
 
 /// The keys in a `config`. `None` if there are none or they are invalid.

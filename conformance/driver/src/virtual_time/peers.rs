@@ -39,10 +39,15 @@ impl TimelinePeers {
         for (ids, answers) in [(&step.silence, false), (&step.speak, true)] {
             for id in ids {
                 let peer = self.peers.iter_mut().find(|peer| peer.id == *id);
-                peer.ok_or_else(|| CaseError::Invalid(format!("no peer {id}")))?.answers = answers;
+                let peer = peer.ok_or_else(|| CaseError::Invalid(format!("no peer {id}")))?;
+                peer.answers = answers;
             }
         }
-        step.change.iter().try_for_each(|(address, fields)| self.change_peer(*address, fields))
+
+        for (address, fields) in &step.change {
+            self.change_peer(*address, fields)?;
+        }
+        Ok(())
     }
 
     fn change_peer(
@@ -52,6 +57,7 @@ impl TimelinePeers {
     ) -> Result<(), CaseError> {
         let peer = self.peers.iter_mut().find(|peer| peer.address == address);
         let peer = peer.ok_or_else(|| CaseError::Invalid(format!("no peer at {address}")))?;
+
         let mut changed = config(json!(peer));
         changed.extend(fields.clone());
         *peer = serde_json::from_value(Value::Object(changed))
@@ -65,6 +71,7 @@ impl TimelinePeers {
         if sent.is_probe() {
             self.probes.push((sent.to, sent.message["data"]["pingId"].clone()));
         }
+
         let peer = self.get(sent.to).filter(|peer| peer.answers)?;
         let asked = &sent.message["data"];
         let (kind, data) = if sent.is_probe() {
@@ -78,6 +85,7 @@ impl TimelinePeers {
             let data = responses.get(asked["prefix"].as_str()?).cloned().unwrap_or_default();
             ("SYNC", message::with(data, "prefix", asked["prefix"].clone()))
         };
+
         let updated = peer.updated.unwrap_or(self.created);
         let clock = wall.saturating_add_signed(peer.clock);
         let reply = message::envelope(kind, &peer.id, peer.address, updated, clock, data);
@@ -100,6 +108,7 @@ impl TimelinePeers {
         let id = peer.map_or("other", |peer| peer.id.as_str());
         let updated = peer.and_then(|peer| peer.updated).unwrap_or(self.created);
         let clock = wall.saturating_add_signed(peer.map_or(0, |peer| peer.clock));
+
         let mut whole = message::envelope("", id, from, updated, clock, json!({}));
         for (name, value) in message.as_object().into_iter().flatten() {
             whole[name] = self.resolve(value, requirement)?;
@@ -118,6 +127,12 @@ impl TimelinePeers {
                 .map(|(name, value)| Ok((name.clone(), self.resolve(value, requirement)?)));
             return members.collect::<Result<_, CaseError>>().map(Value::Object);
         };
+
+        self.ping_id(reference, requirement)
+    }
+
+    /// Returns the `pingId` that `[address,n]` refers to. Probes count from 1, and -1 is the last.
+    fn ping_id(&self, reference: &Value, requirement: &str) -> Result<Value, CaseError> {
         let to = reference[0].as_str().unwrap_or_default();
         let probes_to_it: Vec<&Value> = self
             .probes
@@ -129,14 +144,14 @@ impl TimelinePeers {
             Some(-1) => probes_to_it.len().checked_sub(1),
             number => number.and_then(|number| usize::try_from(number - 1).ok()),
         };
-        let id = place.and_then(|place| probes_to_it.get(place));
-        let missing = || {
-            CaseError::violated(
+
+        match place.and_then(|place| probes_to_it.get(place)) {
+            Some(&id) => Ok(id.clone()),
+            None => Err(CaseError::violated(
                 requirement,
                 format!("probe {} to {to}", reference[1]),
                 format!("{} probes to it", probes_to_it.len()),
-            )
-        };
-        id.map(|id| (*id).clone()).ok_or_else(missing)
+            )),
+        }
     }
 }

@@ -12,6 +12,8 @@ use crate::verdict::CaseError;
 
 /// The fields of a datagram pattern that [`describe_datagram`] puts in front.
 const HEADLINE: [&str; 2] = ["type", "to"];
+/// The number of types and destinations that [`summary`] lists.
+const MAX_SUMMARY_PARTS: usize = 8;
 
 /// A datagram that the node sent. In real time, its step and its ages are not known exactly.
 pub struct Sighting<'a> {
@@ -31,44 +33,78 @@ pub fn check_sent(
     sightings: &[Sighting<'_>],
     state: &Value,
 ) -> Result<(), CaseError> {
-    // Returns the datagrams that certainly match, and the number of those that may match.
-    let matching = |conditions: &[Condition]| -> (Vec<&SentDatagram>, usize) {
-        let is_match = |reading: &Value| conditions.iter().all(|it| it.holds(Some(reading)));
-        let possible =
-            Vec::from_iter(sightings.iter().filter(|it| it.readings.iter().any(is_match)));
-        let certain =
-            possible.iter().filter(|it| it.is_certain && it.readings.iter().all(is_match));
-        (certain.map(|it| it.datagram).collect(), possible.len())
-    };
     for wanted in &expect.sent {
-        let conditions = datagram_conditions(wanted);
-        let count = wanted.get("count").cloned().unwrap_or_else(|| json!({"$ge": 1}));
-        let (found, most) = matching(&conditions);
-        let is_right = |number: usize| pattern::matches(&count, Some(&json!(number)), "").is_ok();
-        let wrong_count = (!(found.len()..=most).any(is_right)).then_some(most);
-        let expected = format!("{} {}", pattern::describe(&count), describe_datagram(&conditions));
-        checks::expect(requirement, expected).showing(&found).none(
-            wrong_count,
-            |most| match most {
-                0 => {
-                    let fields = Vec::from_iter(sightings.iter().map(|it| flattened(it.datagram)));
-                    closest(&conditions, &fields).unwrap_or_else(|| summary(sightings))
-                }
-                _ if most == found.len() => format!("{most} of them"),
-                _ => format!("{} to {most} of them", found.len()),
-            },
-        )?;
+        check_wanted(requirement, wanted, sightings)?;
     }
     for unwanted in &expect.not_sent {
-        let conditions = datagram_conditions(unwanted);
-        let (found, _) = matching(&conditions);
-        let details: Vec<&Condition> = details(&conditions).collect();
-        let first = found.first().map(|sent| flattened(sent));
-        checks::expect(requirement, format!("no {}", describe_datagram(&conditions)))
-            .showing(&found)
-            .none(first, |sent| describe_sent(&sent, &details) + &hint(&sent, state))?;
+        check_unwanted(requirement, unwanted, sightings, state)?;
     }
     Ok(())
+}
+
+fn check_wanted(
+    requirement: &str,
+    wanted: &Value,
+    sightings: &[Sighting<'_>],
+) -> Result<(), CaseError> {
+    let conditions = datagram_conditions(wanted);
+    let count = wanted.get("count").cloned().unwrap_or_else(|| json!({"$ge": 1}));
+    let Matches { certain, possible } = Matches::find(&conditions, sightings);
+
+    let is_right = |number: usize| pattern::matches(&count, Some(&json!(number)), "").is_ok();
+    let is_met = (certain.len()..=possible).any(is_right);
+    let wrong_count = if is_met { None } else { Some(possible) };
+
+    let expected = format!("{} {}", pattern::describe(&count), describe_datagram(&conditions));
+    let actual = |most: usize| match most {
+        0 => {
+            let sent = sightings.iter().map(|sighting| flattened(sighting.datagram));
+            closest(&conditions, &Vec::from_iter(sent)).unwrap_or_else(|| summary(sightings))
+        }
+        _ if most == certain.len() => format!("{most} of them"),
+        _ => format!("{} to {most} of them", certain.len()),
+    };
+    checks::expect(requirement, expected).showing(&certain).none(wrong_count, actual)
+}
+
+fn check_unwanted(
+    requirement: &str,
+    unwanted: &Value,
+    sightings: &[Sighting<'_>],
+    state: &Value,
+) -> Result<(), CaseError> {
+    let conditions = datagram_conditions(unwanted);
+    let found = Matches::find(&conditions, sightings).certain;
+
+    let details: Vec<&Condition> = details(&conditions).collect();
+    let first = found.first().map(|sent| flattened(sent));
+    checks::expect(requirement, format!("no {}", describe_datagram(&conditions)))
+        .showing(&found)
+        .none(first, |sent| describe_sent(&sent, &details) + &hint(&sent, state))
+}
+
+/// The datagrams that match a pattern.
+struct Matches<'a> {
+    /// Those that belong to the step, and match in every reading.
+    certain: Vec<&'a SentDatagram>,
+    /// The number of those that match in any reading.
+    possible: usize,
+}
+
+impl<'a> Matches<'a> {
+    fn find(conditions: &[Condition], sightings: &[Sighting<'a>]) -> Self {
+        let is_match =
+            |reading: &Value| conditions.iter().all(|condition| condition.holds(Some(reading)));
+
+        let mut matches = Self { certain: Vec::new(), possible: 0 };
+        for sighting in sightings.iter().filter(|sighting| sighting.readings.iter().any(is_match)) {
+            matches.possible += 1;
+            if sighting.is_certain && sighting.readings.iter().all(is_match) {
+                matches.certain.push(sighting.datagram);
+            }
+        }
+        matches
+    }
 }
 
 /// The fields of a message beside those of its datagram, so that paths read as in the message.
@@ -78,6 +114,7 @@ pub fn flattened(sent: &SentDatagram) -> Value {
     if sent.message["type"] == "PONG" && sent.message["data"]["localData"] == json!({}) {
         fields["data"].as_object_mut().and_then(|data| data.remove("localData"));
     }
+
     fields["to"] = json!(sent.to.to_string());
     fields["frame"] = json!(sent.frame.name());
     fields["bytes"] = json!(sent.bytes.len());
@@ -111,6 +148,7 @@ fn details(conditions: &[Condition]) -> impl Iterator<Item = &Condition> {
 fn describe_datagram(conditions: &[Condition]) -> String {
     let [kind, to] = HEADLINE
         .map(|name| conditions.iter().find(|condition| condition.path == [name])?.pattern.as_str());
+
     let mut text = kind.unwrap_or("datagram").to_owned();
     if let Some(to) = to {
         text += &format!(" to {to}");
@@ -126,7 +164,8 @@ fn describe_datagram(conditions: &[Condition]) -> String {
 fn describe_sent(sent: &Value, conditions: &[&Condition]) -> String {
     let [kind, to] = HEADLINE.map(|name| sent[name].as_str().unwrap_or("datagram"));
     let text = format!("a {kind} to {to}, sent at {} ms", sent["at"]);
-    let values: Vec<String> = conditions.iter().map(|it| it.found(Some(sent))).collect();
+    let values: Vec<String> =
+        conditions.iter().map(|condition| condition.found(Some(sent))).collect();
     if values.is_empty() { text } else { format!("{text}, where {}", values.join(" and ")) }
 }
 
@@ -144,7 +183,7 @@ fn hint(sent: &Value, state: &Value) -> String {
 /// The datagram of the right type and destination that differs least from a pattern.
 fn closest(conditions: &[Condition], sent: &[Value]) -> Option<String> {
     let candidates = sent.iter().rev().map(|sent| (sent, unmet(conditions, sent)));
-    let candidates = candidates.filter(|(_, unmet)| !unmet.iter().any(|it| is_headline(it)));
+    let candidates = candidates.filter(|(_, unmet)| !unmet.iter().copied().any(is_headline));
     let (sent, unmet) = candidates.min_by_key(|(_, unmet)| unmet.len())?;
     Some(format!("none; the closest was {}", describe_sent(sent, &unmet)))
 }
@@ -156,8 +195,12 @@ fn summary(sightings: &[Sighting<'_>]) -> String {
         let kind = sent.message["type"].as_str().unwrap_or_default();
         *counts.entry(format!("{kind} to {}", sent.to)).or_default() += 1;
     }
-    let parts: Vec<String> =
-        counts.into_iter().take(8).map(|(what, count)| format!("{count} {what}")).collect();
+
+    let parts: Vec<String> = counts
+        .into_iter()
+        .take(MAX_SUMMARY_PARTS)
+        .map(|(what, count)| format!("{count} {what}"))
+        .collect();
     match parts.as_slice() {
         [] => "none; the node sent nothing".to_owned(),
         parts => format!("none; the node sent {}", parts.join(", ")),
@@ -178,6 +221,7 @@ mod tests {
             describe_datagram(&conditions),
             "PONG to a:1 where data.heartbeats.b:2 is at least 20 and data.pingId is present"
         );
+
         let data = json!({"pingId": "q", "heartbeats": {"b:2": 3}});
         let sent = ["PONG", "GOSSIP"]
             .map(|kind| json!({"type": kind, "to": "a:1", "at": 7, "data": data}));

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
-use super::node::keyring;
+use super::node::{keyring, parameter};
 use super::{AdapterNode, Effects, Now, SentDatagram, TimelinePeers, WALL};
 use crate::adapter::{Adapter, AdapterError};
 use crate::blame::blame_acceptance;
@@ -14,7 +14,6 @@ use crate::oracle::Key;
 use crate::spec::fixtures::{
     Arrival, Expect, LocalWrite, PeerSpec, TimelineStep, WaitingTimeline, one_peer,
 };
-use crate::spec::parameters;
 use crate::verdict::{CaseError, Direction, LoggedDatagram, push};
 
 /// More ticks than any script needs. A node that asks for more ticks is polling.
@@ -61,7 +60,7 @@ pub fn config(object: Value) -> Map<String, Value> {
 /// Whether the adapter has `name` in this `list` of its `hello`: `profiles` or `capabilities`.
 pub fn claims(adapter: &mut dyn Adapter, list: &str, name: &str) -> Result<bool, CaseError> {
     let hello = adapter.request(json!({"op": "hello", "adapter": 1}))?;
-    Ok(hello[list].as_array().is_some_and(|names| names.iter().any(|it| it == name)))
+    Ok(hello[list].as_array().is_some_and(|names| names.iter().any(|claimed| claimed == name)))
 }
 
 /// Creates a node, runs `body` with it, and destroys it. Violations get the virtual time.
@@ -76,14 +75,18 @@ pub fn run_timeline(
     if config.contains_key("lease") && !claims(adapter, "capabilities", "lease")? {
         return Err(CaseError::Skipped("the adapter does not have the capability lease".into()));
     }
+
     let mut runner = TimelineRunner::new(adapter, requirement, config, wall, peers)
         .map_err(|error| at_time(error, 0))?;
     let result = body(&mut runner).map_err(|error| runner.with_evidence(error));
-    let (at, has_probed) = (runner.now.mono, runner.peers.probed().next().is_some());
+
+    let at = runner.now.mono;
+    let has_probed = runner.peers.probed().next().is_some();
     // If the adapter has failed, the next case reports it.
     let destroyed = runner.machine.destroy(runner.adapter);
     result.map_err(|error| at_time(error, at))?;
     destroyed?;
+
     if has_probed || probes_its_seed(adapter) {
         return Ok(());
     }
@@ -120,8 +123,8 @@ impl<'a> TimelineRunner<'a> {
         for (name, value) in config {
             all[name] = value.clone();
         }
-        let interval =
-            all["gossipInterval"].as_u64().unwrap_or_else(|| parameters::default("gossipInterval"));
+        let interval = parameter(&all, "gossipInterval");
+
         let now = Now { wall, mono: 0 };
         let (machine, effects) = AdapterNode::create(adapter, &all, now)?;
         let mut runner = Self {
@@ -141,6 +144,7 @@ impl<'a> TimelineRunner<'a> {
             outcome: None,
             refused: None,
         };
+
         runner.absorb(effects)?;
         runner.run_due_timers()?;
         runner.wait_for_first_probes(all["seeds"].as_array().map_or(&[], Vec::as_slice))?;
@@ -197,13 +201,28 @@ impl<'a> TimelineRunner<'a> {
     }
 
     fn step_at(&mut self, at: u64, step: &TimelineStep, within: u64) -> Result<(), CaseError> {
-        (self.outcome, self.refused) = (None, None);
+        self.outcome = None;
+        self.refused = None;
+
         if !step.paused {
             self.advance(at)?;
         }
         self.tick(at)?;
+
         self.peers.change(step)?;
         self.now.wall = self.now.wall.saturating_add_signed(step.step_wall);
+        self.act(step)?;
+
+        let Some(expect) = &step.expect else { return Ok(()) };
+        let tested = step.requirement.as_ref().unwrap_or(&self.requirement).clone();
+        let usual = std::mem::replace(&mut self.requirement, tested);
+        let result = self.check_within(within, expect);
+        self.requirement = usual;
+        result
+    }
+
+    /// Delivers the step's datagram, and makes its calls to the node.
+    fn act(&mut self, step: &TimelineStep) -> Result<(), CaseError> {
         if let Some(arrival) = &step.receive {
             self.receive(arrival)?;
         }
@@ -221,12 +240,7 @@ impl<'a> TimelineRunner<'a> {
         if step.leave {
             self.command("leave", json!({}))?;
         }
-        let Some(expect) = &step.expect else { return Ok(()) };
-        let tested = step.requirement.as_ref().unwrap_or(&self.requirement).clone();
-        let usual = std::mem::replace(&mut self.requirement, tested);
-        let result = self.check_within(within, expect);
-        self.requirement = usual;
-        result
+        Ok(())
     }
 
     /// Checks the expectations now and after each tick, until they hold or `within` has passed.
@@ -322,17 +336,21 @@ impl<'a> TimelineRunner<'a> {
                 expected: "a `wake` at the time of the next timer".to_owned(),
             }));
         }
+
         let effects = self.machine.tick(self.adapter, self.now)?;
         self.absorb(effects)
     }
 
     /// Delivers a datagram.
     pub fn deliver(&mut self, from: SocketAddr, bytes: &[u8]) -> Result<(), CaseError> {
-        let (at_ms, direction) = (self.now.mono, Direction::Received);
-        push(
-            &mut self.delivered,
-            LoggedDatagram { at_ms, direction, peer: Some(from), bytes: bytes.to_vec() },
-        );
+        let logged = LoggedDatagram {
+            at_ms: self.now.mono,
+            direction: Direction::Received,
+            peer: Some(from),
+            bytes: bytes.to_vec(),
+        };
+        push(&mut self.delivered, logged);
+
         let effects = self.machine.datagram(self.adapter, self.now, from, bytes)?;
         self.outcome.clone_from(&effects.outcome);
         self.absorb(effects)
@@ -342,18 +360,20 @@ impl<'a> TimelineRunner<'a> {
     pub fn datagram(&self, message: &Value) -> Vec<u8> {
         let text = message.to_string().into_bytes();
         let time = message["timestamp"].as_u64().unwrap_or_default();
-        self.key.as_ref().map_or_else(|| text.clone(), |key| key.seal(&text, time))
+        match &self.key {
+            Some(key) => key.seal(&text, time),
+            None => text,
+        }
     }
 
     /// Delivers a datagram of a script.
     pub fn receive(&mut self, arrival: &Arrival) -> Result<(), CaseError> {
         let bytes = match (&arrival.message, &arrival.datagram) {
-            (Some(message), None) => self.datagram(&self.peers.fill_in(
-                message,
-                arrival.from,
-                self.now.wall,
-                &self.requirement,
-            )?),
+            (Some(message), None) => {
+                let whole =
+                    self.peers.fill_in(message, arrival.from, self.now.wall, &self.requirement)?;
+                self.datagram(&whole)
+            }
             (None, Some(digits)) => {
                 hex::decode(digits).map_err(|error| CaseError::Invalid(error.to_string()))?
             }
@@ -417,17 +437,13 @@ impl<'a> TimelineRunner<'a> {
         let mut replies = 0;
         while let Some(effects) = queue.pop_front() {
             self.events.extend(effects.events);
-            let outcome = effects.outcome.unwrap_or_default();
-            let skipped = outcome["skipped"].as_array().into_iter().flatten();
-            for item in skipped.chain([&outcome]) {
-                if let Some(reason) = item["reason"].as_str() {
-                    *self.reasons.entry(reason.to_owned()).or_default() += 1;
-                }
-            }
+            self.count_reasons(&effects.outcome.unwrap_or_default());
+
             for sent in effects.sent {
                 let reply = self.peers.receive(&sent, self.now.wall);
                 self.sent.push(sent);
                 let Some((from, reply)) = reply else { continue };
+
                 replies += 1;
                 if replies > MAX_REPLIES {
                     let actual = format!("{MAX_REPLIES} probes and requests in one millisecond");
@@ -438,6 +454,15 @@ impl<'a> TimelineRunner<'a> {
             }
         }
         Ok(())
+    }
+
+    fn count_reasons(&mut self, outcome: &Value) {
+        let skipped = outcome["skipped"].as_array().into_iter().flatten();
+        for item in skipped.chain([outcome]) {
+            if let Some(reason) = item["reason"].as_str() {
+                *self.reasons.entry(reason.to_owned()).or_default() += 1;
+            }
+        }
     }
 }
 
@@ -451,8 +476,11 @@ mod tests {
         let last = json!({"from": "127.0.0.1:9001", "message": {"type": "GOSSIP"}});
         let steps = [&[json!({"at": 1_000, "silence": ["p1"], "receive": last})], steps].concat();
         let vector = WaitingTimeline::try_from(json!({"wall": WALL, "steps": steps})).unwrap();
-        let (adapter, peers) = (&mut RustInProcess::default(), one_peer());
-        run_timeline(adapter, "MGP1-LIV-008", &Map::new(), WALL, &peers, |it| it.run(&vector))
+        let adapter = &mut RustInProcess::default();
+        let peers = one_peer();
+        run_timeline(adapter, "MGP1-LIV-008", &Map::new(), WALL, &peers, |runner| {
+            runner.run(&vector)
+        })
     }
 
     fn is_in_state(at: u64, within: u64, state: &str) -> Value {
@@ -475,8 +503,10 @@ mod tests {
 
     impl Adapter for CallsGossipRejected {
         fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
-            let is_gossip =
-                body["datagram"].as_str().is_some_and(|it| it.contains(&hex::encode("GOSSIP")));
+            let is_gossip = body["datagram"]
+                .as_str()
+                .is_some_and(|digits| digits.contains(&hex::encode("GOSSIP")));
+
             let mut response = self.0.request(body)?;
             if is_gossip {
                 response["outcome"] = json!({"verdict": "rejected", "reason": "body.pingId"});
@@ -496,11 +526,12 @@ mod tests {
                 }
                 runner.receive_now(([127, 0, 0, 1], 9050).into(), "GOSSIP", data)
             });
-            matches!(result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-ERR-002")
+            matches!(result, Err(CaseError::Violated(found)) if found.requirement == "MGP1-ERR-002")
         };
-        assert!(blamed(true, json!({})));
-        assert!(blamed(false, json!({"pingId": "q"})));
-        assert!(!blamed(false, json!({})));
+
+        assert!(blamed(true, json!({})), "a probe directly after a tick");
+        assert!(blamed(false, json!({"pingId": "q"})), "a reply");
+        assert!(!blamed(false, json!({})), "a probe that a timer may have sent");
     }
 
     #[test]
