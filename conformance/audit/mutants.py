@@ -68,20 +68,29 @@ class Mutant:
 
     def patch(self) -> dict[str, str]:
         """Returns the mutant as the text patch of a fault, with enough whole lines to make `old` unique."""
-        node, replacement = self.change.node, self.change.replacement
-        assert node.end_lineno is not None and node.end_col_offset is not None
+        node = self.change.node
+        assert node.end_lineno is not None
+        assert node.end_col_offset is not None
         lines = self.source.splitlines(keepends=True)
-        first, last = node.lineno - 1, node.end_lineno - 1
-        text = ast.unparse(replacement)
-        if isinstance(replacement, ast.expr):
+        first = node.lineno - 1
+        last = node.end_lineno - 1
+
+        text = ast.unparse(self.change.replacement)
+        if isinstance(self.change.replacement, ast.expr):
             text = f"({text})"
         changed = lines[first][: node.col_offset] + text.encode() + lines[last][node.end_col_offset :]
-        start, end = first, last + 1
+
+        start = first
+        end = last + 1
         while self.source.count(b"".join(lines[start:end])) > 1:
-            start, end = max(0, start - 1), end + 1
-        old, new = b"".join(lines[start:end]), b"".join([*lines[start:first], changed, *lines[last + 1 : end]])
+            start = max(0, start - 1)
+            end += 1
+        old = b"".join(lines[start:end])
+        new = b"".join([*lines[start:first], changed, *lines[last + 1 : end]])
+
         # A syntax error would count as a mutant that the suite found.
         ast.parse(self.source.replace(old, new), self.file)
+
         name = f"{self.file}:{node.lineno}:{node.col_offset + 1}: {self.change.description}"
         return {"name": name, "file": self.file, "old": old.decode(), "new": new.decode()}
 
@@ -120,6 +129,7 @@ def statement_changes(node: ast.stmt, scope: str) -> Iterator[Change]:
             yield Change(node, ast.AugAssign(target, ast.Sub(), value), "+= becomes -=")
         case ast.AugAssign(target, ast.Sub(), value):
             yield Change(node, ast.AugAssign(target, ast.Add(), value), "-= becomes +=")
+
     if can_be_dropped(node, scope):
         yield Change(node, ast.Pass(), "the statement is dropped")
 
@@ -139,6 +149,7 @@ def negated_conditions(node: ast.AST) -> Iterator[Change]:
     conditions = node.ifs if isinstance(node, ast.comprehension) else []
     if isinstance(node, ast.If | ast.IfExp | ast.While):
         conditions = [node.test]
+
     for condition in conditions:
         if not isinstance(condition, ast.Compare | ast.UnaryOp | ast.Constant):
             yield Change(condition, ast.UnaryOp(ast.Not(), condition), "the condition is negated")
@@ -160,12 +171,14 @@ def changes(node: ast.AST, scope: str) -> Iterator[tuple[str, Change]]:
         return
     if isinstance(node, ast.FunctionDef | ast.ClassDef):
         scope = f"{scope}.{node.name}"
+
     own = list(negated_conditions(node))
     if isinstance(node, ast.expr):
         own += expression_changes(node)
     elif isinstance(node, ast.stmt):
         own += statement_changes(node, scope)
     yield from ((scope, change) for change in own)
+
     for field, value in ast.iter_fields(node):
         for child in value if isinstance(value, list) else [value]:
             if isinstance(child, ast.AST) and field not in DECLARATIONS:
@@ -178,7 +191,8 @@ def population(package: Path) -> Iterator[Mutant]:
     for path in sorted((package / PROTOCOL).rglob("*.py")):
         if path.name in LOGGING_MODULES:
             continue
-        file, source = path.relative_to(package).as_posix(), path.read_bytes()
+        file = path.relative_to(package).as_posix()
+        source = path.read_bytes()
         for scope, change in changes(ast.parse(source, file), file):
             kind = f"{scope} {change.description}"
             seen[kind] += 1
@@ -187,8 +201,13 @@ def population(package: Path) -> Iterator[Mutant]:
 
 def main(package: str, count: str, seed: str) -> None:
     """Prints a uniform sample. Sorting by a hash gives the same sample in every version of Python."""
-    mutants = sorted(population(Path(package)), key=lambda it: sha256(f"{seed} {it.identity}".encode()).digest())
-    json.dump({"population": len(mutants), "mutants": [it.patch() for it in mutants[: int(count)]]}, sys.stdout)
+
+    def rank(mutant: Mutant) -> bytes:
+        return sha256(f"{seed} {mutant.identity}".encode()).digest()
+
+    mutants = sorted(population(Path(package)), key=rank)
+    sample = [mutant.patch() for mutant in mutants[: int(count)]]
+    json.dump({"population": len(mutants), "mutants": sample}, sys.stdout)
 
 
 if __name__ == "__main__":
