@@ -5,6 +5,11 @@ use serde_json::{Map, Value};
 /// The largest integer of the protocol (MGP1-JSN-013).
 pub const MAX_INTEGER: u64 = (1 << 53) - 1;
 
+/// The greatest lengths of a node id, a cluster name and a `pingId`.
+pub(super) const MAX_NODE_ID: usize = 64;
+pub(super) const MAX_CLUSTER: usize = 32;
+pub(super) const MAX_PING_ID: usize = 36;
+
 /// Whether a text is 1 to `longest` characters of the node id alphabet.
 pub fn is_name(text: &str, longest: usize) -> bool {
     let in_alphabet = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);

@@ -62,11 +62,14 @@ impl Config {
         let number = |name| config[name].as_u64().unwrap_or_else(|| parameters::default(name));
         let time = |name| Time::try_from(number(name)).unwrap_or(Time::MAX);
         let count = |name| usize::try_from(number(name)).unwrap_or(usize::MAX);
+
         let [anti_entropy, recovery, networks, leases] =
             BEHAVIOR_PROFILES.map(|name| implemented.iter().any(|profile| profile == name));
-        let (host, port) = (text("host"), &config["port"]);
+        let host = text("host");
+        let port = &config["port"];
         let host = if host.contains(':') { format!("[{host}]") } else { host };
         let seeds = config["seeds"].as_array().into_iter().flatten();
+
         Self {
             id: text("nodeId"),
             address: format!("{host}:{port}"),

@@ -206,7 +206,8 @@ mod tests {
         let chapters = PAGES.files().filter_map(|file| file.contents_utf8());
         let pages = chapters.chain([include_str!("../../../ADAPTER.md")]);
         let text = Vec::from_iter(pages.flat_map(str::split_whitespace)).join(" ");
-        let stale = Vec::from_iter(QUOTATIONS.iter().filter(|it| !text.contains(**it)));
+        let stale =
+            Vec::from_iter(QUOTATIONS.iter().filter(|quotation| !text.contains(**quotation)));
         assert!(stale.is_empty(), "{stale:#?}");
     }
 }

@@ -83,6 +83,7 @@ impl Ledger {
         if finding.check.can_fail() {
             return Err(finding);
         }
+
         self.warnings.set(self.warnings.get() + 1);
         let mut advice = self.advice.borrow_mut();
         if advice.iter().all(|earlier| earlier.check != finding.check) {

@@ -8,6 +8,7 @@ use serde_json::{Map, Value};
 use super::spelling::is_indented;
 use super::stored::{Entries, Stored};
 use super::time::Time;
+use crate::fields::MAX_PING_ID;
 use crate::store::Entry;
 use crate::{Decoded, Extensions, canonical, frame, is_name, json, message};
 
@@ -142,6 +143,20 @@ pub enum MessageType {
     Response,
 }
 
+impl MessageType {
+    /// The type of a valid message in the form of chapter 10.
+    fn of(meaning: &Value) -> Self {
+        match meaning["type"].as_str() {
+            Some("PING") => Self::Ping,
+            Some("GOSSIP") => Self::Gossip,
+            Some("PONG") => Self::Pong,
+            Some("MEMBERSHIP") => Self::Membership,
+            _ if meaning["data"]["digests"].is_object() => Self::Request,
+            _ => Self::Response,
+        }
+    }
+}
+
 impl std::fmt::Display for MessageType {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
@@ -201,6 +216,7 @@ impl Message {
         let (_, text) = frame::text_of(datagram)?;
         let raw = json::parse(&text)?;
         let decoded = message::meaning(&raw);
+
         let named = raw["cluster"].as_str().unwrap_or_default();
         if named != cluster && decoded != Err("version.unsupported") {
             return Err("cluster.mismatch");
@@ -209,6 +225,7 @@ impl Message {
             Decoded::Accepted { message, skipped } => (message, skipped),
             Decoded::Rejected { reason } => return Err(reason),
         };
+
         let string = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let time = |value: &Value| value.as_i64().unwrap_or_default();
         let data = &meaning["data"];
@@ -219,15 +236,9 @@ impl Message {
         let entry = |(key, entry): (&String, &Value)| {
             Some((key.clone(), Stored::new(key, Entry::read(entry)?)))
         };
+
         Ok(Self {
-            kind: match meaning["type"].as_str() {
-                Some("PING") => MessageType::Ping,
-                Some("GOSSIP") => MessageType::Gossip,
-                Some("PONG") => MessageType::Pong,
-                Some("MEMBERSHIP") => MessageType::Membership,
-                _ if data["digests"].is_object() => MessageType::Request,
-                _ => MessageType::Response,
-            },
+            kind: MessageType::of(&meaning),
             ping_id: string(&data["pingId"]),
             prefix: string(&data["prefix"]),
             id: string(&meaning["senderId"]),
@@ -242,7 +253,7 @@ impl Message {
             more: string(&data["more"]),
             invalid: skipped
                 .iter()
-                .map(|it| (string(&it["name"]), string(&it["reason"])))
+                .map(|item| (string(&item["name"]), string(&item["reason"])))
                 .collect(),
             has_heartbeats: !raw["data"]["heartbeats"].is_null(),
             has_local_data: !raw["data"]["localData"].is_null(),
@@ -253,7 +264,7 @@ impl Message {
 
     /// Whether it is a PING, or a GOSSIP with a `pingId`.
     pub fn is_probe(&self) -> bool {
-        self.kind != MessageType::Pong && is_name(&self.ping_id, 36)
+        self.kind != MessageType::Pong && is_name(&self.ping_id, MAX_PING_ID)
     }
 
     /// Whether it is a GOSSIP with entries and without a `pingId`.

@@ -22,13 +22,15 @@ impl Reads {
     pub fn update(&mut self, model: &Model) -> Changes {
         let mut changes = Changes::default();
         for (key, entry) in model.entries() {
-            let (old, new) = (self.0.get(key).copied(), (entry.digest, model.is_shown(key)));
+            let old = self.0.get(key).copied();
+            let new = (entry.digest, model.is_shown(key));
             if old != Some(new) {
                 changes.has_new_digest |= old.is_none_or(|(digest, _)| digest != entry.digest);
                 changes.keys.push(key.clone());
                 self.0.insert(key.clone(), new);
             }
         }
+
         if self.0.len() > model.entries().len() {
             let dropped = self.0.extract_if(.., |key, _| !model.entries().contains_key(key));
             changes.keys.extend(dropped.map(|(key, _)| key));

@@ -40,7 +40,8 @@ pub(super) fn leases_size<'a>(writers: impl IntoIterator<Item = &'a String>) -> 
 /// The bytes that these entries add to a message, including their items of `leases`.
 pub(super) fn entries_size<'a>(entries: impl IntoIterator<Item = &'a Stored>) -> usize {
     let entries = Vec::from_iter(entries);
-    let items: usize = entries.iter().map(|it| ", ".len() + it.longest_size + DEFAULTS.len()).sum();
+    let items: usize =
+        entries.iter().map(|entry| ", ".len() + entry.longest_size + DEFAULTS.len()).sum();
     let writers = entries.iter().filter(|entry| entry.registered).map(|entry| &entry.source_node);
     field("localData", "{}".len()) + items + leases_size(writers)
 }

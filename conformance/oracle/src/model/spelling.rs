@@ -31,7 +31,8 @@ mod tests {
     #[test]
     fn only_single_spaces_and_a_final_line_feed_are_not_indentation() {
         assert!(!is_indented(b"{\"a\": 1, \"b\": 2}\n"));
-        assert!(is_indented(b"{\n\"a\":1}") && is_indented(b"{\"a\":  1}"));
+        assert!(is_indented(b"{\n\"a\":1}"));
+        assert!(is_indented(b"{\"a\":  1}"));
         assert!(is_indented(b"{\"a\" : 1}"));
     }
 

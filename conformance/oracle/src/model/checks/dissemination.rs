@@ -13,14 +13,19 @@ use crate::model::ledger::{Ledger, require};
 use crate::model::observation::{Message, MessageType, Status};
 use crate::model::room::{entries_size, fits, heartbeats_size};
 use crate::model::state::deadlines::Due;
+use crate::model::state::gossip::Recent;
 use crate::model::state::handled::Received;
-use crate::model::state::members::{List, Member};
+use crate::model::state::members::List;
 use crate::model::state::node::Node;
-use crate::model::state::rates::host;
+use crate::model::state::rates::{LatestProbes, host};
 use crate::model::stored::{Stored, describe};
 use crate::model::time::{NEVER, Span, Time};
 
 const RELOCATED_AGE: Name = "NET-004/age";
+/// The ages in heartbeats count in tenths of a second.
+const TENTH: Time = 100;
+/// A broadcast goes to this many members on each side of the node in the ring.
+const NEIGHBORS_PER_SIDE: usize = 2;
 
 // Periodic gossip
 
@@ -43,6 +48,7 @@ pub fn payload(
     for address in BTreeSet::from_iter(addresses) {
         heartbeat(ledger, node, message, address, probe)?;
     }
+
     for entry in message.entries.values() {
         recent_entry(ledger, node, entry, probe.is_some())?;
     }
@@ -77,38 +83,42 @@ fn heartbeat(
         require!(ledger, name => false, expected "heartbeats of members only", got "one of {address}");
         return Ok(());
     };
+
     let Some(age) = message.heartbeats.get(address) else {
-        let has_room = || {
-            ROOM_FOR_ENTRIES.allows(has_room_for_all(node, message))
-                || message.heartbeats.is_empty()
-                    && fits(node.config(), message, heartbeats_size([address]))
+        let fits_alone = || {
+            message.heartbeats.is_empty()
+                && fits(node.config(), message, heartbeats_size([address]))
         };
+        let has_room = || ROOM_FOR_ENTRIES.allows(has_room_for_all(node, message)) || fits_alone();
         require!(ledger, name => !needs_heartbeat(node, address, probe) || !has_room(),
             expected "a heartbeat of {address}, which is ALIVE", got "none");
         return Ok(());
     };
+
     require!(ledger, name => versions().any(|member| member.status == Status::Alive),
         expected "heartbeats of ALIVE members only", got "one of {address}");
-    let least = ((node.now() - heard.max + 99) / 100).max(1);
+
+    let least = ((node.now() - heard.max + TENTH - 1) / TENTH).max(1);
     let most = versions().map(|member| member.greatest_age(&node.me)).fold(1, Time::max);
+    let is_relocated_within =
+        |age: Time| versions().any(|member| member.is_relocated_within(&node.me, TENTH * age));
+
     // An age comes from the last sign of life, so blame the rule that set that time. If only the
     // member's answer set it, blame the heartbeat.
-    let is_relocated = |it: &Member| it.is_relocated_within(&node.me, 100 * age);
-    let rule = match versions().any(|member| member.was_mentioned) {
-        _ if *age < least
-            && versions().any(is_relocated)
-            && ledger.applies(Check(RELOCATED_AGE)) =>
-        {
-            RELOCATED_AGE
-        }
-        true => "LIV-008/age",
-        false => name,
+    let is_from_relocated = *age < least && is_relocated_within(*age);
+    let rule = if is_from_relocated && ledger.applies(Check(RELOCATED_AGE)) {
+        RELOCATED_AGE
+    } else if versions().any(|member| member.was_mentioned) {
+        "LIV-008/age"
+    } else {
+        name
     };
-    if versions().any(|member| member.is_relocated_within(&node.me, 100 * (least - 1))) {
+    if is_relocated_within(least - 1) {
         ledger.reach(RELOCATED_AGE);
     }
     require!(ledger, rule => (least..=most).contains(age),
         expected "a heartbeat of {address} from {least} to {most}, its age in tenths rounded up", got "{age}");
+
     if let Some(theirs) = probe.and_then(|probe| probe.message.heartbeats.get(address)) {
         require!(ledger, "LIV-002/only-newer" => theirs > age,
             expected "no heartbeat of {address}, because the probe has {theirs}", got "{age}");
@@ -120,7 +130,8 @@ fn heartbeat(
 /// the node may regard as recent.
 fn has_room_for_all(node: &Node, message: &Message) -> bool {
     let members = &node.members;
-    let live = members.list().keys().filter(|it| members.is_live(it) || members.was_live(it));
+    let may_be_live = |address: &&String| members.is_live(address) || members.was_live(address);
+    let live = members.list().keys().filter(may_be_live);
     let heartbeats = live.filter(|address| !message.heartbeats.contains_key(*address));
     let recent = node.gossip.recent().values().map(|recent| &recent.entry);
     let entries = recent.filter(|entry| !message.entries.contains_key(&*entry.key));
@@ -129,16 +140,24 @@ fn has_room_for_all(node: &Node, message: &Message) -> bool {
 
 /// Checks that an entry in a probe or an answer is unaltered and recent.
 fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -> Checked {
-    let (config, store, key) = (node.config(), &node.store, &*entry.key);
-    let (held, recent) = (store.get(key), node.gossip.recent().get(key));
+    let config = node.config();
+    let store = &node.store;
+    let key = &*entry.key;
+    let held = store.get(key);
+    let recent = node.gossip.recent().get(key);
+
+    let is_old_version =
+        |recent: &Recent| OLD_VERSIONS.allows(&recent.versions).contains(&entry.digest);
     let is_known = [held, store.before().get(key), store.merged(key)].contains(&Some(entry))
         || RECENT_AGAIN.allows(node.leaving.may_have_queued(entry))
-        || recent.is_none_or(|it| OLD_VERSIONS.allows(&it.versions).contains(&entry.digest));
+        || recent.is_none_or(is_old_version);
     ledger.check("JSN-014/relayed", is_known, || {
         (format!("{key:?} as {}", describe(held)), entry.to_string())
     })?;
+
     let limit = 3 * config.gossip_interval + config.half_interval();
-    let is_recent = recent.is_some_and(|it| node.now() - node.me.resumed().max(it.since) <= limit);
+    let is_recent =
+        recent.is_some_and(|recent| node.now() - node.me.resumed().max(recent.since) <= limit);
     let name = match recent {
         None if entry.deleted && config.implements.recovery => "REC-003/not-recent",
         _ if is_answer => "LIV-002/only-recent",
@@ -151,10 +170,12 @@ fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -
 
 /// Checks that a probe or an answer has the recent entries that fit.
 fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer: bool) -> Checked {
-    let (me, recent_for) = (&node.me, 3 * node.config().gossip_interval);
+    let me = &node.me;
+    let recent_for = 3 * node.config().gossip_interval;
+    let must_repeat =
+        |recent: &Recent| recent.repeat == Duty::Must && me.now() - recent.since < recent_for;
     let is_required = |entry: &&Stored| {
-        let recent = node.gossip.recent().get(&*entry.key);
-        recent.is_some_and(|it| it.repeat == Duty::Must && me.now() - it.since < recent_for)
+        node.gossip.recent().get(&*entry.key).is_some_and(must_repeat)
             && REPLY_FIRST.allows(node.store.before().get(&*entry.key) == Some(entry))
             && !OMIT_EXPIRED.allows(me.is_expired(entry))
     };
@@ -162,6 +183,7 @@ fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer
     if required.is_empty() {
         return Ok(());
     }
+
     let is_missing = |entry: &&Stored| {
         // A version that the node has dropped may take the place of the held one if it would win.
         let wins = |sent: &Stored| {
@@ -172,6 +194,7 @@ fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer
         !sent.is_some_and(|sent| sent == *entry || OLD_VERSIONS.allows(wins(sent)))
     };
     let missing = Vec::from_iter(required.into_iter().filter(is_missing));
+
     let all_fit =
         has_room_for_all(node, message) && !RECENT_AGAIN.allows(node.leaving.is_stopping());
     let one_fits = message.entries.is_empty()
@@ -179,6 +202,7 @@ fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer
     // A lack of room does not explain a losing version of the key.
     let has_loser = missing.iter().any(|entry| message.entries.contains_key(&*entry.key));
     let may_lack_room = ANY_SELECTION.allows(!all_fit && !one_fits && !has_loser);
+
     let keys = Vec::from_iter(missing.iter().map(|entry| &*entry.key));
     let name = if is_answer { "LIV-002/recent" } else { "DIS-002/recent" };
     require!(ledger, name => missing.is_empty() || may_lack_room,
@@ -194,13 +218,16 @@ pub type Broadcast<'a> = BTreeMap<u64, (&'a Stored, Vec<&'a String>)>;
 /// Checks the time, the entries and the destinations of a broadcast.
 pub fn broadcast(ledger: &Ledger, node: &Node, broadcast: &Broadcast<'_>) -> Checked {
     if let Some(last) = node.gossip.last_broadcast() {
-        let (pause, interval) = (node.now() - last, node.config().broadcast_interval);
+        let pause = node.now() - last;
+        let interval = node.config().broadcast_interval;
         require!(ledger, "DIS-004/early" => pause >= interval,
             expected "{interval} ms between two broadcasts", got "{pause} ms");
     }
-    broadcast
-        .values()
-        .try_for_each(|(entry, targets)| broadcast_entry(ledger, node, entry, targets))
+
+    for (entry, targets) in broadcast.values() {
+        broadcast_entry(ledger, node, entry, targets)?;
+    }
+    Ok(())
 }
 
 fn broadcast_entry(ledger: &Ledger, node: &Node, entry: &Stored, targets: &[&String]) -> Checked {
@@ -214,6 +241,7 @@ fn broadcast_entry(ledger: &Ledger, node: &Node, entry: &Stored, targets: &[&Str
     let may_repeat = node.leaving.may_broadcast_again(&node.me, &node.store, entry);
     require!(ledger, name => node.gossip.may_broadcast(entry) || may_repeat,
         expected "broadcasts of new entries only", got "{key:?} with {entry}");
+
     let live = Vec::from_iter(node.members.live().map(|(address, _)| address));
     require!(ledger, "DIS-003/targets" =>
         node.members.both().iter().any(|list| are_targets(node, targets, list)),
@@ -224,15 +252,23 @@ fn broadcast_entry(ledger: &Ledger, node: &Node, entry: &Stored, targets: &[&Str
 
 /// Whether a node with these members can choose these targets for a broadcast.
 fn are_targets(node: &Node, targets: &[&String], members: &List) -> bool {
-    let (own, fanout) = ((&node.config().id, &node.config().address), node.config().fanout);
+    let config = node.config();
+    let own = (&config.id, &config.address);
     let live = members.iter().filter(|(_, member)| member.is_live());
     let mut ring = Vec::from_iter(live.map(|(address, member)| (&member.id, address)));
+    // The ring starts with the member after the node, so the neighbors are at its two ends.
     ring.sort_by_key(|place| (*place < own, *place));
+
     let count = ring.len();
-    let is_needed = |place: usize| count < fanout + 4 || place < 2 || place >= count - 2;
+    let least = RANDOM_NEIGHBORS.allows(config.fanout.min(count));
+    let most = config.fanout + 2 * NEIGHBORS_PER_SIDE;
+    let is_needed = |place: usize| {
+        count < most || place < NEIGHBORS_PER_SIDE || place >= count - NEIGHBORS_PER_SIDE
+    };
+
     let distinct = BTreeSet::from_iter(targets.iter().copied());
     distinct.len() == targets.len()
-        && (RANDOM_NEIGHBORS.allows(fanout.min(count))..=fanout + 4).contains(&targets.len())
+        && (least..=most).contains(&targets.len())
         && (0..count).all(|place| !is_needed(place) || distinct.contains(ring[place].1))
 }
 
@@ -245,6 +281,7 @@ pub fn queue_after(
 ) -> Checked {
     let left = node.gossip.due().filter(|(_, since)| *since < node.now());
     let left = Vec::from_iter(left.map(|(key, _)| key));
+
     // The writes that a leaving node broadcasts again take room too.
     let queued = node.store.entries().values().filter(|entry| {
         node.gossip.is_queued(&entry.key)
@@ -253,6 +290,7 @@ pub fn queue_after(
     let recent = node.gossip.recent().values().map(|recent| &recent.entry);
     let dropped =
         recent.filter(|entry| node.gossip.may_broadcast(entry) && !node.store.holds(entry));
+
     let size = entries_size(queued.chain(OLD_VERSIONS.allows(dropped)));
     let is_small = broadcast.len() == first.entries.len() && fits(node.config(), first, size);
     require!(ledger, "DIS-004/complete" => left.is_empty() || SPREAD_BROADCAST.allows(!is_small),
@@ -264,7 +302,7 @@ pub fn queue_after(
 
 /// Checks the rate of probes to an address, including the probe that was just noted.
 pub fn address_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
-    let (count, has_periodic) = node.rates.latest_probes(&node.me, to);
+    let LatestProbes { count, has_periodic } = node.rates.latest_probes(&node.me, to);
     let half = node.config().half_interval();
     require!(ledger, "DIS-005/rate" => count <= 1 + usize::from(has_periodic),
         expected "one probe of {to} per {half} ms, apart from the periodic GOSSIP", got "{count}");
@@ -274,7 +312,9 @@ pub fn address_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
 /// Checks a probe against the last probe of its host.
 pub fn host_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
     if let Some(last) = node.rates.last_probe_of_stranger(&node.me, &node.members, to) {
-        let (host, half, pause) = (host(to), node.config().half_interval(), node.now() - last);
+        let host = host(to);
+        let half = node.config().half_interval();
+        let pause = node.now() - last;
         require!(ledger, "DIS-006/rate" => pause >= half,
             expected "one probe per {half} ms to the host {host}, which has no member",
             got "two within {pause} ms");
@@ -282,6 +322,7 @@ pub fn host_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
     Ok(())
 }
 
+/// Checks that only PINGs and PONGs go to an address that is not a live member.
 pub fn destination(ledger: &Ledger, node: &Node, to: &str, kind: MessageType) -> Checked {
     if !matches!(kind, MessageType::Ping | MessageType::Pong) {
         require!(ledger, "DIS-007/live" => node.members.is_live(to) || node.members.was_live(to),
@@ -296,14 +337,18 @@ pub fn due(node: &Node) -> Vec<Due> {
     if node.members.live().next().is_none() {
         return Vec::new();
     }
+
     let config = node.config();
+    // The period may be 10 % longer than `gossipInterval`.
     let limit = config.gossip_interval * 11 / 10 + 1;
     let gossip = Due::within("DIS-001/late", "a GOSSIP with a pingId", limit)
         .after(node.rates.last_gossip());
+
     let last = node.gossip.last_broadcast().unwrap_or(NEVER);
     let broadcasts = node.gossip.due().map(|(key, since)| {
         Due::within("DIS-004/late", format!("a broadcast of {key:?}"), config.broadcast_interval)
             .after(COLLECT_ENTRIES.allows(since).max(last))
     });
+
     [gossip].into_iter().chain(broadcasts).collect()
 }

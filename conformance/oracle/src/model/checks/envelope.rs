@@ -10,9 +10,11 @@ use crate::model::state::node::Node;
 /// Checks the size and the envelope of a datagram that the node sent, and returns its message.
 pub fn datagram(ledger: &Ledger, node: &Node, datagram: &[u8]) -> Checked<Message> {
     let config = node.config();
-    let (size, limit) = (datagram.len(), config.max_packet_size);
+    let size = datagram.len();
+    let limit = config.max_packet_size;
     require!(ledger, "FRM-002/size" => size <= limit,
         expected "at most {limit} bytes", got "{size} bytes");
+
     let invalid = |reason: &str| {
         let actual = format!("{reason} in {}", beginning(datagram));
         Finding::new("JSN-009/valid", "a message that every node accepts in full", actual)
@@ -25,6 +27,7 @@ pub fn datagram(ledger: &Ledger, node: &Node, datagram: &[u8]) -> Checked<Messag
     };
     require!(ledger, "FRM-002/size" => !is_too_long,
         expected "a text of at most {MAX_TEXT} bytes", got "a longer text");
+
     let message = message.map_err(invalid)?;
     if let Some((_, reason)) = message.invalid.first() {
         return Err(invalid(reason));

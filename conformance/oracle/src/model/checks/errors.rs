@@ -19,6 +19,7 @@ pub fn verdict(
     response: &Response,
 ) -> Checked<Option<&'static str>> {
     ledger.reach(KEEPS_RUNNING);
+
     let actual = response.outcome["reason"].as_str();
     let source = read.as_ref().map_or(from, |message| node.source_of(message, from));
     let reason = match read {
@@ -33,6 +34,7 @@ pub fn verdict(
         }
         Ok(_) => None,
     };
+
     if let Some(either) = reason.or(actual) {
         let name = match either {
             "version.unsupported" => "ENV-003/rejects",
@@ -40,23 +42,27 @@ pub fn verdict(
             "sender.self" => "ENV-006/rejects",
             "pong.unsolicited" if source != from && reason.is_none() => "NET-002/answer",
             "pong.unsolicited" => "LIV-004/rejects",
-            _ if reason.is_none() && read.as_ref().is_ok_and(|it| !it.invalid.is_empty()) => {
-                "MSG-002/skips"
-            }
+            _ if reason.is_none() && has_invalid_items(read) => "MSG-002/skips",
             _ => "ERR-001/reason",
         };
-        let (wanted, verdict) = (reason.unwrap_or("none"), actual.unwrap_or("none"));
+        let wanted = reason.unwrap_or("none");
+        let verdict = actual.unwrap_or("none");
         require!(ledger, name => actual == reason,
             expected "the reason for rejection {wanted}", got "{verdict}");
     }
     Ok(reason)
 }
 
+fn has_invalid_items(read: &Result<Message, &'static str>) -> bool {
+    read.as_ref().is_ok_and(|message| !message.invalid.is_empty())
+}
+
+/// Checks that the node did not reply to a datagram that it had to reject.
 pub fn silence_after_rejection(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
     if node.handled.is_rejected() && !node.me.is_tick_due() {
         // Timers that have become due since the last tick can send probes and requests.
         let is_reply =
-            |it: &&Sent| matches!(it.message.kind, MessageType::Pong | MessageType::Response);
+            |sent: &&Sent| matches!(sent.message.kind, MessageType::Pong | MessageType::Response);
         let reply = sent.iter().find(is_reply);
         let to = reply.map_or("", |reply| &reply.to);
         require!(ledger, "ERR-002/silent" => reply.is_none(),
@@ -73,8 +79,9 @@ pub fn skipped(ledger: &Ledger, wanted: &[(String, String)], response: &Response
         .filter_map(|item| Some((item["name"].as_str()?, item["reason"].as_str()?)))
         .filter(|(_, reason)| *reason != "entry.capacity")
         .collect();
-    for item in wanted.union(&actual) {
-        let name = match item.1 {
+
+    for item @ (_, reason) in wanted.union(&actual) {
+        let name = match *reason {
             "entry.future" => "STO-007/skips",
             "entry.expired" => "STO-010/skips",
             _ => "MSG-002/skips",
@@ -90,12 +97,16 @@ pub fn counters(ledger: &Ledger, node: &Node, state: &State) -> Checked {
     if node.counters.are_untouched(&state.counters) {
         return Ok(());
     }
+
     for (reason, _) in REASONS {
-        let (before, allowed) = (node.counters.before(reason), node.counters.after(reason));
-        let (after, least) = (state.counters.get(reason).copied().unwrap_or(0), *allowed.start());
+        let before = node.counters.before(reason);
+        let allowed = node.counters.after(reason);
+        let after = state.counters.get(reason).copied().unwrap_or(0);
+        let least = *allowed.start();
         if after == before && least == before {
             continue;
         }
+
         let name = match reason {
             "sender.unknown" => "LIV-006/counts",
             "entry.capacity" => "STO-012/counts",

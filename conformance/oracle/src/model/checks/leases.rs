@@ -21,7 +21,8 @@ const ITEM: Name = "LEA-004/item";
 
 /// Checks the `lease` in a PONG of the node.
 pub fn announced(ledger: &Ledger, node: &Node, answer: &Message) -> Checked {
-    let (wanted, actual) = (node.config().lease, to_time(answer.extensions.lease));
+    let wanted = node.config().lease;
+    let actual = to_time(answer.extensions.lease);
     if wanted > 0 || actual > 0 {
         require!(ledger, "LEA-001/announced" => actual == wanted,
             expected "the lease {wanted} in every PONG", got "{actual}");
@@ -37,12 +38,14 @@ pub fn items(ledger: &Ledger, node: &Node, message: &Message) -> Checked {
         let lacks_room = message.kind == MessageType::Response
             && message.entries.len() == 1
             && !fits(node.config(), message, leases_size([writer]));
+
         let wanted = wanted_item(node, writer, item, node.members.list(), &node.leases);
         let was_right =
             |list: &&List| wanted_item(node, writer, item, list, &node.leases_before).is_none();
         let is_right = wanted.is_none()
             || OMIT_LEASES.allows(item.is_none() && lacks_room)
             || REPLY_FIRST.allows(node.members.both().iter().any(was_right));
+
         if item.is_some() || !is_right {
             let wanted = wanted.unwrap_or_default();
             let actual = item.map_or("none".to_owned(), LeaseItem::to_string);
@@ -61,6 +64,7 @@ fn cause(node: &Node, writer: &str, item: Option<&LeaseItem>) -> Name {
     if writer == node.config().id {
         return ITEM;
     }
+
     let actual = item.map(|item| to_time(item.cutoff));
     let live = named(node.members.list(), writer).filter(|member| member.lease > 0);
     match live.map(|member| member.cutoff).reduce(Span::least) {
@@ -127,14 +131,16 @@ fn rows(node: &Node, writer: &str, members: &List, leases: &Leases) -> Vec<Row> 
 
 /// The row for the node's own id, while it keeps the registrations of its previous run.
 fn own_row(node: &Node, leases: &Leases) -> Option<Row> {
-    let (now, keep, synchronized) =
-        (node.now(), leases.keep_until(), node.exchanges.synchronized_since());
+    let now = node.now();
+    let keep = leases.keep_until();
+    let synchronized = node.exchanges.synchronized_since();
     let may_keep = node.config().lease > 0 && now <= keep.max + node.config().tick();
     // A SYNC response can make the node synchronized in this step.
     let may_be_synchronized = synchronized.is_some() || node.handled.is_response();
     if !may_keep || !may_be_synchronized {
         return None;
     }
+
     Some(Row {
         time: time_left(node, keep),
         cutoff: Span::at(0),
@@ -157,17 +163,20 @@ fn wanted_item(
         }
         rows.extend(own_row(node, leases));
     }
+
     let any_time = rows.iter().map(|row| row.time).reduce(Span::or);
     let any_cutoff = rows.iter().map(|row| row.cutoff).reduce(Span::or);
     let Some((any_time, any_cutoff)) = any_time.zip(any_cutoff) else {
         return item.map(|_| "no item".to_owned());
     };
+
     // The item has the longest time and the smallest cutoff of the rows that apply.
     let certain = || rows.iter().filter(|row| row.is_certain);
     let times = certain().map(|row| row.time.min).max().unwrap_or(0)..=any_time.max;
     let namesakes = CUTOFF_WITHOUT_LEASE.allows(named(members, writer));
     let least = namesakes.map(|member| member.cutoff.min).fold(any_cutoff.min, Time::min);
     let cutoffs = least..=certain().map(|row| row.cutoff.max).min().unwrap_or(any_cutoff.max);
+
     let is_right = match item {
         Some(item) => {
             times.contains(&to_time(item.time)) && cutoffs.contains(&to_time(item.cutoff))

@@ -29,13 +29,15 @@ const MINUTE: Time = 60_000;
 /// Checks that the node sent one right PONG if it received a probe, and otherwise none.
 pub fn answers(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
     let received = node.handled.received();
-    let wanted = usize::from(received.is_some_and(|it| it.message.is_probe()));
-    let answers = Vec::from_iter(sent.iter().filter(|it| it.message.kind == MessageType::Pong));
+    let is_probed = received.is_some_and(|received| received.message.is_probe());
+    let wanted = usize::from(is_probed);
+    let answers = Vec::from_iter(sent.iter().filter(|sent| sent.message.kind == MessageType::Pong));
     let count = answers.len();
     if wanted > 0 || count > 0 {
         require!(ledger, "LIV-001/one-answer" => count == wanted,
             expected "{wanted} PONG", got "{count}");
     }
+
     let Some((probe, reply)) = received.zip(answers.first()) else { return Ok(()) };
     answer(ledger, node, probe, &reply.message)?;
     networks::reply_address(ledger, node, probe, reply)
@@ -47,14 +49,17 @@ fn answer(ledger: &Ledger, node: &Node, probe: &Received, answer: &Message) -> C
     require!(ledger, "LIV-001/contents" => actual == wanted,
         expected "the pingId and metadata {wanted:?}", got "{actual:?}");
     leases::announced(ledger, node, answer)?;
+
     if !probe.is_verified() || probe.message.kind != MessageType::Gossip {
         require!(ledger, "LIV-002/small" => !answer.has_heartbeats && answer.entries.is_empty(),
             expected "no heartbeats or entries for a PING or an unverified sender", got "some");
         return Ok(());
     }
+
     let name = if probe.is_relocated() { "NET-002/full-answer" } else { "LIV-002/full" };
     let mut addresses = node.members.list().keys();
-    let has_none = !addresses.any(|it| dissemination::needs_heartbeat(node, it, Some(probe)));
+    let has_none =
+        !addresses.any(|address| dissemination::needs_heartbeat(node, address, Some(probe)));
     require!(ledger, name => answer.has_heartbeats || OMIT_HEARTBEATS.allows(has_none),
         expected "`heartbeats` in the answer to a verified sender's GOSSIP", got "none");
     dissemination::payload(ledger, node, answer, Some(probe))
@@ -83,6 +88,7 @@ pub fn room(ledger: &Ledger, node: &Node, state: &State) -> Checked<Room> {
         ledger.reach("LIV-007/limit");
         return Ok(Room::None);
     }
+
     let mut dead = ANY_DEAD_MEMBER.allows(node.members.dead()).map(|(address, _)| address);
     let replaced = dead.find(|address| !state.members.contains_key(*address));
     require!(ledger, "LIV-007/replaces-dead" => replaced.is_some(),
@@ -109,12 +115,14 @@ pub fn identity(
     (address, member): (&str, &Member),
     listed: Option<&Listed>,
 ) -> Checked {
-    let is_pong = node.handled.received().is_some_and(|it| it.message.kind == MessageType::Pong);
+    let is_pong =
+        node.handled.received().is_some_and(|received| received.message.kind == MessageType::Pong);
     if is_pong && member.answered == node.now() {
         let status = listed.map(|listed| listed.state);
         require!(ledger, "LIV-003/adds" => status == Some(Status::Alive),
             expected "{address} to be ALIVE after its answer", got "{status:?}");
     }
+
     let Some(listed) = listed else { return Ok(()) };
     let wanted = (&member.id, member.updated, &member.metadata);
     let actual = (&listed.id, listed.updated, &canonical(&listed.metadata));
@@ -139,9 +147,11 @@ pub fn status_is_due(
     (address, member): (&str, &Member),
     status: Status,
 ) -> Checked {
-    let (me, silence) = (&node.me, node.now() - member.heard.min);
+    let me = &node.me;
+    let silence = node.now() - member.heard.min;
     let was_paused = me.now() - me.last_long_pause() <= me.config().failure_timeout;
     let early = if was_paused { "LIV-013/early" } else { "LIV-011/early" };
+
     match (member.status, status) {
         (Status::Dead, _) => require!(ledger, "LIV-003/stays-dead" => status == Status::Dead,
             expected "{address} to stay DEAD until it answers", got "{status:?}"),
@@ -168,19 +178,24 @@ pub fn status_is_current(
     if !member.is_live() || node.me.is_paused() {
         return Ok(());
     }
-    let (config, silence) = (node.config(), node.now() - member.heard.max);
+
+    let config = node.config();
+    let silence = node.now() - member.heard.max;
     let is_on_time =
         |waited: Time, timeout: Time| waited <= timeout + LATE_STATE.allows(config.tick());
+
     if silence > config.failure_timeout {
         require!(ledger, "LIV-009/late" =>
             status == Status::Dead || is_on_time(silence, config.failure_timeout),
             expected "{address} to be DEAD", got "{status:?} after {silence} ms of silence");
     }
+
     if silence > config.suspect_timeout && is_settled(node, member) {
         require!(ledger, "LIV-008/late" =>
             status != Status::Alive || is_on_time(silence, config.suspect_timeout),
             expected "{address} to be SUSPECT", got "ALIVE after {silence} ms of silence");
     }
+
     let waited = member.unverified.map_or(0, |since| node.now() - since.max);
     if waited >= config.verify_timeout {
         require!(ledger, "LIV-010/late" =>
@@ -214,14 +229,16 @@ pub fn reconnection(ledger: &Ledger, node: &Node, to: &str) -> Checked {
     let config = node.config();
     let is_listed = node.members.both().iter().any(|list| list.contains_key(to));
     if !config.is_seed(to) && !is_listed {
-        let since = node.contacts.remembered_since(to).map(|it| it.max(node.me.resumed()));
+        let since = node.contacts.remembered_since(to).map(|since| since.max(node.me.resumed()));
         let limit = config.remembered_retention + config.tick();
         let name = if since.is_some() { "LIV-016/forgets" } else { "LIV-015/needless" };
         require!(ledger, name => since.is_some_and(|since| node.now() - since <= limit),
             expected "no probe of {to}, which is not a candidate or remembered now", got "a PING");
     }
+
     if let Some(earlier) = node.contacts.second_last_reconnection(&node.me, to) {
-        let (span, period) = (node.now() - earlier.at, earlier.period);
+        let span = node.now() - earlier.at;
+        let period = earlier.period;
         require!(ledger, "LIV-017/too-often" => span >= period,
             expected "one probe of a lost member or seed every {period} ms",
             got "three within {span} ms, the last to {to}");
@@ -240,16 +257,20 @@ pub fn early_leave_message(ledger: &Ledger, to: &str) -> Checked {
 
 /// Checks what the node sent when it was told to leave.
 pub fn leaving(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
-    let is_other = |it: &&Sent| it.message.kind != MessageType::Membership;
+    let is_other = |sent: &&Sent| sent.message.kind != MessageType::Membership;
     let last = Vec::from_iter(sent.iter().skip_while(MESSAGES_BEFORE_LEAVING.allows(is_other)));
     silence_after_leaving(ledger, last.iter().copied().filter(is_other).count())?;
+
     let actual: BTreeSet<&String> = last.iter().map(|sent| &sent.to).collect();
     let wanted: BTreeSet<&String> = node.members.live().map(|(address, _)| address).collect();
     let is_told =
         |(address, member): (_, &Member)| actual.contains(address) || member.may_die(&node.me);
-    let (live, told) = (wanted.len(), actual.len());
+    let is_right = actual.is_subset(&wanted) && node.members.live().all(is_told);
+
+    let live = wanted.len();
+    let told = actual.len();
     let wrong = Vec::from_iter(wanted.symmetric_difference(&actual));
-    require!(ledger, "LIV-019/members" => actual.is_subset(&wanted) && node.members.live().all(is_told),
+    require!(ledger, "LIV-019/members" => is_right,
         expected "a MEMBERSHIP message to each of the {live} live members",
         got "messages to {told} addresses; missing or surplus: {wrong:?}");
     Ok(())
@@ -275,9 +296,12 @@ pub fn report(
     let differences = node.reports.differences(report, address);
     require!(ledger, report.reports => !differences.is_empty(),
         expected "no such report", got "{event}");
-    let (kind, pause) = (report.event, node.now() - node.reports.last(report, address));
+
+    let kind = report.event;
+    let pause = node.now() - node.reports.last(report, address);
     require!(ledger, report.repeats => pause >= MINUTE,
         expected "one {kind} report per minute and address", got "two within {pause} ms");
+
     let known: Option<Vec<Span>> = differences.into_iter().collect();
     let difference = known.into_iter().flatten().reduce(Span::or);
     if let Some((Span { min, max }, actual)) = difference.zip(event["difference"].as_f64()) {
@@ -290,7 +314,8 @@ pub fn report(
 // Deadlines
 
 pub fn due(node: &Node) -> Vec<Due> {
-    let (config, tick) = (node.config(), node.config().tick());
+    let config = node.config();
+    let tick = node.config().tick();
     let removals = node.members.dead().map(|(address, member)| {
         Due::within("LIV-016/late", format!("the removal of {address}"), tick)
             .after(member.since + config.dead_retention)
@@ -298,6 +323,7 @@ pub fn due(node: &Node) -> Vec<Due> {
     let reports = node.reports.owed().map(|(report, address)| {
         Due::within(report.reports, format!("the report {} about {address}", report.event), tick)
     });
+
     let mut due = Vec::from_iter(removals.chain(reports));
     due.extend(due_probes(node));
     for (name, period) in node.members.reconnect_periods(&node.me) {
@@ -306,22 +332,26 @@ pub fn due(node: &Node) -> Vec<Due> {
     due
 }
 
+/// The probes that are due every half `gossipInterval`, or at once.
 fn due_probes(node: &Node) -> impl Iterator<Item = Due> {
-    let (me, config) = (&node.me, node.config());
+    let me = &node.me;
+    let config = node.config();
     let silence = config.suspect_timeout - config.half_interval();
     let is_doubtful =
-        move |it: &Member| it.unverified.is_some() || me.now() - it.heard.max > silence;
+        move |member: &Member| member.unverified.is_some() || me.now() - member.heard.max > silence;
     let doubtful = node.members.live().filter(move |(_, member)| is_doubtful(member));
     let is_joining = node.contacts.has_joined(me, &node.members) == Duty::MustNot;
     let seeds = config.other_seeds().filter(move |_| is_joining);
-    (doubtful.map(|(to, _)| ("LIV-012/period", to)))
-        .chain(node.contacts.candidates(me).map(|to| ("LIV-015/period", to)))
-        .chain(seeds.map(|to| ("LIV-014/period", to)))
-        .chain(node.contacts.demanded())
-        .map(|(name, to)| {
-            Due::within(name, format!("a probe of {to}"), config.tick())
-                .after(node.last_limiting_probe(to) + config.half_interval())
-        })
+
+    let of_members = doubtful.map(|(to, _)| ("LIV-012/period", to));
+    let of_candidates = node.contacts.candidates(me).map(|to| ("LIV-015/period", to));
+    let of_seeds = seeds.map(|to| ("LIV-014/period", to));
+    let probes = of_members.chain(of_candidates).chain(of_seeds).chain(node.contacts.demanded());
+
+    probes.map(|(name, to)| {
+        Due::within(name, format!("a probe of {to}"), config.tick())
+            .after(node.last_limiting_probe(to) + config.half_interval())
+    })
 }
 
 /// The probes of seeds and lost members that are due every `period`.
@@ -330,17 +360,20 @@ fn due_reconnections(node: &Node, name: Name, period: Time) -> Vec<Due> {
     // MGP1-DIS-005 can forbid a due probe because of another probe up to half a `gossipInterval`
     // earlier. The node then skips a period, and the deadline counts from that earlier probe.
     let limit = period + config.half_interval() + config.tick();
+
     let seeds = config.other_seeds().filter(|seed| !node.members.is_live(seed));
     let mut due = Vec::from_iter(seeds.map(|seed| {
         Due::within(name, format!("a probe of the seed {seed}"), limit)
             .after(node.last_limiting_probe(seed))
     }));
+
     if node.contacts.remembers_any(&node.me) || node.members.dead().next().is_some() {
         // The member that the node chose last may have returned since.
-        let may_be_lost = |it: &Member| !it.is_live() || node.now() - it.since <= limit;
+        let may_be_lost = |member: &Member| !member.is_live() || node.now() - member.since <= limit;
         let listed = node.members.list().iter().filter(|(_, member)| may_be_lost(member));
         let lost = listed.map(|(address, _)| address).chain(node.contacts.remembered());
-        let last = ANY_LOST_ADDRESS.allows(lost).map(|it| node.last_limiting_probe(it)).max();
+        let last =
+            ANY_LOST_ADDRESS.allows(lost).map(|address| node.last_limiting_probe(address)).max();
         let what = "a probe of a DEAD or remembered address";
         due.push(Due::within(name, what, limit).after(last.unwrap_or(NEVER)));
     }

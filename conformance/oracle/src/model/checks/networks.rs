@@ -18,8 +18,9 @@ pub fn has_earlier_proof(ledger: &Ledger, node: &Node) -> bool {
 pub fn is_proved_by_run(ledger: &Ledger, node: &Node, input: &Input) -> bool {
     let Input::Datagram { from, bytes } = input else { return false };
     let is_proved = ledger.applies(Check(PROVED))
-        && Message::read(bytes, &node.config().cluster)
-            .is_ok_and(|it| it.kind != MessageType::Pong && node.source_of(&it, from) != from);
+        && Message::read(bytes, &node.config().cluster).is_ok_and(|message| {
+            message.kind != MessageType::Pong && node.source_of(&message, from) != from
+        });
     if is_proved {
         ledger.reach(PROVED);
     }
@@ -39,9 +40,11 @@ pub fn unproved(symptom: Finding) -> Finding {
 
 /// Checks the `run` of a message that the node sent in a datagram of this size, and that size.
 pub fn datagram(ledger: &Ledger, node: &Node, message: &Message, size: usize) -> Checked {
-    let (first, run) = (node.me.run(), message.extensions.run.as_ref());
+    let first = node.me.run();
+    let run = message.extensions.run.as_ref();
     require!(ledger, "NET-001/run" => run.is_some() && (first.is_none() || first == run),
         expected "the same valid `run` in every message", got "{run:?} after {first:?}");
+
     if node.config().max_packet_size == DEFAULT_PACKET_SIZE && message.length > SAFE_PACKET_SIZE {
         require!(ledger, "NET-005/size" => size <= SAFE_PACKET_SIZE,
             expected "at most {SAFE_PACKET_SIZE} bytes", got "{size} bytes");
@@ -55,6 +58,7 @@ pub fn reply_address(ledger: &Ledger, node: &Node, received: &Received, reply: &
     let is_small =
         reply.kind == MessageType::Pong && !reply.has_heartbeats && reply.entries.is_empty();
     let wanted = if is_small { &received.from } else { &received.message.address };
+
     let is_either = *to == received.from || *to == received.message.address;
     let name = match reply.kind {
         MessageType::Response => "SYN-002/address",

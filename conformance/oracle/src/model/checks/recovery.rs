@@ -23,15 +23,18 @@ pub fn preferred_partners(
     hypothesis: &Hypothesis,
     idle: Time,
 ) -> Checked<Option<Finding>> {
+    if !hypothesis.is_synchronized() {
+        return Ok(None);
+    }
+
     let limit = node.config().gossip_interval + node.config().tick();
     let mut advice = None;
-    for (address, name, since) in
-        hypothesis.preferences().demands().filter(|_| hypothesis.is_synchronized())
-    {
-        let (holds, expected) =
-            (idle.min(node.now() - since) <= limit, format!("an exchange with {address}"));
-        advice =
-            advice.or(ledger.suppose(name, holds, &expected, "none within a gossipInterval")?);
+    for (address, name, since) in hypothesis.preferences().demands() {
+        let is_on_time = idle.min(node.now() - since) <= limit;
+        let expected = format!("an exchange with {address}");
+        let finding =
+            ledger.suppose(name, is_on_time, &expected, "none within a gossipInterval")?;
+        advice = advice.or(finding);
     }
     Ok(advice)
 }
@@ -64,7 +67,10 @@ pub fn synchronized_despite(ledger: &Ledger, name: Name) -> Checked<Option<Findi
 
 /// Checks whether a stopping node still waits.
 pub fn waiting(ledger: &Ledger, node: &Node, response: &Response) -> Checked {
-    let (me, leaving, waits) = (&node.me, &node.leaving, response.unsent);
+    let me = &node.me;
+    let leaving = &node.leaving;
+    let waits = response.unsent;
+
     if leaving.needs_round(me, &node.members, &node.store) {
         require!(ledger, "REC-010/waits" => waits,
             expected "the node to wait until its writes were answered in a round", got "`unsent` false");
@@ -73,30 +79,40 @@ pub fn waiting(ledger: &Ledger, node: &Node, response: &Response) -> Checked {
         require!(ledger, "REC-002/waits" => waits,
             expected "the node to wait for an answer to a GOSSIP after its last write", got "`unsent` false");
     }
-    let is_long_ago = |since: Time| me.now() - since > 4 * me.config().gossip_interval;
-    let has_settled = me.config().seeds.is_empty()
-        || [node.exchanges.synchronized_since(), node.members.has_partner_since(me)]
-            .iter()
-            .all(|since| since.is_some_and(is_long_ago));
-    // An answered round does not prove that a member holds every entry, so a stopping node can
-    // still have entries to broadcast, as long as a member stays that could receive them.
-    let has_target = node.members.live().any(|(_, member)| !member.has_surely_left);
-    let may_hand_off = leaving.is_stopping() && has_target && !node.store.entries().is_empty();
-    let has_entries = !node.gossip.is_queue_empty() || may_hand_off;
-    let may_wait_longer = WAIT_LONGER.allows(!has_settled || has_entries);
-    if leaving.is_acknowledged() && !may_wait_longer {
+
+    if leaving.is_acknowledged() && !WAIT_LONGER.allows(may_wait_longer(node)) {
         require!(ledger, "REC-010/done" => !waits,
             expected "a node whose writes were all answered not to wait", got "`unsent` true");
     }
     Ok(())
 }
 
+/// Whether the node has only just joined, or may still have entries to broadcast.
+fn may_wait_longer(node: &Node) -> bool {
+    let me = &node.me;
+    let is_long_ago = |since: Time| me.now() - since > 4 * me.config().gossip_interval;
+    let has_settled = me.config().seeds.is_empty()
+        || [node.exchanges.synchronized_since(), node.members.has_partner_since(me)]
+            .iter()
+            .all(|since| since.is_some_and(is_long_ago));
+
+    // An answered round does not prove that a member holds every entry, so a stopping node can
+    // still have entries to broadcast, as long as a member stays that could receive them.
+    let has_target = node.members.live().any(|(_, member)| !member.has_surely_left);
+    let may_hand_off = node.leaving.is_stopping() && has_target && !node.store.entries().is_empty();
+    let has_entries = !node.gossip.is_queue_empty() || may_hand_off;
+    !has_settled || has_entries
+}
+
 pub fn due(node: &Node) -> Vec<Due> {
-    let (me, config, leaving) = (&node.me, node.config(), &node.leaving);
+    let me = &node.me;
+    let config = node.config();
+    let leaving = &node.leaving;
     let mut due = Vec::from_iter(node.repairs.due().map(|entry| {
         let what = format!("a repair of {:?}, which holds {entry},", entry.key);
         Due::within(repair_rule(me, entry), what, config.tick())
     }));
+
     let has_target = node.members.live().any(|(_, member)| !member.has_left);
     if has_target && leaving.needs_round(me, &node.members, &node.store) {
         let limit = POSTPONE_ROUND.allows(config.gossip_interval + config.broadcast_interval)

@@ -33,14 +33,17 @@ pub fn set(ledger: &Ledger, node: &Node, entry: &Stored, refused: Option<&str>) 
     if EITHER_REASON.allows(depth(&entry.value) > MAX_VALUE_DEPTH) {
         reasons.push("entry.shape");
     }
+
     // An expired registration counts until the node's tick drops it.
     let may_count = |entry: &&Stored| !entry.deleted;
     let counts = |entry: &&Stored| !entry.deleted && !LATE_TICK.allows(node.me.is_expired(entry));
-    let (entries, limit) = (node.store.entries(), node.config().max_entries);
+    let entries = node.store.entries();
+    let limit = node.config().max_entries;
     let is_full = entries.values().filter(counts).count() >= limit;
     let may_be_full = entries.values().filter(may_count).count() >= limit;
     let held = node.store.get(&entry.key);
     let may_lack_room = may_be_full && held.filter(counts).is_none();
+
     let (name, duty) = if !reasons.is_empty() {
         ("STO-005/refuses", Duty::Must)
     } else if is_full && held.filter(may_count).is_none() {
@@ -50,19 +53,26 @@ pub fn set(ledger: &Ledger, node: &Node, entry: &Stored, refused: Option<&str>) 
     } else {
         (if may_be_full { "STO-011/accepts" } else { "STO-005/accepts" }, Duty::MustNot)
     };
-    reasons.extend(may_lack_room.then_some("entry.capacity"));
+    if may_lack_room {
+        reasons.push("entry.capacity");
+    }
     refusal(ledger, node, entry, Refusal { name, duty, reasons }, refused)
 }
 
 /// Checks whether the node `refused` the deletion that would make this tombstone.
 pub fn delete(ledger: &Ledger, node: &Node, tombstone: &Stored, refused: Option<&str>) -> Checked {
-    let duty = match node.visibility(&tombstone.key).0 {
+    // The node has to refuse exactly if readers do not see the key.
+    let (visibility, _) = node.visibility(&tombstone.key);
+    let duty = match visibility {
         Duty::Must => Duty::MustNot,
         Duty::May => Duty::May,
         Duty::MustNot => Duty::Must,
     };
+
     let mut reasons = Vec::from_iter(Entry::check(&tombstone.key, &tombstone.to_value()).err());
-    reasons.extend((duty != Duty::MustNot).then_some("entry.unknown"));
+    if duty != Duty::MustNot {
+        reasons.push("entry.unknown");
+    }
     refusal(ledger, node, tombstone, Refusal { name: "STO-009/refuses", duty, reasons }, refused)
 }
 
@@ -104,8 +114,10 @@ fn depth(value: &Value) -> usize {
 
 /// Checks the `entry` that the operation `get` returned.
 pub fn read(ledger: &Ledger, node: &Node, key: &str, entry: &Value) -> Checked {
-    let (held, (duty, name)) = (node.store.get(key), node.visibility(key));
-    let (is_shown, holds) = (!entry.is_null(), describe(held));
+    let held = node.store.get(key);
+    let (duty, name) = node.visibility(key);
+    let is_shown = !entry.is_null();
+    let holds = describe(held);
     match duty {
         Duty::Must => require!(ledger, name => is_shown,
             expected "readers to see {key:?}, which holds {holds}", got "no entry"),
@@ -113,6 +125,7 @@ pub fn read(ledger: &Ledger, node: &Node, key: &str, entry: &Value) -> Checked {
             expected "readers not to see {key:?}, which holds {holds}", got "the entry"),
         Duty::May => {}
     }
+
     if let Some(held) = held.filter(|_| is_shown) {
         require!(ledger, "JSN-014/read" => json_equal(&entry["value"], &held.value),
             expected "readers of {key:?} to see {holds}", got "{entry}");
@@ -139,7 +152,8 @@ pub fn other_entry(
     entry: &Stored,
     actual: &Entries,
 ) -> Checked<Origin> {
-    let (me, key) = (&node.me, &*entry.key);
+    let me = &node.me;
+    let key = &*entry.key;
     let held = node.store.get(key);
     let may_be_dropped =
         LIMITS_AT_ANY_TIME.allows(held.is_some_and(|held| node.store.may_drop(me, held, actual)));
@@ -147,6 +161,7 @@ pub fn other_entry(
     if may_be_dropped {
         options.extend(node.own_writes(key, None));
     }
+
     if let Some((rule, _)) = options.iter().find(|(_, option)| option == entry) {
         ledger.reach(rule);
         return Ok(Origin::Written);
@@ -154,6 +169,7 @@ pub fn other_entry(
     if may_be_dropped && node.store.outvoted(key) == Some(entry) {
         return Ok(Origin::Merged);
     }
+
     let similar = options.iter().find(|(_, option)| option.deleted == entry.deleted);
     let (rule, wanted) = match (node.store.rules().get(key), similar) {
         (Some(rule), _) => (*rule, held),
@@ -193,13 +209,15 @@ fn needless_write(node: &Node, held: Option<&Stored>, entry: &Stored) -> Name {
 
 /// Returns a more specific check than `rule` if only the value or only the timestamp is wrong.
 fn closer_rule(node: &Node, rule: Name, wanted: &Stored, actual: &Stored) -> Option<Name> {
-    let (me, key) = (&node.me, &*actual.key);
+    let me = &node.me;
+    let key = &*actual.key;
     let is_other_version =
         [node.store.before().get(key), node.store.outvoted(key)].contains(&Some(actual));
-    let kind = |it: &Stored| (it.source_node.clone(), it.deleted, it.registered);
+    let kind = |entry: &Stored| (entry.source_node.clone(), entry.deleted, entry.registered);
     if is_other_version || !Check(rule).can_fail() || kind(wanted) != kind(actual) {
         return None;
     }
+
     let is_dated_at_start = wanted.time() == me.updated() && me.wall() < me.updated();
     match rule {
         "LIV-006/ignores" | "ERR-002/unchanged" => None,
@@ -230,7 +248,8 @@ pub fn missing_entry(
     actual: &Entries,
     may_be_rewritten: bool,
 ) -> Checked<Removal> {
-    let (me, store) = (&node.me, &node.store);
+    let me = &node.me;
+    let store = &node.store;
     let has_other_reason = may_be_rewritten || node.repairs.may_drop(me, &node.members, held);
     if me.is_expired(held) {
         ledger.reach("STO-010/drops");
@@ -261,36 +280,43 @@ fn difference(
 ) -> Finding {
     let expected = format!("{key:?} to hold {}", describe(wanted));
     let finding = Finding::new(rule, expected, describe(actual));
-    match ledger.applies(finding.check) && finding.check.is_absolute() {
-        true => finding,
-        false => Finding::new("STO-006/needless", finding.expected, finding.actual),
+    if ledger.applies(finding.check) && finding.check.is_absolute() {
+        return finding;
     }
+    Finding::new("STO-006/needless", finding.expected, finding.actual)
 }
 
 /// The check that decides whether this entry is the one to evict.
 fn eviction_rule(node: &Node, entry: &Stored) -> Name {
-    let is_tied =
-        |it: &Stored| it.deleted && it.timestamp == entry.timestamp && it.key != entry.key;
+    let is_tied = |other: &Stored| {
+        other.deleted && other.timestamp == entry.timestamp && other.key != entry.key
+    };
     let has_tie =
         || node.config().implements.recovery && node.store.entries().values().any(is_tied);
-    match entry.deleted {
-        false => "STO-012/order",
-        true if has_tie() => "REC-004/order",
-        true => "STO-013/order",
+    if !entry.deleted {
+        "STO-012/order"
+    } else if has_tie() {
+        "REC-004/order"
+    } else {
+        "STO-013/order"
     }
 }
 
 // Deadlines
 
 pub fn due(ledger: &Ledger, node: &Node) -> Vec<Due> {
-    let (me, store, tick) = (&node.me, &node.store, node.config().tick());
+    let me = &node.me;
+    let store = &node.store;
+    let tick = node.config().tick();
     let expired = store.entries().values().filter(|entry| me.is_expired(entry));
     let mut due = Vec::from_iter(expired.map(|entry| {
         let what = format!("the expiry of {:?}, which holds {entry},", entry.key);
         Due::within("STO-010/drops", what, tick)
     }));
+
     for (name, is_tombstone) in [("STO-012/limit", false), ("STO-013/limit", true)] {
-        if [store.before(), store.entries()].iter().any(|it| is_over_limit(me, it, is_tombstone)) {
+        let is_over = |entries| is_over_limit(me, entries, is_tombstone);
+        if is_over(store.before()) || is_over(store.entries()) {
             // A tick may evict entries and then write, so every change restarts the deadline.
             due.push(Due {
                 restarts: store.has_changed(),
@@ -298,15 +324,20 @@ pub fn due(ledger: &Ledger, node: &Node) -> Vec<Due> {
             });
         }
     }
-    due.extend(due_registrations(ledger, node));
+
+    due.extend(due_registrations(node));
+    due.extend(due_deletions(ledger, node));
     due
 }
 
-/// What MAINTAIN REGISTRATIONS has yet to do.
-fn due_registrations(ledger: &Ledger, node: &Node) -> Vec<Due> {
-    let (me, config) = (&node.me, node.config());
+/// The writes of its own registrations that MAINTAIN REGISTRATIONS has yet to make.
+fn due_registrations(node: &Node) -> Vec<Due> {
+    let me = &node.me;
+    let config = node.config();
     // The tolerance of chapter 1 adds to the `gossipInterval` of MGP1-STO-015 and MGP1-STO-016.
-    let (interval, with_tick) = (config.gossip_interval, config.gossip_interval + config.tick());
+    let interval = config.gossip_interval;
+    let with_tick = config.gossip_interval + config.tick();
+
     let mut due = Vec::new();
     for own in node.registrations.certain() {
         let what =
@@ -328,18 +359,32 @@ fn due_registrations(ledger: &Ledger, node: &Node) -> Vec<Due> {
             }
         }
     }
-    let ([_, is_holder], keep_until) = (node.members.holds_id(me), node.leases.keep_until());
+    due
+}
+
+/// The deletions of an earlier run's registrations that MAINTAIN REGISTRATIONS has yet to make.
+fn due_deletions(ledger: &Ledger, node: &Node) -> Vec<Due> {
+    let me = &node.me;
+    let config = node.config();
+    let with_tick = config.gossip_interval + config.tick();
+    let [_, is_holder] = node.members.holds_id(me);
+    let keep_until = node.leases.keep_until();
     // If another member has the node's id, a missing deletion probably means that the node chose
     // the wrong holder.
     let has_namesake = node.members.list().values().any(|member| member.id == config.id);
-    for held in node.store.entries().values().filter(|it| node.registrations.is_left_over(me, it)) {
+
+    let mut due = Vec::new();
+    let entries = node.store.entries().values();
+    for held in entries.filter(|entry| node.registrations.is_left_over(me, entry)) {
         if !is_holder {
             ledger.reach(HOLDER);
         } else if me.now() < keep_until.max {
             ledger.reach(KEEPS);
         } else {
             let what = format!("the deletion of {:?}, which holds {held},", held.key);
-            due.extend(has_namesake.then(|| Due::within(HOLDER, &what, with_tick)));
+            if has_namesake {
+                due.push(Due::within(HOLDER, &what, with_tick));
+            }
             due.push(Due::within("STO-015/deletes", what, with_tick));
         }
     }

@@ -24,8 +24,16 @@ pub(super) struct NodeClock {
     last: Moment,
     /// The node's `gossipInterval`, if its timing is known.
     interval: Option<Time>,
-    /// The `timestamp`s of the node's probes, each with the running time until then.
-    probes: Vec<(Time, Time)>,
+    /// In the order of their `timestamp`s.
+    probes: Vec<ProbeTime>,
+}
+
+/// When the node sent a probe.
+#[derive(Debug, Clone, Copy, Default)]
+struct ProbeTime {
+    timestamp: Time,
+    /// For how long the node's timers had been running by then.
+    running: Time,
 }
 
 impl NodeClock {
@@ -44,23 +52,25 @@ impl NodeClock {
 
     /// A gap that is too long for MGP1-DIS-001 may be a pause (MGP1-LIV-013), and does not count.
     pub fn note_probe(&mut self, timestamp: Time) {
-        let (last, running) = self.probes.last().copied().unwrap_or_default();
-        let gap = timestamp - last;
+        let last = self.probes.last().copied().unwrap_or_default();
+        let gap = timestamp - last.timestamp;
         if gap <= 0 {
             return;
         }
+
         let was_running = self.interval.is_some_and(|interval| gap <= interval + interval / 8);
-        let running = if was_running { running + gap } else { running };
-        self.probes.push((timestamp, running));
+        let running = if was_running { last.running + gap } else { last.running };
+        self.probes.push(ProbeTime { timestamp, running });
     }
 
     /// Whether the node has run for clearly more than `timeout` between two times.
     pub fn has_run(&self, since: Time, until: Time, timeout: Time) -> bool {
-        let place = |time| self.probes.partition_point(|(timestamp, _)| *timestamp <= time);
-        let between = self.probes.get(place(since)..place(until));
-        let (Some([(_, first), .., (_, last)]), Some(interval)) = (between, self.interval) else {
+        let Some(interval) = self.interval else { return false };
+        let place = |time| self.probes.partition_point(|probe| probe.timestamp <= time);
+        let Some([first, .., last]) = self.probes.get(place(since)..place(until)) else {
             return false;
         };
-        last - first > timeout + timeout / 8 + 2 * interval + HANDLING
+
+        last.running - first.running > timeout + timeout / 8 + 2 * interval + HANDLING
     }
 }

@@ -1,4 +1,8 @@
 //! Chapters 6 and 7: which versions of each key the node can hold, and which it may pass on.
+//!
+//! A *version* is one entry that an input had for a key. It is *shown* once an output has had it,
+//! and *lasting* if only a greater version can replace it. The *floor* of a key is the greatest
+//! lasting version that the store is known to have had, so no later response may have a lesser one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -116,10 +120,13 @@ enum Sources {
 impl Entries {
     pub fn new(writes: &[String]) -> Self {
         let mut entries = Self::default();
-        writes.iter().for_each(|key| entries.open(&path(key).into()));
+        for key in writes {
+            entries.open(&path(key).into());
+        }
         entries
     }
 
+    /// Notes that the node may write the key at this path itself.
     fn open(&mut self, path: &Arc<str>) {
         self.by_path.entry(Arc::clone(path)).or_default().is_open = true;
         self.values.insert(Arc::clone(path));
@@ -142,19 +149,17 @@ impl Entries {
 
     /// Whether the store can have dropped a version by now, or replaced it with a lesser one.
     fn may_drop(&self, output: &Event<'_>, version: &Version) -> bool {
-        let (config, entry) = (output.config, &version.entry);
+        let config = output.config;
+        let entry = &version.entry;
         let limit = config.store_limit(entry.deleted);
         let may_evict = if entry.deleted {
             self.tombstones.len() > limit
         } else {
             // A full store keeps the least paths (MGP1-STO-012).
             self.values.len() > limit
-                && self
-                    .values
-                    .iter()
-                    .nth(limit)
-                    .is_some_and(|first_dropped| *first_dropped <= entry.path)
+                && self.values.iter().nth(limit).is_some_and(|dropped| *dropped <= entry.path)
         };
+
         may_evict
             || config.is_expired(entry, output.wall() + CLOCK_ERROR)
             || config.is_future(entry.time(), version.arrival.at.wall - CLOCK_ERROR)
@@ -162,13 +167,15 @@ impl Entries {
 
     /// Returns the versions, the greatest first, that only a greater version can replace.
     fn lasting<'a>(&self, output: &Event<'_>, key: &'a Key) -> impl Iterator<Item = &'a Version> {
-        let versions = key.versions.values().rev().filter(|it| it.skipped(output).is_none());
-        versions.take_while(|it| !key.is_open && !self.may_drop(output, it))
+        let versions =
+            key.versions.values().rev().filter(|version| version.skipped(output).is_none());
+        versions.take_while(|version| !key.is_open && !self.may_drop(output, version))
     }
 
     /// Returns the greatest version of a key that the store had before a moment.
     pub fn floor<'a>(&self, output: &Event<'_>, key: &'a Key, moment: Moment) -> Option<Floor<'a>> {
-        let mut floor = self.lasting(output, key).find_map(|it| it.stored_before(moment))?;
+        let mut floor =
+            self.lasting(output, key).find_map(|version| version.stored_before(moment))?;
         // In a small store, own writes that no peer has seen yet can have evicted the version.
         if output.config.max_entries.min(output.config.max_tombstones) < SMALL_LIMIT {
             floor.basis = Basis::Observation;
@@ -178,7 +185,7 @@ impl Entries {
 
     /// Whether a version can have been new only once.
     fn is_lasting(&self, output: &Event<'_>, key: &Key, entry: &Stored) -> bool {
-        self.lasting(output, key).any(|it| it.entry == *entry)
+        self.lasting(output, key).any(|version| version.entry == *entry)
     }
 
     pub fn received(&mut self, input: &Event<'_>, origin: &Origin) {
@@ -186,8 +193,10 @@ impl Entries {
             if entry.source_node == input.config.id {
                 self.open(&entry.path);
             }
+
             let counted = if entry.deleted { &mut self.tombstones } else { &mut self.values };
             counted.insert(Arc::clone(&entry.path));
+
             let versions = &mut self.by_path.entry(Arc::clone(&entry.path)).or_default().versions;
             let version = versions.entry(entry.rank()).or_insert_with(|| Version {
                 entry: entry.clone(),
@@ -198,6 +207,7 @@ impl Entries {
                 shown: None,
                 read: None,
             });
+
             version.was_gossiped |= input.message.kind != MessageType::Response;
             if !version.origins.contains(origin) {
                 version.origins.push(origin.clone());
@@ -213,12 +223,14 @@ impl Entries {
             } else if self.sources == Sources::Unknown {
                 self.sources = Sources::OnlyTheSuite;
             }
+
             let version = key.and_then(|key| key.versions.get_mut(&entry.rank()));
             // A wrongly accepted entry must not cause further accusations.
-            let Some(version) = version.filter(|it| it.skipped(output).is_none()) else {
+            let Some(version) = version.filter(|version| version.skipped(output).is_none()) else {
                 self.open(&entry.path);
                 continue;
             };
+
             version.shown.get_or_insert_with(|| output.seen.clone());
             if output.message.kind == MessageType::Response {
                 version.read.get_or_insert_with(|| output.seen.clone());
@@ -229,10 +241,11 @@ impl Entries {
     /// Checks that the node had to accept each entry of another writer that it sends.
     pub fn check_origins(&self, output: &Event<'_>, members: &Members) -> Checked {
         let entries = output.message.entries.values();
-        for entry in entries.filter(|it| it.source_node != output.config.id) {
+        for entry in entries.filter(|entry| entry.source_node != output.config.id) {
             let Some((_, version)) = self.find(entry) else {
                 return self.report_unknown(output, entry);
             };
+
             let fails = |check, basis, reason| {
                 let expected =
                     format!("the node to ignore {entry} for {:?}, which {reason}", entry.key);
@@ -252,38 +265,39 @@ impl Entries {
     /// An unknown entry proves nothing, because it can come from saved state or another process.
     fn report_unknown(&self, output: &Event<'_>, entry: &Stored) -> Checked {
         let versions =
-            self.by_path.get(&entry.path).into_iter().flat_map(|it| it.versions.values());
-        let is_same_write = |it: &&Version| {
-            (it.entry.timestamp, &it.entry.source_node) == (entry.timestamp, &entry.source_node)
+            self.by_path.get(&entry.path).into_iter().flat_map(|key| key.versions.values());
+        let is_same_write = |version: &&Version| {
+            (version.entry.timestamp, &version.entry.source_node)
+                == (entry.timestamp, &entry.source_node)
         };
-        let original = versions.filter(is_same_write).max_by_key(|it| it.arrival.at);
+        let original = versions.filter(is_same_write).max_by_key(|version| version.arrival.at);
+
         let (check, expected) = match original {
             // The node has received this write, so it has altered the entry.
-            Some(it) => ("JSN-014/relayed", it.entry.canonical(&entry.key)),
+            Some(original) => ("JSN-014/relayed", original.entry.canonical(&entry.key)),
             // No valid message had this write, so it probably comes from a rejected datagram.
             None => ("ERR-002/received", "only entries that a valid message had".to_owned()),
         };
+
         let texts = (expected, entry.canonical(&entry.key));
-        output.fails(check, Basis::Observation, texts, original.map(|it| &it.arrival))
+        output.fails(check, Basis::Observation, texts, original.map(|version| &version.arrival))
     }
 
     /// Checks that a response to a request from that moment has no key in an older version.
     pub fn check_winners(&self, output: &Event<'_>, request: &SeenDatagram) -> Checked {
-        for (key, version) in output.message.entries.values().filter_map(|it| self.find(it)) {
+        for (key, version) in output.message.entries.values().filter_map(|entry| self.find(entry)) {
             let entry = &version.entry;
-            let floor =
-                self.floor(output, key, request.at).filter(|it| it.entry.rank() > entry.rank());
-            if let Some(floor) = floor.or_else(|| self.beaten_by(output, key, version)) {
-                let expected =
-                    format!("{:?} to keep {}, which the node has shown", entry.key, floor.entry);
-                let evidence = [floor.seen, &version.arrival, request];
-                return output.fails(
-                    "STO-006/winner",
-                    floor.basis,
-                    (expected, entry.to_string()),
-                    evidence,
-                );
-            }
+            let floor = self.floor(output, key, request.at);
+            let greater = floor.filter(|floor| floor.entry.rank() > entry.rank());
+            let Some(floor) = greater.or_else(|| self.beaten_by(output, key, version)) else {
+                continue;
+            };
+
+            let expected =
+                format!("{:?} to keep {}, which the node has shown", entry.key, floor.entry);
+            let texts = (expected, entry.to_string());
+            let evidence = [floor.seen, &version.arrival, request];
+            return output.fails("STO-006/winner", floor.basis, texts, evidence);
         }
         Ok(())
     }
@@ -296,36 +310,33 @@ impl Entries {
         key: &'a Key,
         version: &Version,
     ) -> Option<Floor<'a>> {
-        let mut greater =
-            self.lasting(output, key).take_while(|it| it.entry.rank() > version.entry.rank());
-        greater.find_map(|it| {
-            let seen = it
-                .shown
-                .as_ref()
-                .filter(|seen| seen.at.wall + OVERLAP < version.arrival.at.wall)?;
-            Some(Floor { entry: &it.entry, seen, basis: Basis::Observation })
-        })
+        let is_greater = |rival: &&Version| rival.entry.rank() > version.entry.rank();
+        for rival in self.lasting(output, key).take_while(is_greater) {
+            if let Some(seen) = &rival.shown
+                && seen.at.wall + OVERLAP < version.arrival.at.wall
+            {
+                return Some(Floor { entry: &rival.entry, seen, basis: Basis::Observation });
+            }
+        }
+        None
     }
 
     /// Checks that a message has only entries that were new a short while ago.
     pub fn check_recent(&self, output: &Event<'_>) -> Checked {
         let entries = output.message.entries.values();
-        for (key, version) in entries.filter_map(|it| self.find(it)) {
+        for (key, version) in entries.filter_map(|entry| self.find(entry)) {
             let entry = &version.entry;
-            let old = version.shown.as_ref().filter(|it| {
-                output.is_after(it, 3 * output.config.gossip_interval)
+            let shown_long_ago = version.shown.as_ref().filter(|shown| {
+                output.is_after(shown, 3 * output.config.gossip_interval)
                     && self.is_lasting(output, key, entry)
             });
-            if let Some(seen) = old.or(self.beaten_by(output, key, version).map(|it| it.seen)) {
-                let expected = "only entries that changed the store within three `gossipInterval`s";
-                let texts = (expected.to_owned(), format!("{entry} for {:?}", entry.key));
-                return output.fails(
-                    "DIS-002/only-recent",
-                    Basis::Observation,
-                    texts,
-                    [seen, &version.arrival],
-                );
-            }
+            let rival = self.beaten_by(output, key, version).map(|floor| floor.seen);
+            let Some(seen) = shown_long_ago.or(rival) else { continue };
+
+            let expected = "only entries that changed the store within three `gossipInterval`s";
+            let texts = (expected.to_owned(), format!("{entry} for {:?}", entry.key));
+            let evidence = [seen, &version.arrival];
+            return output.fails("DIS-002/only-recent", Basis::Observation, texts, evidence);
         }
         Ok(())
     }
@@ -343,6 +354,7 @@ impl Entries {
             if key.is_open {
                 continue;
             }
+
             let what = if !version.was_gossiped {
                 "came in a SYNC response"
             } else if version.recipients.contains(&output.peer) {

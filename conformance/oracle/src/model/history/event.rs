@@ -65,10 +65,13 @@ impl<'a> Event<'a> {
         (expected, actual): (String, String),
         earlier: impl IntoIterator<Item = &'s SeenDatagram>,
     ) -> Checked {
-        let (index, _) = (0..).zip(CHECKS).find(|(_, it)| **it == check).expect("a listed check");
+        let (index, _) =
+            (0..).zip(CHECKS).find(|(_, name)| **name == check).expect("a listed check");
         let requirement = format!("MGP1-{}", check.split('/').next().unwrap_or_default());
+
         let mut evidence = vec![(*self.seen.datagram).clone()];
-        evidence.extend(earlier.into_iter().map(|it| (*it.datagram).clone()));
+        evidence.extend(earlier.into_iter().map(|seen| (*seen.datagram).clone()));
+
         let violation = Violation::new(&requirement, expected, actual);
         Err(Violation { basis, evidence, history_check: Some(index), ..violation })
     }

@@ -37,6 +37,21 @@ struct Probe {
     answered: Option<Time>,
 }
 
+/// The times of the first and the last input that may have made a peer unverified.
+#[derive(Debug, Clone, Copy)]
+struct Doubts {
+    first: Time,
+    last: Time,
+}
+
+/// Why a peer must be DEAD.
+struct CauseOfDeath<'a> {
+    check: &'static str,
+    reason: &'static str,
+    /// The datagram with which the timeout began.
+    since: &'a SeenDatagram,
+}
+
 #[derive(Debug, Clone, Default)]
 struct Peer {
     /// The `updated` and the `run` of each of its answers.
@@ -49,8 +64,8 @@ struct Peer {
     was_named: bool,
     /// The first input since the last answer that must have made it unverified.
     departure: Option<SeenDatagram>,
-    /// The first and the last input that may have made it unverified, until it is verified again.
-    doubts: Option<(Time, Time)>,
+    /// The inputs that may have made it unverified, until it is verified again.
+    doubts: Option<Doubts>,
     /// The node's newest heartbeat for it.
     heartbeat: Option<Heartbeat>,
     /// The `timestamp` of the first heartbeat for it since its last PING.
@@ -62,33 +77,30 @@ struct Peer {
 }
 
 impl Peer {
-    /// Returns the check under which the peer must be DEAD by `now`, the reason, and the evidence.
-    fn cause_of_death(
-        &self,
-        event: &Event<'_>,
-        now: Time,
-    ) -> Option<(&'static str, &str, &SeenDatagram)> {
-        let config = event.config;
-        let causes = [
-            ("DIS-007/stays-dead", "has not answered since it was DEAD", &self.death, 0),
-            (
-                "LIV-010/late",
-                "has been unverified for `verifyTimeout`",
-                &self.departure,
-                config.verify_timeout,
-            ),
-            (
-                "LIV-009/late",
-                "has been silent for `failureTimeout`",
-                &self.mention,
-                config.failure_timeout,
-            ),
-        ];
-        causes.into_iter().find_map(|(check, reason, since, timeout)| {
-            let since =
-                since.as_ref().filter(|it| event.clock.has_run(it.at.wall, now, timeout))?;
-            Some((check, reason, since))
-        })
+    /// Says why the peer must be DEAD by `now`, if it must.
+    fn cause_of_death(&self, event: &Event<'_>, now: Time) -> Option<CauseOfDeath<'_>> {
+        let has_run =
+            |since: &SeenDatagram, timeout| event.clock.has_run(since.at.wall, now, timeout);
+
+        if let Some(since) = &self.death
+            && has_run(since, 0)
+        {
+            let reason = "has not answered since it was DEAD";
+            return Some(CauseOfDeath { check: "DIS-007/stays-dead", reason, since });
+        }
+        if let Some(since) = &self.departure
+            && has_run(since, event.config.verify_timeout)
+        {
+            let reason = "has been unverified for `verifyTimeout`";
+            return Some(CauseOfDeath { check: "LIV-010/late", reason, since });
+        }
+        if let Some(since) = &self.mention
+            && has_run(since, event.config.failure_timeout)
+        {
+            let reason = "has been silent for `failureTimeout`";
+            return Some(CauseOfDeath { check: "LIV-009/late", reason, since });
+        }
+        None
     }
 
     /// Whether the node has had time for the last answer, which could otherwise be overtaken.
@@ -97,12 +109,33 @@ impl Peer {
     }
 
     fn mention(&mut self, input: &Event<'_>) {
-        (self.mention, self.search) = (Some(input.seen.clone()), None);
+        self.mention = Some(input.seen.clone());
+        self.search = None;
+    }
+
+    /// Notes whether a message says that the peer is leaving, or has another `updated`.
+    fn note_change(&mut self, input: &Event<'_>) {
+        let message = &input.message;
+        let has_changed = message.kind == MessageType::Membership
+            || self.answer.as_ref().is_some_and(|(_, updated)| *updated != message.updated);
+        if !has_changed {
+            return;
+        }
+
+        let now = input.wall();
+        let first = self.doubts.map_or(now, |doubts| doubts.first);
+        self.doubts = Some(Doubts { first, last: now });
+
+        let is_direct = input.peer == message.address;
+        if is_direct && message.kind != MessageType::Pong && self.has_answered_before(now) {
+            self.departure.get_or_insert_with(|| input.seen.clone());
+        }
     }
 
     fn note_answer(&mut self, input: &Event<'_>, probe: &Probe) {
         let message = &input.message;
         self.identities.insert((message.updated, message.extensions.run.clone()));
+
         // A copy of an answer counts only if the first was lost, which a later heartbeat makes
         // unlikely.
         if let (Some(answered), Some(heartbeat)) = (probe.answered, &self.heartbeat)
@@ -110,8 +143,11 @@ impl Peer {
         {
             return;
         }
+
         self.answer = Some((input.seen.clone(), message.updated));
-        (self.mention, self.departure, self.death) = (None, None, None);
+        self.mention = None;
+        self.departure = None;
+        self.death = None;
     }
 
     fn note_heartbeat(&mut self, output: &Event<'_>, tenths: Time) {
@@ -119,12 +155,14 @@ impl Peer {
         if self.heartbeat.as_ref().is_some_and(|newest| newest.sent > sent) {
             return;
         }
+
         let heard = sent - 100 * tenths;
         self.heartbeat = Some(Heartbeat { seen: output.seen.clone(), sent, heard });
         self.alive_since.get_or_insert(sent);
+
         // Only an answer is a sign of life of an unverified member.
-        if let Some((_, last)) = self.doubts
-            && last + output.config.verify_timeout + HANDLING < heard
+        if let Some(doubts) = self.doubts
+            && doubts.last + output.config.verify_timeout + HANDLING < heard
         {
             self.doubts = None;
         }
@@ -140,25 +178,20 @@ pub(super) struct Members {
 
 impl Members {
     pub fn received(&mut self, input: &Event<'_>) -> Origin {
-        let (message, now) = (&input.message, input.wall());
+        let message = &input.message;
+        let now = input.wall();
         for address in message.heartbeats.keys() {
             let named = self.peers.entry(address.clone()).or_default();
             named.was_named = true;
             named.mention(input);
         }
+
         let peer = self.peers.entry(message.address.clone()).or_default();
-        let (is_pong, is_direct) =
-            (message.kind == MessageType::Pong, input.peer == message.address);
-        let has_changed = message.kind == MessageType::Membership
-            || peer.answer.as_ref().is_some_and(|(_, updated)| *updated != message.updated);
-        if has_changed {
-            peer.doubts = Some((peer.doubts.map_or(now, |(first, _)| first), now));
-            if is_direct && !is_pong && peer.has_answered_before(now) {
-                peer.departure.get_or_insert_with(|| input.seen.clone());
-            }
-        }
+        peer.note_change(input);
+
+        let is_direct = input.peer == message.address;
         let mut is_answer = false;
-        if is_pong
+        if message.kind == MessageType::Pong
             && let Some(probe) = self.probes.get_mut(&message.ping_id)
             && probe.to == message.address
         {
@@ -168,6 +201,7 @@ impl Members {
                 probe.answered.get_or_insert(now);
             }
         }
+
         let while_dead = peer.cause_of_death(input, now).map(|_| input.seen.at);
         peer.mention(input);
         Origin {
@@ -184,13 +218,15 @@ impl Members {
     pub fn unverified(&self, origin: &Origin) -> Option<Basis> {
         let peer = self.peers.get(&origin.address)?;
         let verifies = |(updated, run): &(Time, Option<String>)| {
-            *updated == origin.updated
-                && (!origin.is_relocated || run.is_some() && *run == origin.run)
+            let is_proved = run.is_some() && *run == origin.run;
+            *updated == origin.updated && (!origin.is_relocated || is_proved)
         };
+
         if !peer.identities.iter().any(verifies) {
             // No answer so far fits the input, so no order of handling can verify its sender.
             return Some(Basis::Proof);
         }
+
         let while_dead = origin.while_dead?;
         if peer.answer.as_ref().is_some_and(|(answer, _)| answer.at >= while_dead) {
             return None;
@@ -200,7 +236,8 @@ impl Members {
     }
 
     pub fn check(&self, output: &Event<'_>) -> Checked {
-        let (message, to) = (&output.message, &output.peer);
+        let message = &output.message;
+        let to = &output.peer;
         match (message.kind, self.peers.get(to)) {
             (MessageType::Ping, Some(peer)) => check_ping(output, peer)?,
             // Anyone may get a short answer (MGP1-DIS-007).
@@ -210,26 +247,11 @@ impl Members {
             }
             (_, None) => {}
         }
+
         for address in message.heartbeats.keys() {
             // Two nodes of the suite can be each other's members.
-            let Some(peer) = self.peers.get(address) else { continue };
-            let fails = |check, reason| {
-                let texts = (
-                    format!("no heartbeat for {address}, which {reason}"),
-                    "a heartbeat".to_owned(),
-                );
-                output.fails(check, Basis::Observation, texts, &peer.mention)
-            };
-            if peer.identities.is_empty() {
-                return fails("LIV-003/answered", "has never answered a probe");
-            }
-            check_live(output, address, peer, "a heartbeat for it")?;
-            if peer
-                .mention
-                .as_ref()
-                .is_some_and(|it| output.is_after(it, output.config.suspect_timeout))
-            {
-                return fails("LIV-008/late", "has been silent for `suspectTimeout`");
+            if let Some(peer) = self.peers.get(address) {
+                check_heartbeat(output, address, peer)?;
             }
         }
         Ok(())
@@ -238,14 +260,16 @@ impl Members {
     pub fn sent(&mut self, output: &Event<'_>) {
         let message = &output.message;
         if message.is_probe() {
-            self.probes
-                .insert(message.ping_id.clone(), Probe { to: output.peer.clone(), answered: None });
+            let probe = Probe { to: output.peer.clone(), answered: None };
+            self.probes.insert(message.ping_id.clone(), probe);
         }
+
         for (address, tenths) in &message.heartbeats {
             if let Some(peer) = self.peers.get_mut(address) {
                 peer.note_heartbeat(output, *tenths);
             }
         }
+
         if message.kind != MessageType::Ping {
             return;
         }
@@ -258,52 +282,74 @@ impl Members {
     }
 }
 
-fn check_live(output: &Event<'_>, address: &str, peer: &Peer, actual: &str) -> Checked {
-    let Some((check, reason, since)) = peer.cause_of_death(output, output.message.timestamp) else {
-        return Ok(());
+/// Checks that a peer for which the node sent a heartbeat can be ALIVE.
+fn check_heartbeat(output: &Event<'_>, address: &str, peer: &Peer) -> Checked {
+    let fails = |check, reason| {
+        let expected = format!("no heartbeat for {address}, which {reason}");
+        output.fails(check, Basis::Observation, (expected, "a heartbeat".to_owned()), &peer.mention)
     };
+
+    if peer.identities.is_empty() {
+        return fails("LIV-003/answered", "has never answered a probe");
+    }
+    check_live(output, address, peer, "a heartbeat for it")?;
+    if let Some(mention) = &peer.mention
+        && output.is_after(mention, output.config.suspect_timeout)
+    {
+        return fails("LIV-008/late", "has been silent for `suspectTimeout`");
+    }
+    Ok(())
+}
+
+fn check_live(output: &Event<'_>, address: &str, peer: &Peer, actual: &str) -> Checked {
+    let cause = peer.cause_of_death(output, output.message.timestamp);
+    let Some(CauseOfDeath { check, reason, since }) = cause else { return Ok(()) };
+
     let expected = format!("{address} to be DEAD, because it {reason}");
     output.fails(check, Basis::Observation, (expected, actual.to_owned()), [since])
 }
 
 /// Checks that the recipient of a PING can be DEAD already, and need not be forgotten yet.
 fn check_ping(output: &Event<'_>, peer: &Peer) -> Checked {
-    let (config, now, to) = (output.config, output.message.timestamp, &output.peer);
     if let Some(heartbeat) = &peer.heartbeat {
-        let unverified = peer.doubts.map_or(Time::MAX, |(first, _)| first + config.verify_timeout);
-        let earliest = unverified.min(heartbeat.heard + config.failure_timeout);
-        // A PING can have been on its way when the answer to an earlier PING arrived.
-        let is_settled =
-            peer.alive_since.is_some_and(|it| it + HANDLING < now) && heartbeat.sent <= now;
-        if output.clock.knows_timing()
-            && is_settled
-            && output.wall() + config.gossip_interval < earliest
-        {
-            // No datagram shows the member's state, so the violation names the type of the probe.
-            let left = earliest - output.wall();
-            let expected = format!("a GOSSIP to {to}, which has to stay live for {left} ms more");
-            let actual =
-                "a PING; if the node has marked it DEAD, that violates MGP1-LIV-011".to_owned();
-            return output.fails(
-                "LIV-012/gossip",
-                Basis::Observation,
-                (expected, actual),
-                [&heartbeat.seen],
-            );
-        }
+        check_may_be_dead(output, peer, heartbeat)?;
     }
+    check_is_remembered(output, peer)
+}
+
+fn check_may_be_dead(output: &Event<'_>, peer: &Peer, heartbeat: &Heartbeat) -> Checked {
+    let config = output.config;
+    let unverified = peer.doubts.map_or(Time::MAX, |doubts| doubts.first + config.verify_timeout);
+    let earliest = unverified.min(heartbeat.heard + config.failure_timeout);
+    let is_early = output.wall() + config.gossip_interval < earliest;
+
+    // A PING can have been on its way when the answer to an earlier PING arrived.
+    let now = output.message.timestamp;
+    let is_settled =
+        peer.alive_since.is_some_and(|since| since + HANDLING < now) && heartbeat.sent <= now;
+    if !(output.clock.knows_timing() && is_settled && is_early) {
+        return Ok(());
+    }
+
+    // No datagram shows the member's state, so the violation names the type of the probe.
+    let to = &output.peer;
+    let left = earliest - output.wall();
+    let expected = format!("a GOSSIP to {to}, which has to stay live for {left} ms more");
+    let actual = "a PING; if the node has marked it DEAD, that violates MGP1-LIV-011".to_owned();
+    output.fails("LIV-012/gossip", Basis::Observation, (expected, actual), [&heartbeat.seen])
+}
+
+fn check_is_remembered(output: &Event<'_>, peer: &Peer) -> Checked {
+    let config = output.config;
+    let to = &output.peer;
     let as_candidate = if peer.was_named { 2 * config.failure_timeout } else { 0 };
     let retention = as_candidate.max(config.dead_retention + config.remembered_retention);
-    if peer.search.as_ref().is_some_and(|it| output.is_after(it, retention)) && !config.is_seed(to)
-    {
-        let expected =
-            format!("{to} to be forgotten after `deadRetention` and `rememberedRetention`");
-        return output.fails(
-            "LIV-016/forgets",
-            Basis::Observation,
-            (expected, "a PING".to_owned()),
-            &peer.search,
-        );
+    let is_overdue = peer.search.as_ref().is_some_and(|search| output.is_after(search, retention));
+    if !is_overdue || config.is_seed(to) {
+        return Ok(());
     }
-    Ok(())
+
+    let expected = format!("{to} to be forgotten after `deadRetention` and `rememberedRetention`");
+    let texts = (expected, "a PING".to_owned());
+    output.fails("LIV-016/forgets", Basis::Observation, texts, &peer.search)
 }

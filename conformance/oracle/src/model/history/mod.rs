@@ -76,6 +76,7 @@ impl History {
         let Ok(message) = Message::read(frame, &self.config.cluster) else { return };
         let seen = self.see(Direction::Received, from, datagram, wall);
         let input = Event::new(&self.config, &self.clock, from, message, seen);
+
         let origin = self.members.received(&input);
         self.entries.received(&input, &origin);
         self.requests.received(&input, origin);
@@ -96,6 +97,7 @@ impl History {
             self.clock.note_probe(message.timestamp);
         }
         let output = Event::new(&self.config, &self.clock, to, message, seen);
+
         let mut results = vec![
             self.entries.check_origins(&output, &self.members),
             self.requests.check(&output, &self.entries, &self.members),
@@ -110,11 +112,14 @@ impl History {
                 results.push(self.entries.check_recent(&output));
             }
         }
+
         self.entries.sent(&output);
         self.members.sent(&output);
+
         // A proof needs no retry, so it takes precedence over an earlier violation.
-        if let Some(proof) = results.iter().find(|it| it.as_ref().is_err_and(Violation::is_certain))
-        {
+        let is_proof =
+            |result: &&Result<(), Violation>| result.as_ref().is_err_and(Violation::is_certain);
+        if let Some(proof) = results.iter().find(is_proof) {
             return proof.clone();
         }
         results.into_iter().collect()

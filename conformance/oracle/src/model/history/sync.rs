@@ -48,7 +48,8 @@ impl Requests {
     }
 
     pub fn check(&mut self, output: &Event<'_>, entries: &Entries, members: &Members) -> Checked {
-        let (message, id) = (&output.message, (output.peer.clone(), output.message.prefix.clone()));
+        let message = &output.message;
+        let id = (output.peer.clone(), output.message.prefix.clone());
         match message.kind {
             MessageType::Request => {
                 let is_new = self.sent.entry(id).or_default().insert(message.digests.clone());
@@ -80,17 +81,22 @@ fn check_request(output: &Event<'_>, entries: &Entries, is_repeated: bool) -> Ch
     } else {
         0
     };
+
     for digit in DIGITS.chars() {
-        let (prefix, digest) = (format!("{}{digit}", message.prefix), message.digests.get(&digit));
-        if !is_possible(output, entries, &prefix, Moment::at(since), digest.map_or(0, |it| *it)) {
-            let expected =
-                format!("a digest of the entries that the node can hold below {prefix:?}");
-            let actual =
-                digest.map_or("no digest".to_owned(), |it| format!("the digest {it:016x}"));
-            let arrivals = entries.below(&prefix).flat_map(|key| key.versions.values());
-            let last = arrivals.map(|it| &it.arrival).max_by_key(|it| it.at);
-            return output.fails("SYN-001/digests", Basis::Observation, (expected, actual), last);
+        let prefix = format!("{}{digit}", message.prefix);
+        let digest = message.digests.get(&digit).copied();
+        if is_possible(output, entries, &prefix, Moment::at(since), digest.unwrap_or(0)) {
+            continue;
         }
+
+        let expected = format!("a digest of the entries that the node can hold below {prefix:?}");
+        let actual = match digest {
+            Some(digest) => format!("the digest {digest:016x}"),
+            None => "no digest".to_owned(),
+        };
+        let versions = entries.below(&prefix).flat_map(|key| key.versions.values());
+        let last = versions.map(|version| &version.arrival).max_by_key(|arrival| arrival.at);
+        return output.fails("SYN-001/digests", Basis::Observation, (expected, actual), last);
     }
     Ok(())
 }
@@ -101,47 +107,54 @@ fn check_response(
     entries: &Entries,
     members: &Members,
 ) -> Checked {
-    let (message, all) = (&output.message, &open.requests);
-    let requests = Vec::from_iter(
-        all.iter().filter(|it| members.unverified(&it.origin) != Some(Basis::Proof)),
-    );
+    let message = &output.message;
+    let all = &open.requests;
+    let may_be_verified =
+        |request: &&Request| members.unverified(&request.origin) != Some(Basis::Proof);
+    let requests = Vec::from_iter(all.iter().filter(may_be_verified));
     if requests.len() < open.responses {
         let expected = "one response to each request of a verified sender, and no other".to_owned();
         let actual = format!("another response for {:?} to {}", message.prefix, output.peer);
-        return output.fails(
-            "SYN-002/one-response",
-            Basis::Proof,
-            (expected, actual),
-            all.last().map(|it| &it.seen),
-        );
+        let last = all.last().map(|request| &request.seen);
+        return output.fails("SYN-002/one-response", Basis::Proof, (expected, actual), last);
     }
+
     let first = &requests[0].seen;
     entries.check_winners(output, first)?;
-    for digit in DIGITS.chars().filter(|it| !message.more.contains(*it)) {
-        let prefix = format!("{}{digit}", message.prefix);
-        let mut held =
-            entries.below(&prefix).filter_map(|key| entries.floor(output, key, first.at));
-        let Some(missing) = held.find(|it| !message.entries.contains_key(&*it.entry.key)) else {
-            continue;
-        };
-        let digests = Vec::from_iter(requests.iter().filter_map(|it| it.digests.get(&digit)));
-        if !digests.iter().any(|it| is_possible(output, entries, &prefix, first.at, **it)) {
-            // A digest in a request can equal that of a store with keys that no peer has seen.
-            let basis = if digests.is_empty() { missing.basis } else { Basis::Observation };
-            let expected = format!("all entries below {prefix:?}, or its last digit in `more`");
-            let actual = format!(
-                "no entry for {:?}, although the node has shown {}",
-                missing.entry.key, missing.entry
-            );
-            return output.fails(
-                "SYN-003/complete",
-                basis,
-                (expected, actual),
-                [first, missing.seen],
-            );
-        }
+    for digit in DIGITS.chars().filter(|digit| !message.more.contains(*digit)) {
+        check_complete(output, &requests, digit, entries)?;
     }
     Ok(())
+}
+
+/// Checks that a response has every entry below a digit, unless a request may have their digest.
+fn check_complete(
+    output: &Event<'_>,
+    requests: &[&Request],
+    digit: char,
+    entries: &Entries,
+) -> Checked {
+    let message = &output.message;
+    let first = &requests[0].seen;
+    let prefix = format!("{}{digit}", message.prefix);
+    let mut held = entries.below(&prefix).filter_map(|key| entries.floor(output, key, first.at));
+    let Some(missing) = held.find(|floor| !message.entries.contains_key(&*floor.entry.key)) else {
+        return Ok(());
+    };
+
+    let digests = Vec::from_iter(requests.iter().filter_map(|request| request.digests.get(&digit)));
+    if digests.iter().any(|digest| is_possible(output, entries, &prefix, first.at, **digest)) {
+        return Ok(());
+    }
+
+    // A digest in a request can equal that of a store with keys that no peer has seen.
+    let basis = if digests.is_empty() { missing.basis } else { Basis::Observation };
+    let expected = format!("all entries below {prefix:?}, or its last digit in `more`");
+    let actual = format!(
+        "no entry for {:?}, although the node has shown {}",
+        missing.entry.key, missing.entry
+    );
+    output.fails("SYN-003/complete", basis, (expected, actual), [first, missing.seen])
 }
 
 /// Whether the entries below a prefix can have had this digest at any time since a moment.
@@ -159,19 +172,23 @@ fn is_possible(
     if !entries.are_all_keys_known() || entries.below(prefix).any(|key| key.is_open) {
         return true;
     }
-    let reduce =
-        |basis: &[u64], value: u64| basis.iter().fold(value, |rest, it| rest.min(rest ^ it));
-    let (mut unexplained, mut basis) = (digest, Vec::new());
+
+    let reduce = |basis: &[u64], value: u64| {
+        basis.iter().fold(value, |rest, vector| rest.min(rest ^ vector))
+    };
+    let mut unexplained = digest;
+    let mut basis = Vec::new();
     for key in entries.below(prefix) {
-        let floor = entries.floor(output, key, since).map(|it| it.entry);
-        let held = floor.map_or(0, |it| it.digest);
+        let floor = entries.floor(output, key, since).map(|floor| floor.entry);
+        let held = floor.map_or(0, |entry| entry.digest);
         unexplained ^= held;
-        for (_, version) in key.versions.range(floor.map_or((0, 0), |it| it.rank())..) {
+        for (_, version) in key.versions.range(floor.map_or((0, 0), |entry| entry.rank())..) {
             let change = reduce(&basis, held ^ version.entry.digest);
             if change != 0 {
                 basis.push(change);
             }
         }
     }
+
     reduce(&basis, unexplained) == 0
 }

@@ -9,8 +9,10 @@ const START: u64 = 1_800_000_000_000;
 const MEMBER: u16 = 1;
 const OTHER: u16 = 2;
 
+/// The check that an output fails, and what that violation rests on.
 type Found = Option<(&'static str, Basis)>;
 
+/// A conversation between a node and its peers, which are named by their ports.
 struct Talk {
     history: History,
     now: u64,
@@ -79,7 +81,7 @@ impl Talk {
 
 /// A node that has received two versions of the key `k`.
 fn rivals(config: Value) -> (Talk, Value, Value) {
-    let [old, new] = [0, 1].map(|it| entry(json!(it), START + it, "w"));
+    let [old, new] = [0, 1].map(|number| entry(json!(number), START + number, "w"));
     let mut talk = Talk::new(config);
     talk.write(&old);
     talk.write(&new);
@@ -89,6 +91,7 @@ fn rivals(config: Value) -> (Talk, Value, Value) {
 #[test]
 fn a_key_that_goes_back_or_vanishes_after_a_response_is_a_proof() {
     let (mut talk, old, new) = rivals(json!({}));
+
     assert_eq!(talk.read(json!({"k": new})), None);
     assert_eq!(talk.read(json!({"k": old})), Some(("STO-006/winner", Proof)));
     assert_eq!(talk.read(json!({})), Some(("SYN-003/complete", Proof)));
@@ -98,9 +101,11 @@ fn a_key_that_goes_back_or_vanishes_after_a_response_is_a_proof() {
 fn an_entry_that_wins_after_the_broadcast_of_a_greater_one_is_suspect_but_no_proof() {
     let (mut talk, old, new) = rivals(json!({}));
     let late = entry(json!(2), START - 1, "w");
+
     talk.broadcasts(&new);
     talk.now += 100;
     talk.write(&late);
+
     assert_eq!(talk.read(json!({"k": late})), Some(("STO-006/winner", Observation)));
     assert_eq!(talk.read(json!({"k": old})), None);
 }
@@ -128,6 +133,7 @@ fn an_old_version_may_return_once_a_tombstone_can_have_expired_or_been_evicted()
         talk.read(json!({"k": new}));
         let tombstone = tombstone(START + 2, "w");
         talk.receives(MEMBER, "GOSSIP", json!({"localData": {"k": tombstone, "l": tombstone}}));
+
         assert_eq!(talk.read(json!({"k": old})).is_none(), is_allowed);
     }
 }
@@ -143,14 +149,19 @@ fn a_key_that_vanishes_from_a_small_store_is_no_proof_because_own_writes_can_evi
 fn a_stopping_node_may_repeat_a_broadcast() {
     let (mut talk, old, _) = rivals(json!({}));
     talk.history.process.is_stopping.store(true, Ordering::SeqCst);
-    assert_eq!([talk.broadcasts(&old), talk.broadcasts(&old)], [None, None]);
+
+    assert_eq!(talk.broadcasts(&old), None);
+    assert_eq!(talk.broadcasts(&old), None);
 }
 
 #[test]
 fn an_answer_may_overtake_the_entries_of_a_stranger() {
-    let (mut talk, sent) = (Talk::new(json!({})), entry(json!(1), START, "w"));
+    let mut talk = Talk::new(json!({}));
+    let sent = entry(json!(1), START, "w");
     talk.receives(OTHER, "GOSSIP", json!({"localData": {"k": sent}}));
+
     assert_eq!(talk.read(json!({"k": sent})), Some(("LIV-006/ignores", Proof)));
+
     talk.join(OTHER);
     assert_eq!(talk.read(json!({"k": sent})), None);
 }
@@ -162,17 +173,18 @@ fn a_digest_must_belong_to_a_possible_store_unless_the_node_writes_keys_of_its_o
         let digest = Entry::read(held).unwrap().digest("k");
         talk.sends(MEMBER, "SYNC", json!({"prefix": "", "digests": {&path("k")[..1]: digest}}))
     };
+
     talk.read(json!({"k": new}));
     assert_eq!(request(&mut talk, &old), None);
+
     talk.now += 3_000;
-    assert_eq!(
-        [&old, &new].map(|it| request(&mut talk, it)),
-        [None, None],
-        "a request may be repeated"
-    );
+    assert_eq!(request(&mut talk, &old), None, "a request may be repeated");
+    assert_eq!(request(&mut talk, &new), None, "a request may be repeated");
     assert_eq!(request(&mut talk, &old), None, "exchanges may overlap");
+
     talk.now += 120_000;
     assert_eq!(request(&mut talk, &old), Some(("SYN-001/digests", Observation)));
+
     let own = entry(json!(1), START, "own");
     assert_eq!(talk.read(json!({"k": new, "load": own})), None);
     assert_eq!(request(&mut talk, &own), None);
@@ -182,6 +194,7 @@ fn a_digest_must_belong_to_a_possible_store_unless_the_node_writes_keys_of_its_o
 fn a_silent_member_must_become_dead_but_a_pause_does_not_count() {
     let mut talk = Talk::new(json!({}));
     assert_eq!(talk.gossips(3), None);
+
     talk.now += 60_000;
     assert_eq!(talk.gossips(3), None);
     assert_eq!(talk.gossips(9), Some(("LIV-009/late", Observation)));

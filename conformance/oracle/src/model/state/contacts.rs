@@ -1,4 +1,9 @@
 //! The addresses that the node has a reason to probe, other than its live members.
+//!
+//! - A *wanted* probe is one for which a message gave a reason. It is *demanded* while a check
+//!   would fail without it, and optional once that demand is waived.
+//! - A *candidate* is an unknown address that an answer named in its heartbeats (MGP1-LIV-015).
+//! - A *remembered* address is that of a DEAD member that has been removed (MGP1-LIV-016).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -78,6 +83,7 @@ fn latest_timeout(me: &Me) -> Time {
     CANDIDATE_TIMEOUT.allows(me.now() + me.config().failure_timeout + me.config().tick())
 }
 
+/// The key in [`Contacts::reconnections`] for this address.
 fn reconnection_group(me: &Me, address: &str) -> Option<String> {
     me.config().is_seed(address).then(|| address.to_owned())
 }
@@ -85,12 +91,12 @@ fn reconnection_group(me: &Me, address: &str) -> Option<String> {
 impl Contacts {
     /// Whether the node has joined (MGP1-LIV-014).
     pub fn has_joined(&self, me: &Me, members: &Members) -> Duty {
-        match self.may_have_joined {
-            false => Duty::MustNot,
-            true if members.is_full(me) || self.joined_through.is_empty() => {
-                ANSWER_WITHOUT_ROOM.allows(Duty::May)
-            }
-            true => Duty::Must,
+        if !self.may_have_joined {
+            Duty::MustNot
+        } else if members.is_full(me) || self.joined_through.is_empty() {
+            ANSWER_WITHOUT_ROOM.allows(Duty::May)
+        } else {
+            Duty::Must
         }
     }
 
@@ -98,20 +104,22 @@ impl Contacts {
     pub fn may_probe(&self, me: &Me, members: &Members, address: &str) -> bool {
         let timeout = me.config().failure_timeout;
         let is_within = |until: Time| me.now() <= until || me.now() - me.resumed() <= timeout;
+
         let has_answered = PROBE_EACH_SEED.allows(self.joined_through.contains(address));
-        let is_wanted = |it: &Wanted| POSTPONED_PROBE.allows(is_within(it.since + timeout));
-        me.config().is_seed(address)
-            && !(has_answered && self.has_joined(me, members) == Duty::Must)
+        let is_open_seed = me.config().is_seed(address)
+            && !(has_answered && self.has_joined(me, members) == Duty::Must);
+        let is_wanted = |wanted: &Wanted| POSTPONED_PROBE.allows(is_within(wanted.since + timeout));
+        let is_current =
+            |candidate: &Candidate| !candidate.was_probed || is_within(candidate.may_until);
+
+        is_open_seed
             || self.wanted.get(address).is_some_and(is_wanted)
-            || self
-                .candidates
-                .get(address)
-                .is_some_and(|it| !it.was_probed || is_within(it.may_until))
+            || self.candidates.get(address).is_some_and(is_current)
     }
 
     /// The probes that a message has demanded, each with its check.
     pub fn demanded(&self) -> impl Iterator<Item = (Name, &String)> {
-        self.wanted.iter().filter_map(|(address, it)| Some((it.demand?, address)))
+        self.wanted.iter().filter_map(|(address, wanted)| Some((wanted.demand?, address)))
     }
 
     fn are_taking_turns(&self, me: &Me) -> bool {
@@ -120,10 +128,11 @@ impl Contacts {
 
     /// The candidates that the node has to probe every half `gossipInterval`.
     pub fn candidates(&self, me: &Me) -> impl Iterator<Item = &String> {
-        let (now, are_taking_turns) = (me.now(), self.are_taking_turns(me));
+        let now = me.now();
+        let are_taking_turns = self.are_taking_turns(me);
         self.candidates
             .iter()
-            .filter(move |(_, it)| now < it.must_until && !are_taking_turns)
+            .filter(move |(_, candidate)| now < candidate.must_until && !are_taking_turns)
             .map(|(address, _)| address)
     }
 
@@ -133,13 +142,14 @@ impl Contacts {
     }
 
     pub fn remembered_since(&self, address: &str) -> Option<Time> {
-        self.remembered.get(address).map(|it| it.since)
+        self.remembered.get(address).map(|remembered| remembered.since)
     }
 
     /// Whether there is an address that the node certainly still remembers.
     pub fn remembers_any(&self, me: &Me) -> bool {
         let retention = me.config().remembered_retention;
-        self.remembered.values().any(|it| it.is_certain && me.now() - it.since < retention)
+        let mut certain = self.remembered.values().filter(|remembered| remembered.is_certain);
+        certain.any(|remembered| me.now() - remembered.since < retention)
     }
 
     /// The second most recent reconnection probe that limits when this address may be probed.
@@ -150,8 +160,11 @@ impl Contacts {
     pub fn note_answer(&mut self, answer: &Message, is_listed: bool) {
         let address = &answer.address;
         self.may_have_joined |= answer.has_heartbeats;
+
         if is_listed {
-            self.joined_through.extend(answer.has_heartbeats.then(|| address.clone()));
+            if answer.has_heartbeats {
+                self.joined_through.insert(address.clone());
+            }
             self.candidates.remove(address);
             self.remembered.remove(address);
         } else if let Some(remembered) = self.remembered.get_mut(address) {
@@ -160,8 +173,8 @@ impl Contacts {
     }
 
     pub fn remember(&mut self, me: &Me, members: &Members, address: &str) {
-        self.remembered
-            .insert(address.to_owned(), Remembered { since: me.now(), is_certain: true });
+        let remembered = Remembered { since: me.now(), is_certain: true };
+        self.remembered.insert(address.to_owned(), remembered);
         self.apply_limits(me, members);
     }
 
@@ -170,7 +183,7 @@ impl Contacts {
         let earlier = self.wanted.get(address);
         let wanted = Wanted {
             since: me.now(),
-            demand: demand.or(earlier.and_then(|it| it.demand)),
+            demand: demand.or(earlier.and_then(|wanted| wanted.demand)),
             follows_another: earlier.is_some(),
             was_overtaken: false,
         };
@@ -178,11 +191,14 @@ impl Contacts {
     }
 
     pub fn add_candidate(&mut self, me: &Me, members: &Members, address: &str) {
-        let known = self.candidates.get_mut(address);
-        if let Some(candidate) = known.filter(|it| me.now() <= it.may_until || !it.was_probed) {
-            (candidate.may_until, candidate.was_probed) = (latest_timeout(me), false);
+        if let Some(candidate) = self.candidates.get_mut(address)
+            && (me.now() <= candidate.may_until || !candidate.was_probed)
+        {
+            candidate.may_until = latest_timeout(me);
+            candidate.was_probed = false;
             return;
         }
+
         let must_until = me.now() + me.config().failure_timeout;
         let candidate = Candidate { must_until, may_until: latest_timeout(me), was_probed: false };
         self.candidates.insert(address.to_owned(), candidate);
@@ -198,11 +214,18 @@ impl Contacts {
             let turn = me.config().half_interval() + me.config().tick();
             self.turns_until = Some(me.now() + turn);
         }
+
         let count = self.candidates.len() + self.remembered.len();
         let is_crowded = FORGET_ADDRESS.allows(count > me.config().max_members);
-        self.remembered.values_mut().for_each(|it| it.is_certain &= !is_crowded);
+        if is_crowded {
+            for remembered in self.remembered.values_mut() {
+                remembered.is_certain = false;
+            }
+        }
         if is_crowded || IGNORE_CANDIDATES.allows(members.is_full(me)) {
-            self.candidates.values_mut().for_each(|candidate| candidate.must_until = NEVER);
+            for candidate in self.candidates.values_mut() {
+                candidate.must_until = NEVER;
+            }
         }
     }
 
@@ -211,12 +234,11 @@ impl Contacts {
         let are_taking_turns = self.are_taking_turns(me);
         for (address, wanted) in &mut self.wanted {
             wanted.demand.take_if(|check| {
+                let must_probe = |candidate: &Candidate| candidate.must_until > NEVER;
                 let has_reason = match *check {
                     PROBE_OF_CANDIDATE if are_taking_turns => false,
-                    PROBE_OF_CANDIDATE => {
-                        self.candidates.get(address).is_some_and(|it| it.must_until > NEVER)
-                    }
-                    PROBE_OF_DEAD => members.get(address).is_some_and(|it| !it.is_live()),
+                    PROBE_OF_CANDIDATE => self.candidates.get(address).is_some_and(must_probe),
+                    PROBE_OF_DEAD => members.get(address).is_some_and(|member| !member.is_live()),
                     _ => true,
                 };
                 !has_reason || is_limited(address)
@@ -235,18 +257,24 @@ impl Contacts {
         let has_timer = me.config().is_seed(to)
             || members.get(to).is_some()
             || self.remembered.contains_key(to)
-            || self.candidates.get(to).is_some_and(|it| it.was_probed);
-        if let Some(candidate) = self.candidates.get_mut(to).filter(|it| !it.was_probed) {
-            (candidate.may_until, candidate.was_probed) = (latest_timeout(me), true);
+            || self.candidates.get(to).is_some_and(|candidate| candidate.was_probed);
+        if let Some(candidate) = self.candidates.get_mut(to)
+            && !candidate.was_probed
+        {
+            candidate.may_until = latest_timeout(me);
+            candidate.was_probed = true;
         }
+
         let wanted = self.wanted.get_mut(to)?;
         // A postponed probe can follow a probe that a timer sent just before the datagram arrived,
         // and it can follow the periodic GOSSIP.
         let is_later = wanted.since < me.now();
-        let can_follow = match is_later {
-            false => has_timer || wanted.follows_another,
-            true => may_be_periodic && !wanted.was_overtaken,
+        let can_follow = if is_later {
+            may_be_periodic && !wanted.was_overtaken
+        } else {
+            has_timer || wanted.follows_another
         };
+
         if POSTPONED_PROBE.allows(can_follow) {
             wanted.was_overtaken = is_later;
             return wanted.demand.take();
@@ -263,7 +291,9 @@ impl Contacts {
     /// Notes that the node may be using the shortest of the periods that apply now.
     pub fn note_periods(&mut self, me: &Me, members: &Members) {
         let period = shortest_period(me, members);
-        self.reconnections.values_mut().flatten().for_each(|it| it.period = it.period.min(period));
+        for reconnection in self.reconnections.values_mut().flatten() {
+            reconnection.period = reconnection.period.min(period);
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use crate::model::finding::{Finding, Name};
 use crate::model::freedoms::{
     DOUBLED_DIGIT, HURRIED_EXCHANGE, IGNORE_OWN_SEED, OPEN_REQUESTS, OVERLAP,
 };
-use crate::model::observation::Message;
+use crate::model::observation::{Message, Sent};
 use crate::model::stored::Digests;
 use crate::model::time::{NEVER, Time};
 
@@ -46,9 +46,12 @@ impl Exchanges {
     pub fn new(me: &Me) -> Self {
         let is_first = me.config().seeds.is_empty();
         let may_be_first = IGNORE_OWN_SEED.allows(me.config().other_seeds().next().is_none());
-        let hypotheses = [is_first, may_be_first].map(Hypothesis::new);
-        let (hypotheses, requested) = (hypotheses.into(), BTreeMap::new());
-        Self { hypotheses, synchronized: None, requested, answered: None }
+        Self {
+            hypotheses: [is_first, may_be_first].map(Hypothesis::new).into(),
+            synchronized: None,
+            requested: BTreeMap::new(),
+            answered: None,
+        }
     }
 
     pub fn hypotheses(&self) -> impl Iterator<Item = &Hypothesis> {
@@ -72,17 +75,23 @@ impl Exchanges {
 
     /// Call this in every step, before its response is applied.
     pub(crate) fn note_response(&mut self, response: Option<&Message>) {
-        self.answered =
-            response.and_then(|it| Some((it.prefix.clone(), self.open_since(&it.prefix)?)));
+        let prefix = response.map(|response| &response.prefix);
+        self.answered = prefix.and_then(|prefix| Some((prefix.clone(), self.open_since(prefix)?)));
     }
 
     /// Whether the request can be an unchanged repetition of an open request. If the request
     /// `may_be_first`, this step's response had not yet closed its prefix.
     pub fn may_repeat(&self, request: &Message, may_be_first: bool) -> bool {
-        let answered = self.answered.iter().filter(|it| may_be_first && it.0 == request.prefix);
-        let oldest = answered.map(|(_, time)| *time).chain(self.open_since(&request.prefix)).min();
+        let oldest = if self.has_lost_track() {
+            Some(NEVER)
+        } else {
+            let answered = self.answered.iter();
+            let just_closed =
+                answered.filter(|(prefix, _)| may_be_first && *prefix == request.prefix);
+            just_closed.map(|(_, time)| *time).chain(self.open_since(&request.prefix)).min()
+        };
+
         let sent = self.requested.get(&(request.prefix.clone(), request.digests.clone()));
-        let oldest = if self.has_lost_track() { Some(NEVER) } else { oldest };
         oldest.zip(sent).is_some_and(|(oldest, sent)| *sent >= oldest)
     }
 
@@ -99,7 +108,7 @@ impl Exchanges {
     }
 
     pub fn keep(&mut self, hypotheses: BTreeSet<Hypothesis>) {
-        let is_crowded = |it: &Hypothesis| it.running.len() > MAX_RUNNING;
+        let is_crowded = |hypothesis: &Hypothesis| hypothesis.running.len() > MAX_RUNNING;
         let is_too_much = hypotheses.len() > MAX_HYPOTHESES || hypotheses.iter().any(is_crowded);
         self.hypotheses = if OVERLAP.allows(is_too_much) { BTreeSet::new() } else { hypotheses };
     }
@@ -199,6 +208,7 @@ impl Exchange {
         if OPEN_REQUESTS.allows(self.last_request(prefix).is_none()) {
             states.push(self.clone());
         }
+
         let options: &[bool] = match merged.brings_new_entry {
             Duty::Must => &[true],
             Duty::May => &[true, false],
@@ -228,6 +238,7 @@ impl Exchange {
             self.open.insert(prefix.clone(), None);
             return;
         }
+
         self.doubled.remove(prefix);
         if prefix.len() < MAX_PREFIX {
             for digit in response.more.chars() {
@@ -269,6 +280,9 @@ pub struct Hypothesis {
     /// When the last exchange ended. [`Exchanges::keep_distinct`] needs this field to be the last.
     ended: Time,
 }
+
+/// The hypothesis after a response, and the exchange that the response has ended, if any.
+type Outcome = (Hypothesis, Option<Exchange>);
 
 /// What the entries of a SYNC response did to the store.
 #[derive(Clone, Copy)]
@@ -324,15 +338,22 @@ impl Hypothesis {
         // Of several exchanges that wait for the same response, the most overdue one asks first.
         let waiting = (0..=last).filter(|place| self.running[*place].awaits(to, prefix));
         let continues = waiting.min_by_key(|place| self.running[*place].last_request(prefix));
+
         // A node that does not wait for its running exchange has to start the next one on time.
         let due = self.started + me.config().sync_interval;
         let is_late = |since: Time| me.now() - due.max(since) > me.config().tick();
         let is_on_time = !self.is_early(me) && !members.has_partner_since(me).is_some_and(is_late);
         let is_due = is_on_time || !self.is_last(&self.running[last]);
         let may_start = OVERLAP.allows(prefix.is_empty() && (is_due || !self.is_partner(to)));
-        let roles = continues.map(Role::Continues).into_iter();
-        let roles = Vec::from_iter(roles.chain(may_start.then_some(Role::Starts)));
-        if roles.is_empty() { vec![Role::Continues(last)] } else { roles }
+
+        let mut roles = Vec::from_iter(continues.map(Role::Continues));
+        if may_start {
+            roles.push(Role::Starts);
+        }
+        if roles.is_empty() {
+            roles.push(Role::Continues(last));
+        }
+        roles
     }
 
     /// Whether an exchange that starts now comes before its `syncInterval` has passed.
@@ -409,23 +430,27 @@ impl Hypothesis {
         if self.early_starts == 0 && self.preferences.demands().next().is_none() {
             self.preferences = Preferences::default();
         }
+
         for Trigger { address, check } in triggers {
             self.allow_early_start();
+
             if !members.before().contains_key(address) {
                 self.preferences.waive(|_, check| check == OLDEST);
             }
             let applies = |check: &Name| {
                 !self.is_partner(address)
-                    && (self.is_synchronized || *check == OLDEST && !self.running.is_empty())
+                    && (self.is_synchronized || (*check == OLDEST && !self.running.is_empty()))
             };
             let check = check.filter(applies);
             self.preferences.add(me, address, check);
         }
+
         let avoided = self.avoid.as_ref().map(|(address, _)| address.as_str());
         let avoided = avoided.or(self.abandoned.as_deref());
         self.preferences.waive(|address, _| {
             avoided == Some(address) || !members.get(address).is_some_and(Member::is_sound)
         });
+
         if has_repairs {
             self.early_starts = self.early_starts.max(1);
         }
@@ -436,19 +461,21 @@ impl Hypothesis {
         &mut self,
         me: &Me,
         members: &Members,
-        (role, to, prefix): (Role, &str, &str),
+        role: Role,
+        Sent { to, message }: &Sent,
         has_repairs: bool,
     ) {
         match role {
             Role::Starts => self.start(me, members, to, has_repairs),
             Role::Continues(place) => {
-                self.running[place].open.insert(prefix.to_owned(), Some(me.now()));
+                self.running[place].open.insert(message.prefix.clone(), Some(me.now()));
             }
         }
     }
 
     fn start(&mut self, me: &Me, members: &Members, partner: &str, has_repairs: bool) {
-        let (now, avoid) = (me.now(), self.avoid.take());
+        let now = me.now();
+        let avoid = self.avoid.take();
         let abandoned = self.abandoned.take();
         if self.is_early(me) {
             let may_hurry = HURRIED_EXCHANGE.allows(!self.is_synchronized && avoid.is_none());
@@ -457,14 +484,17 @@ impl Hypothesis {
             }
             // A preferred member that the node has to avoid keeps its place in the queue.
             let avoided = avoid.map(|(address, _)| address).or(abandoned);
-            let is_put_off =
-                avoided.is_some_and(|it| it != partner && self.preferences.may_include(&it));
+            let is_put_off = avoided.is_some_and(|avoided| {
+                avoided != partner && self.preferences.may_include(&avoided)
+            });
             if self.is_synchronized && !is_put_off {
                 self.early_starts = self.early_starts.saturating_sub(1);
             }
         }
+
         self.preferences.waive(|address, _| address == partner);
-        (self.started, self.has_brought) = (now, false);
+        self.started = now;
+        self.has_brought = false;
         self.running.push(Exchange {
             partner: partner.to_owned(),
             incarnation: members.get(partner).map(incarnation),
@@ -494,14 +524,10 @@ impl Hypothesis {
 
     /// CONTINUE EXCHANGE, up to the point at which no prefix is open. Returns each possible
     /// outcome, with the exchange that the response ends.
-    pub fn continue_exchange(
-        &self,
-        me: &Me,
-        response: &Message,
-        merged: Merged,
-    ) -> Vec<(Self, Option<Exchange>)> {
-        let belongs = |it: &Exchange| it.awaits(&response.address, &response.prefix);
-        let is_shared = self.running.iter().filter(|it| belongs(it)).count() > 1;
+    pub fn continue_exchange(&self, me: &Me, response: &Message, merged: Merged) -> Vec<Outcome> {
+        let belongs = |exchange: &Exchange| exchange.awaits(&response.address, &response.prefix);
+        let is_shared = self.running.iter().filter(|exchange| belongs(exchange)).count() > 1;
+
         let mut outcomes = vec![(Self { running: Vec::new(), ..self.clone() }, None)];
         for exchange in &self.running {
             let mut states = Vec::new();
@@ -512,23 +538,31 @@ impl Hypothesis {
             if belongs(exchange) {
                 states.extend(exchange.after(me, response, merged));
             }
-            let with_state = |(mut next, ended): (Self, Option<Exchange>), state: &Exchange| {
-                if !state.open.is_empty() {
-                    next.running.push(state.clone());
-                    return (next, ended);
+
+            let mut combined = Vec::new();
+            for outcome in &outcomes {
+                for state in &states {
+                    combined.push(self.with_state(me, outcome.clone(), state));
                 }
-                next.ended = me.now();
-                if state.has_brought {
-                    next.has_brought |= self.is_last(state);
-                    next.allow_early_start();
-                }
-                (next, Some(state.clone()))
-            };
-            outcomes = (outcomes.iter())
-                .flat_map(|outcome| states.iter().map(|state| with_state(outcome.clone(), state)))
-                .collect();
+            }
+            outcomes = combined;
         }
         outcomes
+    }
+
+    /// Adds the state of one exchange of this hypothesis to a partial outcome.
+    fn with_state(&self, me: &Me, (mut next, ended): Outcome, state: &Exchange) -> Outcome {
+        if !state.open.is_empty() {
+            next.running.push(state.clone());
+            return (next, ended);
+        }
+
+        next.ended = me.now();
+        if state.has_brought {
+            next.has_brought |= self.is_last(state);
+            next.allow_early_start();
+        }
+        (next, Some(state.clone()))
     }
 
     /// The hypothesis that the exchange that has just ended was complete.

@@ -55,7 +55,7 @@ impl Gossip {
     /// Whether the node may broadcast this version of the entry's key as a new entry.
     pub fn may_broadcast(&self, entry: &Stored) -> bool {
         let queued = self.queue.get(&*entry.key);
-        queued.is_some_and(|it| OLD_VERSIONS.allows(&it.versions).contains(&entry.digest))
+        queued.is_some_and(|queued| OLD_VERSIONS.allows(&queued.versions).contains(&entry.digest))
     }
 
     /// The keys that the node has to broadcast, each with the time since which that is so.
@@ -66,10 +66,12 @@ impl Gossip {
     /// Notes a new entry, with the node's duties to repeat it and to broadcast it.
     pub fn note_new_entry(&mut self, me: &Me, entry: &Stored, repeat: Duty, broadcast: Duty) {
         let key = entry.key.to_string();
-        let mut versions = self.recent.remove(&key).map(|it| it.versions).unwrap_or_default();
+        let mut versions =
+            self.recent.remove(&key).map(|recent| recent.versions).unwrap_or_default();
         versions.insert(entry.digest);
         let recent = Recent { entry: entry.clone(), since: me.now(), repeat, versions };
         self.recent.insert(key.clone(), recent);
+
         // An entry from a SYNC can take the place of a queued version, but is not queued itself.
         if broadcast != Duty::MustNot || self.queue.contains_key(&key) {
             let queued = self.queue.entry(key).or_default();
@@ -117,6 +119,6 @@ impl Gossip {
     /// Forgets the entries that are no longer recent under any tolerance.
     pub fn expire(&mut self, me: &Me) {
         let limit = 4 * me.config().gossip_interval;
-        self.recent.retain(|_, it| me.now() - me.resumed().max(it.since) <= limit);
+        self.recent.retain(|_, recent| me.now() - me.resumed().max(recent.since) <= limit);
     }
 }

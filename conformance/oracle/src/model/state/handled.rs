@@ -52,11 +52,12 @@ impl Handled {
 
     /// Whether the input is a SYNC response.
     pub fn is_response(&self) -> bool {
-        self.received().is_some_and(|it| it.message.kind == MessageType::Response)
+        self.received().is_some_and(|received| received.message.kind == MessageType::Response)
     }
 
     /// Whether the input is a message with this entry.
     pub fn contains(&self, entry: &Stored) -> bool {
-        self.received().is_some_and(|it| it.message.entries.get(&*entry.key) == Some(entry))
+        self.received()
+            .is_some_and(|received| received.message.entries.get(&*entry.key) == Some(entry))
     }
 }

@@ -46,12 +46,19 @@ enum Origin {
 }
 
 impl Origin {
-    /// Returns the names of two checks for a lease of this origin. The first fails if readers miss
-    /// a registration that the lease covers, and the second if they see one that it does not cover.
-    fn checks(self) -> (Name, Name) {
+    /// The check that fails if readers miss a registration that a lease of this origin covers.
+    fn shown_check(self) -> Name {
         match self {
-            Self::Death => ("LEA-001/shown", "LEA-001/hidden"),
-            Self::Item => ("LEA-005/shown", "LEA-005/hidden"),
+            Self::Death => "LEA-001/shown",
+            Self::Item => "LEA-005/shown",
+        }
+    }
+
+    /// The check that fails if readers see a registration that the lease does not cover.
+    fn hidden_check(self) -> Name {
+        match self {
+            Self::Death => "LEA-001/hidden",
+            Self::Item => "LEA-005/hidden",
         }
     }
 }
@@ -97,34 +104,44 @@ impl Leases {
     /// Returns whether readers must see a registration of another writer, and the check that fails
     /// if the node decides otherwise.
     pub fn visibility(&self, me: &Me, members: &Members, entry: &Stored) -> (Duty, Name) {
-        let (writer, timestamp) = (&entry.source_node, entry.time());
+        let writer = &entry.source_node;
+        let timestamp = entry.time();
         let members = || named(members.list(), writer);
         let lease = self.running(me, writer);
         let has_lease = members().any(|member| member.lease > 0);
-        if members().any(|it| timestamp >= it.cutoff.max && !LATE_STATE.allows(it.may_die(me))) {
+
+        let surely_shows = |member: &Member| {
+            timestamp >= member.cutoff.max && !LATE_STATE.allows(member.may_die(me))
+        };
+        if members().any(surely_shows) {
             return (Duty::Must, if has_lease { "LEA-002/shown" } else { "STO-014/shown" });
         }
-        if let Some(lease) =
-            lease.filter(|it| me.now() < it.until.min && timestamp >= it.cutoff.max)
+        if let Some(lease) = lease
+            && me.now() < lease.until.min
+            && timestamp >= lease.cutoff.max
         {
-            return (Duty::Must, lease.origin.checks().0);
+            return (Duty::Must, lease.origin.shown_check());
         }
+
         let mut cutoffs =
             members().map(|member| member.cutoff).chain(lease.map(|lease| lease.cutoff));
         let duty =
             if cutoffs.any(|cutoff| timestamp >= cutoff.min) { Duty::May } else { Duty::MustNot };
         match self.running.get(writer) {
             _ if has_lease => (duty, "LEA-002/hidden"),
-            Some(lease) => (duty, lease.origin.checks().1),
+            Some(lease) => (duty, lease.origin.hidden_check()),
             None => (duty, "STO-014/hidden"),
         }
     }
 
     fn put(&mut self, me: &Me, id: &str, lease: Lease) {
         self.running.insert(id.to_owned(), lease);
+
         let count = self.running.keys().filter(|id| self.running(me, id).is_some()).count();
         if LIMIT_LEASES.allows(count > me.config().max_members) {
-            self.running.values_mut().for_each(|lease| lease.until.min = NEVER);
+            for lease in self.running.values_mut() {
+                lease.until.min = NEVER;
+            }
         }
     }
 
@@ -132,8 +149,8 @@ impl Leases {
     fn allow(&mut self, me: &Me, id: &str, mut lease: Lease) {
         match self.running(me, id) {
             Some(old) => {
-                (lease.until, lease.cutoff) =
-                    (lease.until.or(old.until), lease.cutoff.or(old.cutoff))
+                lease.until = lease.until.or(old.until);
+                lease.cutoff = lease.cutoff.or(old.cutoff);
             }
             None => lease.until.min = NEVER,
         }
@@ -145,6 +162,7 @@ impl Leases {
         if member.lease == 0 {
             return;
         }
+
         let mut lease = Lease::new(me, member.lease, member.cutoff, Origin::Death);
         if let Some(old) = REPLACE_LEASE.allows(self.running(me, &member.id)) {
             // Members with one id that become DEAD at the same time can do so in any order.
@@ -167,22 +185,26 @@ impl Leases {
 
     /// CUTOFF (MGP1-LEA-002). The list must not have the answer's member yet.
     pub fn cutoff(&mut self, me: &Me, members: &Members, answer: &Message) -> Span {
-        let (id, old) = (&answer.id, members.get(&answer.address));
+        let id = &answer.id;
+        let old = members.get(&answer.address);
         let replaced = old.filter(|old| old.is_live() && old.id != *id && old.lease > 0);
         if let Some(old) = LEASE_AFTER_REUSE.allows(replaced) {
             self.allow(me, &old.id, Lease::new(me, old.lease, old.cutoff, Origin::Death));
         }
+
         let same = old.filter(|old| old.id == *id && old.updated == answer.updated);
         let lease = self.running(me, id).copied();
         if !same.is_some_and(Member::is_live) {
             self.running.remove(id);
         }
+
         if announced_in(me, answer) == 0 {
             return Span::at(0);
         }
         if let Some(same) = same {
             return same.cutoff;
         }
+
         let with_lease = named(members.list(), id).filter(|member| member.lease > 0);
         let carried = with_lease.map(|member| member.cutoff).reduce(Span::least);
         let if_expired = carried.unwrap_or(Span::at(answer.updated));
@@ -210,12 +232,14 @@ impl Leases {
         if !me.config().implements.leases || me.now() > until.max {
             return;
         }
+
         let is_other_type = matches!(message.kind, MessageType::Ping | MessageType::Request);
         let is_certain = me.now() < until.min && !LEASES_IN_OTHER_TYPES.allows(is_other_type);
         let lower = |span: Span, to: Time| {
             let lowered = span.least(Span::at(to));
             if is_certain { lowered } else { lowered.or(span) }
         };
+
         for (id, item) in &message.extensions.leases {
             let cutoff = to_time(item.cutoff);
             let lease = Lease::new(me, to_time(item.time), Span::at(cutoff), Origin::Item);

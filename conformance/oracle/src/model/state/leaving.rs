@@ -46,7 +46,11 @@ pub struct Leaving {
 }
 
 fn rounds_for(writes: usize) -> usize {
-    usize::from(writes > 0) + usize::from(writes > FEW_WRITES)
+    match writes {
+        0 => 0,
+        1..=FEW_WRITES => 1,
+        _ => 2,
+    }
 }
 
 impl Leaving {
@@ -79,7 +83,7 @@ impl Leaving {
     /// Whether the node is stopping, has time left, and has a member for which it has to wait.
     fn can_wait(&self, me: &Me, members: &Members) -> bool {
         self.stopped.is_some_and(|stopped| me.now() - stopped < MAX_WAIT)
-            && members.list().values().any(|it| !it.has_left && it.unverified.is_none())
+            && members.list().values().any(|member| !member.has_left && member.unverified.is_none())
     }
 
     /// Whether MGP1-REC-010 makes the node wait.
@@ -115,7 +119,8 @@ impl Leaving {
 
     /// Notes a write that the node may or may not count when it decides on the number of rounds.
     pub fn allow_write(&mut self, me: &Me) {
-        (self.count, self.last_write) = (self.count + 1, me.now());
+        self.count += 1;
+        self.last_write = me.now();
     }
 
     /// Notes that a member has shown that it holds all of the node's writes.
@@ -128,10 +133,12 @@ impl Leaving {
         if !answer.has_heartbeats {
             return;
         }
+
         self.unacknowledged.take_if(|(_, written)| probe.sent >= *written);
         self.answered.extend(self.rounds.range(..=probe.sent).next_back());
-        let round = self.whole_rounds.get_mut(&probe.sent);
-        if let Some(probes) = round.filter(|_| ANSWER_WITHOUT_ROOM.allows(is_listed)) {
+        if ANSWER_WITHOUT_ROOM.allows(is_listed)
+            && let Some(probes) = self.whole_rounds.get_mut(&probe.sent)
+        {
             probes.remove(&answer.ping_id);
         }
     }
@@ -142,21 +149,25 @@ impl Leaving {
         let broadcast = messages().filter(|message| message.is_broadcast());
         let repeated = broadcast.clone().flat_map(|message| message.entries.values());
         self.handed_off.extend(store.entries().values().chain(repeated).map(|entry| entry.digest));
+
         let keys: BTreeSet<&str> =
             broadcast.flat_map(|message| message.entries.keys().map(String::as_str)).collect();
         if keys.is_empty() {
             return;
         }
+
         // An answer to a probe that went out before the broadcast says nothing about the broadcast.
-        let later = sent.iter().skip_while(|it| !it.message.is_broadcast());
-        let is_probe = |it: &&Sent| it.message.is_probe() && it.message.kind == MessageType::Gossip;
+        let later = sent.iter().skip_while(|sent| !sent.message.is_broadcast());
+        let is_probe =
+            |sent: &&Sent| sent.message.is_probe() && sent.message.kind == MessageType::Gossip;
         let probes = Vec::from_iter(later.filter(is_probe));
         let has_probe = match probes[..] {
             [] => false,
             // A single probe can be the periodic GOSSIP, if MGP1-DIS-005 delays the round's probe.
-            [only] => !POSTPONE_ROUND.allows(rates.latest_probes(me, &only.to).0 > 1),
+            [only] => !POSTPONE_ROUND.allows(rates.latest_probes(me, &only.to).count > 1),
             _ => true,
         };
+
         let is_whole = self.open_writes(store).all(|entry| keys.contains(&*entry.key));
         self.rounds.insert(me.now());
         self.broadcast.extend(keys.into_iter().map(|key| (key.to_owned(), me.now())));

@@ -87,7 +87,8 @@ impl Me {
         if wall - self.wall < now - self.now {
             self.set_back = now;
         }
-        (self.now, self.wall) = (now, wall);
+        self.now = now;
+        self.wall = wall;
     }
 
     /// Whether the wall clock was set back so recently that the node may notice it only now.
@@ -112,6 +113,7 @@ impl Me {
     pub fn write(&self, key: &str, held: Option<&Stored>, like: &Entry) -> Stored {
         let held = held.map(Stored::time).filter(|time| !self.is_future(*time));
         let time = self.wall.max(held.map_or(NEVER, |time| time + 1));
+
         // MGP1-LEA-003 dates a registration no earlier than the node's start.
         let is_bounded =
             like.registered && self.config.implements.leases && !self.is_future(self.updated);
@@ -121,7 +123,8 @@ impl Me {
     /// An entry with the node's id and this `timestamp`, and with the value and the flags of
     /// `like`.
     pub fn write_dated(&self, key: &str, time: Time, like: &Entry) -> Stored {
-        let (timestamp, source_node) = (time.unsigned_abs(), self.config.id.clone());
+        let timestamp = time.unsigned_abs();
+        let source_node = self.config.id.clone();
         Stored::new(key, Entry { timestamp, source_node, ..like.clone() })
     }
 
@@ -133,12 +136,14 @@ impl Me {
         if self.is_paused() || lateness <= 0 {
             return None;
         }
+
         // The node may have asked to be woken for another timer, up to one tick before the timer by
         // which it measures pauses. It would then see a pause that is shorter by that much.
         let margin = PAUSE_LENGTH.allows(self.config.tick());
         let is_certain = lateness - margin > SHORT_PAUSE.allows(self.config.gossip_interval);
         let min = if is_certain { lateness - margin } else { 0 };
         let pause = Span { min, max: self.now - self.last_tick + margin };
+
         self.pause = pause.max;
         if is_certain {
             self.last_long_pause = self.now;
@@ -186,7 +191,8 @@ impl Me {
     pub fn end_step(&mut self, input: &Input, response: &Response) {
         self.wake = response.wake.unwrap_or(self.wake).max(self.now);
         if matches!(input, Input::Tick) {
-            (self.last_tick, self.pause) = (self.now, 0);
+            self.last_tick = self.now;
+            self.pause = 0;
         }
     }
 }

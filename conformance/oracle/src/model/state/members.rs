@@ -68,15 +68,17 @@ impl Member {
         answer: &Message,
         probe: Probe,
         old: Option<&Self>,
-        (lease, cutoff): (Time, Span),
+        lease: Time,
+        cutoff: Span,
     ) -> Self {
-        let (now, uptime) = (me.now(), answer.timestamp - answer.updated);
+        let now = me.now();
+        let uptime = answer.timestamp - answer.updated;
         Self {
             id: answer.id.clone(),
             updated: answer.updated,
             metadata: answer.metadata.clone(),
             status: Status::Alive,
-            since: old.filter(|it| it.is_sound()).map_or(now, |it| it.since),
+            since: old.filter(|old| old.is_sound()).map_or(now, |old| old.since),
             heard: Span::at(now),
             learned: now,
             last_sign: now,
@@ -109,8 +111,9 @@ impl Member {
     }
 
     pub fn may_die(&self, me: &Me) -> bool {
+        let is_overdue = |since: Span| me.now() - since.min >= me.config().verify_timeout;
         me.now() - self.heard.min > me.config().failure_timeout
-            || self.unverified.is_some_and(|it| me.now() - it.min >= me.config().verify_timeout)
+            || self.unverified.is_some_and(is_overdue)
     }
 
     /// Whether the node's timers may remove the member now.
@@ -189,9 +192,11 @@ impl Members {
 
     /// Whether the node holds its id (MGP1-LIV-022) at the start of the step, and now.
     pub fn holds_id(&self, me: &Me) -> [bool; 2] {
-        let (id, own) = (&me.config().id, (me.updated(), &me.config().address));
+        let id = &me.config().id;
+        let own = (me.updated(), &me.config().address);
         self.both().map(|list| {
-            let mut namesakes = list.iter().filter(|(_, it)| it.is_live() && it.id == *id);
+            let mut namesakes =
+                list.iter().filter(|(_, member)| member.is_live() && member.id == *id);
             namesakes.all(|(address, member)| own < (member.updated, address))
         })
     }
@@ -208,6 +213,7 @@ impl Members {
         let own = Span::at(me.started()).or(by_wall_clock);
         let alive = self.list.values().filter(|member| member.status == Status::Alive);
         let earliest = alive.map(|member| member.started).fold(own, Span::least);
+
         match new.started {
             started if started.max < earliest.min => Duty::Must,
             started if started.min <= earliest.max => Duty::May,
@@ -225,7 +231,8 @@ impl Members {
         let config = me.config();
         let is_alone = self.live().next().is_none();
         let has_recent_death =
-            self.dead().any(|(_, it)| me.now() - it.since < 6 * config.reconnect_interval);
+            self.dead().any(|(_, member)| me.now() - member.since < 6 * config.reconnect_interval);
+
         let periods = [
             Some(("LIV-017/period", config.reconnect_interval)),
             is_alone.then_some(("LIV-018/period", config.gossip_interval)),
@@ -248,8 +255,9 @@ impl Members {
 
     /// Returns the member if its status changed.
     pub fn set_status(&mut self, me: &Me, address: &str, status: Status) -> Option<&Member> {
-        let member = self.list.get_mut(address).filter(|it| it.status != status)?;
-        (member.status, member.since) = (status, me.now());
+        let member = self.list.get_mut(address).filter(|member| member.status != status)?;
+        member.status = status;
+        member.since = me.now();
         Some(member)
     }
 
@@ -267,14 +275,17 @@ impl Members {
         member.has_left |= is_leaving;
         member.has_surely_left |=
             is_leaving && message.address == source && message.updated >= member.updated;
+
         if !member.is_live() || message.address != source {
             return None;
         }
+
         if is_leaving || message.updated != member.updated {
             member.is_unverified_by_proof =
                 from != source && (member.unverified.is_none() || member.is_unverified_by_proof);
             member.unverified.get_or_insert(Span::at(me.now()));
         }
+
         member.unverified.is_none().then(|| me.now().min(message.timestamp + member.clock))
     }
 
@@ -282,7 +293,8 @@ impl Members {
         self.allow_sign_of_life(me, address, time);
         let Some(member) = self.list.get_mut(address) else { return };
         if time > member.heard.min {
-            (member.heard.min, member.learned) = (time, me.now());
+            member.heard.min = time;
+            member.learned = me.now();
         }
         member.last_sign = member.last_sign.max(time);
     }
@@ -305,20 +317,28 @@ impl Members {
     pub fn forgive_pause(&mut self, me: &Me, pause: Span) {
         for member in self.list.values_mut() {
             member.heard.delay(pause, me.now());
-            member.unverified.iter_mut().for_each(|since| since.delay(pause, me.now()));
+            if let Some(since) = &mut member.unverified {
+                since.delay(pause, me.now());
+            }
         }
     }
 
     /// Restores the view of a node without the profile `networks`, for which a message from another
     /// source address cannot make a member unverified.
     pub fn ignore_proofs(&mut self) {
-        let members = self.list.values_mut().chain(self.before.values_mut());
-        members.filter(|it| it.is_unverified_by_proof).for_each(|member| member.unverified = None);
+        for member in self.list.values_mut().chain(self.before.values_mut()) {
+            if member.is_unverified_by_proof {
+                member.unverified = None;
+            }
+        }
     }
 
     /// Changes the cutoff of each live member that has this id.
     pub fn change_cutoffs(&mut self, id: &str, change: impl Fn(Span) -> Span) {
-        let members = self.list.values_mut().filter(|it| it.is_live() && it.id == id);
-        members.for_each(|member| member.cutoff = change(member.cutoff));
+        for member in self.list.values_mut() {
+            if member.is_live() && member.id == id {
+                member.cutoff = change(member.cutoff);
+            }
+        }
     }
 }

@@ -66,10 +66,12 @@ impl Node {
         if !self.config().implements.networks || from == message.address {
             return from;
         }
+
         let is_proved = if message.kind == MessageType::Pong {
             self.probes.destination(&message.ping_id) == Some(&message.address)
         } else {
-            let run = self.members.live_member(&message.address).and_then(|it| it.run.as_ref());
+            let run =
+                self.members.live_member(&message.address).and_then(|member| member.run.as_ref());
             run.is_some() && run == message.extensions.run.as_ref()
         };
         if is_proved { &message.address } else { from }
@@ -86,9 +88,10 @@ impl Node {
             member.is_live()
                 && (member.unverified.is_some() || member.longest_silence(&self.me) >= silence)
         };
+
         self.contacts.may_probe(&self.me, &self.members, address)
             || self.members.both().iter().any(|list| list.get(address).is_some_and(is_doubtful))
-            || self.leaving.is_stopping() && self.members.is_live(address)
+            || (self.leaving.is_stopping() && self.members.is_live(address))
     }
 
     /// The time of the last probe that can keep the node from probing the address.
@@ -101,11 +104,15 @@ impl Node {
         let Some(entry) = self.store.get(key).filter(|entry| !entry.deleted) else {
             return (Duty::MustNot, "STO-009/hidden");
         };
-        let (duty, name) = match entry.registered {
-            false => (Duty::Must, "STO-006/shown"),
-            true if self.me.is_writer_of(entry) => (Duty::Must, "STO-014/shown"),
-            true => self.leases.visibility(&self.me, &self.members, entry),
+
+        let (duty, name) = if !entry.registered {
+            (Duty::Must, "STO-006/shown")
+        } else if self.me.is_writer_of(entry) {
+            (Duty::Must, "STO-014/shown")
+        } else {
+            self.leases.visibility(&self.me, &self.members, entry)
         };
+
         let may_hide = duty == Duty::Must && HIDE_EXPIRED.allows(self.me.is_expired(entry));
         (if may_hide { Duty::May } else { duty }, name)
     }
@@ -119,22 +126,45 @@ impl Node {
         if held.is_some_and(|held| !me.is_writer_of(held)) {
             return options;
         }
+
         let may_be_holder = self.members.holds_id(me).contains(&true);
-        let own = self.registrations.get(key);
-        if let Some(own) = own {
-            let again = me.write(key, held, own);
-            if held.is_none_or(|held| held != own && may_be_holder) {
-                // If that write is future-dated, MGP1-STO-017 can replace it in the same step.
-                let renewal = me.is_future(again.time()).then(|| me.write(key, Some(&again), own));
-                options.push(("STO-016/writes-again", again));
-                options.extend(renewal.map(|entry| ("STO-017/renews", entry)));
-            } else if held.into_iter().chain([own]).any(|it| needs_renewal(me, it, 1)) {
-                options.push(("STO-017/renews", again));
-            }
+        if let Some(own) = self.registrations.get(key) {
+            self.add_rewrites(&mut options, own, held, may_be_holder);
         }
-        let Some(held) = held else { return options };
+        if let Some(held) = held {
+            self.add_deletions(&mut options, held, may_be_holder);
+        }
+        options
+    }
+
+    /// Adds the ways in which the node may write its registration `own` again.
+    fn add_rewrites(
+        &self,
+        options: &mut Vec<(Name, Stored)>,
+        own: &Stored,
+        held: Option<&Stored>,
+        may_be_holder: bool,
+    ) {
+        let me = &self.me;
+        let key = &*own.key;
+        let again = me.write(key, held, own);
+        if held.is_none_or(|held| held != own && may_be_holder) {
+            // If that write is future-dated, MGP1-STO-017 can replace it in the same step.
+            let renewal = me.is_future(again.time()).then(|| me.write(key, Some(&again), own));
+            options.push(("STO-016/writes-again", again));
+            options.extend(renewal.map(|entry| ("STO-017/renews", entry)));
+        } else if held.into_iter().chain([own]).any(|entry| needs_renewal(me, entry, 1)) {
+            options.push(("STO-017/renews", again));
+        }
+    }
+
+    /// Adds the tombstones with which the node may replace an entry of its own id.
+    fn add_deletions(&self, options: &mut Vec<(Name, Stored)>, held: &Stored, may_be_holder: bool) {
+        let me = &self.me;
+        let key = &*held.key;
         let deletion = || me.write(key, Some(held), &tombstone());
         let deletion_dated = |time| me.write_dated(key, time, &tombstone());
+
         let may_clean_up = may_be_holder && me.now() >= self.leases.keep_until().min;
         if held.registered && !self.registrations.is_certain(key) && may_clean_up {
             if !self.config().implements.recovery {
@@ -143,11 +173,12 @@ impl Node {
             let time = if me.is_future(held.time()) { me.wall() } else { held.time() + 1 };
             options.push(("REC-005/timestamp", deletion_dated(time)));
         }
-        if may_delete_all(me, &self.handled) && (held.registered || own.is_some()) {
+
+        let is_registration = held.registered || self.registrations.get(key).is_some();
+        if may_delete_all(me, &self.handled) && is_registration {
             options.push(("STO-009/tombstone", deletion()));
             options.push(("STO-009/tombstone", deletion_dated(held.time() + 1)));
         }
-        options
     }
 
     /// Whether the node may be about to repair future-dated entries.
@@ -192,6 +223,7 @@ impl Node {
         self.triggers.begin_step();
         self.counters.begin_step();
         self.leases_before.clone_from(&self.leases);
+
         self.registrations.note_expiry(&self.me, &self.members, self.store.entries());
         if let Some(pause) = self.me.notice_pause() {
             self.deadlines = Deadlines::default();
@@ -202,13 +234,17 @@ impl Node {
 
     /// ANSWER. `is_listed` says that the list has the sender already, or has room for it.
     pub fn answer(&mut self, answer: &Message, probe: Probe, is_listed: bool) {
-        let (me, address) = (&self.me, &answer.address);
+        let me = &self.me;
+        let address = &answer.address;
         self.contacts.note_answer(answer, is_listed);
         self.leaving.note_answer(answer, probe, is_listed);
         self.reports.note_answer(me, answer, probe, is_listed);
+
         if is_listed {
-            let lease = (announced_in(me, answer), self.leases.cutoff(me, &self.members, answer));
-            let member = Member::from_answer(me, answer, probe, self.members.get(address), lease);
+            let lease = announced_in(me, answer);
+            let cutoff = self.leases.cutoff(me, &self.members, answer);
+            let old = self.members.get(address);
+            let member = Member::from_answer(me, answer, probe, old, lease, cutoff);
             self.triggers.note_answer(me, &self.members, address, &member);
             self.members.insert(address, member);
         }
@@ -219,12 +255,13 @@ impl Node {
         // An answer is unverified only if there is no room for its sender, and needs no further
         // probe.
         let is_answer = message.kind == MessageType::Pong && message.address == source;
-        self.contacts.want_probe(
-            &self.me,
-            &message.address,
-            (!is_answer).then_some(PROBE_OF_SENDER),
-        );
-        message.entries.keys().for_each(|key| self.store.note_rule(key, "LIV-006/ignores"));
+        let demand = if is_answer { None } else { Some(PROBE_OF_SENDER) };
+        self.contacts.want_probe(&self.me, &message.address, demand);
+
+        for key in message.entries.keys() {
+            self.store.note_rule(key, "LIV-006/ignores");
+        }
+
         self.counters.allow_invalid_items(message);
         if !message.entries.is_empty() || !message.heartbeats.is_empty() {
             self.counters.require("sender.unknown");
@@ -244,19 +281,25 @@ impl Node {
         } else if message.kind != MessageType::Pong {
             self.members.note_relocated(&message.address, sent);
         }
+
         for (address, tenths) in &message.heartbeats {
             self.apply_heartbeat(message, address, sent - 100 * tenths);
         }
         self.leases.accept(&self.me, &mut self.members, message);
+
         let mut skipped = message.invalid.clone();
         skipped.extend(self.store.merge(&self.me, &mut self.registrations, message, is_relocated));
-        skipped.iter().for_each(|(_, reason)| self.counters.require(reason));
+        for (_, reason) in &skipped {
+            self.counters.require(reason);
+        }
+
         if message.kind == MessageType::Request && message.prefix.is_empty() {
             self.compare_digests(message);
         }
         skipped
     }
 
+    /// Applies a heartbeat that says that the address showed a sign of life at the time `seen`.
     fn apply_heartbeat(&mut self, message: &Message, address: &str, seen: Time) {
         let me = &self.me;
         match self.members.get(address) {
@@ -284,6 +327,7 @@ impl Node {
         let is_equal = request.digests == digests(self.store.entries(), "");
         // The node's own digests can leave out expired entries.
         let is_uncertain = self.store.entries().values().any(|entry| self.me.is_expired(entry));
+
         if is_equal || is_uncertain {
             self.leaving.forget_writes();
         }

@@ -60,17 +60,17 @@ impl Triggers {
     /// Notes a request whose digests may differ from the node's own. `is_certain` says that they
     /// do, and that the node is synchronized.
     pub fn note_differing_digests(&mut self, me: &Me, address: &str, is_certain: bool) {
-        let (now, interval) = (me.now(), me.config().sync_interval);
+        let now = me.now();
+        let interval = me.config().sync_interval;
         let last = self.differed.unwrap_or(Span::at(NEVER));
-        if now - last.min >= interval {
-            let is_certain = is_certain && now - last.max > interval;
-            self.differed = Some(Span { min: if is_certain { now } else { last.min }, max: now });
-            self.prefer(
-                address,
-                if is_certain { Duty::Must } else { Duty::May },
-                "REC-001/digests",
-            );
+        if now - last.min < interval {
+            return;
         }
+
+        let is_certain = is_certain && now - last.max > interval;
+        self.differed = Some(Span { min: if is_certain { now } else { last.min }, max: now });
+        let duty = if is_certain { Duty::Must } else { Duty::May };
+        self.prefer(address, duty, "REC-001/digests");
     }
 
     fn prefer(&mut self, address: &str, duty: Duty, check: Name) {
@@ -94,14 +94,19 @@ impl Preferences {
     /// The members with which the node should start an exchange, each with its check and since
     /// when.
     pub fn demands(&self) -> impl Iterator<Item = (&String, Name, Time)> {
-        self.0.iter().filter_map(|(address, it)| it.map(|(check, since)| (address, check, since)))
+        self.0.iter().filter_map(|(address, demand)| {
+            let (check, since) = (*demand)?;
+            Some((address, check, since))
+        })
     }
 
     /// Queues a member. The `check` demands the exchange only if the queue certainly has room.
     pub fn add(&mut self, me: &Me, address: &str, check: Option<Name>) {
         let has_room = SHORT_QUEUE.allows(self.0.len() < QUEUE);
-        let earlier = self.0.entry(address.to_owned()).or_default();
-        *earlier = earlier.or(check.filter(|_| has_room).map(|check| (check, me.now())));
+        let demand = self.0.entry(address.to_owned()).or_default();
+        if demand.is_none() && has_room {
+            *demand = check.map(|check| (check, me.now()));
+        }
     }
 
     /// Makes the exchanges that match optional.

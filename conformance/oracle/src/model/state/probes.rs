@@ -49,11 +49,14 @@ impl Probes {
         let earliest = me.now() - config.failure_timeout - config.tick();
         let count = self.open.values().filter(|open| open.probe.sent >= earliest).count();
         if LIMIT_PROBES.allows(count >= ROOM.min(config.max_members)) {
-            self.open.values_mut().for_each(|open| open.may_be_closed |= !is_member(&open.to));
+            for open in self.open.values_mut() {
+                open.may_be_closed |= !is_member(&open.to);
+            }
         }
+
         let probe = Probe { sent: me.now(), wall: me.wall() };
-        self.open
-            .insert(ping_id.to_owned(), Open { to: to.to_owned(), probe, may_be_closed: false });
+        let open = Open { to: to.to_owned(), probe, may_be_closed: false };
+        self.open.insert(ping_id.to_owned(), open);
         self.used.insert(ping_id.to_owned());
     }
 
@@ -62,6 +65,7 @@ impl Probes {
         let Some(open) = self.open.get(&pong.ping_id).filter(|open| open.to == source) else {
             return Duty::MustNot;
         };
+
         match open.probe.sent + me.config().failure_timeout - me.now() {
             left if left < 0 => Duty::MustNot,
             left if left == 0 || open.may_be_closed => Duty::May,

@@ -21,6 +21,13 @@ pub struct Rates {
     stranger_probed: BTreeMap<String, Time>,
 }
 
+/// The probes of one address in the last half `gossipInterval`.
+pub struct LatestProbes {
+    pub count: usize,
+    /// Whether one of them can have been the periodic GOSSIP.
+    pub has_periodic: bool,
+}
+
 pub fn host(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }
@@ -44,6 +51,7 @@ impl Rates {
     pub fn last_limiting_probe(&self, me: &Me, members: &Members, address: &str) -> Time {
         let last = self.probed.get(address).and_then(|probes| probes.last());
         let own = PERIODIC_PROBE_COUNTS.allows(last.map_or(NEVER, |(time, _)| *time));
+
         let mut live = DEAD_AS_STRANGER.allows(members.live());
         let has_member =
             live.any(|(other, _)| host(other) == host(address) && members.was_live(other));
@@ -56,20 +64,19 @@ impl Rates {
     /// Whether a periodic GOSSIP at this time would not be too early.
     pub fn may_be_periodic(&self, me: &Me, time: Time) -> bool {
         let interval = me.config().gossip_interval;
+        // The period may be 10 % shorter than `gossipInterval`.
         10 * (time - self.last_periodic() + 1).min(interval) >= 9 * interval
             || CATCH_UP.allows(time - me.resumed() < 2 * interval)
     }
 
-    /// The number of probes of the address in the last half `gossipInterval`, and whether one of
-    /// them can have been the periodic GOSSIP.
-    pub fn latest_probes(&self, me: &Me, address: &str) -> (usize, bool) {
+    pub fn latest_probes(&self, me: &Me, address: &str) -> LatestProbes {
         let probes = self.probed.get(address).map_or(&[][..], Vec::as_slice);
         // A GOSSIP just before the last known periodic one cannot have been periodic too.
         let may_be_periodic = |(time, kind): &(Time, MessageType)| {
             *kind == MessageType::Gossip
                 && (Some(*time) == self.last_periodic || self.may_be_periodic(me, *time))
         };
-        (probes.len(), probes.iter().any(may_be_periodic))
+        LatestProbes { count: probes.len(), has_periodic: probes.iter().any(may_be_periodic) }
     }
 
     /// The last probe of the address's host, if MGP1-DIS-006 applied to that probe and applies now.
@@ -79,10 +86,8 @@ impl Rates {
         members: &Members,
         address: &str,
     ) -> Option<Time> {
-        self.stranger_probed
-            .get(host(address))
-            .copied()
-            .filter(|_| is_stranger(me, members, address))
+        let last = *self.stranger_probed.get(host(address))?;
+        is_stranger(me, members, address).then_some(last)
     }
 
     /// Notes a GOSSIP with a `pingId` that has no other reason than MGP1-DIS-001.

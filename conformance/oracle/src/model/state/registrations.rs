@@ -69,8 +69,8 @@ impl Registrations {
     /// Notes an entry that the node wrote.
     pub fn note_write(&mut self, entry: &Stored) {
         if entry.registered {
-            self.own
-                .insert(entry.key.to_string(), Own { entry: entry.clone(), is_optional: false });
+            let own = Own { entry: entry.clone(), is_optional: false };
+            self.own.insert(entry.key.to_string(), own);
             self.written.insert(entry.digest);
         } else {
             self.own.remove(&*entry.key);
@@ -90,6 +90,7 @@ impl Registrations {
         if me.is_writer_of(entry) {
             return;
         }
+
         // A node that has already dropped its registration does not notice the replacement.
         let may_be_dropped = DROP_BEFORE_RENEWAL
             .allows(held.is_none_or(|held| me.is_expired(held)))
@@ -105,9 +106,10 @@ impl Registrations {
     /// handles this step's input, which can then hide the loss or make room.
     pub fn note_expiry(&mut self, me: &Me, members: &Members, held: &Entries) {
         for own in self.own.values_mut().filter(|own| me.is_expired(&own.entry)) {
-            let others = held.values().filter(|it| !it.deleted && it.key != own.entry.key);
+            let others = held.values().filter(|entry| !entry.deleted && entry.key != own.entry.key);
             let is_full = others.count() >= me.config().max_entries;
-            own.is_optional |= DROP_BEFORE_RENEWAL.allows(is_full || !members.holds_id(me)[0]);
+            let [was_holder, _] = members.holds_id(me);
+            own.is_optional |= DROP_BEFORE_RENEWAL.allows(is_full || !was_holder);
         }
     }
 
@@ -118,10 +120,13 @@ impl Registrations {
         me: &Me,
         members: &Members,
         handled: &Handled,
-        (expected, actual): (&Entries, &Entries),
+        expected: &Entries,
+        actual: &Entries,
     ) {
         let is_holder = members.holds_id(me) == [true, true];
-        let is_full = actual.values().filter(|it| !it.deleted).count() >= me.config().max_entries;
+        let is_full =
+            actual.values().filter(|entry| !entry.deleted).count() >= me.config().max_entries;
+
         for (key, own) in &mut self.own {
             own.is_optional |= match (actual.get(key), expected.get(key)) {
                 (Some(held), _) if *held == own.entry => false,

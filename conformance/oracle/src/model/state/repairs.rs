@@ -1,4 +1,9 @@
 //! The future-dated entries that the node holds, and their repair (MGP1-REC-007, MGP1-REC-012).
+//!
+//! A node that finds such entries waits for the end of an exchange that started afterward. It then
+//! *repairs* each entry, by writing it again with its current time or by dropping it. The model
+//! does not know exactly when the node found the entries, so it tells an exchange that permits a
+//! repair from one that makes the repair due.
 
 use std::collections::BTreeSet;
 
@@ -75,17 +80,19 @@ impl Repairs {
         let found = self.future.as_ref().map_or(me.now(), |future| future.since.max);
         let is_unknown = |entry: &Stored| {
             me.is_future(entry.time())
-                && self.future.as_ref().is_none_or(|it| !it.digests.contains(&entry.digest))
+                && self.future.as_ref().is_none_or(|known| !known.digests.contains(&entry.digest))
         };
         // A registration that the node writes over such an entry is future-dated. The node can find
         // and repair that registration within the step, so the store never shows it.
         let is_at_horizon = |entry: &Stored| me.is_future(entry.time() + 1);
+        let is_found_since_start =
+            || self.may_be_needed(me, store) && exchange.started() <= found + me.config().tick();
+
         RESTART_FOR_REPAIR.allows(
             me.was_just_set_back()
                 || store.arrivals().any(is_at_horizon)
                 || store.entries().values().chain(actual.values()).any(is_unknown)
-                || self.may_be_needed(me, store)
-                    && exchange.started() <= found + me.config().tick(),
+                || is_found_since_start(),
         )
     }
 
@@ -125,8 +132,12 @@ impl Repairs {
                 // That exchange did not count if the node found the entries only after its start.
                 self.earlier.get_or_insert(known.since).max = known.since.max;
             }
-            return self.future.iter_mut().for_each(|known| known.digests.clear());
+            if let Some(known) = &mut self.future {
+                known.digests.clear();
+            }
+            return;
         }
+
         self.had_future = Some(me.now());
         let known = self.future.get_or_insert_with(|| FutureEntries {
             since: Span::at(me.now()),
@@ -153,23 +164,28 @@ impl Repairs {
         if TIMERS_FIRST.allows(self.future.is_none()) {
             self.note_store(me, store);
         }
+
         let is_known = !ends.is_empty();
         let surely_counts = |since: Span| {
             let noticed = since.max + me.config().tick();
-            let counts = |it: &Exchange| it.started() > noticed && !it.has_skipped_future();
-            is_known && ends.iter().all(|it| it.as_ref().is_some_and(counts))
+            let counts = |exchange: &Exchange| {
+                exchange.started() > noticed && !exchange.has_skipped_future()
+            };
+            is_known && ends.iter().all(|end| end.as_ref().is_some_and(counts))
         };
         let earlier = self.earlier;
         self.earlier.take_if(|since| surely_counts(*since));
+
         let Some(future) = &mut self.future else { return };
         let found = earlier.unwrap_or(future.since).min;
-        if is_known && !ends.iter().flatten().any(|it| it.started() >= found) {
+        if is_known && !ends.iter().flatten().any(|exchange| exchange.started() >= found) {
             return;
         }
+
         let is_due = !future.was_repaired && surely_counts(future.since);
-        let due =
-            store.future_entries(me).filter(|it| is_due && future.digests.contains(&it.digest));
-        let (due, was_plausible) = (due.cloned().collect(), is_plausible(me, members));
+        let known = store.future_entries(me).filter(|entry| future.digests.contains(&entry.digest));
+        let due = if is_due { known.cloned().collect() } else { Vec::new() };
+        let was_plausible = is_plausible(me, members);
         self.repair = Some(Repair { at: me.now(), was_plausible, due });
         future.was_repaired = true;
     }
@@ -179,9 +195,10 @@ impl Repairs {
         let Some(repair) = &mut self.repair else { return };
         let adopts = repair.was_plausible && is_plausible(me, members);
         repair.due.retain(|entry| {
-            let is_due = match me.is_writer_of(entry) {
-                true => !entry.registered,
-                false => adopts && (entry.registered || written_again(me, entry).is_some()),
+            let is_due = if me.is_writer_of(entry) {
+                !entry.registered
+            } else {
+                adopts && (entry.registered || written_again(me, entry).is_some())
             };
             is_due && store.future_entries(me).any(|held| held == entry)
         });

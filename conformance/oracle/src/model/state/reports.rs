@@ -53,18 +53,16 @@ impl Reports {
             (true, false) => ANSWER_WITHOUT_ROOM.allows(Duty::May),
             (true, true) => Duty::Must,
         };
+
         let difference =
             Span { min: answer.timestamp - me.wall(), max: answer.timestamp - probe.wall };
         let warning = me.config().clock_warning;
         let is_skewed = difference.min > warning || difference.max < -warning;
         let is_steady = me.wall() - probe.wall == me.now() - probe.sent;
-        for (report, duty) in [
-            (ID_CONFLICT, duty(answer.id == me.config().id)),
-            (
-                CLOCK_SKEW,
-                if is_steady { duty(is_skewed) } else { TIME_OF_ANSWER.allows(Duty::May) },
-            ),
-        ] {
+        let conflict = duty(answer.id == me.config().id);
+        let skew = if is_steady { duty(is_skewed) } else { TIME_OF_ANSWER.allows(Duty::May) };
+
+        for (report, duty) in [(ID_CONFLICT, conflict), (CLOCK_SKEW, skew)] {
             if duty != Duty::MustNot {
                 self.causes.push(Cause {
                     report,
@@ -79,12 +77,14 @@ impl Reports {
 
     /// Forgets the answers about which the node can no longer make a report.
     pub fn expire(&mut self, me: &Me) {
-        self.causes.retain(|it| it.is_owed || LATE_REPORT.allows(me.is_since_last_tick(it.at)));
+        self.causes
+            .retain(|cause| cause.is_owed || LATE_REPORT.allows(me.is_since_last_tick(cause.at)));
     }
 
     /// One item for each answer that justifies the report: its clock difference, if that is known.
     pub fn differences(&self, report: Report, address: &str) -> Vec<Option<Span>> {
-        let causes = self.causes.iter().filter(|it| it.report == report && it.address == address);
+        let causes =
+            self.causes.iter().filter(|cause| cause.report == report && cause.address == address);
         causes.map(|cause| cause.difference).collect()
     }
 
@@ -94,11 +94,11 @@ impl Reports {
     }
 
     pub fn owed(&self) -> impl Iterator<Item = (Report, &String)> {
-        self.causes.iter().filter(|cause| cause.is_owed).map(|it| (it.report, &it.address))
+        self.causes.iter().filter(|cause| cause.is_owed).map(|cause| (cause.report, &cause.address))
     }
 
     pub fn note_report(&mut self, me: &Me, report: Report, address: &str) {
-        let is_cause = |it: &&mut Cause| it.report == report && it.address == address;
+        let is_cause = |cause: &&mut Cause| cause.report == report && cause.address == address;
         let mut decided = me.now();
         for cause in self.causes.iter_mut().filter(is_cause) {
             cause.is_owed = false;

@@ -40,7 +40,7 @@ struct Changes {
 
 /// Whether there are more tombstones, or more other entries, than the node may hold.
 pub fn is_over_limit(me: &Me, entries: &Entries, is_tombstone: bool) -> bool {
-    let count = entries.values().filter(|it| it.deleted == is_tombstone).count();
+    let count = entries.values().filter(|entry| entry.deleted == is_tombstone).count();
     count > me.config().store_limit(is_tombstone)
 }
 
@@ -126,7 +126,7 @@ impl Store {
     pub fn may_evict(&self, me: &Me, entry: &Stored, actual: &Entries) -> bool {
         let stores = LIMITS_AT_ANY_TIME.allows([&self.before, &self.entries, actual]);
         let held = stores.into_iter().flat_map(Entries::values);
-        let kept = held.filter(|other| is_evicted_before(me, entry, other)).map(|it| &it.key);
+        let kept = held.filter(|other| is_evicted_before(me, entry, other)).map(|other| &other.key);
         BTreeSet::from_iter(kept).len() >= me.config().store_limit(entry.deleted)
     }
 
@@ -157,9 +157,11 @@ impl Store {
     pub fn has_new_entry(&self, me: &Me, handled: &Handled, actual: &Entries) -> Duty {
         let merged = self.changes.merged.values();
         let duties = Vec::from_iter(merged.map(|entry| self.is_new(me, handled, entry, actual)));
+
         // An outvoted entry wins if the node has dropped the held entry first.
         let may_have_won =
             |entry: &Stored| actual.get(&*entry.key).is_none_or(|held| held == entry);
+
         if duties.contains(&Duty::Must) {
             Duty::Must
         } else if duties.contains(&Duty::May) || self.changes.outvoted.values().any(may_have_won) {
@@ -173,14 +175,18 @@ impl Store {
     /// model has seen. It may also count evicted tombstones, and its own writes that a full store
     /// refuses.
     pub fn uncertain_evictions(&self, me: &Me, mine: &Registrations, actual: &Entries) -> usize {
-        let (config, changes) = (me.config(), &self.changes);
+        let config = me.config();
+        let changes = &self.changes;
         let keys = BTreeSet::from_iter(self.entries.keys().chain(actual.keys())).len();
-        let lacks = |key: &String| self.get(key).is_none_or(|it| it.deleted || me.is_expired(it));
+
+        let lacks =
+            |key: &String| self.get(key).is_none_or(|held| held.deleted || me.is_expired(held));
         let may_refuse = keys >= config.max_entries && mine.keys().any(lacks);
         if COUNT_REFUSALS.allows(may_refuse) {
             // Nothing limits how often a node tries to write a registration again.
             return usize::MAX;
         }
+
         if keys <= config.max_tombstones.min(2 * config.max_entries) {
             return 0;
         }
@@ -204,9 +210,11 @@ impl Store {
         is_relocated: bool,
     ) -> Vec<(String, String)> {
         let mut skipped = Vec::new();
-        let values = self.entries.values().chain(message.entries.values()).filter(|it| !it.deleted);
+        let values =
+            self.entries.values().chain(message.entries.values()).filter(|entry| !entry.deleted);
         let may_overflow =
             message.entries.len() > 1 && values.count() > me.config().store_limit(false);
+
         for (key, entry) in &message.entries {
             let mut skip = |reason: &str| skipped.push((key.clone(), reason.to_owned()));
             let (rule, wins) = match self.entries.get(key) {
@@ -230,6 +238,7 @@ impl Store {
                     ("STO-006/winner", wins)
                 }
             };
+
             self.note_rule(key, if wins && is_relocated { "NET-002/entries" } else { rule });
             if wins {
                 mine.note_replacement(me, self.get(key), entry, may_overflow);

@@ -16,11 +16,14 @@ use crate::model::stored::{Entries, Stored};
 pub fn members(node: &mut Node, ledger: &Ledger, state: &State) -> Checked {
     members::no_strangers(node, state)?;
     for (address, member) in &node.members.list().clone() {
-        let (known, listed) = ((address.as_str(), member), state.members.get(address));
+        let known = (address.as_str(), member);
+        let listed = state.members.get(address);
         let status = listed.map_or(Status::Dead, |listed| listed.state);
+
         members::identity(ledger, node, known, listed)?;
         members::status_is_due(ledger, node, known, status)?;
         members::status_is_current(ledger, node, known, status)?;
+
         node.set_status(address, status);
         if listed.is_none() {
             members::removal(ledger, node, known)?;
@@ -35,24 +38,32 @@ pub fn store(node: &mut Node, ledger: &Ledger, actual: &Entries) -> Checked {
     let keys = node.store.entries().keys().chain(node.registrations.keys());
     let missing: BTreeSet<String> =
         keys.filter(|key| !actual.contains_key(*key)).cloned().collect();
+
     for entry in actual.values() {
         if !node.store.holds(entry) {
             other_entry(node, ledger, entry, actual)?;
         }
     }
-    missing.iter().try_for_each(|key| missing_key(node, ledger, key, actual))?;
-    node.store.rules().values().for_each(|rule| ledger.reach(rule));
+    for key in &missing {
+        missing_key(node, ledger, key, actual)?;
+    }
+    for rule in node.store.rules().values() {
+        ledger.reach(rule);
+    }
 
     let evictions = node.store.uncertain_evictions(&node.me, &node.registrations, actual);
     node.counters.allow("entry.capacity", evictions);
+
     note_new_entries(node, ledger, actual);
-    let stores = (node.store.entries(), actual);
-    node.registrations.note_losses(&node.me, &node.members, &node.handled, stores);
+    let expected = node.store.entries();
+    node.registrations.note_losses(&node.me, &node.members, &node.handled, expected, actual);
+
     node.store.adopt(actual);
     node.repairs.note_store(&node.me, &node.store);
     Ok(())
 }
 
+/// Adopts an entry of the node that the model does not hold.
 fn other_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entries) -> Checked {
     match store::other_entry(ledger, node, entry, actual)? {
         Origin::Written => {
@@ -73,21 +84,25 @@ fn other_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entrie
     Ok(())
 }
 
+/// Accounts for a key that the node lacks, although it is in the model's store or is registered.
 fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) -> Checked {
     let held = node.store.get(key).cloned();
     // The node may have written the key and dropped the new entry in the same step.
     let mut unseen = node.own_writes(key, held.as_ref());
+
     // It may even have dropped the held entry before that write.
     let may_drop = |held: &Stored| node.store.may_drop(&node.me, held, actual);
     if LIMITS_AT_ANY_TIME.allows(held.as_ref().is_some_and(may_drop)) {
         unseen.extend(node.own_writes(key, None));
     }
     unseen.retain(|(_, entry)| node.store.may_drop(&node.me, entry, actual));
+
     for (_, entry) in &unseen {
         node.counters.allow("entry.capacity", 1);
         node.leaving.allow_write(&node.me);
         node.gossip.allow_new_entry(&node.me, entry);
     }
+
     let Some(held) = held else { return Ok(()) };
     // The node may also have dropped the held entry, merged an older entry, and then dropped the
     // older entry too.
@@ -97,7 +112,9 @@ fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) ->
     {
         node.gossip.allow_new_entry(&node.me, older);
     }
-    if store::missing_entry(ledger, node, &held, actual, !unseen.is_empty())? == Removal::Counted {
+
+    let removal = store::missing_entry(ledger, node, &held, actual, !unseen.is_empty())?;
+    if removal == Removal::Counted {
         node.counters.require("entry.capacity");
     }
     Ok(())
@@ -110,14 +127,11 @@ fn note_new_entries(node: &mut Node, ledger: &Ledger, actual: &Entries) {
         {
             continue;
         }
+
         let is_new = node.store.is_new(&node.me, &node.handled, entry, actual);
         let is_synced = node.handled.is_response() && node.handled.contains(entry);
-        node.gossip.note_new_entry(
-            &node.me,
-            entry,
-            is_new,
-            if is_synced { Duty::MustNot } else { is_new },
-        );
+        let broadcast = if is_synced { Duty::MustNot } else { is_new };
+        node.gossip.note_new_entry(&node.me, entry, is_new, broadcast);
     }
     node.gossip.waive_dropped(&node.me, actual);
 }

@@ -13,35 +13,43 @@ use crate::model::stored::Entries;
 use crate::model::time::{NEVER, Time};
 
 fn requests_in(sent: &[Sent]) -> impl Iterator<Item = &Sent> {
-    sent.iter().filter(|it| it.message.kind == MessageType::Request)
+    sent.iter().filter(|sent| sent.message.kind == MessageType::Request)
 }
 
 /// Adds the hypotheses in which the node gives up an exchange, and applies a received response.
 pub fn advance(node: &mut Node, ledger: &Ledger, sent: &[Sent], actual: &Entries) {
     let verified = node.handled.received().filter(|received| received.is_verified());
-    let response = verified.map(|it| &it.message).filter(|_| node.handled.is_response());
+    let response =
+        verified.map(|received| &received.message).filter(|_| node.handled.is_response());
     node.exchanges.note_response(response);
-    let hypotheses =
-        node.exchanges.hypotheses().flat_map(|it| with_giving_up(node, it, NEVER, actual));
-    let hypotheses = hypotheses.flat_map(|it| with_requests_first(node, ledger, it, sent));
+
+    let known = node.exchanges.hypotheses();
+    let hypotheses = known
+        .flat_map(|hypothesis| with_giving_up(node, hypothesis, NEVER, actual))
+        .flat_map(|hypothesis| with_requests_first(node, ledger, hypothesis, sent));
     let Some(response) = response else {
         let hypotheses = hypotheses.collect();
         return node.exchanges.keep_distinct(hypotheses);
     };
-    let (me, store) = (&node.me, &node.store);
+
+    let me = &node.me;
+    let store = &node.store;
     let merged = Merged {
         brings_new_entry: store.has_new_entry(me, &node.handled, actual),
         has_skipped_future: store.has_skipped_future(),
     };
-    let (mut next, mut ends) = (BTreeSet::new(), Vec::new());
-    for (hypothesis, ended) in hypotheses.flat_map(|it| it.continue_exchange(me, response, merged))
-    {
+
+    let mut next = BTreeSet::new();
+    let mut ends = Vec::new();
+    let outcomes = hypotheses.flat_map(|before| before.continue_exchange(me, response, merged));
+    for (hypothesis, ended) in outcomes {
         match &ended {
             Some(exchange) => next.extend(after_end(node, ledger, &hypothesis, exchange, response)),
             None => drop(next.insert(hypothesis)),
         }
         ends.push(ended);
     }
+
     node.exchanges.keep_distinct(next);
     if !me.is_future(response.timestamp) {
         node.repairs.note_ends(me, &node.members, store, &ends);
@@ -59,14 +67,19 @@ fn with_giving_up(
     let mut options = vec![hypothesis.clone()];
     // Going backward keeps the places of the remaining exchanges valid.
     let running = hypothesis.running().iter().enumerate().rev();
-    for (place, exchange) in running.take_while(|(_, it)| it.started() >= since) {
+    for (place, exchange) in running.take_while(|(_, exchange)| exchange.started() >= since) {
         let is_over = exchange.overtime(&node.me) >= 0;
         let may_be_early = GIVE_UP_EARLY.allows(!exchange.has_same_partner(&node.members))
             || EXCHANGES_WHILE_LEAVING.allows(node.leaving.is_stopping())
             || node.repairs.may_interrupt(&node.me, &node.store, exchange, actual);
+
         for option in options.clone() {
-            options.extend(is_over.then(|| option.give_up(&node.me, place, Some(AFTER_TIMEOUT))));
-            options.extend(may_be_early.then(|| option.give_up(&node.me, place, None)));
+            if is_over {
+                options.push(option.give_up(&node.me, place, Some(AFTER_TIMEOUT)));
+            }
+            if may_be_early {
+                options.push(option.give_up(&node.me, place, None));
+            }
         }
     }
     options
@@ -83,8 +96,9 @@ fn with_requests_first(
     if node.config().implements.anti_entropy && TIMERS_FIRST.allows(node.handled.is_response()) {
         let mut latest = BTreeSet::from([hypothesis]);
         for (count, request) in (1..).zip(requests_in(sent)) {
-            let explained = latest.iter().flat_map(|it| explain_request(node, ledger, it, request));
-            latest = explained.flatten().map(|it| it.with_sent_before(count)).collect();
+            let explained =
+                latest.iter().flat_map(|before| explain_request(node, ledger, before, request));
+            latest = explained.flatten().map(|next| next.with_sent_before(count)).collect();
             options.extend(latest.iter().cloned());
         }
     }
@@ -101,10 +115,12 @@ fn after_end(
 ) -> Vec<Hypothesis> {
     let mut complete = idle.after_complete();
     let Some(check) = recovery::slow_clock(node, exchange, last) else { return vec![complete] };
+
     let incomplete = idle.after_incomplete(exchange, check);
     if !node.config().implements.recovery {
         return vec![incomplete, complete];
     }
+
     if idle.is_synchronized() {
         return vec![incomplete];
     }
@@ -118,14 +134,37 @@ pub fn requests(node: &mut Node, ledger: &Ledger, sent: &[Sent], is_synchronized
     if !node.config().implements.anti_entropy {
         return Ok(());
     }
+
     for (place, Sent { message, .. }) in requests_in(sent).enumerate() {
         let may_be_first = !node.handled.is_response()
             || node.exchanges.has_lost_track()
-            || node.exchanges.hypotheses().any(|it| place < it.sent_before());
+            || node.exchanges.hypotheses().any(|hypothesis| place < hypothesis.sent_before());
         sync::request_digests(ledger, node, message, may_be_first)?;
         node.exchanges.note_request(&node.me, message);
     }
-    let (mut survivors, mut findings) = (BTreeSet::new(), Vec::new());
+
+    let survivors = survivors(node, ledger, sent, is_synchronized)?;
+    let survivors = without_early_starts(node, ledger, survivors)?;
+    let survivors = without_advice(ledger, survivors)?;
+    node.exchanges.keep(survivors);
+
+    if is_synchronized && node.exchanges.synchronized_since().is_none() {
+        node.exchanges.note_synchronized(&node.me);
+        node.leases.note_synchronized(&node.me);
+    }
+    Ok(())
+}
+
+/// Takes the node's hypotheses, and returns their successors that explain this step. If there are
+/// none, fails with the finding of the hypothesis that came closest.
+fn survivors(
+    node: &mut Node,
+    ledger: &Ledger,
+    sent: &[Sent],
+    is_synchronized: bool,
+) -> Checked<BTreeSet<Hypothesis>> {
+    let mut survivors = BTreeSet::new();
+    let mut findings = Vec::new();
     for hypothesis in node.exchanges.take() {
         let is_idle = hypothesis.running().is_empty();
         for result in explain(node, ledger, hypothesis, sent, is_synchronized) {
@@ -135,20 +174,17 @@ pub fn requests(node: &mut Node, ledger: &Ledger, sent: &[Sent], is_synchronized
             }
         }
     }
-    // Report the finding of the hypothesis that came closest to explaining the step.
+    if !survivors.is_empty() {
+        return Ok(survivors);
+    }
+
     let closest = findings.into_iter().min_by_key(|(is_idle, Finding { check, .. })| {
         (*check == Check(sync::STRAY), *is_idle, *check != Check(sync::GIVES_UP))
     });
-    if let Some((_, finding)) = closest.filter(|_| survivors.is_empty()) {
-        return Err(finding);
+    match closest {
+        Some((_, finding)) => Err(finding),
+        None => Ok(survivors),
     }
-    let survivors = without_advice(ledger, without_early_starts(node, ledger, survivors)?)?;
-    node.exchanges.keep(survivors);
-    if is_synchronized && node.exchanges.synchronized_since().is_none() {
-        node.exchanges.note_synchronized(&node.me);
-        node.leases.note_synchronized(&node.me);
-    }
-    Ok(())
 }
 
 /// Returns one result for each way in which the hypothesis can account for the step's requests.
@@ -162,6 +198,7 @@ fn explain(
     hypothesis.prefer(&node.me, &node.members, node.triggers.current(), node.has_repairs());
     let requests = requests_in(sent).skip(hypothesis.sent_before());
     let mut results = vec![Ok(hypothesis.with_sent_before(0))];
+
     for request in requests {
         let explain = |result: Checked<Hypothesis>| match result {
             Ok(hypothesis) => explain_request(node, ledger, &hypothesis, request),
@@ -171,6 +208,7 @@ fn explain(
         let is_new = |result: &Checked<Hypothesis>| seen.insert(result.clone());
         results = results.into_iter().flat_map(explain).filter(is_new).collect();
     }
+
     let with_progress = |mut hypothesis: Hypothesis| {
         hypothesis.advise(sync::progress(ledger, node, &hypothesis, is_synchronized)?);
         Ok(hypothesis)
@@ -185,21 +223,29 @@ fn explain_request(
     hypothesis: &Hypothesis,
     request: &Sent,
 ) -> Vec<Checked<Hypothesis>> {
-    let (to, prefix) = (&request.to, &request.message.prefix);
+    let to = &request.to;
+    let prefix = &request.message.prefix;
     let in_role = |hypothesis: &Hypothesis, role| {
         let mut next = hypothesis.clone();
         next.advise(sync::request(ledger, node, hypothesis, role, request)?);
-        next.request(&node.me, &node.members, (role, to, prefix), node.has_repairs());
+        next.request(&node.me, &node.members, role, request, node.has_repairs());
         Ok(next)
     };
+
     // A node that runs its timers before and after the input can give up what it has just started.
     let options = if TIMERS_FIRST.allows(prefix.is_empty()) {
         with_giving_up(node, hypothesis, node.now(), node.store.entries())
     } else {
         vec![hypothesis.clone()]
     };
-    let roles = options.iter().map(|it| (it, it.roles(&node.me, &node.members, to, prefix)));
-    roles.flat_map(|(it, roles)| roles.into_iter().map(move |role| in_role(it, role))).collect()
+
+    let mut results = Vec::new();
+    for option in &options {
+        for role in option.roles(&node.me, &node.members, to, prefix) {
+            results.push(in_role(option, role));
+        }
+    }
+    results
 }
 
 /// Drops the hypotheses in which an exchange started too early. If none would be left, reports the
@@ -211,9 +257,10 @@ fn without_early_starts(
 ) -> Checked<BTreeSet<Hypothesis>> {
     // `None` is the least value.
     let Some(pause) = all.iter().map(Hypothesis::hurried).min().flatten() else {
-        all.retain(|it| it.hurried().is_none());
+        all.retain(|hypothesis| hypothesis.hurried().is_none());
         return Ok(all);
     };
+
     // The specification does not say when a stopping node starts its exchanges.
     if !EXCHANGES_WHILE_LEAVING.allows(node.leaving.is_stopping()) {
         sync::early_start(ledger, node, pause)?;
@@ -223,9 +270,10 @@ fn without_early_starts(
 
 /// Reports a violated SHOULD once every hypothesis has one.
 fn without_advice(ledger: &Ledger, all: BTreeSet<Hypothesis>) -> Checked<BTreeSet<Hypothesis>> {
-    if all.iter().any(|it| it.advice().is_none()) {
+    if all.iter().any(|hypothesis| hypothesis.advice().is_none()) {
         return Ok(all);
     }
+
     if let Some(advice) = all.first().and_then(Hypothesis::advice) {
         ledger.report(advice.clone())?;
     }

@@ -24,7 +24,7 @@ pub fn apply(
     let refused = response.refused.as_deref();
     match input {
         Input::Create | Input::Tick => {}
-        Input::Datagram { from, bytes } => receive(node, ledger, (from, bytes), response, state)?,
+        Input::Datagram { from, bytes } => receive(node, ledger, from, bytes, response, state)?,
         Input::Set { key, value, registered: true }
             if refused.is_none()
                 && SKIP_REGISTRATION.allows(is_repetition(node, key, value, state)) => {}
@@ -72,7 +72,8 @@ fn write(node: &mut Node, entry: &Stored, refused: Option<&str>) {
 fn receive(
     node: &mut Node,
     ledger: &Ledger,
-    (from, datagram): (&str, &[u8]),
+    from: &str,
+    datagram: &[u8],
     response: &Response,
     state: &State,
 ) -> Checked {
@@ -81,6 +82,7 @@ fn receive(
         reject(node, reason, read.as_ref().ok(), from);
         return Ok(());
     }
+
     let Ok(message) = read else { return Ok(()) };
     let source = node.source_of(&message, from);
     if message.kind == MessageType::Pong
@@ -89,10 +91,14 @@ fn receive(
         let is_listed = make_room(node, ledger, &message.address, state)?;
         node.answer(&message, probe, is_listed);
     }
+
     node.leases.note_items(&message);
     let sent = node.members.verify_sender(&node.me, &message, source, from);
     match sent {
-        Some(sent) => errors::skipped(ledger, &node.apply(&message, from, sent), response)?,
+        Some(sent) => {
+            let skipped = node.apply(&message, from, sent);
+            errors::skipped(ledger, &skipped, response)?;
+        }
         None => node.ignore(&message, source),
     }
     node.handled = Handled::Accepted(Box::new(Received { message, from: from.to_owned(), sent }));
@@ -102,6 +108,7 @@ fn receive(
 fn reject(node: &mut Node, reason: &str, message: Option<&Message>, from: &str) {
     node.handled = Handled::Rejected;
     node.counters.require(reason);
+
     let Some(message) = message else { return };
     node.counters.allow_invalid_items(message);
     if reason == "pong.unsolicited" {
@@ -115,6 +122,7 @@ fn make_room(node: &mut Node, ledger: &Ledger, address: &str, state: &State) -> 
     if node.members.get(address).is_some() || !node.members.is_full(&node.me) {
         return Ok(true);
     }
+
     match members::room(ledger, node, state)? {
         Room::None => return Ok(false),
         Room::Replaces(dead) => node.remove_member(&dead),

@@ -38,20 +38,26 @@ impl Step<'_> {
         clocks: (Time, Time),
     ) -> Checked<Vec<Sent>> {
         node.begin_step(clocks, self.input);
+
         // A node that ignores `run` acts as version 1.0 prescribes, which must not fail `core`.
         let is_proved = networks::is_proved_by_run(ledger, node, self.input);
         let depends_on_run = is_proved || networks::has_earlier_proof(ledger, node);
         let start = depends_on_run.then(|| (node.clone(), ledger.clone()));
-        self.follow_in_either_order(node, ledger).map_err(|finding| {
-            let is_as_in_core = start.is_some_and(|(mut node, mut ledger)| {
-                node.members.ignore_proofs();
-                if is_proved {
-                    node.me.drop_networks();
-                }
-                self.follow_in_either_order(&mut node, &mut ledger).is_ok()
-            });
-            if is_as_in_core { networks::unproved(finding) } else { finding }
-        })
+        let finding = match self.follow_in_either_order(node, ledger) {
+            Ok(sent) => return Ok(sent),
+            Err(finding) => finding,
+        };
+        let Some((mut core_node, mut core_ledger)) = start else { return Err(finding) };
+
+        // Blame the profile `networks` if the step would be right for a node without that profile.
+        core_node.members.ignore_proofs();
+        if is_proved {
+            core_node.me.drop_networks();
+        }
+        match self.follow_in_either_order(&mut core_node, &mut core_ledger) {
+            Ok(_) => Err(networks::unproved(finding)),
+            Err(_) => Err(finding),
+        }
     }
 
     /// The node may run its timers before or after it handles the input, so the model tries both
@@ -60,15 +66,19 @@ impl Step<'_> {
         let other_order =
             TIMERS_FIRST.allows(timers::run_first(node, self.input, self.response, self.state));
         let other_order = other_order.map(|node| (node, ledger.clone()));
+
         let warnings = ledger.warnings();
         let result = self.follow_in_order(node, ledger);
         let is_explained = result.is_ok() && ledger.warnings() == warnings;
-        let Some((mut other_node, other_ledger)) = other_order.filter(|_| !is_explained) else {
+        if is_explained {
             return result;
-        };
+        }
+        let Some((mut other_node, other_ledger)) = other_order else { return result };
+
         match self.follow_in_order(&mut other_node, &other_ledger) {
             Ok(sent) if result.is_err() || other_ledger.warnings() < ledger.warnings() => {
-                (*node, *ledger) = (other_node, other_ledger);
+                *node = other_node;
+                *ledger = other_ledger;
                 Ok(sent)
             }
             _ => result,

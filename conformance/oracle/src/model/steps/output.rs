@@ -11,15 +11,17 @@ use crate::model::state::reports::{CLOCK_SKEW, ID_CONFLICT};
 
 /// Decodes what the node sent, and checks what all datagrams have in common.
 pub fn decode(node: &mut Node, ledger: &Ledger, response: &Response) -> Checked<Vec<Sent>> {
-    let read = |(to, datagram): &(String, Vec<u8>)| {
+    let mut sent = Vec::new();
+    for (to, datagram) in &response.sent {
         let message = envelope::datagram(ledger, node, datagram)?;
         networks::datagram(ledger, node, &message, datagram.len())?;
         node.me.note_run(message.extensions.run.clone());
-        Ok(Sent { to: to.clone(), message })
-    };
-    response.sent.iter().map(read).collect()
+        sent.push(Sent { to: to.clone(), message });
+    }
+    Ok(sent)
 }
 
+/// Checks the events with which the node reported id conflicts and clock skew.
 pub fn reports(node: &mut Node, ledger: &Ledger, response: &Response) -> Checked {
     node.reports.expire(&node.me);
     for report in [ID_CONFLICT, CLOCK_SKEW] {
@@ -32,6 +34,7 @@ pub fn reports(node: &mut Node, ledger: &Ledger, response: &Response) -> Checked
     Ok(())
 }
 
+/// Checks that each message has a reason and the right content, and that none is missing.
 pub fn messages(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
     errors::silence_after_rejection(ledger, node, sent)?;
     for Sent { to, message } in sent {
@@ -40,12 +43,16 @@ pub fn messages(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
             kind => dissemination::destination(ledger, node, to, kind)?,
         }
     }
+
     members::answers(ledger, node, sent)?;
     sync::responses(ledger, node, sent)?;
     broadcast(node, ledger, sent)?;
-    sent.iter().filter(|it| it.message.is_probe()).try_for_each(|it| probe(node, ledger, it))?;
+    for sent in sent.iter().filter(|sent| sent.message.is_probe()) {
+        probe(node, ledger, sent)?;
+    }
 
-    let (me, members) = (&node.me, &node.members);
+    let me = &node.me;
+    let members = &node.members;
     node.contacts.waive_demands(me, members, |address| {
         me.now() - node.rates.last_limiting_probe(me, members, address)
             <= me.config().half_interval()
@@ -55,14 +62,17 @@ pub fn messages(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
 
 /// BROADCAST.
 fn broadcast(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
-    let datagrams = Vec::from_iter(sent.iter().filter(|it| it.message.is_broadcast()));
+    let datagrams = Vec::from_iter(sent.iter().filter(|sent| sent.message.is_broadcast()));
     let Some(first) = datagrams.first() else { return Ok(()) };
+
     let mut broadcast = Broadcast::new();
     for Sent { to, message } in &datagrams {
         for entry in message.entries.values() {
-            broadcast.entry(entry.digest).or_insert((entry, Vec::new())).1.push(to);
+            let (_, targets) = broadcast.entry(entry.digest).or_insert((entry, Vec::new()));
+            targets.push(to);
         }
     }
+
     dissemination::broadcast(ledger, node, &broadcast)?;
     let entries = broadcast.values().map(|(entry, _)| *entry);
     node.gossip.note_broadcast(&node.me, entries, node.store.entries());
@@ -72,6 +82,7 @@ fn broadcast(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
 /// PROBE. A probe without another reason must be the periodic GOSSIP or a reconnection.
 fn probe(node: &mut Node, ledger: &Ledger, Sent { to, message }: &Sent) -> Checked {
     envelope::ping_id(ledger, node, message)?;
+
     let has_reason = node.has_reason_to_probe(to);
     if message.kind == MessageType::Gossip && !has_reason {
         dissemination::periodic(ledger, node)?;
@@ -95,6 +106,7 @@ fn probe(node: &mut Node, ledger: &Ledger, Sent { to, message }: &Sent) -> Check
         }
         _ => {}
     }
+
     let may_be_periodic =
         message.kind == MessageType::Gossip && node.rates.may_be_periodic(&node.me, node.now());
     if let Some(demand) = node.contacts.note_probe(&node.me, &node.members, to, may_be_periodic) {

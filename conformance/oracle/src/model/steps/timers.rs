@@ -18,10 +18,13 @@ pub fn run_first(node: &Node, input: &Input, response: &Response, state: &State)
     if matches!(input, Input::Create | Input::Tick) {
         return None;
     }
-    let (losses, writes) = (due_losses(node, response), due_writes(node, &state.entries));
+
+    let losses = due_losses(node, response);
+    let writes = due_writes(node, &state.entries);
     if losses.is_empty() && writes.is_empty() {
         return None;
     }
+
     let mut node = node.clone();
     for (address, loss) in losses {
         match loss {
@@ -29,6 +32,7 @@ pub fn run_first(node: &Node, input: &Input, response: &Response, state: &State)
             Loss::Removed => node.remove_member(address),
         }
     }
+
     for options in &writes {
         let Some((entry, alternatives)) = options.split_first() else { continue };
         for alternative in alternatives {
@@ -63,6 +67,7 @@ fn due_loss<'a>(node: &Node, event: &'a Value) -> Option<(&'a str, Loss)> {
         Some(status) => Loss::Becomes(status),
         None => Loss::Removed,
     };
+
     let is_due = match loss {
         Loss::Becomes(Status::Alive) => false,
         Loss::Becomes(Status::Suspect) => member.is_live() && member.may_be_suspect(&node.me),
@@ -79,6 +84,7 @@ fn due_loss<'a>(node: &Node, event: &'a Value) -> Option<(&'a str, Loss)> {
 fn due_writes(node: &Node, actual: &Entries) -> Vec<Vec<Stored>> {
     let keys = node.store.entries().keys().chain(node.registrations.keys());
     let changed = keys.filter(|key| node.store.get(key) != actual.get(*key));
+
     let mut writes = Vec::new();
     for key in BTreeSet::from_iter(changed) {
         let options = node.own_writes(key, node.store.get(key));
@@ -96,11 +102,15 @@ fn due_writes(node: &Node, actual: &Entries) -> Vec<Vec<Stored>> {
 /// Checks that nothing is overdue after an input, and remembers what is still due.
 pub fn check_deadlines(node: &mut Node, ledger: &Ledger) -> Checked {
     node.expire();
+
     let mut duties = checks::members::due(node);
     duties.extend(checks::store::due(ledger, node));
     duties.extend(checks::dissemination::due(node));
     duties.extend(checks::recovery::due(node));
-    duties.iter().try_for_each(|due| checks::deadlines::is_not_overdue(ledger, node, due))?;
+
+    for due in &duties {
+        checks::deadlines::is_not_overdue(ledger, node, due)?;
+    }
     node.deadlines.keep(duties, node.me.now());
     Ok(())
 }
