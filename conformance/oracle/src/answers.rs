@@ -52,7 +52,7 @@ impl Probe {
     /// Behind NAT, a member gets a long answer at its own address (MGP1-NET-003).
     fn is_addressed_by(&self, answer: &Answer) -> bool {
         self.from == answer.to
-            || answer.is_long() && self.message["address"] == answer.to.to_string()
+            || (answer.is_long() && self.message["address"] == answer.to.to_string())
     }
 
     fn is_gossip(&self) -> bool {
@@ -69,12 +69,14 @@ impl Probe {
             let expected = "a PONG with heartbeats or entries to go to the member's address";
             return Err(Violation::proven("MGP1-NET-003", expected, format!("it went to {to}")));
         }
+
         let is_full = self.is_gossip() && *is_to_member;
         if !is_full && let Some(name) = answer.field_for_members() {
             let expected =
                 format!("no {name} in the answer to a PING or to a host that is not a member");
             return Err(Violation::proven("MGP1-LIV-002", expected, data[name].to_string()));
         }
+
         for (address, age) in data["heartbeats"].as_object().into_iter().flatten() {
             let known_age = self.message["data"]["heartbeats"].get(address).and_then(Value::as_u64);
             if let Some(known_age) = known_age
@@ -107,12 +109,17 @@ impl ReceivedProbes {
         let result = match assign(probes, answer, &mut is_visited) {
             Ok(()) => Ok(()),
             Err(answer) => {
-                let (place, _) = (probes.iter().enumerate())
-                    .filter(|(_, probe)| probe.answer.is_none() && probe.is_addressed_by(&answer))
-                    .min_by_key(|(_, probe)| probe.is_gossip() != answer.is_long())?;
+                // Prefer a GOSSIP for a long answer, and a PING for a short one.
+                let open = probes
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, probe)| probe.answer.is_none() && probe.is_addressed_by(&answer));
+                let (place, _) =
+                    open.min_by_key(|(_, probe)| probe.is_gossip() != answer.is_long())?;
                 probes.remove(place).check(&answer)
             }
         };
+
         if probes.iter().all(|probe| probe.answer.is_some()) {
             self.0.remove(id);
         }
@@ -135,6 +142,7 @@ fn assign(probes: &mut [Probe], answer: Answer, is_visited: &mut [bool]) -> Resu
         if is_visited[place] || !probes[place].accepts(&answer) {
             continue;
         }
+
         is_visited[place] = true;
         match probes[place].answer.take().map(|earlier| assign(probes, earlier, is_visited)) {
             Some(Err(earlier)) => probes[place].answer = Some(earlier),

@@ -38,14 +38,34 @@ enum Answers {
     Different,
 }
 
+/// The metadata in one answer.
+#[derive(Debug, Clone)]
+struct Sample {
+    timestamp: u64,
+    metadata: Value,
+}
+
 /// The metadata in the answers with one `updated`, from [`OVERLAP`] after that time. Earlier answers
 /// prove nothing, because the metadata can change twice within a millisecond.
 #[derive(Debug, Clone)]
 struct Published {
-    /// The `timestamp` and the metadata of the first such answer.
-    first: (u64, Value),
+    /// The first such answer.
+    first: Sample,
     /// Other metadata, and the `timestamp` by which the answers had shown both.
-    other: Option<(u64, Value)>,
+    other: Option<Sample>,
+}
+
+/// The least and the greatest `timestamp` of the messages that had one value of `updated`.
+#[derive(Debug, Clone, Copy)]
+struct Period {
+    first: u64,
+    last: u64,
+}
+
+impl Period {
+    fn at(timestamp: u64) -> Self {
+        Self { first: timestamp, last: timestamp }
+    }
 }
 
 /// Follows the application around a node that runs as a process.
@@ -56,8 +76,8 @@ pub struct Application {
     /// The keys that the command was given, or that the node has received.
     given_keys: BTreeSet<String>,
     own_entries: BTreeMap<String, Entry>,
-    /// For each `updated`, the least and the greatest `timestamp` of the messages that had it.
-    periods: BTreeMap<u64, (u64, u64)>,
+    /// By `updated`.
+    periods: BTreeMap<u64, Period>,
     answers: Answers,
     /// What the node has published under each `updated`.
     published: BTreeMap<u64, Published>,
@@ -85,9 +105,11 @@ impl Application {
     /// Notes a valid message of the node, and checks its `updated` and its metadata.
     pub(super) fn sent(&mut self, message: &Value) -> Result<(), Violation> {
         self.note_own_entries(message);
+
         let updated = message["updated"].as_u64().unwrap_or_default();
         let timestamp = message["timestamp"].as_u64().unwrap_or_default();
         self.check_period(updated, timestamp)?;
+
         if message["type"] == "PONG" {
             let metadata = &message["data"]["metadata"];
             self.check_given_metadata(updated, metadata)?;
@@ -104,7 +126,7 @@ impl Application {
         if self.has_given_fields(&answer["data"]["metadata"]) {
             let updated = answer["updated"].as_u64().unwrap_or_default();
             let timestamp = answer["timestamp"].as_u64().unwrap_or_default();
-            self.periods.entry(updated).or_insert((timestamp, timestamp));
+            self.periods.entry(updated).or_insert(Period::at(timestamp));
         }
     }
 
@@ -119,6 +141,7 @@ impl Application {
             if entry["sourceNode"] != message["senderId"] || self.given_keys.contains(key) {
                 continue;
             }
+
             let Some(entry) = Entry::read(entry) else { continue };
             if self.own_entries.get(key).is_none_or(|known| known.timestamp < entry.timestamp) {
                 self.own_entries.insert(key.clone(), entry);
@@ -128,21 +151,23 @@ impl Application {
 
     /// `updated` is the time of the last change, so no message after that time has an earlier value.
     fn check_period(&mut self, updated: u64, timestamp: u64) -> Result<(), Violation> {
-        let (first, last) = self.periods.entry(updated).or_insert((timestamp, timestamp));
-        (*first, *last) = (timestamp.min(*first), timestamp.max(*last));
-        let began = updated.min(*first);
+        let period = self.periods.entry(updated).or_insert(Period::at(timestamp));
+        period.first = period.first.min(timestamp);
+        period.last = period.last.max(timestamp);
+        let began = updated.min(period.first);
+
         let outdated = |old: u64, at: u64, new: u64| {
             let expected = "the time of its start, or of its last change of metadata, as `updated`";
             let actual = format!("{old} in a message dated {at}, but {new} in another message");
             Err(Violation::new("MGP1-ENV-001", expected, actual))
         };
-        if let Some((&previous, &(_, last))) = self.periods.range(..updated).next_back()
-            && last > began + OVERLAP
+        if let Some((&previous, earlier)) = self.periods.range(..updated).next_back()
+            && earlier.last > began + OVERLAP
         {
-            return outdated(previous, last, updated);
+            return outdated(previous, earlier.last, updated);
         }
-        if let Some((&next, &(first, _))) = self.periods.range(updated + 1..).next()
-            && timestamp > next.min(first) + OVERLAP
+        if let Some((&next, later)) = self.periods.range(updated + 1..).next()
+            && timestamp > next.min(later.first) + OVERLAP
         {
             return outdated(updated, timestamp, next);
         }
@@ -163,25 +188,28 @@ impl Application {
         if timestamp <= updated + OVERLAP {
             return;
         }
-        let first = || Published { first: (timestamp, metadata.clone()), other: None };
-        let Published { first: (since, known), other } =
-            self.published.entry(updated).or_insert_with(first);
-        if other.is_none() && !json_equal(known, metadata) {
-            *other = Some((timestamp.max(*since), metadata.clone()));
+
+        let sample = |timestamp| Sample { timestamp, metadata: metadata.clone() };
+        let Published { first, other } = self
+            .published
+            .entry(updated)
+            .or_insert_with(|| Published { first: sample(timestamp), other: None });
+        if other.is_none() && !json_equal(&first.metadata, metadata) {
+            *other = Some(sample(timestamp.max(first.timestamp)));
         }
     }
 
     /// Once the answers have shown a change of the metadata, `updated` has to change too.
     fn check_change_is_announced(&mut self, updated: u64) -> Result<(), Violation> {
-        let Some(Published { first: (_, old), other: Some((changed, new)) }) =
-            self.published.get(&updated)
-        else {
+        let Some(Published { first, other: Some(changed) }) = self.published.get(&updated) else {
             return Ok(());
         };
-        if self.periods.get(&updated).is_none_or(|(_, last)| *last <= changed + OVERLAP) {
+        let period = self.periods.get(&updated);
+        if period.is_none_or(|period| period.last <= changed.timestamp + OVERLAP) {
             return Ok(());
         }
-        let violation = unannounced_change(updated, old, new);
+
+        let violation = unannounced_change(updated, &first.metadata, &changed.metadata);
         // Other cases may share the node, and only another change should fail them.
         self.published.remove(&updated);
         Err(violation)
@@ -198,14 +226,17 @@ impl Application {
         if self.periods.len() > 1 || timestamp <= updated || is_known {
             return Ok(());
         }
+
         self.early_versions.push(metadata.clone());
         if self.early_versions.len() < SUSPICIOUS_VERSIONS {
             return Ok(());
         }
+
         let versions = std::mem::take(&mut self.early_versions);
         Err(unannounced_change(updated, &versions[0], metadata))
     }
 
+    /// `updated` must not keep changing while the metadata stays the same.
     fn check_reason_for_change(&mut self, updated: u64, metadata: &Value) -> Result<(), Violation> {
         match &mut self.answers {
             Answers::None => self.answers = Answers::Same(metadata.clone(), [updated].into()),
@@ -258,7 +289,8 @@ mod tests {
 
     #[test]
     fn a_node_may_add_metadata_and_change_it_even_if_its_answers_are_read_out_of_order() {
-        let (old, new) = (&json!({"a": 1, "own": 1}), &json!({}));
+        let old = &json!({"a": 1, "own": 1});
+        let new = &json!({});
         let answers = [(0, 10, old), (500, 900, new), (0, 499, old), (950, 960, new)];
         assert_eq!(violated(&answers), None);
     }
@@ -279,7 +311,8 @@ mod tests {
 
     #[test]
     fn metadata_must_not_change_without_a_new_updated() {
-        let (old, new) = (&json!({"a": 1}), &json!({"a": 1, "b": 2}));
+        let old = &json!({"a": 1});
+        let new = &json!({"a": 1, "b": 2});
         assert_eq!(violated(&[(0, 100, old), (0, 200, new), (0, 251, new)]), Some("MGP1-ENV-001"));
         assert_eq!(violated(&[(0, 100, old), (0, 200, new), (0, 251, old)]), Some("MGP1-ENV-001"));
     }
@@ -294,7 +327,8 @@ mod tests {
 
     #[test]
     fn a_concurrent_node_may_change_its_metadata_just_before_or_after_updated() {
-        let (old, new) = (&json!({"a": 1}), &json!({"a": 1, "b": 2}));
+        let old = &json!({"a": 1});
+        let new = &json!({"a": 1, "b": 2});
         for answers in [
             [(0, 100, old), (0, 200, new), (0, 250, new), (240, 900, new)],
             [(0, 200, new), (0, 100, old), (0, 250, new), (240, 900, new)],
@@ -306,7 +340,8 @@ mod tests {
 
     #[test]
     fn updated_must_neither_go_back_nor_be_a_counter() {
-        let (old, new) = (&json!({"a": 1}), &json!({"a": 1, "b": 2}));
+        let old = &json!({"a": 1});
+        let new = &json!({"a": 1, "b": 2});
         assert_eq!(violated(&[(500, 500, new), (0, 900, old)]), Some("MGP1-ENV-001"));
         assert_eq!(violated(&[(0, 500, old), (1, 900, new)]), Some("MGP1-ENV-001"));
     }
@@ -314,10 +349,13 @@ mod tests {
     #[test]
     fn a_key_is_the_nodes_own_only_if_the_suite_has_never_named_it() {
         let mut application = Application::new(Map::new(), ["set".to_owned()].into());
-        let (own, foreign) = (entry(json!(1), 1, "n"), entry(json!(1), 1, "w"));
+        let own = entry(json!(1), 1, "n");
+        let foreign = entry(json!(1), 1, "w");
         application.received(&pong(1, 1, json!({"localData": {"received": own}})));
+
         let entries = json!({"set": own, "received": own, "foreign": foreign, "own": own});
         application.sent(&pong(1, 1, json!({"localData": entries}))).unwrap();
+
         assert_eq!(Vec::from_iter(application.activity().entries.into_keys()), ["own"]);
     }
 }

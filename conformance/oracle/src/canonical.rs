@@ -89,7 +89,9 @@ impl Form {
             Value::Array(elements) => {
                 text.push('[');
                 for (place, element) in elements.iter().enumerate() {
-                    text.extend((place > 0).then_some(','));
+                    if place > 0 {
+                        text.push(',');
+                    }
                     self.write(element, text);
                 }
                 text.push(']');
@@ -97,9 +99,12 @@ impl Form {
             Value::Object(members) => {
                 let mut members: Vec<(&String, &Value)> = members.iter().collect();
                 members.sort_by(|(a, _), (b, _)| (self.order)(a, b));
+
                 text.push('{');
                 for (place, (name, value)) in members.into_iter().enumerate() {
-                    text.extend((place > 0).then_some(','));
+                    if place > 0 {
+                        text.push(',');
+                    }
                     self.write_member(name, value, text);
                 }
                 text.push('}');
@@ -116,9 +121,10 @@ impl Form {
     fn write_string(&self, string: &str, text: &mut String) {
         // `serde_json` escapes what JSON demands, in the form of RFC 8785.
         for character in serde_json::to_string(string).unwrap_or_default().chars() {
-            match (self.is_escaped)(character) {
-                true => text.extend(character.encode_utf16(&mut [0; 2]).iter().map(escape)),
-                false => text.push(character),
+            if (self.is_escaped)(character) {
+                text.extend(character.encode_utf16(&mut [0; 2]).iter().map(escape));
+            } else {
+                text.push(character);
             }
         }
     }

@@ -74,28 +74,39 @@ pub fn check_datagram(
     wall: Option<RangeInclusive<u64>>,
 ) -> Result<Judged, Violation> {
     if datagram.len() > sender.max_packet_size {
-        let (expected, actual) = (sender.max_packet_size, datagram.len());
-        return Err(Violation::proven(
-            "MGP1-FRM-002",
-            format!("at most {expected} bytes"),
-            format!("{actual} bytes"),
-        ));
+        let expected = format!("at most {} bytes", sender.max_packet_size);
+        let actual = format!("{} bytes", datagram.len());
+        return Err(Violation::proven("MGP1-FRM-002", expected, actual));
     }
+
     let datagram = &*unseal(datagram, sender, wall.as_ref())?;
-    let rejected = |reason: &str, message: &Value| {
-        // The envelope can fill the beginning of a datagram, so name the invalid field itself.
-        let field =
-            reason.strip_prefix("body.").and_then(|it| Some((it, message["data"].get(it)?)));
-        let actual = match field {
-            Some((name, value)) => {
-                let (kind, value) = (message["type"].as_str().unwrap_or_default(), short(value));
-                format!("an invalid {kind} with {name:?}:{value}, rejected with {reason}")
-            }
-            None => format!("rejected with {reason}: {}", beginning(datagram)),
-        };
-        let expected = "a datagram that every node accepts";
-        Violation::proven(rule_for_senders(reason, message), expected, actual)
-    };
+    let Accepted { frame, text, parsed, message } = accept(datagram)?;
+    envelope(&message, sender, wall)?;
+    body(&message, sender)?;
+
+    let has_secrets = sender.keyring.is_some() && has_items(&message, "localData");
+    if has_secrets && (frame != Frame::Raw || has_items(&message, "heartbeats")) {
+        let expected = "entries as JSON text without compression, and no heartbeats beside them";
+        return Err(Violation::proven("MGP1-SEA-002", expected, beginning(datagram)));
+    }
+
+    let may_compress = frame == Frame::Raw && !has_secrets;
+    let advice = if may_compress { missed_compression(&text, sender) } else { None };
+    Ok(Judged { frame, message, extensions: Extensions::of(&parsed), advice })
+}
+
+/// The stages of decoding a datagram that receivers accept in full.
+struct Accepted {
+    frame: Frame,
+    text: Vec<u8>,
+    /// The text as JSON, including the fields that are not part of the meaning.
+    parsed: Value,
+    message: Value,
+}
+
+/// Decodes a datagram as a receiver does, and blames its sender for anything rejected or skipped.
+fn accept(datagram: &[u8]) -> Result<Accepted, Violation> {
+    let rejected = |reason: &str, message: &Value| rejection(datagram, reason, message);
     let (frame, text) =
         frame::text_of(datagram).map_err(|reason| rejected(reason, &Value::Null))?;
     let parsed = super::json::parse(&text).map_err(|reason| rejected(reason, &Value::Null))?;
@@ -103,13 +114,11 @@ pub fn check_datagram(
         Ok(Decoded::Accepted { message, skipped }) => (message, skipped),
         Ok(Decoded::Rejected { reason }) | Err(reason) => return Err(rejected(reason, &parsed)),
     };
+
     if text.len() > MAX_TEXT_SIZE {
+        let expected = format!("a text of at most {MAX_TEXT_SIZE} bytes");
         let actual = format!("{} bytes", text.len());
-        return Err(Violation::proven(
-            "MGP1-FRM-002",
-            format!("a text of at most {MAX_TEXT_SIZE} bytes"),
-            actual,
-        ));
+        return Err(Violation::proven("MGP1-FRM-002", expected, actual));
     }
     if let Some(item) = skipped.first() {
         let reason = item["reason"].as_str().unwrap_or_default();
@@ -117,22 +126,40 @@ pub fn check_datagram(
         let actual = format!("{}, which they skip with the reason {reason}", item["name"]);
         return Err(Violation::proven(rule, "only items that receivers accept", actual));
     }
-    envelope(&message, sender, wall)?;
-    body(&message, sender)?;
-    let has_secrets = sender.keyring.is_some() && has_items(&message, "localData");
-    if has_secrets && (frame != Frame::Raw || has_items(&message, "heartbeats")) {
-        let expected = "entries as JSON text without compression, and no heartbeats beside them";
-        return Err(Violation::proven("MGP1-SEA-002", expected, beginning(datagram)));
+    Ok(Accepted { frame, text, parsed, message })
+}
+
+/// Describes a datagram that receivers reject. `message` is its JSON, or null if it has none.
+fn rejection(datagram: &[u8], reason: &str, message: &Value) -> Violation {
+    // The envelope can fill the beginning of a datagram, so name the invalid field itself.
+    let field =
+        reason.strip_prefix("body.").and_then(|name| Some((name, message["data"].get(name)?)));
+    let actual = match field {
+        Some((name, value)) => {
+            let kind = message["type"].as_str().unwrap_or_default();
+            let value = short(value);
+            format!("an invalid {kind} with {name:?}:{value}, rejected with {reason}")
+        }
+        None => format!("rejected with {reason}: {}", beginning(datagram)),
+    };
+
+    let expected = "a datagram that every node accepts";
+    Violation::proven(rule_for_senders(reason, message), expected, actual)
+}
+
+/// Returns the violated SHOULD if a text that was sent uncompressed is worth compressing.
+fn missed_compression(text: &[u8], sender: &Sender) -> Option<Violation> {
+    if text.len() <= sender.compression_threshold {
+        return None;
     }
-    let advice = (frame == Frame::Raw && !has_secrets && text.len() > sender.compression_threshold)
-        .then(|| frame::deflate(&text, 6).len())
-        .filter(|compressed| *compressed < text.len())
-        .map(|compressed| {
-            let expected = format!("a zlib stream, which takes {compressed} bytes");
-            // The node's own compressor may save less, so this does not prove a violation.
-            Violation::new("MGP1-FRM-003", expected, format!("{} bytes of text", text.len()))
-        });
-    Ok(Judged { frame, message, extensions: Extensions::of(&parsed), advice })
+    let compressed = frame::deflate(text, 6).len();
+    if compressed >= text.len() {
+        return None;
+    }
+
+    let expected = format!("a zlib stream, which takes {compressed} bytes");
+    // The node's own compressor may save less, so this does not prove a violation.
+    Some(Violation::new("MGP1-FRM-003", expected, format!("{} bytes of text", text.len())))
 }
 
 fn has_items(message: &Value, section: &str) -> bool {
@@ -147,6 +174,7 @@ fn unseal<'a>(
 ) -> Result<Cow<'a, [u8]>, Violation> {
     let keyring = sender.keyring.as_ref().filter(|keyring| keyring.plain != Plain::Send);
     let Some(keyring) = keyring else { return Ok(Cow::Borrowed(datagram)) };
+
     let expected = "a datagram that is sealed with the first key at the time of the sender";
     let count = if sender.seals_with_any_key { keyring.keys.len() } else { 1 };
     let allowed =
@@ -156,6 +184,7 @@ fn unseal<'a>(
         let actual = format!("one that a node with only this key rejects with {reason}");
         Violation::proven("MGP1-SEA-001", expected, actual)
     })?;
+
     match wall {
         Some(wall) if !wall.contains(&time) => {
             Err(Violation::new("MGP1-SEA-001", expected, format!("the time {time}")))
@@ -205,17 +234,15 @@ fn envelope(
             return Err(Violation::proven(rule, format!("{name} {wanted}"), actual));
         }
     }
+
     let timestamp = message["timestamp"].as_u64().unwrap_or_default();
     match wall {
-        Some(wall) if !wall.contains(&timestamp) => Err(Violation::new(
-            "MGP1-ENV-001",
-            format!(
-                "the wall clock of the sender as timestamp, {} to {}",
-                wall.start(),
-                wall.end()
-            ),
-            timestamp.to_string(),
-        )),
+        Some(wall) if !wall.contains(&timestamp) => {
+            let (earliest, latest) = wall.into_inner();
+            let expected =
+                format!("the wall clock of the sender as timestamp, {earliest} to {latest}");
+            Err(Violation::new("MGP1-ENV-001", expected, timestamp.to_string()))
+        }
         _ => Ok(()),
     }
 }
@@ -229,6 +256,7 @@ fn body(message: &Value, sender: &Sender) -> Result<(), Violation> {
         let actual = data["metadata"].to_string();
         return Err(Violation::proven("MGP1-LIV-001", format!("its metadata {metadata}"), actual));
     }
+
     let own = message["address"].as_str().unwrap_or_default();
     if data["heartbeats"].get(own).is_some() {
         return Err(Violation::proven(
@@ -245,6 +273,7 @@ pub fn beginning(datagram: &[u8]) -> String {
     const SHOWN: usize = 300;
     let datagram = sealed::readable(datagram);
     let text = frame::text_of(&datagram).map_or(datagram.to_vec(), |(_, text)| text);
+
     let head = &text[..text.len().min(SHOWN)];
     let end = if text.len() > SHOWN { "…" } else { "" };
     match std::str::from_utf8(head) {

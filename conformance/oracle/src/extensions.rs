@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
 
+use super::fields::MAX_NODE_ID;
 use super::{frame, integer, is_name};
 
 /// The shortest `run`. Fewer characters of the node id alphabet cannot hold 64 bits.
@@ -42,7 +43,7 @@ impl Extensions {
             run: message["run"].as_str().filter(is_run).map(str::to_owned),
             lease: integer(message.get("lease")).unwrap_or(0),
             leases: items
-                .filter(|(writer, _)| is_name(writer, 64))
+                .filter(|(writer, _)| is_name(writer, MAX_NODE_ID))
                 .filter_map(|(writer, item)| Some((writer.clone(), LeaseItem::of(item)?)))
                 .collect(),
         }

@@ -41,16 +41,22 @@ pub fn text_of(datagram: &[u8]) -> Result<(Frame, Vec<u8>), &'static str> {
         return Ok((Frame::Raw, datagram.to_vec()));
     }
     // MGP1-FRM-007
-    if let [b0, b1, ..] = *datagram
-        && b0 & 0x0F == 8
-        && b0 >> 4 <= 7
-        && (256 * u32::from(b0) + u32::from(b1)).is_multiple_of(31)
-        && b1 & 0x20 == 0
+    if let [first, second, ..] = *datagram
+        && is_zlib_header(first, second)
     {
         return Ok((Frame::Zlib, inflate(datagram)?));
     }
     // MGP1-FRM-008
     Err("frame.unknown")
+}
+
+/// Whether two bytes are a header of RFC 1950, which calls them CMF and FLG.
+fn is_zlib_header(cmf: u8, flg: u8) -> bool {
+    let is_deflate = cmf & 0x0F == 8;
+    let has_valid_window = cmf >> 4 <= 7;
+    let has_valid_check = u16::from_be_bytes([cmf, flg]).is_multiple_of(31);
+    let has_dictionary = flg & 0x20 != 0;
+    is_deflate && has_valid_window && has_valid_check && !has_dictionary
 }
 
 /// Inflates a whole zlib stream into at most [`MAX_TEXT_SIZE`] bytes (MGP1-FRM-009 to
@@ -59,20 +65,26 @@ fn inflate(stream: &[u8]) -> Result<Vec<u8>, &'static str> {
     let mut text = vec![0; 4 * stream.len()];
     let mut zlib = Decompress::new(true);
     loop {
-        let (read, written) = (zlib.total_in() as usize, zlib.total_out() as usize);
+        let read = zlib.total_in() as usize;
+        let written = zlib.total_out() as usize;
         if written > MAX_TEXT_SIZE {
             return Err("inflate.too-big");
         }
         if written == text.len() {
             text.resize(2 * written, 0);
         }
-        match zlib.decompress(&stream[read..], &mut text[written..], FlushDecompress::None) {
+
+        let status = zlib.decompress(&stream[read..], &mut text[written..], FlushDecompress::None);
+        let has_progressed =
+            zlib.total_in() as usize != read || zlib.total_out() as usize != written;
+        match status {
             Ok(Status::StreamEnd) => break,
-            Ok(_) if (zlib.total_in() as usize, zlib.total_out() as usize) != (read, written) => {}
+            Ok(_) if has_progressed => {}
             // Corrupt, or there is room for output and no more input.
             _ => return Err("inflate.invalid"),
         }
     }
+
     if zlib.total_out() as usize > MAX_TEXT_SIZE {
         return Err("inflate.too-big");
     }

@@ -24,6 +24,7 @@ pub fn parse(text: &[u8]) -> Result<Value, &'static str> {
     if !text.starts_with('{') {
         return Err("json.not-object");
     }
+
     let mut reader = Reader { text: text.as_bytes(), at: 0, depth: 0 };
     let value = reader.value()?;
     reader.white_space();
@@ -105,6 +106,7 @@ impl Reader<'_> {
             self.close();
             return Ok(Value::Object(members));
         }
+
         loop {
             self.white_space();
             if self.peek() != Some(b'"') {
@@ -115,10 +117,12 @@ impl Reader<'_> {
             self.expect(b':')?;
             self.white_space();
             let value = self.value()?;
+
             // MGP1-JSN-004
             if members.insert(name, value).is_some() {
                 return Err("json.duplicate");
             }
+
             self.white_space();
             match self.peek() {
                 Some(b',') => self.at += 1,
@@ -138,6 +142,7 @@ impl Reader<'_> {
             self.close();
             return Ok(Value::Array(elements));
         }
+
         loop {
             self.white_space();
             elements.push(self.value()?);
@@ -163,6 +168,7 @@ impl Reader<'_> {
                 .count();
             bytes.extend_from_slice(&self.text[self.at..self.at + plain]);
             self.at += plain;
+
             match self.take()? {
                 b'"' => break,
                 b'\\' => {
@@ -233,6 +239,7 @@ impl Reader<'_> {
             b'1'..=b'9' => self.digits(),
             _ => return Err("json.syntax"),
         }
+
         let mut is_integer = true;
         if self.peek() == Some(b'.') {
             is_integer = false;
@@ -247,11 +254,13 @@ impl Reader<'_> {
             }
             self.some_digits()?;
         }
+
         let token = std::str::from_utf8(&self.text[start..self.at]).map_err(|_| "json.encoding")?;
         // MGP1-JSN-007
         if token.len() > MAX_NUMBER_TOKEN {
             return Err("json.number");
         }
+
         if is_integer && token != "-0" {
             if let Ok(integer) = token.parse::<u64>() {
                 return Ok(Value::Number(integer.into()));
@@ -260,6 +269,7 @@ impl Reader<'_> {
                 return Ok(Value::Number(integer.into()));
             }
         }
+
         // The standard library rounds correctly. MGP1-JSN-007: infinity is no `Number`.
         let double: f64 = token.parse().map_err(|_| "json.number")?;
         Number::from_f64(double).map(Value::Number).ok_or("json.number")

@@ -25,6 +25,7 @@ mod message;
 pub mod model;
 pub mod pattern;
 mod ping_ids;
+mod probe_times;
 pub mod reasons;
 pub mod sealed;
 pub mod source_files;
@@ -89,8 +90,10 @@ impl Decoded {
 
 /// Decodes one datagram. Needs no clock, cluster, address or state.
 pub fn decode(datagram: &[u8]) -> Decoded {
-    let framed = frame::text_of(datagram);
-    framed.map_or_else(|reason| Decoded::Rejected { reason }, |(_, text)| decode_text(&text))
+    match frame::text_of(datagram) {
+        Ok((_, text)) => decode_text(&text),
+        Err(reason) => Decoded::Rejected { reason },
+    }
 }
 
 /// Works like [`decode`] and [`Extensions::of_datagram`] together, in half the time.

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
-use super::fields::{integer, is_name, optional};
+use super::fields::{MAX_CLUSTER, MAX_NODE_ID, MAX_PING_ID, integer, is_name, optional};
 use super::store::Entry;
 use super::{Decoded, canonical, utf16_order};
 
@@ -15,6 +15,10 @@ pub(super) const TYPES: [&str; 5] = ["GOSSIP", "PING", "PONG", "MEMBERSHIP", "SY
 /// Largest metadata in canonical form, in bytes (chapter 5).
 const MAX_METADATA: usize = 512;
 
+/// The most hex digits in the `prefix` of a SYNC, and the number of hex digits in a digest.
+const MAX_PREFIX: usize = 63;
+const DIGEST_LENGTH: usize = 16;
+
 type Validated<T> = Result<T, &'static str>;
 
 /// Checks a parsed text from `protocolVersion` on and says what it means.
@@ -23,23 +27,26 @@ type Validated<T> = Result<T, &'static str>;
 /// The first reason of chapter 10 that applies.
 pub(super) fn meaning(text: &Value) -> Validated<Decoded> {
     let message = text.as_object().ok_or("json.not-object")?;
+
     // MGP1-ENV-003
     if integer(message.get("protocolVersion")) != Some(1) {
         return Err("version.unsupported");
     }
+
     // MGP1-ENV-004, as far as a decoder can tell
     let cluster = match optional(message, "cluster") {
         None => "",
         Some(name) => name
             .as_str()
-            .filter(|name| name.is_empty() || is_name(name, 32))
+            .filter(|name| name.is_empty() || is_name(name, MAX_CLUSTER))
             .ok_or("cluster.mismatch")?,
     };
+
     // MGP1-ENV-005
     let text_of = |name: &str| message.get(name).and_then(Value::as_str);
     let kind = text_of("type").filter(|kind| TYPES.contains(kind));
     let kind = kind.ok_or("envelope.type")?;
-    let sender = text_of("senderId").filter(|id| is_name(id, 64));
+    let sender = text_of("senderId").filter(|id| is_name(id, MAX_NODE_ID));
     let sender = sender.ok_or("envelope.senderId")?;
     let from = text_of("address").filter(|text| address(text).is_some());
     let from = from.ok_or("envelope.address")?;
@@ -64,63 +71,74 @@ fn body(kind: &str, data: &Map<String, Value>, skipped: &mut Vec<Value>) -> Vali
     let mut meaning = Map::new();
     let mut put = |name: &str, value: Value| meaning.insert(name.to_owned(), value);
     let is_request = kind == "SYNC" && optional(data, "digests").is_some();
+    let is_response = kind == "SYNC" && !is_request;
     let has_lists = matches!(kind, "GOSSIP" | "PONG");
 
     if matches!(kind, "PING" | "PONG" | "GOSSIP") {
         match optional(data, "pingId") {
-            Some(Value::String(id)) if is_name(id, 36) => drop(put("pingId", json!(id))),
+            Some(Value::String(id)) if is_name(id, MAX_PING_ID) => drop(put("pingId", json!(id))),
             None if kind == "GOSSIP" => {}
             _ => return Err("body.pingId"),
         }
     }
     if kind == "PONG" {
-        let metadata = match optional(data, "metadata") {
-            None => json!({}),
-            Some(metadata) => metadata.clone(),
-        };
-        if !metadata.is_object() || canonical(&metadata).len() > MAX_METADATA {
-            return Err("body.metadata");
-        }
-        put("metadata", metadata);
+        put("metadata", metadata(data)?);
     }
-    let mut late = Vec::new();
+
     let empty = json!({});
     // Only in a PONG, it makes a difference whether a section is absent or empty.
     let section = |name: &str| optional(data, name).or((kind != "PONG").then_some(&empty));
+    // Heartbeats are checked before entries, but are listed after them if they are skipped.
+    let mut skipped_heartbeats = Vec::new();
     if has_lists && let Some(items) = section("heartbeats") {
         let items = items.as_object().ok_or("body.heartbeats")?;
         let check = |name: &str, value: &Value| heartbeat(name, value).map(Value::from);
-        put("heartbeats", keep(items, &mut late, check));
+        put("heartbeats", keep(items, &mut skipped_heartbeats, check));
     }
-    if (has_lists || kind == "SYNC" && !is_request)
+    if (has_lists || is_response)
         && let Some(items) = section("localData")
     {
         let items = items.as_object().ok_or("body.localData")?;
         let check = |key: &str, value: &Value| Ok(Entry::check(key, value)?.to_value());
         put("localData", keep(items, skipped, check));
     }
-    skipped.append(&mut late);
+    skipped.append(&mut skipped_heartbeats);
+
     if kind == "SYNC" {
         let prefix = data.get("prefix").and_then(Value::as_str);
-        let prefix = prefix.filter(|text| text.len() <= 63 && is_hex(text));
+        let prefix = prefix.filter(|text| text.len() <= MAX_PREFIX && is_hex(text));
         put("prefix", json!(prefix.ok_or("body.prefix")?));
-        if is_request {
-            let digests = data["digests"].as_object().filter(|digests| {
-                digests.iter().all(|(digit, digest)| {
-                    let digest = digest.as_str().unwrap_or_default();
-                    digit.len() == 1 && is_hex(digit) && digest.len() == 16 && is_hex(digest)
-                })
-            });
-            put("digests", json!(digests.ok_or("body.digests")?));
-        } else {
-            let more = match optional(data, "more") {
-                None => Some(""),
-                Some(more) => more.as_str().filter(|digits| is_hex(digits)),
-            };
-            put("more", json!(more.ok_or("body.more")?));
-        }
+    }
+    if is_request {
+        let digests = data["digests"].as_object().filter(|digests| digests.iter().all(is_digest));
+        put("digests", json!(digests.ok_or("body.digests")?));
+    }
+    if is_response {
+        let more = match optional(data, "more") {
+            None => Some(""),
+            Some(more) => more.as_str().filter(|digits| is_hex(digits)),
+        };
+        put("more", json!(more.ok_or("body.more")?));
     }
     Ok(Value::Object(meaning))
+}
+
+/// The `metadata` of a PONG, which is empty if it is absent.
+fn metadata(data: &Map<String, Value>) -> Validated<Value> {
+    let metadata = match optional(data, "metadata") {
+        None => json!({}),
+        Some(metadata) => metadata.clone(),
+    };
+    if !metadata.is_object() || canonical(&metadata).len() > MAX_METADATA {
+        return Err("body.metadata");
+    }
+    Ok(metadata)
+}
+
+/// Whether a member of `digests` maps one hex digit to a digest.
+fn is_digest((digit, digest): (&String, &Value)) -> bool {
+    let digest = digest.as_str().unwrap_or_default();
+    digit.len() == 1 && is_hex(digit) && digest.len() == DIGEST_LENGTH && is_hex(digest)
 }
 
 /// The valid items of a section; the others are listed by name, as RFC 8785 orders them.
@@ -131,6 +149,7 @@ pub(super) fn keep(
 ) -> Value {
     let mut names: Vec<&String> = items.keys().collect();
     names.sort_by(|a, b| utf16_order(a, b));
+
     let mut kept = Map::new();
     for name in names {
         match check(name, &items[name]) {
@@ -158,10 +177,10 @@ pub fn address(text: &str) -> Option<SocketAddr> {
         SocketAddr::V6(v6) => v6.ip().to_ipv4_mapped().is_none() && v6.scope_id() == 0,
     };
     let ip = address.ip();
+    let is_one_peer = address.port() > 0 && !ip.is_unspecified() && !ip.is_multicast();
     // The standard library writes IPv4 in decimal and IPv6 as RFC 5952 does.
     let is_canonical = address.to_string() == text;
-    (is_usable && is_canonical && address.port() > 0 && !ip.is_unspecified() && !ip.is_multicast())
-        .then_some(address)
+    (is_usable && is_one_peer && is_canonical).then_some(address)
 }
 
 fn is_hex(text: &str) -> bool {

@@ -4,6 +4,9 @@ use serde_json::Value;
 
 use crate::json_equal;
 
+/// The number of characters that an [`excerpt`] keeps.
+const EXCERPT_LENGTH: usize = 400;
+
 /// The first difference between a value and a pattern.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Mismatch {
@@ -67,6 +70,7 @@ pub fn conditions(pattern: &Value) -> Vec<Condition> {
     let Some(fields) = pattern.as_object().filter(is_nested) else {
         return vec![Condition { path: Vec::new(), pattern: pattern.clone() }];
     };
+
     let mut all = Vec::new();
     for (name, field) in fields {
         for mut condition in conditions(field) {
@@ -87,6 +91,7 @@ pub fn describe(pattern: &Value) -> String {
     const COMPARISONS: [(&str, &str); 4] =
         [("$gt", "more than"), ("$ge", "at least"), ("$lt", "less than"), ("$le", "at most")];
     let bound = |(name, words)| Some(format!("{words} {}", pattern.get(name)?));
+
     match pattern {
         Value::Null => "absent".to_owned(),
         Value::Array(items) => {
@@ -110,7 +115,7 @@ pub fn short(value: &Value) -> String {
 
 /// A text, or its beginning if it is long.
 pub fn excerpt(text: &str) -> String {
-    match text.char_indices().nth(400) {
+    match text.char_indices().nth(EXCERPT_LENGTH) {
         Some((cut, _)) => format!("{}…", &text[..cut]),
         None => text.to_owned(),
     }
@@ -121,6 +126,7 @@ pub fn matches(pattern: &Value, actual: Option<&Value>, path: &str) -> Result<()
     let differ = || {
         Err(Mismatch { path: path.to_owned(), expected: pattern.clone(), actual: actual.cloned() })
     };
+
     match pattern {
         Value::Null => match actual {
             None | Some(Value::Null) => Ok(()),
@@ -133,9 +139,10 @@ pub fn matches(pattern: &Value, actual: Option<&Value>, path: &str) -> Result<()
             let Some(Value::Object(held)) = actual else {
                 return differ();
             };
-            members
-                .iter()
-                .try_for_each(|(name, sub)| matches(sub, held.get(name), &format!("{path}.{name}")))
+            for (name, member) in members {
+                matches(member, held.get(name), &format!("{path}.{name}"))?;
+            }
+            Ok(())
         }
         Value::Array(items) => {
             let Some(Value::Array(held)) = actual else {
@@ -144,11 +151,10 @@ pub fn matches(pattern: &Value, actual: Option<&Value>, path: &str) -> Result<()
             if items.len() != held.len() {
                 return differ();
             }
-            items
-                .iter()
-                .zip(held)
-                .enumerate()
-                .try_for_each(|(i, (sub, item))| matches(sub, Some(item), &format!("{path}[{i}]")))
+            for (index, (item, held)) in items.iter().zip(held).enumerate() {
+                matches(item, Some(held), &format!("{path}[{index}]"))?;
+            }
+            Ok(())
         }
         scalar => match actual {
             Some(value) if json_equal(scalar, value) => Ok(()),
@@ -162,6 +168,8 @@ pub fn difference(expected: &Value, actual: &Value, path: &str) -> Option<Mismat
     if json_equal(expected, actual) {
         return None;
     }
+
+    // A pattern ignores the fields that it does not name, so match in both directions.
     let there = matches(expected, Some(actual), path).err();
     let back = || {
         matches(actual, Some(expected), path).err().map(|back| Mismatch {
@@ -170,6 +178,7 @@ pub fn difference(expected: &Value, actual: &Value, path: &str) -> Option<Mismat
             path: back.path,
         })
     };
+
     // Patterns do not distinguish null from absence.
     Some(there.or_else(back).unwrap_or_else(|| Mismatch {
         path: path.to_owned(),
@@ -188,8 +197,10 @@ fn comparison(pattern: &Value, actual: Option<&Value>) -> Option<bool> {
     if name == "$any" {
         return Some(actual.is_some());
     }
+
     // All numbers in comparisons are integers below 2^53.
-    let (held, bound) = (actual.and_then(Value::as_f64), bound.as_f64()?);
+    let held = actual.and_then(Value::as_f64);
+    let bound = bound.as_f64()?;
     let holds = |test: fn(&f64, &f64) -> bool| held.is_some_and(|value| test(&value, &bound));
     match name.as_str() {
         "$gt" => Some(holds(f64::gt)),
@@ -208,12 +219,15 @@ mod tests {
     #[test]
     fn a_pattern_checks_only_the_fields_and_comparisons_that_it_names() {
         for (pattern, actual, holds) in [
+            // Nested fields.
             (json!({"a": {"b": 1}}), json!({"a": {"b": 1.0, "c": 2}, "d": 3}), true),
             (json!({"a": {"b": 1}}), json!({"a": {"b": "1"}}), false),
             (json!({"a": {}}), json!({"a": 1}), false),
+            // Null stands for an absent field.
             (json!({"a": null}), json!({}), true),
             (json!({"a": null}), json!({"a": null}), true),
             (json!({"a": null}), json!({"a": 0}), false),
+            // Comparisons.
             (json!({"$gt": 4}), json!(5), true),
             (json!({"$gt": 5}), json!(5), false),
             (json!({"$ge": 5}), json!(5), true),
@@ -222,7 +236,8 @@ mod tests {
             (json!({"a": {"$le": 5}}), json!({}), false),
         ] {
             assert_eq!(matches(&pattern, Some(&actual), "").is_ok(), holds, "{pattern} {actual}");
-            let all_hold = conditions(&pattern).iter().all(|it| it.holds(Some(&actual)));
+            let all_hold =
+                conditions(&pattern).iter().all(|condition| condition.holds(Some(&actual)));
             assert_eq!(all_hold, holds, "the conditions of {pattern} for {actual}");
         }
     }

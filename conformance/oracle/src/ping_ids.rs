@@ -36,6 +36,7 @@ impl PingIds {
             self.short_series.remove(kind);
             return Ok(());
         }
+
         let count = self.short_series.entry(kind.to_owned()).or_default();
         *count += 1;
         if *count < SHORT_SERIES {
@@ -50,10 +51,12 @@ impl PingIds {
         if self.sample.len() == SAMPLE_SIZE {
             return Ok(());
         }
+
         self.sample.push(id.to_owned());
         if self.sample.len() < SAMPLE_SIZE {
             return Ok(());
         }
+
         let bits = varying_bits(&Vec::from_iter(self.sample.iter().map(String::as_str)));
         if bits >= MIN_VARYING_BITS {
             return Ok(());
@@ -104,6 +107,8 @@ mod tests {
     #[test]
     fn a_padded_counter_is_a_violation() {
         let mut ids = PingIds::default();
-        assert!((0..SAMPLE_SIZE).any(|it| ids.add("PING", &format!("{it:016x}")).is_err()));
+        assert!(
+            (0..SAMPLE_SIZE).any(|counter| ids.add("PING", &format!("{counter:016x}")).is_err())
+        );
     }
 }

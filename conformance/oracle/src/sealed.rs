@@ -1,6 +1,12 @@
 //! Chapter 15: key files, and datagrams that are sealed with a key.
+//!
+//! ```text
+//! 0      1        5      11     21
+//! | 0xE1 | key id | time | salt | encrypted frame | tag |
+//! ```
 
 use std::borrow::Cow;
+use std::ops::Range;
 use std::sync::LazyLock;
 
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
@@ -12,6 +18,11 @@ use crate::spec::parameters;
 const FIRST_BYTE: u8 = 0xE1;
 /// Length of everything before the frame.
 const HEADER: usize = 21;
+/// Where the header has its fields. The nonce is its last 12 bytes.
+const KEY_ID: Range<usize> = 1..5;
+const TIME: Range<usize> = 5..11;
+const SALT: Range<usize> = 11..HEADER;
+const NONCE: Range<usize> = 9..HEADER;
 /// Bytes of a sealed datagram beside its frame.
 pub const OVERHEAD: usize = 37;
 /// Most keys in a file (MGP1-SEA-012).
@@ -34,7 +45,9 @@ impl Key {
     /// H(x) of chapter 15, over the parts of x.
     fn hash(&self, parts: &[&[u8]]) -> [u8; 32] {
         let mut context = hmac::Context::with_key(&self.secret);
-        parts.iter().for_each(|part| context.update(part));
+        for part in parts {
+            context.update(part);
+        }
         context.sign().as_ref().try_into().expect("HMAC-SHA-256 has 32 bytes")
     }
 
@@ -58,6 +71,7 @@ impl Key {
         datagram.extend(self.id());
         datagram.extend(&time.to_be_bytes()[2..]);
         datagram.extend(salt);
+
         let (cipher, nonce) = self.cipher(&datagram);
         let mut text = frame.to_vec();
         cipher
@@ -74,12 +88,16 @@ impl Key {
         let mut text = text.to_vec();
         let frame = cipher.open_in_place(nonce, Aad::from(header), &mut text);
         let frame = frame.map_err(|_| "seal.tag")?.to_vec();
-        if self.salt(&header[5..11], &frame) == header[11..] { Ok(frame) } else { Err("seal.salt") }
+
+        if self.salt(&header[TIME], &frame) != header[SALT] {
+            return Err("seal.salt");
+        }
+        Ok(frame)
     }
 
     fn cipher(&self, header: &[u8]) -> (LessSafeKey, Nonce) {
         let key = UnboundKey::new(&AES_256_GCM, &self.hash(&[header])).expect("32 bytes");
-        let nonce = Nonce::try_assume_unique_for_key(&header[9..]).expect("12 bytes");
+        let nonce = Nonce::try_assume_unique_for_key(&header[NONCE]).expect("12 bytes");
         (LessSafeKey::new(key), nonce)
     }
 }
@@ -115,6 +133,7 @@ impl Keyring {
             if line.is_empty() {
                 continue;
             }
+
             // The decoder would accept `0x` before the digits.
             let digits = Some(line).filter(|line| line.len() == 64)?;
             let key = Key::new(&hex::decode(digits).ok()?.try_into().ok()?);
@@ -123,11 +142,11 @@ impl Keyring {
             }
             keys.push(key);
         }
-        (1..=MAX_KEYS).contains(&keys.len()).then(|| Self {
-            keys,
-            plain: Plain::Refuse,
-            window: parameters::default("sealWindow"),
-        })
+
+        if !(1..=MAX_KEYS).contains(&keys.len()) {
+            return None;
+        }
+        Some(Self { keys, plain: Plain::Refuse, window: parameters::default("sealWindow") })
     }
 
     /// The frame of a datagram that arrives when the receiver's wall clock shows `wall`.
@@ -141,10 +160,12 @@ impl Keyring {
             Some(_) if self.plain == Plain::Refuse => return Err("seal.missing"),
             Some(_) => return Ok(Cow::Borrowed(datagram)),
         }
+
         if datagram.len() <= OVERHEAD {
             return Err("seal.short");
         }
-        let key = self.keys.iter().find(|key| key.id() == datagram[1..5]).ok_or("seal.key")?;
+
+        let key = self.keys.iter().find(|key| key.id() == datagram[KEY_ID]).ok_or("seal.key")?;
         let frame = key.open(datagram)?;
         if time(datagram).abs_diff(wall) > self.window {
             return Err("seal.time");
@@ -160,7 +181,7 @@ pub fn is_sealed(datagram: &[u8]) -> bool {
 
 /// The time in the header of a sealed datagram, in milliseconds. 0 if it has no whole header.
 pub fn time(datagram: &[u8]) -> u64 {
-    let bytes = datagram.get(5..11).unwrap_or_default();
+    let bytes = datagram.get(TIME).unwrap_or_default();
     bytes.iter().fold(0, |time, byte| time << 8 | u64::from(*byte))
 }
 

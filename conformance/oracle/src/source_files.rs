@@ -4,7 +4,7 @@ use std::path::Path;
 
 /// Returns whether a file has this extension, and is not hidden.
 pub fn is_source(path: &Path, extension: &str) -> bool {
-    path.extension().is_some_and(|it| it == extension) && !is_hidden(path)
+    path.extension().is_some_and(|actual| actual == extension) && !is_hidden(path)
 }
 
 /// Returns whether the name of a file starts with a dot.

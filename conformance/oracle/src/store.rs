@@ -6,10 +6,12 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::canonical::{MISTAKES, RFC_8785, json_equal};
-use super::fields::{integer, is_name, optional};
+use super::fields::{MAX_NODE_ID, integer, is_name, optional};
 
 /// Largest entry in canonical form, in bytes (MGP1-STO-004).
 pub const MAX_ENTRY_SIZE: usize = 640;
+/// Longest key, in bytes (MGP1-STO-001).
+const MAX_KEY: usize = 256;
 
 /// A valid entry, without its key.
 #[derive(Debug, Clone)]
@@ -31,8 +33,10 @@ pub struct Entry {
 impl PartialEq for Entry {
     fn eq(&self, other: &Self) -> bool {
         let Self { value, timestamp, source_node, deleted, registered } = self;
-        (timestamp, source_node, deleted, registered)
-            == (&other.timestamp, &other.source_node, &other.deleted, &other.registered)
+        *timestamp == other.timestamp
+            && *source_node == other.source_node
+            && *deleted == other.deleted
+            && *registered == other.registered
             && json_equal(value, &other.value)
     }
 }
@@ -43,7 +47,7 @@ impl Entry {
     /// # Errors
     /// The reason to skip it (MGP1-STO-001 to MGP1-STO-004).
     pub fn check(key: &str, value: &Value) -> Result<Self, &'static str> {
-        if !(1..=256).contains(&key.len()) {
+        if !(1..=MAX_KEY).contains(&key.len()) {
             return Err("entry.key");
         }
         let entry = Self::read(value).ok_or("entry.shape")?;
@@ -73,7 +77,7 @@ impl Entry {
         Some(Self {
             value: members.get("value").cloned().unwrap_or(Value::Null),
             timestamp: integer(members.get("timestamp"))?,
-            source_node: is_name(source, 64).then(|| source.to_owned())?,
+            source_node: is_name(source, MAX_NODE_ID).then(|| source.to_owned())?,
             deleted: flag("deleted")?,
             registered: flag("registered")?,
         })

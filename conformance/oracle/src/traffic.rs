@@ -12,9 +12,10 @@ use serde_json::Value;
 
 use super::answers::{Answer, ReceivedProbes};
 use super::application::{Application, OwnActivity};
-use super::datagram::{Judged, Sender, check_datagram};
+use super::datagram::{Judged, Sender, beginning, check_datagram};
 use super::duplicates::Duplicates;
 use super::ping_ids::PingIds;
+use super::probe_times::{ProbeTimes, ports_of_host};
 use super::store::path;
 use super::{Decoded, Extensions, Key, decode, frame, legacy, sealed};
 use crate::model::history::History;
@@ -25,7 +26,6 @@ use crate::verdict::Violation;
 pub struct TrafficChecker {
     sender: Sender,
     seeds: BTreeSet<SocketAddr>,
-    gossip_interval: u64,
     legacy: bool,
     has_left: bool,
     /// Whether it knows every datagram since the start of the node. Otherwise it reports only what
@@ -49,8 +49,7 @@ pub struct TrafficChecker {
     through_nat: BTreeSet<(String, String)>,
     /// Its own probes, by `pingId`.
     probes: BTreeMap<String, SocketAddr>,
-    /// The times of its probes to each address, and whether they were PINGs.
-    times: BTreeMap<SocketAddr, Vec<(u64, bool)>>,
+    probe_times: ProbeTimes,
     /// Addresses that answered a probe. Only these can be members.
     answered: BTreeSet<SocketAddr>,
     /// Its `broadcastInterval`, if that is checked, and when its last broadcast began.
@@ -77,7 +76,8 @@ impl TrafficChecker {
         legacy: bool,
     ) -> Self {
         let seeds = seeds.into_iter().collect();
-        Self { sender, seeds, gossip_interval, legacy, is_complete: true, ..Self::default() }
+        let probe_times = ProbeTimes::new(gossip_interval);
+        Self { sender, seeds, probe_times, legacy, is_complete: true, ..Self::default() }
     }
 
     /// Also checks that interval between its broadcasts (MGP1-DIS-004).
@@ -151,38 +151,53 @@ impl TrafficChecker {
         {
             history.received(from, datagram, &frame, wall);
         }
+
         let frame = match &self.sender.keyring {
             Some(keyring) => keyring.open(datagram, wall),
             None => Ok(Cow::Borrowed(datagram)),
         };
         let Ok(frame) = frame else {
-            let keyring = self.sender.keyring.as_ref();
-            self.has_untimely_input |=
-                keyring.is_some_and(|it| it.open(datagram, sealed::time(datagram)).is_ok());
+            self.has_untimely_input |= frame_of(datagram, &self.sender).is_some();
             return;
         };
+
         let decoded = if self.legacy { legacy::decode(&frame) } else { decode(&frame) };
-        if let Some(message) = decoded.message() {
-            if let Some(application) = &mut self.application {
-                application.received(message);
+        match decoded {
+            Decoded::Accepted { message, .. } => {
+                self.note_contents(&message, wall);
+                self.note_nat(from, &message, &frame);
+                self.received_message(from, &message);
             }
-            if self.broadcast_interval.is_some() {
-                for entry in entries(message) {
-                    self.arrivals.entry(entry).or_insert(wall);
-                }
+            Decoded::Rejected { reason: "legacy.invalid" } => {
+                self.invalid_legacy_sources.insert(from);
             }
-            if let Some(id) = message["data"]["pingId"].as_str()
-                && message["address"] != from.to_string()
-                && Extensions::of_datagram(&frame).run.is_some()
-            {
-                let address = message["address"].as_str().unwrap_or_default().to_owned();
-                self.through_nat.extend([from.to_string(), address].map(|at| (id.to_owned(), at)));
+            Decoded::Rejected { reason: "version.unsupported" } => {
+                self.other_version_sources.insert(from);
             }
-            self.received_message(from, message);
-        } else if matches!(decoded, Decoded::Rejected { reason: "legacy.invalid" }) {
-            self.invalid_legacy_sources.insert(from);
-        } else if matches!(decoded, Decoded::Rejected { reason: "version.unsupported" }) {
-            self.other_version_sources.insert(from);
+            Decoded::Rejected { .. } => {}
+        }
+    }
+
+    /// Notes which entries a received message has, and when they first arrived.
+    fn note_contents(&mut self, message: &Value, wall: u64) {
+        if let Some(application) = &mut self.application {
+            application.received(message);
+        }
+        if self.broadcast_interval.is_some() {
+            for entry in entries(message) {
+                self.arrivals.entry(entry).or_insert(wall);
+            }
+        }
+    }
+
+    /// Notes a received message that may have come through NAT.
+    fn note_nat(&mut self, from: SocketAddr, message: &Value, frame: &[u8]) {
+        if let Some(id) = message["data"]["pingId"].as_str()
+            && message["address"] != from.to_string()
+            && Extensions::of_datagram(frame).run.is_some()
+        {
+            let address = message["address"].as_str().unwrap_or_default().to_owned();
+            self.through_nat.extend([from.to_string(), address].map(|at| (id.to_owned(), at)));
         }
     }
 
@@ -194,14 +209,19 @@ impl TrafficChecker {
             None
         } else if message["cluster"] != *self.sender.cluster {
             Some("MGP1-ENV-004")
+        } else if self.sender.address.as_deref() == message["address"].as_str() {
+            Some("MGP1-ENV-006")
         } else {
-            (self.sender.address.as_deref() == message["address"].as_str())
-                .then_some("MGP1-ENV-006")
+            None
         };
+
         if let Some(requirement) = rejected_by {
-            self.rejected.extend(ping_id.map(|id| ((from, id.to_owned()), requirement)));
+            if let Some(id) = ping_id {
+                self.rejected.insert((from, id.to_owned()), requirement);
+            }
             return;
         }
+
         match (message["type"].as_str(), ping_id) {
             // The `pingId` proves the address, whatever the source is (MGP1-NET-002).
             (Some("PONG"), Some(id)) => {
@@ -239,29 +259,17 @@ impl TrafficChecker {
         if let Some(judged) = self.legacy_answer(to, datagram)? {
             return Ok(judged);
         }
-        if self.legacy && legacy::is_version_0(&sealed::readable(datagram)) {
-            let (rule, expected) = match self.invalid_legacy_sources.contains(&to) {
-                true => ("MGP1-LEG-002", "no answer to an invalid version 0 message"),
-                false => ("MGP1-LEG-006", "no version 0 message except one PONG for each PING"),
-            };
-            return Err(Violation::proven(rule, expected, super::datagram::beginning(datagram)));
-        }
-        if self.other_version_sources.contains(&to) && legacy::is_version_0(datagram) {
-            let expected =
-                "no answer to version 0, because the node is not configured to accept it";
-            return Err(Violation::proven(
-                "MGP1-ENV-003",
-                expected,
-                super::datagram::beginning(datagram),
-            ));
-        }
+        self.check_version(to, datagram)?;
+
         let judged = check_datagram(datagram, &self.sender, wall)
             .inspect_err(|_| self.note_faulty_probe(to, datagram))?;
+
         if let Some(duplicates) = &mut self.duplicates
             && duplicates.is_copy_of_probe(to, &judged.message)
         {
             return Ok(judged);
         }
+
         let identity = self.follow_identity(&judged.message);
         if let Err(mut violation) = self.check_conversation(to, &judged, at) {
             // A running node can have had inputs that the suite does not know: copies from the
@@ -275,6 +283,24 @@ impl TrafficChecker {
         Ok(judged)
     }
 
+    /// Checks that a datagram that answers no PING of version 0 is not in that version.
+    fn check_version(&self, to: SocketAddr, datagram: &[u8]) -> Result<(), Violation> {
+        if self.legacy && legacy::is_version_0(&sealed::readable(datagram)) {
+            let (rule, expected) = if self.invalid_legacy_sources.contains(&to) {
+                ("MGP1-LEG-002", "no answer to an invalid version 0 message")
+            } else {
+                ("MGP1-LEG-006", "no version 0 message except one PONG for each PING")
+            };
+            return Err(Violation::proven(rule, expected, beginning(datagram)));
+        }
+        if self.other_version_sources.contains(&to) && legacy::is_version_0(datagram) {
+            let expected =
+                "no answer to version 0, because the node is not configured to accept it";
+            return Err(Violation::proven("MGP1-ENV-003", expected, beginning(datagram)));
+        }
+        Ok(())
+    }
+
     /// Follows the node's `updated` and metadata.
     fn follow_identity(&mut self, message: &Value) -> Result<(), Violation> {
         if let Some(application) = &mut self.application {
@@ -284,6 +310,7 @@ impl TrafficChecker {
         if self.sender.updated.is_none() {
             self.sender.updated = message["updated"].as_u64();
         }
+
         // Within the millisecond of `updated`, the metadata can change again without a new value.
         let is_settled = message["timestamp"] != message["updated"];
         if !self.is_complete && is_settled && message["type"] == "PONG" {
@@ -303,8 +330,8 @@ impl TrafficChecker {
         wall: u64,
     ) -> Result<(), Violation> {
         let Some(history) = &mut self.history else { return Ok(()) };
-        frame_of(datagram, &self.sender)
-            .map_or(Ok(()), |frame| history.sent(to, datagram, &frame, wall))
+        let Some(frame) = frame_of(datagram, &self.sender) else { return Ok(()) };
+        history.sent(to, datagram, &frame, wall)
     }
 
     /// Checks a valid message against what the node has received and sent before.
@@ -314,34 +341,11 @@ impl TrafficChecker {
         judged: &Judged,
         at: u64,
     ) -> Result<(), Violation> {
-        let (kind, data) =
-            (judged.message["type"].as_str().unwrap_or_default(), &judged.message["data"]);
-        if self.has_left && kind != "MEMBERSHIP" {
-            return Err(Violation::proven(
-                "MGP1-LIV-019",
-                "nothing after the leave messages",
-                format!("a {kind} to {to}"),
-            ));
-        }
-        if !matches!(kind, "PING" | "PONG") && self.is_complete && !self.answered.contains(&to) {
-            let expected = format!("only PING and PONG to {to}, which never answered a probe");
-            return Err(Violation::proven("MGP1-DIS-007", expected, format!("a {kind}")));
-        }
-        let prefix = data["prefix"].as_str().unwrap_or_default();
-        let mut keys = data["localData"].as_object().into_iter().flat_map(|entries| entries.keys());
-        if let Some(key) = keys.find(|key| !prefix.is_empty() && !path(key).starts_with(prefix)) {
-            let expected = format!("entries below {prefix:?}");
-            return Err(Violation::proven("MGP1-SYN-003", expected, format!("the key {key:?}")));
-        }
-        let is_request = kind == "SYNC" && !data["digests"].is_null();
-        if is_request
-            && self.is_complete
-            && !prefix.is_empty()
-            && !self.named.contains(&(to, prefix.to_owned()))
-        {
-            let expected = "requests for the empty prefix, and for those that `more` named";
-            return Err(Violation::proven("MGP1-SYN-001", expected, format!("one for {prefix:?}")));
-        }
+        let kind = judged.message["type"].as_str().unwrap_or_default();
+        let data = &judged.message["data"];
+        self.check_destination(to, kind)?;
+        self.check_prefix(to, kind, data)?;
+
         if kind == "GOSSIP" && data["pingId"].is_null() && self.sender.keyring.is_none() {
             self.check_broadcast(at, &judged.message)?;
         }
@@ -353,22 +357,54 @@ impl TrafficChecker {
         Ok(())
     }
 
+    /// MGP1-LIV-019 and MGP1-DIS-007.
+    fn check_destination(&self, to: SocketAddr, kind: &str) -> Result<(), Violation> {
+        if self.has_left && kind != "MEMBERSHIP" {
+            let expected = "nothing after the leave messages";
+            return Err(Violation::proven("MGP1-LIV-019", expected, format!("a {kind} to {to}")));
+        }
+
+        if !matches!(kind, "PING" | "PONG") && self.is_complete && !self.answered.contains(&to) {
+            let expected = format!("only PING and PONG to {to}, which never answered a probe");
+            return Err(Violation::proven("MGP1-DIS-007", expected, format!("a {kind}")));
+        }
+        Ok(())
+    }
+
+    /// MGP1-SYN-003 and MGP1-SYN-001, which restrict messages with a prefix that is not empty.
+    fn check_prefix(&self, to: SocketAddr, kind: &str, data: &Value) -> Result<(), Violation> {
+        let prefix = data["prefix"].as_str().unwrap_or_default();
+        if prefix.is_empty() {
+            return Ok(());
+        }
+
+        let mut keys = data["localData"].as_object().into_iter().flat_map(|entries| entries.keys());
+        if let Some(key) = keys.find(|key| !path(key).starts_with(prefix)) {
+            let expected = format!("entries below {prefix:?}");
+            return Err(Violation::proven("MGP1-SYN-003", expected, format!("the key {key:?}")));
+        }
+
+        let is_request = kind == "SYNC" && !data["digests"].is_null();
+        if is_request && self.is_complete && !self.named.contains(&(to, prefix.to_owned())) {
+            let expected = "requests for the empty prefix, and for those that `more` named";
+            return Err(Violation::proven("MGP1-SYN-001", expected, format!("one for {prefix:?}")));
+        }
+        Ok(())
+    }
+
     /// Checks that all probes are answered. Call it after the node has handled a datagram.
     ///
     /// # Errors
     /// The first probe without an answer.
     pub fn settled(&mut self) -> Result<(), Violation> {
         let legacy_ping = self.legacy_pings.drain(..).next();
-        match self.received_probes.take_unanswered().or(legacy_ping) {
-            None => Ok(()),
-            Some((from, probe)) => {
-                let rule =
-                    if probe["protocolVersion"] == 0 { "MGP1-LEG-005" } else { "MGP1-LIV-001" };
-                let expected =
-                    format!("a PONG with the pingId {} to {from}", probe["data"]["pingId"]);
-                Err(Violation::new(rule, expected, "none"))
-            }
-        }
+        let Some((from, probe)) = self.received_probes.take_unanswered().or(legacy_ping) else {
+            return Ok(());
+        };
+
+        let rule = if probe["protocolVersion"] == 0 { "MGP1-LEG-005" } else { "MGP1-LIV-001" };
+        let expected = format!("a PONG with the pingId {} to {from}", probe["data"]["pingId"]);
+        Err(Violation::new(rule, expected, "none"))
     }
 
     /// A peer answers a probe even if it has read the probe too late for its `timestamp`. That peer
@@ -376,8 +412,9 @@ impl TrafficChecker {
     fn note_faulty_probe(&mut self, to: SocketAddr, datagram: &[u8]) {
         let decoded = decode(&sealed::readable(datagram));
         let probe = decoded.message().filter(|message| message["type"] != "PONG");
-        let id = probe.and_then(|probe| probe["data"]["pingId"].as_str());
-        self.probes.extend(id.map(|id| (id.to_owned(), to)));
+        if let Some(id) = probe.and_then(|probe| probe["data"]["pingId"].as_str()) {
+            self.probes.insert(id.to_owned(), to);
+        }
     }
 
     /// MGP1-LIV-001 and MGP1-LIV-002.
@@ -393,23 +430,28 @@ impl TrafficChecker {
             }
             return result;
         }
-        let (requirement, expected) = match self.rejected.get(&(to, id.to_owned())) {
-            Some(requirement) => (*requirement, "no answer to a message that must be rejected"),
-            // A capture can lack the probe, or the second copy of a duplicated probe.
-            None if !self.is_complete => return Ok(()),
-            None if self.duplicates.as_mut().is_some_and(|it| it.explains_answer(to, id)) => {
-                return Ok(());
-            }
+
+        let rejected_by = self.rejected.get(&(to, id.to_owned())).copied();
+        // A capture can lack the probe, or the second copy of a duplicated probe.
+        if rejected_by.is_none() && !self.is_complete {
+            return Ok(());
+        }
+        if rejected_by.is_none()
+            && let Some(duplicates) = &mut self.duplicates
+            && duplicates.explains_answer(to, id)
+        {
+            return Ok(());
+        }
+
+        let (requirement, expected) = match rejected_by {
+            Some(requirement) => (requirement, "no answer to a message that must be rejected"),
             None if is_through_nat => {
                 ("MGP1-NET-003", "one PONG without heartbeats, to the source of the probe")
             }
             None => ("MGP1-LIV-001", "one PONG for each probe, to its source"),
         };
-        Err(Violation::proven(
-            requirement,
-            expected,
-            format!("a PONG with the pingId {id:?} to {to}"),
-        ))
+        let actual = format!("a PONG with the pingId {id:?} to {to}");
+        Err(Violation::proven(requirement, expected, actual))
     }
 
     /// MGP1-DIS-004. One broadcast can take several datagrams and some time. Only an entry that
@@ -422,7 +464,9 @@ impl TrafficChecker {
             self.last_broadcast = self.last_broadcast.min(at);
             return Ok(());
         }
-        let pause = at.saturating_sub(std::mem::replace(&mut self.last_broadcast, at));
+
+        let pause = at.saturating_sub(self.last_broadcast);
+        self.last_broadcast = at;
         // The clocks of a node can differ by a millisecond.
         if pause + 1 >= interval {
             return Ok(());
@@ -444,44 +488,12 @@ impl TrafficChecker {
             return Err(Violation::proven("MGP1-ENV-007", expected, format!("{id:?}")));
         }
         self.ping_ids.add(kind, id)?;
-        let is_ping = kind == "PING";
-        let interval = self.gossip_interval;
-        let times = self.times.entry(to).or_default();
-        times.retain(|(then, _)| at.abs_diff(*then) < 4 * interval);
-        times.push((at, is_ping));
-        let counted = |to: &SocketAddr, window: u64, pings_only: bool| {
-            let times = self.times.get(to).into_iter().flatten();
-            times
-                .filter(|(then, ping)| at.abs_diff(*then) < window && (*ping || !pings_only))
-                .count()
-        };
-        // MGP1-DIS-001 allows one GOSSIP per interval, so at most five in four intervals.
-        let is_flood = counted(&to, interval / 2, true) > 1
-            || counted(&to, interval / 2, false) > 2
-            || counted(&to, 4 * interval, false) > 8 + 5;
-        if is_flood {
-            let expected = format!("one probe to {to} per {} ms", interval / 2);
-            return Err(Violation::of_rate("MGP1-DIS-005", expected, "more probes"));
-        }
-        let host = SocketAddr::new(to.ip(), 0)..=SocketAddr::new(to.ip(), u16::MAX);
-        let has_no_member = || self.answered.range(host.clone()).next().is_none();
-        if self.is_complete && is_ping && !self.seeds.contains(&to) && has_no_member() {
-            let others = self.times.range(host.clone()).map(|(other, _)| other);
-            let others = others.filter(|other| **other != to && !self.seeds.contains(other));
-            if let Some(other) =
-                others.into_iter().find(|other| counted(other, interval / 2, false) > 0)
-            {
-                let expected = format!(
-                    "one probe per {} ms to host {}, which has no member",
-                    interval / 2,
-                    to.ip()
-                );
-                return Err(Violation::of_rate(
-                    "MGP1-DIS-006",
-                    expected,
-                    format!("probes to {other} and {to}"),
-                ));
-            }
+
+        self.probe_times.add(to, kind, at)?;
+
+        let has_no_member = || self.answered.range(ports_of_host(to)).next().is_none();
+        if self.is_complete && kind == "PING" && !self.seeds.contains(&to) && has_no_member() {
+            self.probe_times.check_host(to, at, &self.seeds)?;
         }
         Ok(())
     }
@@ -500,17 +512,18 @@ impl TrafficChecker {
         let Some((place, result)) = results.min_by_key(|(_, result)| result.is_err()) else {
             return Ok(None);
         };
+
         // A message for a version 1 node at the same address can come before the answer.
         let id = &self.legacy_pings[place].1["data"]["pingId"];
         let decoded = decode(&sealed::readable(datagram));
         if decoded.message().is_some_and(|message| message["data"]["pingId"] != *id) {
             return Ok(None);
         }
+
         self.legacy_pings.remove(place);
-        let message = result.map_err(|expected| {
-            Violation::proven("MGP1-LEG-005", expected, super::datagram::beginning(datagram))
-        })?;
-        let frame = frame::text_of(datagram).expect("it was decoded").0;
+        let message = result
+            .map_err(|expected| Violation::proven("MGP1-LEG-005", expected, beginning(datagram)))?;
+        let (frame, _) = frame::text_of(datagram).expect("it was decoded");
         Ok(Some(Judged { frame, message, extensions: Extensions::default(), advice: None }))
     }
 }
@@ -585,6 +598,7 @@ mod tests {
             for (to, answer) in [&answers[first_answer], &answers[1 - first_answer]] {
                 assert_eq!(send(&mut checker, *to, answer), None, "{first_probe} {first_answer}");
             }
+
             assert_eq!(checker.clone().settled(), Ok(()));
             assert!(send(&mut checker, answers[0].0, &answers[0].1).is_some());
         }
@@ -620,8 +634,9 @@ mod tests {
         let mut checker = node_with_a_member();
         receive(&mut checker, MEMBER, &gossip(Value::Null));
         receive(&mut checker, MEMBER, &message("PING", MEMBER, json!({"pingId": "q"})));
-        let results = [(); 2].map(|()| send(&mut checker, MEMBER, &pong(json!({}))));
-        assert_eq!(results, [None, Some("MGP1-LIV-002")]);
+
+        assert_eq!(send(&mut checker, MEMBER, &pong(json!({}))), None);
+        assert_eq!(send(&mut checker, MEMBER, &pong(json!({}))), Some("MGP1-LIV-002"));
     }
 
     #[test]
@@ -634,6 +649,7 @@ mod tests {
         ] {
             let mut checker = node_with_a_member();
             receive(&mut checker, MEMBER, &message("PING", MEMBER, json!({"pingId": "q"})));
+
             let answer = message("PONG", NODE, json!({"pingId": "q", name: value}));
             assert_eq!(send(&mut checker, MEMBER, &answer), violated, "{answer}");
         }
@@ -652,6 +668,7 @@ mod tests {
                     .find_map(|_| checker.sent(address(MEMBER), answer.as_bytes(), 1, None).err())
             })
         };
+
         assert_eq!(first_violation(4), None);
         assert!(!first_violation(1).unwrap().is_certain());
     }
@@ -661,8 +678,10 @@ mod tests {
         let mut checker = node_with_a_member().for_running_node();
         let probe = message("GOSSIP", NODE, json!({"pingId": "second-question"}));
         let later = with(probe.clone(), "timestamp", json!(2));
-        let results = [&probe, &probe, &later].map(|it| send(&mut checker, MEMBER, it));
-        assert_eq!(results, [None, None, Some("MGP1-ENV-007")]);
+
+        assert_eq!(send(&mut checker, MEMBER, &probe), None, "the probe");
+        assert_eq!(send(&mut checker, MEMBER, &probe), None, "its copy");
+        assert_eq!(send(&mut checker, MEMBER, &later), Some("MGP1-ENV-007"));
     }
 
     fn legacy(kind: &str, id: &str) -> Value {
@@ -712,6 +731,7 @@ mod tests {
         let ping = message("PING", NODE, data.clone()).to_string();
         let late = checker.sent(address(MEMBER), ping.as_bytes(), 1, Some(20_000..=30_000));
         assert!(!late.unwrap_err().is_certain());
+
         receive(&mut checker, MEMBER, &message("PONG", MEMBER, data));
         assert_eq!(send(&mut checker, MEMBER, &message("GOSSIP", NODE, json!({}))), None);
     }
@@ -721,8 +741,10 @@ mod tests {
         let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
         let ping = message("PING", NODE, json!({"pingId": "first-question"}));
         let ping = crate::spec::message::without(ping, "senderId").to_string();
+
         let violation = checker.sent(address(MEMBER), ping.as_bytes(), 1, None).unwrap_err();
-        assert!(violation.requirement == "MGP1-ENV-001" && violation.is_certain());
+        assert_eq!(violation.requirement, "MGP1-ENV-001");
+        assert!(violation.is_certain());
     }
 
     #[test]
@@ -732,6 +754,7 @@ mod tests {
             TrafficChecker::new(Sender { keyring, ..Sender::default() }, [], 0, false);
         let seal =
             |message: Value| sealed::own_key(0).seal(message.to_string().as_bytes(), 300_100);
+
         checker.received(address(MEMBER), &seal(gossip(Value::Null)), 1);
         let answer = checker.sent(address(MEMBER), &seal(pong(Value::Null)), 200, None);
         assert!(!answer.unwrap_err().is_certain());
@@ -744,6 +767,7 @@ mod tests {
             TrafficChecker::new(Sender { keyring, ..Sender::default() }, [], 0, false);
         let ping = message("PING", NODE, json!({"pingId": "first-question"})).to_string();
         let ping = sealed::own_key(0).seal(ping.as_bytes(), 1);
+
         let late = checker.sent(address(MEMBER), &ping, 1, Some(20_000..=30_000));
         assert!(!late.unwrap_err().is_certain());
     }

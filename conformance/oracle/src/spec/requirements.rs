@@ -174,6 +174,7 @@ static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| {
         Catalogue { requirements: Vec::new(), untested: Vec::new(), faults: Vec::new() };
     let mut pages: Vec<_> = PAGES.files().filter(|page| is_source(page.path(), "md")).collect();
     pages.sort_by_key(|page| page.path());
+
     for page in pages {
         let name = format!("spec/v1/{}", page.path().display());
         let Some(text) = page.contents_utf8() else {
@@ -184,6 +185,7 @@ static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| {
         catalogue.requirements.extend(requirements);
         catalogue.faults.extend(faults);
     }
+
     match read_untested(REASONS) {
         Ok(untested) => catalogue.untested = untested,
         Err(why) => catalogue.faults.push(format!("untestable.toml: {why}")),
@@ -221,6 +223,7 @@ fn reason_among(all: &[Requirement], id: &str, profiles: &[String]) -> Option<St
     if !profiles.contains(&requirement.profile) {
         return Some(format!("profile {} is not claimed", requirement.profile));
     }
+
     let mut claimed = all.iter().filter(|requirement| profiles.contains(&requirement.profile));
     let later = claimed.find(|requirement| requirement.replaces.as_deref() == Some(id))?;
     Some(format!("profile {} has {} instead", later.profile, later.id))
@@ -247,9 +250,11 @@ pub fn faults() -> &'static [String] {
 pub fn read_page(name: &str, text: &str) -> (Vec<Requirement>, Vec<String>) {
     let mut requirements = Vec::new();
     let mut faults = Vec::new();
+
     let heading = text.lines().find_map(|line| line.strip_prefix("# "));
     let (number, title) = heading.and_then(|line| line.split_once(' ')).unwrap_or_default();
     let chapter = number.parse().unwrap_or(0);
+
     for (index, line) in text.lines().enumerate() {
         let Some(line) = line.strip_prefix("- **MGP1-") else {
             continue;
@@ -261,6 +266,7 @@ pub fn read_page(name: &str, text: &str) -> (Vec<Requirement>, Vec<String>) {
             Err(why) => faults.push(format!("{name}:{}: {why}", index + 1)),
         }
     }
+
     if !requirements.is_empty() && chapter == 0 {
         faults.push(format!("{name}: the first heading has no chapter number"));
     }
@@ -274,6 +280,7 @@ fn read_line(line: &str) -> Result<Requirement, String> {
         .ok_or("a requirement has the form `- **id** (profile) sentence`")?;
     let id = format!("MGP1-{tail}");
     let group = group_of(&id).ok_or(format!("{id} is not a valid requirement id"))?;
+
     let (profile, sentence) = rest.split_once(") ").ok_or(format!("{id} names no profile"))?;
     let (profile, replaces) = match profile.split_once(", instead of ") {
         Some((profile, replaced)) => (profile, Some(replaced.to_owned())),
@@ -282,10 +289,12 @@ fn read_line(line: &str) -> Result<Requirement, String> {
     if let Some(wrong) = replaces.as_deref().filter(|replaced| group_of(replaced).is_none()) {
         return Err(format!("{id} replaces {wrong}, which is not a valid requirement id"));
     }
+
     let keywords = keywords_in(sentence);
     let [keyword] = keywords[..] else {
         return Err(format!("{id} has {} keywords, not one", keywords.len()));
     };
+
     Ok(Requirement {
         group: group.to_owned(),
         profile: profile.to_owned(),
@@ -314,11 +323,12 @@ fn keywords_in(sentence: &str) -> Vec<Keyword> {
         .split(|character: char| !character.is_ascii_alphanumeric())
         .filter(|word| !word.is_empty())
         .collect();
-    let follows = |index: usize| words.get(index + 1) == Some(&"NOT");
+    let is_negated = |index: usize| words.get(index + 1) == Some(&"NOT");
+
     words
         .iter()
         .enumerate()
-        .filter_map(|(index, word)| match (*word, follows(index)) {
+        .filter_map(|(index, word)| match (*word, is_negated(index)) {
             ("MUST" | "SHALL" | "REQUIRED", false) => Some(Keyword::Must),
             ("MUST" | "SHALL", true) => Some(Keyword::MustNot),
             ("SHOULD" | "RECOMMENDED", false) => Some(Keyword::Should),
