@@ -43,6 +43,7 @@ const ADAPTERS_PER_NODE: usize = 2;
 const PROPERTIES_ADVICE: &str = "Cargo skips the property tests after a failure. They often show a \
                                  bug in fewer lines: cargo test -p conformance --test properties";
 
+/// The factor by which the tests over UDP stretch their timers on a busy machine.
 static SLOWDOWN: LazyLock<u64> = LazyLock::new(slowdown);
 /// The outcomes that the end of the output sums up: the problems, and the passes after a retry.
 static NOTABLE: Mutex<Vec<Outcome>> = Mutex::new(Vec::new());
@@ -271,6 +272,7 @@ impl Subject {
         reached.as_ref().copied()
     }
 
+    /// Checks that the node starts as a process, and stops it again.
     fn start(&self) -> Result<(), String> {
         if self.implementation.reference == Some(Reference::Rust) {
             test_paths::find_suite_binary()?;
@@ -287,8 +289,8 @@ impl Subject {
     }
 
     fn run_through_adapter(&self, case: &Case) -> Result<Outcome, String> {
-        let turn = self.next_adapter.fetch_add(1, Ordering::Relaxed) % ADAPTERS_PER_NODE;
-        let mut slot = self.adapters[turn].lock().map_err(|error| error.to_string())?;
+        let index = self.next_adapter.fetch_add(1, Ordering::Relaxed) % ADAPTERS_PER_NODE;
+        let mut slot = self.adapters[index].lock().map_err(|error| error.to_string())?;
         let mut adapter = match slot.take() {
             Some(adapter) => adapter,
             None => self.implementation.adapter()?,
@@ -306,6 +308,7 @@ impl Subject {
     }
 }
 
+/// Returns the test that an adapter passes the preflight check, and claims its node's profiles.
 fn preflight_trial(subject: &Arc<Subject>) -> Trial {
     let subject = Arc::clone(subject);
     Trial::test(format!("{}::adapter-is-sane", subject.implementation.name), move || {
@@ -319,6 +322,7 @@ fn preflight_trial(subject: &Arc<Subject>) -> Trial {
     })
 }
 
+/// Returns the test `IMPLEMENTATION::GROUP::CASE`.
 fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, seed: u64) -> Trial {
     let name = format!("{}::{}::{}", subject.implementation.name, groups::of(&case.id), case.id);
     let tags = tags(&subject.implementation, case);
@@ -355,7 +359,7 @@ fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, see
     trial.with_kind(tags.join("] ["))
 }
 
-/// Returns the README's words for a test, followed by the kind of its case.
+/// Returns a test's tags: its transport, whether it is a golden vector, and what its case needs.
 fn tags(implementation: &Implementation, case: &Case) -> Vec<&'static str> {
     let mut tags = Vec::new();
     let uses_java = matches!(implementation.transport, Transport::Jni | Transport::Mixed);

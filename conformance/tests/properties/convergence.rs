@@ -28,6 +28,12 @@ use serde_json::Value;
 use crate::adapters;
 use crate::runner::{self, Input, SHRINK_TIME};
 
+/// The numbers of keys and values that are drawn for each schedule.
+const KEYS: usize = 12;
+const VALUES: usize = 16;
+/// A value of this many bytes fits into an entry beside any of the keys.
+const MAX_VALUE_SIZE: usize = 400;
+
 /// Plays one schedule for each focus of the search, on nodes of these languages.
 pub fn of(languages: &[Reference]) {
     let mut nodes = start(languages);
@@ -70,15 +76,15 @@ fn draw(input: Input, languages: &[Reference], features: Features) -> Scenario {
 
 fn awkward_keys() -> impl Strategy<Value = Vec<String>> {
     let keys = names().prop_filter("an empty key", |key| !key.is_empty());
-    btree_set(keys, 12).prop_map(Vec::from_iter).prop_shuffle()
+    btree_set(keys, KEYS).prop_map(Vec::from_iter).prop_shuffle()
 }
 
 fn awkward_values() -> impl Strategy<Value = Vec<Value>> {
-    let fits_beside_any_key = |value: &Value| canonical(value).len() <= 400;
-    vec(values().prop_map(as_doubles).prop_filter("a long value", fits_beside_any_key), 16)
+    let is_short = |value: &Value| canonical(value).len() <= MAX_VALUE_SIZE;
+    vec(values().prop_map(as_doubles).prop_filter("a long value", is_short), VALUES)
 }
 
-/// The nodes refuse to write an integer whose digits would change, but they take its double.
+/// Converts large integers to doubles, because nodes refuse an integer whose digits would change.
 fn as_doubles(value: Value) -> Value {
     match value {
         Value::Number(number) if number.as_i64().is_some_and(is_beyond_53_bits) => {

@@ -46,6 +46,7 @@ pub struct Cluster<'a> {
     settings: BTreeMap<Language, Settings>,
     joining: Joining,
     relay: Relay,
+    /// The faults that the relay currently injects.
     faults: Faults,
     _files: (TempDir, Option<KeyFile>),
 }
@@ -57,7 +58,8 @@ impl<'a> Cluster<'a> {
         applications: &'a Applications,
         pace: Pace,
     ) -> Result<Self, Failure> {
-        let relay = Relay::start(1).unwrap();
+        let random_seed = 1;
+        let relay = Relay::start(random_seed).unwrap();
         let directory = TempDir::new().unwrap();
         let key_file = (program.is_encrypted && can_encrypt(program)).then(|| KeyFile::new(&[0]));
 
@@ -141,12 +143,14 @@ impl<'a> Cluster<'a> {
         sent.iter().filter_map(Record::message).filter(|message| message["type"] == kind).collect()
     }
 
+    /// Partitions a node from its peers until [`Self::heal`].
     pub fn isolate(&mut self, node: Language) {
         let inside = node as usize..node as usize + 1;
         let partition = Some(Partition { inside, heals_from_inside: false });
         self.set_faults(Faults { partition, ..self.faults.clone() });
     }
 
+    /// Drops, duplicates and delays datagrams until [`Self::heal`].
     pub fn disturb(&mut self) {
         let max_delay = Duration::from_millis(30);
         self.set_faults(Faults { loss: 0.3, duplication: 0.3, max_delay, ..self.faults.clone() });

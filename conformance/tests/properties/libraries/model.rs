@@ -16,6 +16,7 @@ use super::application::Language;
 use super::failure::{Failure, Rule};
 use super::reading::Entry;
 
+/// A write that a node has accepted.
 #[derive(Debug, Clone)]
 pub struct Write {
     pub writer: Language,
@@ -72,6 +73,7 @@ impl Content {
 pub struct Model {
     /// In the order in which they took effect.
     writes: Vec<Write>,
+    /// The writes to nodes that are not running.
     queued: Vec<Write>,
 }
 

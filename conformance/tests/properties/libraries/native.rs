@@ -91,6 +91,7 @@ impl Native {
         }
     }
 
+    /// Returns the field name for a map key, or `None` if this language must refuse the key.
     fn expected_as_key(&self, writer: Language) -> Option<String> {
         match self.expected(writer)? {
             Value::Null if writer != Python => None,
@@ -109,6 +110,7 @@ impl Native {
                 items.iter().all(|item| item.exists_in(language))
             }
             (Self::Map(pairs), _) => pairs.iter().all(|(key, item)| {
+                // The keys of a Rust map all have one type.
                 let has_one_type = discriminant(key) == discriminant(&pairs[0].0);
                 (has_one_type || language != Rust)
                     && key.exists_in(language)
@@ -148,6 +150,7 @@ fn significant_digits(number: &str) -> String {
     String::from_iter(mantissa.filter(char::is_ascii_digit)).trim_matches('0').to_owned()
 }
 
+/// Generates leaves, and collections of them that are nested up to two levels deep.
 pub fn natives() -> impl Strategy<Value = Native> {
     let nested = leaves().prop_recursive(2, 6, 3, |inner| {
         let mut keys = Vec::from(["7", "true", ""].map(|text| Native::Text(text.to_owned())));

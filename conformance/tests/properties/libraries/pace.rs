@@ -8,6 +8,7 @@ use super::failure::{Failure, Rule};
 
 #[derive(Debug, Clone, Copy)]
 pub struct Pace {
+    /// The factor by which all timers and deadlines are stretched.
     slowdown: u64,
     /// How long a condition may take to come true, before the slowdown.
     patience_ms: u64,
@@ -17,11 +18,15 @@ impl Pace {
     /// For a cluster that has no faults, and so never waits for its timers.
     pub const SLOWEST: Self = Self { slowdown: 8, patience_ms: 15_000 };
 
-    /// A node that gets too little CPU time for its timers falls behind, and never catches up.
+    /// Chooses a pace for the current load. A node that gets too little CPU time for its timers
+    /// falls behind, and never catches up.
     pub fn measure() -> Self {
+        /// The share of a CPU that is enough for timers without a slowdown.
         const ENOUGH: f64 = 0.25;
-        // Even a fast machine needs a margin, because the JVM is slow until it has warmed up.
-        let needed = ((ENOUGH / processor_share()).ceil() as u64).max(2);
+        /// Even a fast machine needs a margin, because the JVM is slow until it has warmed up.
+        const MIN_SLOWDOWN: u64 = 2;
+
+        let needed = ((ENOUGH / processor_share()).ceil() as u64).max(MIN_SLOWDOWN);
         Self { slowdown: needed.min(Self::SLOWEST.slowdown), ..Self::SLOWEST }
     }
 

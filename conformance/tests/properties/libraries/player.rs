@@ -58,6 +58,8 @@ fn complete_steps(program: &Program) -> Vec<Step> {
     steps
 }
 
+/// Where a node is in its life cycle. A start leads from `New` or `Ended` to `Joining`, and the
+/// next time that the cluster settles, all nodes are `Ready`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Phase {
     New,
@@ -78,6 +80,7 @@ struct Player<'a> {
     cluster: Cluster<'a>,
     phases: BTreeMap<Language, Phase>,
     model: Model,
+    /// The model's clock, which orders the writes.
     step: usize,
 }
 
@@ -169,7 +172,7 @@ impl Player<'_> {
         }
     }
 
-    /// Checks a write's outcome against the manuals.
+    /// Checks a write's outcome against the manuals, and returns whether the write took effect.
     fn is_accepted(&self, write: &Write, outcome: &Outcome) -> Result<bool, Failure> {
         let Write { writer, key, content, .. } = write;
         let is_registration = content.is_registration();
@@ -187,6 +190,7 @@ impl Player<'_> {
             format!("{writer:?} reported {outcome:?} for {}", json!(call_for(write)))
         })?;
 
+        // Deleting a key that does not exist returns false.
         Ok(matches!(outcome, Outcome::Returned(result) if *result != json!(false)))
     }
 
@@ -199,6 +203,7 @@ impl Player<'_> {
         after: &Map<String, Value>,
     ) -> Result<(), Failure> {
         let Write { writer, key, content, .. } = write;
+        // Nothing but this write can change a node that is not running.
         let is_frozen = !self.is_running(*writer);
         if *content == Content::Deletion && (!is_frozen || can_queue(write)) {
             self.check_deletion(write, is_accepted, &before)?;
@@ -232,8 +237,8 @@ impl Player<'_> {
         let history = self.model.history(key);
         let is_shown = before.contains_key(key);
 
-        // On a running node, a key can come and go between two reads, unless its history is
-        // too simple for that.
+        // On a running node, a key can come and go between two reads, unless it has never been
+        // written, or is shown and has only had ordinary values.
         let is_steady = history.iter().all(|write| matches!(write.content, Content::Value(_)));
         let is_known = !self.is_running(*writer) || history.is_empty() || (is_steady && is_shown);
         Rule::Refusals.require(!is_known || is_accepted == is_shown, || {

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::application::Language;
 use super::cluster::FAILURE_TIMEOUT_MS;
 
+/// The input of one test run: which nodes there are, and what happens to them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Program {
@@ -158,7 +159,8 @@ fn keys() -> impl Strategy<Value = Vec<String>> {
     })
 }
 
-/// Small values recur, so that a key returns to an earlier value. Long ones straddle the limit.
+/// Small values recur, so that a key returns to an earlier value. Long values are just below or
+/// just above the size limit of an entry.
 fn value() -> impl Strategy<Value = Value> {
     let long = (535..585_usize).prop_map(|length| json!("x".repeat(length)));
     let awkward = values().prop_filter("the values property covers these", is_exact);

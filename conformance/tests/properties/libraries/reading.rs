@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 use super::application::Language;
 use super::failure::{Failure, Rule};
 
+/// Everything that one node shows to its application.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Reading {
     pub entries: BTreeMap<String, Entry>,
@@ -59,6 +60,7 @@ pub struct View {
     pub lacks_before: bool,
 }
 
+/// One event of a watcher. `before` and `after` are null where there is no value.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Change {
     pub key: String,
@@ -124,6 +126,7 @@ impl View {
         Self { name: name.to_owned(), prefix: prefix.to_owned(), values, ..Self::default() }
     }
 
+    /// Checks that the view shows its part of `all` values.
     fn check(&self, all: &Map<String, Value>) -> Result<(), String> {
         let mut expected = all.clone();
         expected.retain(|key, _| key.starts_with(&self.prefix));

@@ -66,7 +66,9 @@ pub fn check(write: &NativeWrite, applications: &Applications) -> Result<(), Fai
     let writer = write.writer;
     let native = write.native.clone();
     let key = KEY.to_owned();
-    let expected = native.expected(writer).filter(|value| fits(writer, KEY, value, false));
+    let is_registration = false;
+    let expected =
+        native.expected(writer).filter(|value| fits(writer, KEY, value, is_registration));
 
     let before = agreed_entry(applications)?;
     let outcome = applications.call(writer, &Call::SetNative { key, native })?;
@@ -123,6 +125,7 @@ fn agreed_entry(applications: &Applications) -> Result<Option<Entry>, Failure> {
     })
 }
 
+/// Checks what a reader gets when it converts the written value to its own types.
 fn check_conversions(
     write: &NativeWrite,
     expected: &Value,

@@ -39,6 +39,7 @@ impl Language {
     }
 }
 
+/// What the test asks an application to do with its node.
 #[derive(Debug, Clone, Serialize)]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum Call {
@@ -102,6 +103,7 @@ pub enum Call {
     Leftovers,
 }
 
+/// The configuration of one node. All ports are on the loopback address.
 #[derive(Debug, Clone, Serialize)]
 pub struct Settings {
     pub node_id: String,
@@ -117,6 +119,7 @@ pub struct Settings {
     pub parameters: BTreeMap<&'static str, u64>,
 }
 
+/// How a [`Call`] ended.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
@@ -190,7 +193,7 @@ fn serve_in_thread(mut transport: Transport) -> Sender<Request> {
     let (requests, waiting) = mpsc::channel::<Request>();
     std::thread::spawn(move || {
         for (call, caller) in waiting {
-            // The caller has gone if it took the call for hung.
+            // Sending fails if the caller has timed out.
             let _ = caller.send(transport(&call).unwrap_or_else(Outcome::Threw));
         }
     });

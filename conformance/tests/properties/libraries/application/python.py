@@ -49,6 +49,7 @@ class Application(logging.Handler):
             self.errors.append(ascii(self.format(record)))
 
     def outcome(self, call: Json) -> object:
+        """Calls the method that `op` names, and returns the JSON of an `Outcome` in mod.rs."""
         try:
             return {"returned": getattr(self, call.pop("op"))(**call)}
         except Refused as why:
@@ -63,7 +64,7 @@ class Application(logging.Handler):
         """The suite greets every child process."""
 
     def create(self, **settings: Any) -> None:
-        # No stop ends the subscriptions of a node that was never started.
+        # Only a stop ends subscriptions, so those of a node that was never started are still open.
         while self.subscriptions:
             self.subscriptions.pop().close()
 
@@ -143,6 +144,7 @@ class Application(logging.Handler):
             self.follow_keys(prefix)
 
     def subscribe(self) -> None:
+        """Replaces all watchers with new ones, for the members and for each prefix so far."""
         self.key_watchers: list[Json] = []
         for prefix in self.prefixes:
             self.follow_keys(prefix)
@@ -217,10 +219,12 @@ def snake_case(name: str) -> str:
 
 
 def getter(name: str, prefix: str, found: Json, *, hides_null: bool = False) -> Json:
+    """Returns the result of a getter, in the form of a `View` in reading.rs."""
     return {"name": name, "prefix": prefix, "values": found, "hides_null": hides_null}
 
 
 def watcher(name: str, prefix: str, first: Json, *, has_before: bool = True) -> Json:
+    """Returns a `View` that starts with the values `first`, and to which `record` adds changes."""
     return {**getter(name, prefix, first), "changes": [], "lacks_before": not has_before}
 
 

@@ -17,21 +17,23 @@ use crate::libraries::native::AsRust;
 use crate::libraries::reading::{Change, Entry, Member, Reading, View};
 use crate::libraries::values::Conversions;
 
-type Watchers = Vec<Arc<Mutex<View>>>;
+/// A view to which a background task adds the changes of a subscription.
+type Watcher = Arc<Mutex<View>>;
 
 pub struct Application {
     runtime: Runtime,
     settings: Option<Settings>,
+    /// The prefixes to watch after each start.
     prefixes: Vec<String>,
     run: Option<Run>,
 }
 
-/// A `Node` exists only from its start on, and cannot start again.
+/// One run of the node. A `Node` cannot start again, so each start creates a new one.
 struct Run {
     node: Node,
     lease: Duration,
-    key_watchers: Watchers,
-    member_watcher: Arc<Mutex<View>>,
+    key_watchers: Vec<Watcher>,
+    member_watcher: Watcher,
 }
 
 impl Application {
@@ -136,6 +138,7 @@ async fn start_node(settings: &Settings) -> Result<Node, StartError> {
 }
 
 impl Run {
+    /// Subscribes to the members and to each prefix of a node that has just started.
     async fn follow(node: Node, lease: Duration, prefixes: &[String]) -> Result<Self, NodeError> {
         let mut key_watchers = Vec::new();
         for prefix in prefixes {
@@ -212,13 +215,13 @@ impl Run {
     }
 }
 
-async fn watch_keys(node: &Node, prefix: &str) -> Result<Arc<Mutex<View>>, NodeError> {
+async fn watch_keys(node: &Node, prefix: &str) -> Result<Watcher, NodeError> {
     let changes = node.watch_keys(prefix);
     let first = View::getter("watch_keys", prefix, node.entries(prefix).await?);
     Ok(record(first, changes, |event| change(event.key, event.before, event.after)))
 }
 
-async fn watch_members(node: &Node) -> Result<Arc<Mutex<View>>, NodeError> {
+async fn watch_members(node: &Node) -> Result<Watcher, NodeError> {
     let changes = node.watch_members();
     let members =
         node.members().await?.into_values().map(|member| (member.id, state(member.state)));
@@ -233,7 +236,7 @@ fn record<T: Send + 'static>(
     first: View,
     mut changes: Subscription<T>,
     convert: fn(T) -> Change,
-) -> Arc<Mutex<View>> {
+) -> Watcher {
     let view = Arc::new(Mutex::new(View { changes: Some(Vec::new()), ..first }));
 
     let recorded = Arc::clone(&view);
