@@ -42,14 +42,14 @@ pub fn blame_acceptance(violation: Violation, received: &[LoggedDatagram]) -> Vi
     sent.and_then(|sent| acceptance(sent, received)).unwrap_or(violation)
 }
 
+/// Returns the violation of accepting the first invalid part of `sent`, if the node received it.
 fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Violation> {
     let repeated = invalid_parts(&sent.bytes).into_iter().next()?;
+    let same_part_in = |source: &LoggedDatagram| {
+        invalid_parts(&source.bytes).into_iter().find(|part| part.is_same(&repeated))
+    };
     let (source, InvalidPart { reason, key, value }) =
-        received.iter().rev().find_map(|source| {
-            let part =
-                invalid_parts(&source.bytes).into_iter().find(|part| part.is_same(&repeated))?;
-            Some((source, part))
-        })?;
+        received.iter().rev().find_map(|source| Some((source, same_part_in(source)?)))?;
 
     // A report shows only the beginning of a datagram, which need not have the invalid part.
     // That part comes last here, because a report also cuts long lines.

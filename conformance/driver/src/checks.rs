@@ -262,6 +262,7 @@ pub fn of_traffic(
     let data = &judged.message["data"];
     let is_probe = kind != "PONG" && !data["pingId"].is_null();
     let is_sealed = checker.key().is_some();
+    // Each row has a condition, and the requirements that the checker applies under it.
     let applied: [(bool, &[&str]); 6] = [
         (true, &["MGP1-FRM-001", "MGP1-FRM-002", "MGP1-JSN-009"]),
         (true, &["MGP1-ENV-001", "MGP1-ENV-002", "MGP1-DIS-007"]),

@@ -86,6 +86,7 @@ fn without_half_pairs(text: &str) -> String {
     let mut at = 0;
     while let Some(found) = text[at..].find('\\') {
         let start = at + found;
+        // A whole pair, half of a pair, or the first two characters of any other escape.
         let (length, is_half) = match (unit_at(start), unit_at(start + UNIT)) {
             (Some(0xD800..=0xDBFF), Some(0xDC00..=0xDFFF)) => (2 * UNIT, false),
             (Some(0xD800..=0xDFFF), _) => (UNIT, true),

@@ -75,6 +75,7 @@ impl Adapter for FieldWatcher<'_> {
 /// The error names a missing field.
 type Presence = Result<(), String>;
 
+/// Checks that an object has these fields. `path` is the object's place in the response.
 fn require(object: &Value, path: &str, names: &[&str]) -> Presence {
     match names.iter().find(|name| object[**name].is_null()) {
         Some(name) => Err(format!("`{path}{name}`")),

@@ -78,9 +78,10 @@ mod tests {
         let mut adapter = FixedAnswer;
         let mut recording = RecordingAdapter::new(&mut adapter);
 
-        recording
-            .request(json!({"op": "datagram", "now": {"wall": 9, "mono": 7}, "from": "127.0.0.1:9002", "datagram": "ff"}))
-            .unwrap();
+        let now = json!({"wall": 9, "mono": 7});
+        let request =
+            json!({"op": "datagram", "now": now, "from": "127.0.0.1:9002", "datagram": "ff"});
+        recording.request(request).unwrap();
 
         let datagrams = recording.into_datagrams();
         let seen: Vec<_> = datagrams

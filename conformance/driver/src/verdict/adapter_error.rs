@@ -26,7 +26,7 @@ pub enum AdapterError {
         /// What the protocol demands.
         expected: String,
     },
-    /// Standard output had something else than an answer.
+    /// Standard output had something other than a response.
     #[error(
         "the adapter wrote {got} to standard output after the request `{op}`; expected {expected}; see `mumbai-conformance spec adapter`, section stdio"
     )]
@@ -38,7 +38,8 @@ pub enum AdapterError {
         /// What the protocol demands.
         expected: String,
     },
-    /// Its process did not start, or did not answer `hello`: what ran, and what to try.
+    /// The adapter's process did not start, or did not respond to `hello`. The text says what ran,
+    /// and what to try.
     #[error("the adapter did not start: {0}")]
     NotStarted(String),
     /// The adapter has never answered, so its response may still be in a buffer.
@@ -80,7 +81,7 @@ pub enum AdapterError {
         /// The time limit.
         limit: std::time::Duration,
     },
-    /// The adapter ended.
+    /// The adapter exited or threw an exception.
     #[error("the adapter failed during `{op}`: {why}")]
     Died {
         /// The operation.

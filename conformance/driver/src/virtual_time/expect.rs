@@ -36,8 +36,9 @@ impl TimelineRunner<'_> {
 
     /// Checks how the node took the datagram or the write of this step.
     fn check_outcome(&self, expect: &Expect) -> Result<(), CaseError> {
-        if let Some(wanted) = in_order(&expect.outcome) {
-            self.holds(&wanted, in_order(&self.outcome).as_ref(), "the outcome of the datagram")?;
+        if let Some(wanted) = with_sorted_items(&expect.outcome) {
+            let actual = with_sorted_items(&self.outcome);
+            self.holds(&wanted, actual.as_ref(), "the outcome of the datagram")?;
         }
         if let Some(wanted) = &expect.refused {
             self.holds(wanted, self.refused.as_ref(), "the reason for refusing the write")?;
@@ -81,7 +82,7 @@ impl TimelineRunner<'_> {
     fn check_counters(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
         for (reason, wanted) in &expect.counters {
             let count = state["counters"].get(reason).cloned().unwrap_or(json!(0));
-            let given = self.reasons.get(reason).copied().unwrap_or_default();
+            let given = self.reason_counts.get(reason).copied().unwrap_or_default();
             let expected =
                 format!("the counter {reason} to be {given}, as often as it gave this reason");
             checks::expect("MGP1-ERR-003", expected)
@@ -101,14 +102,15 @@ impl TimelineRunner<'_> {
     ) -> Result<(), CaseError> {
         let conditions = pattern::conditions(wanted);
         let unmet = conditions.iter().find(|condition| !condition.holds(actual));
-        let mismatch = unmet.map(|unmet| match actual.filter(|actual| !actual.is_null()) {
-            Some(_) if !unmet.path.is_empty() => {
+        let present = actual.filter(|actual| !actual.is_null());
+        let mismatch = unmet.map(|unmet| {
+            if present.is_some() && !unmet.path.is_empty() {
+                // Name only the field that differs.
                 (format!("{subject}: {unmet}"), unmet.found(actual))
+            } else {
+                let expected = format!("{subject} to be {}", pattern::describe(wanted));
+                (expected, present.map_or("there is none".to_owned(), short))
             }
-            actual => (
-                format!("{subject} to be {}", pattern::describe(wanted)),
-                actual.map_or("there is none".to_owned(), short),
-            ),
         });
 
         let result = expect_no_mismatch(&self.requirement, mismatch);
@@ -181,7 +183,7 @@ fn sole_difference(wanted: &Value, event: &Value) -> Option<String> {
 }
 
 /// Sorts the skipped items of an outcome, which an adapter may list in any order.
-fn in_order(outcome: &Option<Value>) -> Option<Value> {
+fn with_sorted_items(outcome: &Option<Value>) -> Option<Value> {
     let mut outcome = outcome.clone()?;
     if let Some(Value::Array(items)) = outcome.get_mut("skipped") {
         items.sort_by_key(|item| (item["name"].to_string(), item["reason"].to_string()));

@@ -119,19 +119,18 @@ impl AdapterNode {
         let seeds = config["seeds"].as_array().into_iter().flatten();
         let seeds = seeds.filter_map(|seed| seed.as_str()?.parse().ok());
         let legacy = config["legacy"] == true;
-        let has_keys = sender.keyring.is_some();
         let checker =
             TrafficChecker::new(sender, seeds, parameter(config, "gossipInterval"), legacy);
-        Self::start(adapter, config, now, Some(checker), has_keys)
+        Self::start(adapter, config, now, Some(checker))
     }
 
-    /// Creates a node that can send anything.
+    /// Creates a node whose traffic is not checked.
     pub fn create_unchecked(
         adapter: &mut dyn Adapter,
         config: &Value,
         now: Now,
     ) -> Result<(Self, Effects), CaseError> {
-        Self::start(adapter, config, now, None, false)
+        Self::start(adapter, config, now, None)
     }
 
     fn start(
@@ -139,10 +138,10 @@ impl AdapterNode {
         config: &Value,
         now: Now,
         checker: Option<TrafficChecker>,
-        has_keys: bool,
     ) -> Result<(Self, Effects), CaseError> {
         static NEXT: AtomicU64 = AtomicU64::new(0);
         let handle = format!("node-{}", NEXT.fetch_add(1, Ordering::Relaxed));
+        let has_keys = checker.as_ref().is_some_and(|checker| checker.key().is_some());
         let mut node = Self {
             handle,
             wake: None,
@@ -157,7 +156,7 @@ impl AdapterNode {
         Ok((node, effects))
     }
 
-    /// Ticks the node: it does what is due.
+    /// Lets the node run the timers that are due.
     pub fn tick(&mut self, adapter: &mut dyn Adapter, now: Now) -> Result<Effects, CaseError> {
         let effects = self.call(adapter, now, "tick", json!({}))?;
         self.last_tick = Some(now);
@@ -176,7 +175,7 @@ impl AdapterNode {
     /// Delivers a datagram.
     ///
     /// # Errors
-    /// [`CaseError`], also if the node does not answer a probe (MGP1-LIV-001).
+    /// [`CaseError`], including a violation if the node does not answer a probe (MGP1-LIV-001).
     pub fn datagram(
         &mut self,
         adapter: &mut dyn Adapter,
@@ -228,12 +227,9 @@ impl AdapterNode {
         let rejected =
             effects.outcome.as_ref().is_some_and(|outcome| outcome["verdict"] == "rejected");
         if rejected && let Some(sent) = effects.sent.iter().find(is_caused) {
+            let expected = "nothing sent because of a rejected datagram";
             let actual = format!("a {} to {}", sent.message["type"], sent.to);
-            return Err(CaseError::violated(
-                "MGP1-ERR-002",
-                "nothing sent because of a rejected datagram",
-                actual,
-            ));
+            return Err(CaseError::violated("MGP1-ERR-002", expected, actual));
         }
 
         checker.settled()?;
@@ -243,7 +239,7 @@ impl AdapterNode {
     /// Writes, deletes or leaves: `op` is `set`, `delete` or `leave`, and `body` has its fields.
     ///
     /// # Errors
-    /// [`CaseError`]. A refusal is no error; the effects have it.
+    /// [`CaseError`]. A refused write is not an error, and appears in [`Effects::refused`].
     pub fn command(
         &mut self,
         adapter: &mut dyn Adapter,
@@ -356,7 +352,7 @@ impl AdapterNode {
         Ok(effects)
     }
 
-    /// Has the oracle check and decode a datagram, unless the node can send anything.
+    /// Has the oracle check and decode a datagram, unless the node's traffic is not checked.
     fn check_sent(
         &mut self,
         now: Now,

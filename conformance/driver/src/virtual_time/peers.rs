@@ -1,4 +1,6 @@
-//! What the peers of a timeline send. They have no clock, so they also serve a node's process.
+//! The scripted peers of a timeline, and the messages that they send.
+//!
+//! The peers have no clock of their own, so they work in virtual time and with a node's process.
 
 use std::net::SocketAddr;
 
@@ -73,18 +75,7 @@ impl TimelinePeers {
         }
 
         let peer = self.get(sent.to).filter(|peer| peer.answers)?;
-        let asked = &sent.message["data"];
-        let (kind, data) = if sent.is_probe() {
-            let mut data = json!({"pingId": asked["pingId"], "metadata": peer.metadata});
-            if sent.kind() == "GOSSIP" {
-                data["heartbeats"] = json!({});
-            }
-            ("PONG", data)
-        } else {
-            let responses = peer.sync.as_ref().filter(|_| sent.is_request())?;
-            let data = responses.get(asked["prefix"].as_str()?).cloned().unwrap_or_default();
-            ("SYNC", message::with(data, "prefix", asked["prefix"].clone()))
-        };
+        let (kind, data) = reply_of(peer, sent)?;
 
         let updated = peer.updated.unwrap_or(self.created);
         let clock = wall.saturating_add_signed(peer.clock);
@@ -154,4 +145,23 @@ impl TimelinePeers {
             )),
         }
     }
+}
+
+/// Returns the type and the `data` with which a peer replies to a datagram, if it does.
+fn reply_of(peer: &PeerSpec, sent: &SentDatagram) -> Option<(&'static str, Value)> {
+    let asked = &sent.message["data"];
+    if sent.is_probe() {
+        let mut data = json!({"pingId": asked["pingId"], "metadata": peer.metadata});
+        if sent.kind() == "GOSSIP" {
+            data["heartbeats"] = json!({});
+        }
+        return Some(("PONG", data));
+    }
+    if !sent.is_request() {
+        return None;
+    }
+
+    let responses = peer.sync.as_ref()?;
+    let data = responses.get(asked["prefix"].as_str()?).cloned().unwrap_or_default();
+    Some(("SYNC", message::with(data, "prefix", asked["prefix"].clone())))
 }

@@ -23,12 +23,16 @@ const MAX_TICKS: u64 = 2_000_000;
 /// a loop.
 const MAX_REPLIES: usize = 5_000;
 
+/// The number of delivered datagrams, and of sent ones, that a violation shows by default.
+const EVIDENCE_EACH_WAY: usize = 2;
+
 /// The node `iut` on 127.0.0.1:9000, and its peers.
 pub struct TimelineRunner<'a> {
     adapter: &'a mut dyn Adapter,
     machine: AdapterNode,
-    /// The requirement that a failed expectation breaks.
+    /// The requirement that a failed expectation violates.
     pub(super) requirement: String,
+    /// The wall clock at the node's start.
     created: u64,
     now: Now,
     ticks: u64,
@@ -44,8 +48,10 @@ pub struct TimelineRunner<'a> {
     /// The datagrams that the script has delivered, without the automatic replies of the peers.
     delivered: Vec<LoggedDatagram>,
     /// How often the node gave each reason for a rejected datagram or a skipped item.
-    pub(super) reasons: BTreeMap<String, u64>,
+    pub(super) reason_counts: BTreeMap<String, u64>,
+    /// Whether the node accepted the datagram of the current step.
     pub(super) outcome: Option<Value>,
+    /// Why the node refused the write of the current step.
     pub(super) refused: Option<Value>,
 }
 
@@ -119,14 +125,16 @@ impl<'a> TimelineRunner<'a> {
         peers: &[PeerSpec],
     ) -> Result<Self, CaseError> {
         let seeds: Vec<String> = peers.iter().map(|peer| peer.address.to_string()).collect();
-        let mut all = json!({"nodeId": "iut", "host": "127.0.0.1", "port": 9000, "randomSeed": 1, "seeds": seeds});
+        let mut full_config = json!({
+            "nodeId": "iut", "host": "127.0.0.1", "port": 9000, "randomSeed": 1, "seeds": seeds,
+        });
         for (name, value) in config {
-            all[name] = value.clone();
+            full_config[name] = value.clone();
         }
-        let interval = parameter(&all, "gossipInterval");
+        let interval = parameter(&full_config, "gossipInterval");
 
         let now = Now { wall, mono: 0 };
-        let (machine, effects) = AdapterNode::create(adapter, &all, now)?;
+        let (machine, effects) = AdapterNode::create(adapter, &full_config, now)?;
         let mut runner = Self {
             adapter,
             machine,
@@ -136,23 +144,24 @@ impl<'a> TimelineRunner<'a> {
             ticks: 0,
             tolerance: interval.div_ceil(4),
             peers: TimelinePeers::new(peers, wall),
-            key: keyring(&all).map(|keyring| keyring.keys[0].clone()),
+            key: keyring(&full_config).map(|keyring| keyring.keys[0].clone()),
             sent: Vec::new(),
             events: Vec::new(),
             delivered: Vec::new(),
-            reasons: BTreeMap::new(),
+            reason_counts: BTreeMap::new(),
             outcome: None,
             refused: None,
         };
 
         runner.absorb(effects)?;
         runner.run_due_timers()?;
-        runner.wait_for_first_probes(all["seeds"].as_array().map_or(&[], Vec::as_slice))?;
+        runner.wait_for_first_probes(full_config["seeds"].as_array().map_or(&[], Vec::as_slice))?;
         Ok(runner)
     }
 
-    /// A node may leave its first probes to a timer, and its peers are members only after those.
-    /// The wall clock stands still meanwhile, so that the timestamps of a script remain true.
+    /// Ticks the node until it has probed its seeds. A node may leave its first probes to a timer,
+    /// and its peers become members only then. The wall clock stands still meanwhile, so that the
+    /// timestamps of a script remain true.
     fn wait_for_first_probes(&mut self, seeds: &[Value]) -> Result<(), CaseError> {
         loop {
             let is_probed = |seed: &Value| self.peers.probed().any(|to| *seed == to.to_string());
@@ -214,6 +223,7 @@ impl<'a> TimelineRunner<'a> {
         self.act(step)?;
 
         let Some(expect) = &step.expect else { return Ok(()) };
+        // A step can test another requirement than the rest of its script.
         let tested = step.requirement.as_ref().unwrap_or(&self.requirement).clone();
         let usual = std::mem::replace(&mut self.requirement, tested);
         let result = self.check_within(within, expect);
@@ -276,7 +286,8 @@ impl<'a> TimelineRunner<'a> {
         }
     }
 
-    /// A call other than a tick can make something due now; the next millisecond does it.
+    /// Returns the time of the next tick, which is at least one millisecond from now, even if a
+    /// call other than a tick has made a timer due.
     fn next_wake(&self) -> Option<u64> {
         if self.machine.has_left {
             // The node asks for no more ticks, but only ticks can show that its timers have stopped.
@@ -303,7 +314,9 @@ impl<'a> TimelineRunner<'a> {
 
     /// Runs one step that is given in the JSON form of a vector.
     pub fn play(&mut self, step: Value) -> Result<(), CaseError> {
-        self.step(&serde_json::from_value(step).map_err(|why| CaseError::Invalid(why.to_string()))?)
+        let step =
+            serde_json::from_value(step).map_err(|why| CaseError::Invalid(why.to_string()))?;
+        self.step(&step)
     }
 
     /// The clocks of the node.
@@ -419,8 +432,9 @@ impl<'a> TimelineRunner<'a> {
         let CaseError::Violated(violation) = error else { return error };
         let mut violation = blame_acceptance(*violation, &self.delivered);
         if violation.evidence.is_empty() {
-            let delivered = self.delivered.iter().rev().take(2).rev().cloned();
-            let sent = self.sent.iter().rev().take(2).rev().flat_map(Evidence::datagrams);
+            let delivered = self.delivered.iter().rev().take(EVIDENCE_EACH_WAY).rev().cloned();
+            let sent = self.sent.iter().rev().take(EVIDENCE_EACH_WAY).rev();
+            let sent = sent.flat_map(Evidence::datagrams);
             violation.evidence = delivered.chain(sent).collect();
         }
         violation.into()
@@ -460,7 +474,7 @@ impl<'a> TimelineRunner<'a> {
         let skipped = outcome["skipped"].as_array().into_iter().flatten();
         for item in skipped.chain([outcome]) {
             if let Some(reason) = item["reason"].as_str() {
-                *self.reasons.entry(reason.to_owned()).or_default() += 1;
+                *self.reason_counts.entry(reason.to_owned()).or_default() += 1;
             }
         }
     }
