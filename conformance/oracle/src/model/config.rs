@@ -8,8 +8,9 @@ use super::time::Time;
 use crate::canonical;
 use crate::spec::parameters;
 
-/// The default of `maxPacketSize`, and the size that a node with this default should not exceed.
+/// The default of `maxPacketSize`.
 pub(super) const DEFAULT_PACKET_SIZE: usize = 1_400;
+/// The size that a node with that default should not exceed (MGP1-NET-005).
 pub(super) const SAFE_PACKET_SIZE: usize = 1_232;
 
 /// The parameters of chapter 11 under their own names, and the other settings of a node.
@@ -115,12 +116,12 @@ impl Config {
         self.seeds.iter().filter(|seed| **seed != self.address)
     }
 
-    /// MGP1-STO-007.
+    /// Whether a `timestamp` is future-dated when the wall clock shows `wall` (MGP1-STO-007).
     pub fn is_future(&self, timestamp: Time, wall: Time) -> bool {
         timestamp > wall + self.max_future_skew
     }
 
-    /// MGP1-STO-010.
+    /// Whether a tombstone or a registration has outlived `tombstoneRetention` (MGP1-STO-010).
     pub fn is_expired(&self, entry: &Stored, wall: Time) -> bool {
         (entry.deleted || entry.registered) && wall - entry.time() > self.tombstone_retention
     }

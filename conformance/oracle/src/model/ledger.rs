@@ -20,8 +20,10 @@ pub(super) use require;
 /// The checks that applied to one node, and its warnings.
 #[derive(Clone)]
 pub(super) struct Ledger {
+    /// The profiles that the node claims.
     profiles: Rc<[String]>,
     reached: RefCell<BTreeSet<Check>>,
+    /// The first warning of each check.
     advice: RefCell<Vec<Finding>>,
     /// The number of warnings, including the repeated ones that `advice` omits.
     warnings: Cell<usize>,

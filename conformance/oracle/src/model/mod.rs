@@ -54,6 +54,8 @@ pub use self::vetted::VETTED;
 pub use self::vetted::VETTED as PROVEN;
 
 /// What the specification allows one node to do next.
+///
+/// The `clocks` of each call are the node's monotonic time and its wall clock, in milliseconds.
 #[derive(Clone)]
 pub struct Model {
     node: Node,

@@ -217,8 +217,9 @@ impl Message {
         let raw = json::parse(&text)?;
         let decoded = message::meaning(&raw);
 
-        let named = raw["cluster"].as_str().unwrap_or_default();
-        if named != cluster && decoded != Err("version.unsupported") {
+        // Only the version is checked before the cluster name.
+        let named_cluster = raw["cluster"].as_str().unwrap_or_default();
+        if named_cluster != cluster && decoded != Err("version.unsupported") {
             return Err("cluster.mismatch");
         }
         let (meaning, skipped) = match decoded? {

@@ -15,7 +15,7 @@ use super::stored::Stored;
 /// The longest text of a message (MGP1-FRM-002).
 pub(super) const MAX_TEXT: usize = 16_384;
 /// The digits of the greatest integer (MGP1-JSN-013).
-const INTEGER: usize = 16;
+const MAX_DIGITS: usize = 16;
 /// The optional fields of an entry, which the canonical form omits if they are false.
 const DEFAULTS: &str = r#", "deleted": false, "registered": false"#;
 
@@ -26,14 +26,14 @@ fn field(name: &str, value: usize) -> usize {
 
 /// The bytes that the heartbeats of these addresses add to a message.
 pub(super) fn heartbeats_size<'a>(addresses: impl IntoIterator<Item = &'a String>) -> usize {
-    let items: usize = addresses.into_iter().map(|address| field(address, INTEGER)).sum();
+    let items: usize = addresses.into_iter().map(|address| field(address, MAX_DIGITS)).sum();
     field("heartbeats", "{}".len()) + items
 }
 
 /// The bytes that the items of `leases` for these writers add to a message.
 pub(super) fn leases_size<'a>(writers: impl IntoIterator<Item = &'a String>) -> usize {
     let writers = BTreeSet::from_iter(writers);
-    let items: usize = writers.iter().map(|id| field(id, "[, ]".len() + 2 * INTEGER)).sum();
+    let items: usize = writers.iter().map(|id| field(id, "[, ]".len() + 2 * MAX_DIGITS)).sum();
     if writers.is_empty() { 0 } else { field("leases", "{}".len()) + items }
 }
 

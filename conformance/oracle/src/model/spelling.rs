@@ -4,11 +4,14 @@
 /// The length of a canonical text with a space after each separator, and with `\u` escapes for the
 /// characters outside ASCII and for those that libraries escape for HTML.
 pub(super) fn longest_spelling(canonical: &str) -> usize {
+    /// The length of `\uXXXX`.
+    const ESCAPE: usize = 6;
+
     let length = |character: char| match character {
         ',' | ':' | '/' => 2,
-        '<' | '>' | '&' => 6,
+        '<' | '>' | '&' => ESCAPE,
         _ if character.is_ascii() => 1,
-        _ => 6 * character.len_utf16(),
+        _ => ESCAPE * character.len_utf16(),
     };
     canonical.chars().map(length).sum()
 }

@@ -106,6 +106,7 @@ pub(super) fn groups<'a>(entries: &'a Entries, prefix: &str) -> BTreeMap<char, V
     groups
 }
 
+/// The digest of several entries, which is the XOR of their digests.
 pub(super) fn digest_of(group: &[&Stored]) -> u64 {
     group.iter().fold(0, |all, entry| all ^ entry.digest)
 }

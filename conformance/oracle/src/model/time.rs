@@ -6,6 +6,9 @@ pub type Time = i64;
 /// A time before all others, from which a duration can still be subtracted.
 pub(super) const NEVER: Time = Time::MIN / 4;
 
+/// The unit of the ages in heartbeats: a tenth of a second.
+pub(super) const TENTH: Time = 100;
+
 /// A number that the model cannot see, and that the specification fixes only to a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Span {

@@ -19,11 +19,12 @@ use crate::model::state::members::List;
 use crate::model::state::node::Node;
 use crate::model::state::rates::{LatestProbes, host};
 use crate::model::stored::{Stored, describe};
-use crate::model::time::{NEVER, Span, Time};
+use crate::model::time::{NEVER, Span, TENTH, Time};
 
+/// The check that a message from another source address does not make a heartbeat younger.
 const RELOCATED_AGE: Name = "NET-004/age";
-/// The ages in heartbeats count in tenths of a second.
-const TENTH: Time = 100;
+/// An entry is recent for this many `gossipInterval`s.
+const RECENT_INTERVALS: Time = 3;
 /// A broadcast goes to this many members on each side of the node in the ring.
 const NEIGHBORS_PER_SIDE: usize = 2;
 
@@ -77,6 +78,7 @@ fn heartbeat(
     probe: Option<&Received>,
 ) -> Checked {
     let name = if probe.is_some() { "LIV-002/heartbeats" } else { "DIS-002/heartbeats" };
+    // The node may have built the message from the list before or after this step's input.
     let versions = REPLY_FIRST.allows(node.members.both()).map(|list| list.get(address));
     let versions = || versions.into_iter().flatten();
     let Some(heard) = versions().map(|member| member.heard).reduce(Span::or) else {
@@ -155,7 +157,7 @@ fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -
         (format!("{key:?} as {}", describe(held)), entry.to_string())
     })?;
 
-    let limit = 3 * config.gossip_interval + config.half_interval();
+    let limit = RECENT_INTERVALS * config.gossip_interval + config.half_interval();
     let is_recent =
         recent.is_some_and(|recent| node.now() - node.me.resumed().max(recent.since) <= limit);
     let name = match recent {
@@ -171,7 +173,7 @@ fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -
 /// Checks that a probe or an answer has the recent entries that fit.
 fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer: bool) -> Checked {
     let me = &node.me;
-    let recent_for = 3 * node.config().gossip_interval;
+    let recent_for = RECENT_INTERVALS * node.config().gossip_interval;
     let must_repeat =
         |recent: &Recent| recent.repeat == Duty::Must && me.now() - recent.since < recent_for;
     let is_required = |entry: &&Stored| {
@@ -230,6 +232,7 @@ pub fn broadcast(ledger: &Ledger, node: &Node, broadcast: &Broadcast<'_>) -> Che
     Ok(())
 }
 
+/// Checks that an entry may be broadcast, and that it went to the right members.
 fn broadcast_entry(ledger: &Ledger, node: &Node, entry: &Stored, targets: &[&String]) -> Checked {
     let key = &*entry.key;
     let is_evicted = entry.deleted && node.store.get(key).is_none();
@@ -279,8 +282,8 @@ pub fn queue_after(
     broadcast: &Broadcast<'_>,
     first: &Message,
 ) -> Checked {
-    let left = node.gossip.due().filter(|(_, since)| *since < node.now());
-    let left = Vec::from_iter(left.map(|(key, _)| key));
+    let left_out = node.gossip.due().filter(|(_, since)| *since < node.now());
+    let left_out = Vec::from_iter(left_out.map(|(key, _)| key));
 
     // The writes that a leaving node broadcasts again take room too.
     let queued = node.store.entries().values().filter(|entry| {
@@ -293,8 +296,9 @@ pub fn queue_after(
 
     let size = entries_size(queued.chain(OLD_VERSIONS.allows(dropped)));
     let is_small = broadcast.len() == first.entries.len() && fits(node.config(), first, size);
-    require!(ledger, "DIS-004/complete" => left.is_empty() || SPREAD_BROADCAST.allows(!is_small),
-        expected "a broadcast of all new entries", got "one without {left:?}");
+    let is_complete = left_out.is_empty();
+    require!(ledger, "DIS-004/complete" => is_complete || SPREAD_BROADCAST.allows(!is_small),
+        expected "a broadcast of all new entries", got "one without {left_out:?}");
     Ok(())
 }
 
@@ -333,6 +337,7 @@ pub fn destination(ledger: &Ledger, node: &Node, to: &str, kind: MessageType) ->
 
 // Deadlines
 
+/// The next periodic GOSSIP and the queued broadcasts, if the node has a live member.
 pub fn due(node: &Node) -> Vec<Due> {
     if node.members.live().next().is_none() {
         return Vec::new();

@@ -35,8 +35,9 @@ pub fn verdict(
         Ok(_) => None,
     };
 
-    if let Some(either) = reason.or(actual) {
-        let name = match either {
+    // Blame the rule of the expected reason, or else of the reason that the node gave.
+    if let Some(code) = reason.or(actual) {
+        let name = match code {
             "version.unsupported" => "ENV-003/rejects",
             "cluster.mismatch" => "ENV-004/rejects",
             "sender.self" => "ENV-006/rejects",

@@ -13,7 +13,7 @@ use crate::model::ledger::{Ledger, require};
 use crate::model::observation::{Message, MessageType};
 use crate::model::room::{fits, leases_size};
 use crate::model::state::leases::Leases;
-use crate::model::state::members::{List, named};
+use crate::model::state::members::{List, live_with_id};
 use crate::model::state::node::Node;
 use crate::model::time::{Span, Time, to_time};
 
@@ -66,7 +66,7 @@ fn cause(node: &Node, writer: &str, item: Option<&LeaseItem>) -> Name {
     }
 
     let actual = item.map(|item| to_time(item.cutoff));
-    let live = named(node.members.list(), writer).filter(|member| member.lease > 0);
+    let live = live_with_id(node.members.list(), writer).filter(|member| member.lease > 0);
     match live.map(|member| member.cutoff).reduce(Span::least) {
         Some(wanted) => cause_for_live_writer(node, writer, actual, wanted),
         None => cause_for_absent_writer(node, writer, actual),
@@ -116,7 +116,7 @@ fn time_left(node: &Node, until: Span) -> Span {
 /// The rows for a live member that has a lease, and for a running lease.
 fn rows(node: &Node, writer: &str, members: &List, leases: &Leases) -> Vec<Row> {
     let shortest = |lease: Time| LIMIT_LEASES.allows(lease.min(node.config().tombstone_retention));
-    let live = named(members, writer).filter(|member| member.lease > 0).map(|member| Row {
+    let live = live_with_id(members, writer).filter(|member| member.lease > 0).map(|member| Row {
         time: Span { min: shortest(member.lease), max: member.lease },
         cutoff: member.cutoff,
         is_certain: true,
@@ -173,7 +173,7 @@ fn wanted_item(
     // The item has the longest time and the smallest cutoff of the rows that apply.
     let certain = || rows.iter().filter(|row| row.is_certain);
     let times = certain().map(|row| row.time.min).max().unwrap_or(0)..=any_time.max;
-    let namesakes = CUTOFF_WITHOUT_LEASE.allows(named(members, writer));
+    let namesakes = CUTOFF_WITHOUT_LEASE.allows(live_with_id(members, writer));
     let least = namesakes.map(|member| member.cutoff.min).fold(any_cutoff.min, Time::min);
     let cutoffs = least..=certain().map(|row| row.cutoff.max).min().unwrap_or(any_cutoff.max);
 

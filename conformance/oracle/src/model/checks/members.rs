@@ -22,7 +22,7 @@ use crate::model::state::reports::Report;
 use crate::model::time::{NEVER, Span, Time};
 
 /// The time within which a report is not repeated.
-const MINUTE: Time = 60_000;
+const REPORT_INTERVAL: Time = 60_000;
 
 // Probes and answers
 
@@ -43,6 +43,7 @@ pub fn answers(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
     networks::reply_address(ledger, node, probe, reply)
 }
 
+/// Checks the contents of the PONG for a probe.
 fn answer(ledger: &Ledger, node: &Node, probe: &Received, answer: &Message) -> Checked {
     let wanted = (&probe.message.ping_id, &node.config().metadata);
     let actual = (&answer.ping_id, &answer.metadata);
@@ -58,9 +59,9 @@ fn answer(ledger: &Ledger, node: &Node, probe: &Received, answer: &Message) -> C
 
     let name = if probe.is_relocated() { "NET-002/full-answer" } else { "LIV-002/full" };
     let mut addresses = node.members.list().keys();
-    let has_none =
+    let needs_none =
         !addresses.any(|address| dissemination::needs_heartbeat(node, address, Some(probe)));
-    require!(ledger, name => answer.has_heartbeats || OMIT_HEARTBEATS.allows(has_none),
+    require!(ledger, name => answer.has_heartbeats || OMIT_HEARTBEATS.allows(needs_none),
         expected "`heartbeats` in the answer to a verified sender's GOSSIP", got "none");
     dissemination::payload(ledger, node, answer, Some(probe))
 }
@@ -248,7 +249,7 @@ pub fn reconnection(ledger: &Ledger, node: &Node, to: &str) -> Checked {
 
 // Leaving
 
-/// Checks that the node sends no MEMBERSHIP message while it is still running.
+/// Reports a MEMBERSHIP message of a node that has not been told to leave.
 pub fn early_leave_message(ledger: &Ledger, to: &str) -> Checked {
     require!(ledger, "LIV-019/early" => false,
         expected "no MEMBERSHIP message before the node leaves", got "one to {to}");
@@ -299,9 +300,10 @@ pub fn report(
 
     let kind = report.event;
     let pause = node.now() - node.reports.last(report, address);
-    require!(ledger, report.repeats => pause >= MINUTE,
+    require!(ledger, report.repeats => pause >= REPORT_INTERVAL,
         expected "one {kind} report per minute and address", got "two within {pause} ms");
 
+    // If the difference is unknown for any answer, the report may have any difference.
     let known: Option<Vec<Span>> = differences.into_iter().collect();
     let difference = known.into_iter().flatten().reduce(Span::or);
     if let Some((Span { min, max }, actual)) = difference.zip(event["difference"].as_f64()) {
@@ -313,9 +315,10 @@ pub fn report(
 
 // Deadlines
 
+/// The removals, reports and probes that the node has yet to make.
 pub fn due(node: &Node) -> Vec<Due> {
     let config = node.config();
-    let tick = node.config().tick();
+    let tick = config.tick();
     let removals = node.members.dead().map(|(address, member)| {
         Due::within("LIV-016/late", format!("the removal of {address}"), tick)
             .after(member.since + config.dead_retention)

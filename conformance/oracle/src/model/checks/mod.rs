@@ -3,6 +3,9 @@
 //! A check reads the state and the node's output, and changes neither. Each chapter's function
 //! `due` lists what the node has yet to do, and [`deadlines`] fails a duty that stays listed for
 //! too long.
+//!
+//! `require!(ledger, NAME => CONDITION, expected "…", got "…")` records that the named check has
+//! applied, and reports a finding unless the condition holds.
 
 pub mod deadlines;
 pub mod dissemination;

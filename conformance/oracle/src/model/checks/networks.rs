@@ -7,6 +7,7 @@ use crate::model::observation::{Input, Message, MessageType, Sent};
 use crate::model::state::handled::Received;
 use crate::model::state::node::Node;
 
+/// The check that a message with a member's `run` counts as sent from that member's address.
 const PROVED: Name = "NET-002/proved";
 
 /// Whether an earlier message to which MGP1-NET-002 applied still affects what the model expects.

@@ -58,7 +58,8 @@ pub fn slow_clock(node: &Node, exchange: &Exchange, last: &Message) -> Option<Na
     (exchange.has_skipped_future() && is_slow).then_some("REC-011/incomplete")
 }
 
-/// Checks the hypothesis that such an exchange has made the node synchronized anyway.
+/// Checks the hypothesis that the node became synchronized although [`slow_clock`] found the
+/// exchange incomplete under the check `name`.
 pub fn synchronized_despite(ledger: &Ledger, name: Name) -> Checked<Option<Finding>> {
     ledger.reach(name);
     let expected = "an exchange that reveals a slow clock not to make the node synchronized";
@@ -104,6 +105,7 @@ fn may_wait_longer(node: &Node) -> bool {
     !has_settled || has_entries
 }
 
+/// The repairs that the node has yet to make, and the rounds that a stopping node has yet to send.
 pub fn due(node: &Node) -> Vec<Due> {
     let me = &node.me;
     let config = node.config();

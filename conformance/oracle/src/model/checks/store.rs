@@ -170,6 +170,7 @@ pub fn other_entry(
         return Ok(Origin::Merged);
     }
 
+    // No rule explains the entry, so find the check that comes closest.
     let similar = options.iter().find(|(_, option)| option.deleted == entry.deleted);
     let (rule, wanted) = match (node.store.rules().get(key), similar) {
         (Some(rule), _) => (*rule, held),
@@ -185,20 +186,16 @@ pub fn other_entry(
 fn needless_write(node: &Node, held: Option<&Stored>, entry: &Stored) -> Name {
     let me = &node.me;
     let has_own_id = held.is_some_and(|held| me.is_writer_of(held));
+    let is_holder = || node.members.holds_id(me).at_any_point();
+    let must_keep = |held: &Stored| {
+        node.registrations.is_left_over(me, held) && me.now() < node.leases.keep_until().min
+    };
+
     match held {
         _ if node.handled.is_rejected() => "ERR-002/unchanged",
         _ if entry.registered => "STO-017/needless",
-        Some(held)
-            if held.registered && has_own_id && !node.members.holds_id(me).contains(&true) =>
-        {
-            HOLDER
-        }
-        Some(held)
-            if node.registrations.is_left_over(me, held)
-                && me.now() < node.leases.keep_until().min =>
-        {
-            KEEPS
-        }
+        Some(held) if held.registered && has_own_id && !is_holder() => HOLDER,
+        Some(held) if must_keep(held) => KEEPS,
         Some(held) if held.registered => "STO-015/needless",
         // The specification does not say when a node finds a future-dated entry, so the check for a
         // repair that comes too early is one that only warns.
@@ -304,6 +301,7 @@ fn eviction_rule(node: &Node, entry: &Stored) -> Name {
 
 // Deadlines
 
+/// The expiries, evictions and registration writes that the node has yet to make.
 pub fn due(ledger: &Ledger, node: &Node) -> Vec<Due> {
     let me = &node.me;
     let store = &node.store;
@@ -351,11 +349,8 @@ fn due_registrations(node: &Node) -> Vec<Due> {
             // This is a new duty, so its time counts from the step that dropped the registration.
             None => {
                 let what = format!("{}, which the node has dropped,", what());
-                due.push(Due::within(
-                    "STO-017/renews",
-                    what,
-                    DROP_BEFORE_RENEWAL.allows(with_tick),
-                ));
+                let limit = DROP_BEFORE_RENEWAL.allows(with_tick);
+                due.push(Due::within("STO-017/renews", what, limit));
             }
         }
     }
@@ -367,7 +362,7 @@ fn due_deletions(ledger: &Ledger, node: &Node) -> Vec<Due> {
     let me = &node.me;
     let config = node.config();
     let with_tick = config.gossip_interval + config.tick();
-    let [_, is_holder] = node.members.holds_id(me);
+    let is_holder = node.members.holds_id(me).now;
     let keep_until = node.leases.keep_until();
     // If another member has the node's id, a missing deletion probably means that the node chose
     // the wrong holder.

@@ -19,6 +19,7 @@ impl Moment {
     }
 }
 
+/// Orders the datagrams of one node, and measures by its probes for how long it has been running.
 #[derive(Debug, Clone)]
 pub(super) struct NodeClock {
     last: Moment,
@@ -45,12 +46,14 @@ impl NodeClock {
         self.interval.is_some()
     }
 
+    /// Returns a moment after all earlier ones, even if the wall clock has gone back.
     pub fn next(&mut self, wall: Time) -> Moment {
         self.last = Moment { wall: wall.max(self.last.wall), serial: self.last.serial + 1 };
         self.last
     }
 
-    /// A gap that is too long for MGP1-DIS-001 may be a pause (MGP1-LIV-013), and does not count.
+    /// Counts the time since the node's previous probe as running time. A gap that is too long for
+    /// MGP1-DIS-001 may be a pause (MGP1-LIV-013), and does not count.
     pub fn note_probe(&mut self, timestamp: Time) {
         let last = self.probes.last().copied().unwrap_or_default();
         let gap = timestamp - last.timestamp;
@@ -71,6 +74,7 @@ impl NodeClock {
             return false;
         };
 
-        last.running - first.running > timeout + timeout / 8 + 2 * interval + HANDLING
+        let margin = timeout / 8 + 2 * interval + HANDLING;
+        last.running - first.running > timeout + margin
     }
 }

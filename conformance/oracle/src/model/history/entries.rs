@@ -30,20 +30,22 @@ type Rank = (u64, u64);
 #[derive(Debug, Clone)]
 pub(super) struct Version {
     pub entry: Stored,
-    /// The first datagram that had it.
+    /// The first input that had this version.
     pub arrival: SeenDatagram,
+    /// The distinct senders of all its copies.
     origins: Vec<Origin>,
     /// Whether it came in another message than a SYNC, so that it can have caused a broadcast.
     was_gossiped: bool,
     /// The recipients of that broadcast.
     recipients: BTreeSet<String>,
-    /// The first output, and the first SYNC response, that had it.
+    /// The first output that had this version.
     shown: Option<SeenDatagram>,
+    /// The first SYNC response that had this version.
     read: Option<SeenDatagram>,
 }
 
 impl Version {
-    /// Returns the check under which the node has skipped every copy so far.
+    /// If the node had to skip every copy so far, returns the check that says so, and the reason.
     fn skipped(&self, output: &Event<'_>) -> Option<(&'static str, &'static str)> {
         if output.config.is_future(self.entry.time(), output.wall() + CLOCK_ERROR) {
             return Some(("STO-007/skips", "is future-dated"));
@@ -54,7 +56,7 @@ impl Version {
         None
     }
 
-    /// Says what shows that every copy came from an unverified sender, if anything does.
+    /// If every copy came from an unverified sender, returns the weakest basis for that claim.
     fn unverified(&self, members: &Members) -> Option<Basis> {
         let mut weakest = Basis::Proof;
         for origin in &self.origins {
@@ -101,8 +103,9 @@ pub(super) struct Key {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Entries {
     by_path: BTreeMap<Arc<str>, Key>,
-    /// The paths that can count toward the limit of MGP1-STO-012, and of MGP1-STO-013.
+    /// The paths that can count toward the limit of MGP1-STO-012.
     values: BTreeSet<Arc<str>>,
+    /// The paths that can count toward the limit of MGP1-STO-013.
     tombstones: BTreeSet<Arc<str>>,
     sources: Sources,
 }
@@ -137,6 +140,7 @@ impl Entries {
         self.sources == Sources::OnlyTheSuite
     }
 
+    /// The keys whose paths start with the prefix.
     pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Key> {
         let from = self.by_path.range(Arc::from(prefix)..);
         from.take_while(move |(path, _)| path.starts_with(prefix)).map(|(_, key)| key)
@@ -188,6 +192,7 @@ impl Entries {
         self.lasting(output, key).any(|version| version.entry == *entry)
     }
 
+    /// Notes the versions in an input.
     pub fn received(&mut self, input: &Event<'_>, origin: &Origin) {
         for entry in input.message.entries.values() {
             if entry.source_node == input.config.id {
@@ -215,6 +220,7 @@ impl Entries {
         }
     }
 
+    /// Notes that an output has shown its entries.
     pub fn sent(&mut self, output: &Event<'_>) {
         for entry in output.message.entries.values() {
             let key = self.by_path.get_mut(&entry.path);
@@ -262,13 +268,14 @@ impl Entries {
         Ok(())
     }
 
-    /// An unknown entry proves nothing, because it can come from saved state or another process.
+    /// Reports an entry that no input had. That proves nothing, because the entry can come from
+    /// saved state or another process.
     fn report_unknown(&self, output: &Event<'_>, entry: &Stored) -> Checked {
         let versions =
             self.by_path.get(&entry.path).into_iter().flat_map(|key| key.versions.values());
         let is_same_write = |version: &&Version| {
-            (version.entry.timestamp, &version.entry.source_node)
-                == (entry.timestamp, &entry.source_node)
+            version.entry.timestamp == entry.timestamp
+                && version.entry.source_node == entry.source_node
         };
         let original = versions.filter(is_same_write).max_by_key(|version| version.arrival.at);
 
@@ -283,7 +290,7 @@ impl Entries {
         output.fails(check, Basis::Observation, texts, original.map(|version| &version.arrival))
     }
 
-    /// Checks that a response to a request from that moment has no key in an older version.
+    /// Checks that a response has no key in an older version than the store had at the request.
     pub fn check_winners(&self, output: &Event<'_>, request: &SeenDatagram) -> Checked {
         for (key, version) in output.message.entries.values().filter_map(|entry| self.find(entry)) {
             let entry = &version.entry;

@@ -28,6 +28,7 @@ pub(super) struct SeenDatagram {
     pub datagram: Arc<LoggedDatagram>,
 }
 
+/// An input or an output of the node.
 pub(super) struct Event<'a> {
     pub config: &'a Config,
     pub clock: &'a NodeClock,

@@ -1,11 +1,15 @@
 //! Chapter 5: which addresses can be members, and in which states.
+//!
+//! No datagram shows a member's state directly. A heartbeat shows that the node regards a peer as
+//! ALIVE, and a PING shows that it does not regard the peer as live. The checks compare these signs
+//! with the inputs from and about that peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::clock::{HANDLING, Moment};
 use super::event::{Checked, Event, SeenDatagram};
 use crate::model::observation::MessageType;
-use crate::model::time::Time;
+use crate::model::time::{TENTH, Time};
 use crate::verdict::Basis;
 
 /// The parts of an input that decide whether its sender is verified.
@@ -52,12 +56,19 @@ struct CauseOfDeath<'a> {
     since: &'a SeenDatagram,
 }
 
+/// The last answer of a peer.
+#[derive(Debug, Clone)]
+struct Answer {
+    seen: SeenDatagram,
+    updated: Time,
+}
+
+/// What the datagrams so far say about one address.
 #[derive(Debug, Clone, Default)]
 struct Peer {
     /// The `updated` and the `run` of each of its answers.
     identities: BTreeSet<(Time, Option<String>)>,
-    /// Its last answer, with the `updated`.
-    answer: Option<(SeenDatagram, Time)>,
+    answer: Option<Answer>,
     /// The last input that can be a sign of life, or cause a probe.
     mention: Option<SeenDatagram>,
     /// Whether a heartbeat has named it, which can make it a candidate (MGP1-LIV-015).
@@ -105,10 +116,10 @@ impl Peer {
 
     /// Whether the node has had time for the last answer, which could otherwise be overtaken.
     fn has_answered_before(&self, time: Time) -> bool {
-        self.answer.as_ref().is_some_and(|(answer, _)| answer.at.wall + HANDLING < time)
+        self.answer.as_ref().is_some_and(|answer| answer.seen.at.wall + HANDLING < time)
     }
 
-    fn mention(&mut self, input: &Event<'_>) {
+    fn note_mention(&mut self, input: &Event<'_>) {
         self.mention = Some(input.seen.clone());
         self.search = None;
     }
@@ -117,7 +128,7 @@ impl Peer {
     fn note_change(&mut self, input: &Event<'_>) {
         let message = &input.message;
         let has_changed = message.kind == MessageType::Membership
-            || self.answer.as_ref().is_some_and(|(_, updated)| *updated != message.updated);
+            || self.answer.as_ref().is_some_and(|answer| answer.updated != message.updated);
         if !has_changed {
             return;
         }
@@ -144,7 +155,7 @@ impl Peer {
             return;
         }
 
-        self.answer = Some((input.seen.clone(), message.updated));
+        self.answer = Some(Answer { seen: input.seen.clone(), updated: message.updated });
         self.mention = None;
         self.departure = None;
         self.death = None;
@@ -156,7 +167,7 @@ impl Peer {
             return;
         }
 
-        let heard = sent - 100 * tenths;
+        let heard = sent - TENTH * tenths;
         self.heartbeat = Some(Heartbeat { seen: output.seen.clone(), sent, heard });
         self.alive_since.get_or_insert(sent);
 
@@ -177,13 +188,14 @@ pub(super) struct Members {
 }
 
 impl Members {
+    /// Notes an input, and returns what decides whether its sender is verified.
     pub fn received(&mut self, input: &Event<'_>) -> Origin {
         let message = &input.message;
         let now = input.wall();
         for address in message.heartbeats.keys() {
             let named = self.peers.entry(address.clone()).or_default();
             named.was_named = true;
-            named.mention(input);
+            named.note_mention(input);
         }
 
         let peer = self.peers.entry(message.address.clone()).or_default();
@@ -203,7 +215,7 @@ impl Members {
         }
 
         let while_dead = peer.cause_of_death(input, now).map(|_| input.seen.at);
-        peer.mention(input);
+        peer.note_mention(input);
         Origin {
             address: message.address.clone(),
             updated: message.updated,
@@ -213,7 +225,7 @@ impl Members {
         }
     }
 
-    /// Says what shows that the sender of an input was unverified, if anything does. Later answers
+    /// If the sender of an input was unverified, returns the basis for that claim. Later answers
     /// count too, because they can overtake the input.
     pub fn unverified(&self, origin: &Origin) -> Option<Basis> {
         let peer = self.peers.get(&origin.address)?;
@@ -228,13 +240,14 @@ impl Members {
         }
 
         let while_dead = origin.while_dead?;
-        if peer.answer.as_ref().is_some_and(|(answer, _)| answer.at >= while_dead) {
+        if peer.answer.as_ref().is_some_and(|answer| answer.seen.at >= while_dead) {
             return None;
         }
         // Only a deadline says that the sender was DEAD.
         Some(Basis::Observation)
     }
 
+    /// Checks that the destination and the heartbeats of an output fit the peers' possible states.
     pub fn check(&self, output: &Event<'_>) -> Checked {
         let message = &output.message;
         let to = &output.peer;
@@ -257,6 +270,7 @@ impl Members {
         Ok(())
     }
 
+    /// Notes the probe and the heartbeats in an output.
     pub fn sent(&mut self, output: &Event<'_>) {
         let message = &output.message;
         if message.is_probe() {
@@ -275,7 +289,7 @@ impl Members {
         }
         let Some(peer) = self.peers.get_mut(&output.peer) else { return };
         peer.alive_since = None;
-        if peer.answer.as_ref().is_some_and(|(answer, _)| output.is_after(answer, 0)) {
+        if peer.answer.as_ref().is_some_and(|answer| output.is_after(&answer.seen, 0)) {
             peer.death.get_or_insert_with(|| output.seen.clone());
             peer.search.get_or_insert_with(|| output.seen.clone());
         }
@@ -301,6 +315,7 @@ fn check_heartbeat(output: &Event<'_>, address: &str, peer: &Peer) -> Checked {
     Ok(())
 }
 
+/// Checks that a peer can still be live. `actual` describes the output that treats it as live.
 fn check_live(output: &Event<'_>, address: &str, peer: &Peer, actual: &str) -> Checked {
     let cause = peer.cause_of_death(output, output.message.timestamp);
     let Some(CauseOfDeath { check, reason, since }) = cause else { return Ok(()) };
@@ -317,6 +332,7 @@ fn check_ping(output: &Event<'_>, peer: &Peer) -> Checked {
     check_is_remembered(output, peer)
 }
 
+/// Checks that a timeout can have made the peer DEAD since the node's last heartbeat for it.
 fn check_may_be_dead(output: &Event<'_>, peer: &Peer, heartbeat: &Heartbeat) -> Checked {
     let config = output.config;
     let unverified = peer.doubts.map_or(Time::MAX, |doubts| doubts.first + config.verify_timeout);
@@ -339,6 +355,7 @@ fn check_may_be_dead(output: &Event<'_>, peer: &Peer, heartbeat: &Heartbeat) -> 
     output.fails("LIV-012/gossip", Basis::Observation, (expected, actual), [&heartbeat.seen])
 }
 
+/// Checks that the node has not been probing a lost peer for longer than it may remember the peer.
 fn check_is_remembered(output: &Event<'_>, peer: &Peer) -> Checked {
     let config = output.config;
     let to = &output.peer;

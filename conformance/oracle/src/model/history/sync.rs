@@ -8,9 +8,12 @@ use super::event::{Checked, Event, SeenDatagram};
 use super::members::{Members, Origin};
 use crate::model::observation::MessageType;
 use crate::model::stored::Digests;
+use crate::model::time::Time;
 use crate::verdict::Basis;
 
 const DIGITS: &str = "0123456789abcdef";
+/// The ten `syncInterval`s for which an exchange may last (MGP1-SYN-006), and one more as a margin.
+const EXCHANGE_INTERVALS: Time = 11;
 
 #[derive(Debug, Clone)]
 struct Request {
@@ -47,6 +50,7 @@ impl Requests {
         }
     }
 
+    /// Notes and checks an output if it is a SYNC.
     pub fn check(&mut self, output: &Event<'_>, entries: &Entries, members: &Members) -> Checked {
         let message = &output.message;
         let id = (output.peer.clone(), output.message.prefix.clone());
@@ -69,15 +73,16 @@ impl Requests {
     }
 }
 
-/// A wrong digest proves nothing, because the node may have written a key that no peer has seen.
+/// Checks that each digest of a request fits a store that the node can recently have had. A wrong
+/// digest proves nothing, because the node may have written a key that no peer has seen.
 fn check_request(output: &Event<'_>, entries: &Entries, is_repeated: bool) -> Checked {
     let message = &output.message;
     let since = if !is_repeated {
         // The first copies may have been lost.
         message.timestamp - HANDLING - 2 * output.config.gossip_interval
     } else if output.clock.knows_timing() {
-        // A repeated request may keep its digests for as long as the exchange lasts (MGP1-SYN-006).
-        message.timestamp - HANDLING - 11 * output.config.sync_interval
+        // A repeated request may keep its digests for as long as the exchange lasts.
+        message.timestamp - HANDLING - EXCHANGE_INTERVALS * output.config.sync_interval
     } else {
         0
     };
@@ -101,6 +106,7 @@ fn check_request(output: &Event<'_>, entries: &Entries, is_repeated: bool) -> Ch
     Ok(())
 }
 
+/// Checks that a response has a request, and has the entries that the node held at that request.
 fn check_response(
     output: &Event<'_>,
     open: &Open,
@@ -173,6 +179,7 @@ fn is_possible(
         return true;
     }
 
+    // XOR with a vector makes a value smaller exactly if it clears that vector's highest bit.
     let reduce = |basis: &[u64], value: u64| {
         basis.iter().fold(value, |rest, vector| rest.min(rest ^ vector))
     };

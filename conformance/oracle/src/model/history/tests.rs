@@ -1,3 +1,5 @@
+//! Short conversations, each with the check that its outputs fail.
+
 use serde_json::json;
 
 use super::*;
@@ -19,6 +21,7 @@ struct Talk {
 }
 
 impl Talk {
+    /// Starts a node with this `config`, which has `MEMBER` as its only member.
     fn new(config: Value) -> Self {
         let history =
             History::new(Process { config, has_known_timing: true, ..Process::default() });
@@ -49,10 +52,12 @@ impl Talk {
         self.receives(port, "PONG", data);
     }
 
+    /// The member gossips an entry for the key `k`.
     fn write(&mut self, entry: &Value) {
         self.receives(MEMBER, "GOSSIP", json!({"localData": {"k": entry}}));
     }
 
+    /// The member requests all entries.
     fn ask(&mut self) {
         self.receives(MEMBER, "SYNC", json!({"prefix": "", "digests": {}}));
     }
@@ -61,6 +66,7 @@ impl Talk {
         self.sends(MEMBER, "SYNC", json!({"prefix": "", "localData": entries}))
     }
 
+    /// The member requests all entries, and the node responds with these.
     fn read(&mut self, entries: Value) -> Found {
         self.ask();
         self.responds(entries)
@@ -113,12 +119,17 @@ fn an_entry_that_wins_after_the_broadcast_of_a_greater_one_is_suspect_but_no_pro
 #[test]
 fn an_input_may_be_lost_and_an_old_response_or_broadcast_may_follow_a_newer_response() {
     let (mut talk, old, new) = rivals(json!({}));
-    assert_eq!(talk.read(json!({})), None);
+    assert_eq!(talk.read(json!({})), None, "both inputs may have been lost");
+
+    // Two requests are open, so the older response may arrive second.
     talk.ask();
     assert_eq!(talk.read(json!({"k": new})), None);
     assert_eq!(talk.responds(json!({"k": old})), None);
+
     assert_eq!(talk.broadcasts(&old), None);
     assert_eq!(talk.broadcasts(&old), Some(("DIS-003/once", Observation)));
+
+    // Each request has had its response.
     assert_eq!(talk.responds(json!({"k": new})), Some(("SYN-002/one-response", Proof)));
 }
 

@@ -18,10 +18,11 @@ use crate::model::freedoms::{
 use crate::model::observation::Message;
 use crate::model::time::{NEVER, Time};
 
-/// The names of the checks that fail if the node does not probe an unverified sender, a new
-/// candidate, or a DEAD member.
+/// The check that fails if the node does not probe an unverified sender.
 pub const PROBE_OF_SENDER: Name = "LIV-005/at-once";
+/// The check that fails if the node does not probe a new candidate.
 pub const PROBE_OF_CANDIDATE: Name = "LIV-015/at-once";
+/// The check that fails if the node does not probe a DEAD member that has a recent heartbeat.
 pub const PROBE_OF_DEAD: Name = "LIV-024/probes";
 
 /// How many candidates a node probes at a time (MGP1-LIV-015).
@@ -55,10 +56,11 @@ struct Wanted {
     was_overtaken: bool,
 }
 
-/// Until when the node has to probe a candidate, and until when it may.
 #[derive(Clone)]
 struct Candidate {
+    /// Until when the node has to probe the candidate.
     must_until: Time,
+    /// Until when the node may probe the candidate.
     may_until: Time,
     was_probed: bool,
 }
@@ -157,6 +159,7 @@ impl Contacts {
         self.reconnections.get(&reconnection_group(me, address))?.iter().rev().nth(1).copied()
     }
 
+    /// Notes an answer. `is_listed` says that its sender is now a member.
     pub fn note_answer(&mut self, answer: &Message, is_listed: bool) {
         let address = &answer.address;
         self.may_have_joined |= answer.has_heartbeats;
@@ -190,6 +193,8 @@ impl Contacts {
         self.wanted.insert(address.to_owned(), wanted);
     }
 
+    /// Notes an unknown address in the heartbeats of an answer. If that address is a candidate
+    /// already, the node may restart its timeout.
     pub fn add_candidate(&mut self, me: &Me, members: &Members, address: &str) {
         if let Some(candidate) = self.candidates.get_mut(address)
             && (me.now() <= candidate.may_until || !candidate.was_probed)
@@ -233,16 +238,18 @@ impl Contacts {
     pub fn waive_demands(&mut self, me: &Me, members: &Members, is_limited: impl Fn(&str) -> bool) {
         let are_taking_turns = self.are_taking_turns(me);
         for (address, wanted) in &mut self.wanted {
-            wanted.demand.take_if(|check| {
-                let must_probe = |candidate: &Candidate| candidate.must_until > NEVER;
-                let has_reason = match *check {
-                    PROBE_OF_CANDIDATE if are_taking_turns => false,
-                    PROBE_OF_CANDIDATE => self.candidates.get(address).is_some_and(must_probe),
-                    PROBE_OF_DEAD => members.get(address).is_some_and(|member| !member.is_live()),
-                    _ => true,
-                };
-                !has_reason || is_limited(address)
-            });
+            let Some(check) = wanted.demand else { continue };
+
+            let must_probe = |candidate: &Candidate| candidate.must_until > NEVER;
+            let has_reason = match check {
+                PROBE_OF_CANDIDATE if are_taking_turns => false,
+                PROBE_OF_CANDIDATE => self.candidates.get(address).is_some_and(must_probe),
+                PROBE_OF_DEAD => members.get(address).is_some_and(|member| !member.is_live()),
+                _ => true,
+            };
+            if !has_reason || is_limited(address) {
+                wanted.demand = None;
+            }
         }
     }
 
@@ -282,6 +289,7 @@ impl Contacts {
         self.wanted.remove(to)?.demand
     }
 
+    /// Notes a probe of MGP1-LIV-017, and keeps the last two probes of its group.
     pub fn note_reconnection(&mut self, me: &Me, members: &Members, to: &str) {
         let earlier = self.reconnections.entry(reconnection_group(me, to)).or_default();
         earlier.push(Reconnection { at: me.now(), period: shortest_period(me, members) });

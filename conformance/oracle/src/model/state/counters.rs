@@ -12,7 +12,9 @@ type ByReason = BTreeMap<String, usize>;
 pub struct Counters {
     /// The node's counters after the previous step.
     before: ByReason,
+    /// By how much each counter has to grow in this step.
     required: ByReason,
+    /// By how much more each counter may grow.
     optional: ByReason,
 }
 

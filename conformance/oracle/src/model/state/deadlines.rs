@@ -7,8 +7,11 @@ use crate::model::time::{NEVER, Time};
 
 /// Something that the node has yet to do. Its deadline runs for as long as every step lists it.
 pub struct Due {
+    /// The check that fails if the node is late.
     pub check: Name,
+    /// Describes the duty, and identifies it from one step to the next.
     pub what: String,
+    /// For how long the node may leave the duty undone.
     pub limit: Time,
     /// The limit counts from this time at the earliest.
     pub not_before: Time,

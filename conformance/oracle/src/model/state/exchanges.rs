@@ -4,6 +4,9 @@
 //! prefix can be a repetition or a new exchange, exchanges can overlap, and giving up is silent. The
 //! model therefore keeps every [`Hypothesis`] that explains the output so far, and reports a
 //! violation when none is left.
+//!
+//! An exchange starts with a request for the empty prefix. A prefix is *open* until its response
+//! arrives, whose `more` can open longer prefixes. The exchange *ends* when no prefix is open.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,10 +29,13 @@ pub const AFTER_TIMEOUT: Name = "SYN-006/other-partner";
 const MAX_PREFIX: usize = 63;
 /// The cap on permitted early exchanges, which keeps the number of hypotheses small.
 const MAX_EARLY_STARTS: u8 = 8;
-/// The hypotheses multiply with each overlapping exchange, so the model loses track beyond these
-/// numbers.
+/// The hypotheses multiply with each overlapping exchange, so the model loses track beyond this
+/// many running exchanges.
 const MAX_RUNNING: usize = 3;
+/// The model also loses track beyond this many hypotheses.
 const MAX_HYPOTHESES: usize = 500;
+/// An exchange may last for this many `syncInterval`s (MGP1-SYN-006).
+const MAX_SYNC_INTERVALS: Time = 10;
 
 #[derive(Clone)]
 pub struct Exchanges {
@@ -44,6 +50,7 @@ pub struct Exchanges {
 
 impl Exchanges {
     pub fn new(me: &Me) -> Self {
+        // A node without seeds is the first of its cluster, and starts synchronized.
         let is_first = me.config().seeds.is_empty();
         let may_be_first = IGNORE_OWN_SEED.allows(me.config().other_seeds().next().is_none());
         Self {
@@ -107,6 +114,7 @@ impl Exchanges {
         std::mem::take(&mut self.hypotheses)
     }
 
+    /// Replaces the hypotheses, or loses track if they are too many.
     pub fn keep(&mut self, hypotheses: BTreeSet<Hypothesis>) {
         let is_crowded = |hypothesis: &Hypothesis| hypothesis.running.len() > MAX_RUNNING;
         let is_too_much = hypotheses.len() > MAX_HYPOTHESES || hypotheses.iter().any(is_crowded);
@@ -137,15 +145,22 @@ pub struct Exchange {
     open: BTreeMap<String, Option<Time>>,
     /// The prefixes that may get two requests.
     doubled: BTreeSet<String>,
-    has_brought: bool,
+    /// Whether a response had an entry that was new to the node.
+    has_brought_entries: bool,
+    /// Whether a response had an entry that the node skipped as future-dated.
     has_skipped_future: bool,
 }
 
-/// The id, `updated` and `run` of a member. A change in any of them shows a restart.
-type Incarnation = (String, Time, Option<String>);
+/// One run of a member. A change in any field shows a restart.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Incarnation {
+    id: String,
+    updated: Time,
+    run: Option<String>,
+}
 
 fn incarnation(member: &Member) -> Incarnation {
-    (member.id.clone(), member.updated, member.run.clone())
+    Incarnation { id: member.id.clone(), updated: member.updated, run: member.run.clone() }
 }
 
 impl Exchange {
@@ -187,8 +202,9 @@ impl Exchange {
 
     /// For how long MGP1-SYN-006 has applied to the exchange. Negative if it does not apply yet.
     pub fn overtime(&self, me: &Me) -> Time {
-        let silent = self.heard + me.config().suspect_timeout;
-        me.now() - silent.min(self.started + 10 * me.config().sync_interval)
+        let silence_limit = self.heard + me.config().suspect_timeout;
+        let duration_limit = self.started + MAX_SYNC_INTERVALS * me.config().sync_interval;
+        me.now() - silence_limit.min(duration_limit)
     }
 
     /// Whether the partner has been ALIVE and verified throughout the step, and has not restarted.
@@ -214,10 +230,10 @@ impl Exchange {
             Duty::May => &[true, false],
             Duty::MustNot => &[false],
         };
-        for has_brought in options {
+        for has_brought_entries in options {
             let mut exchange = Self { heard: me.now(), ..self.clone() };
             exchange.has_skipped_future |= merged.has_skipped_future;
-            exchange.apply(response, *has_brought);
+            exchange.apply(response, *has_brought_entries);
             if self.is_doubled(prefix) {
                 let mut waiting = exchange.clone();
                 waiting.open.insert(prefix.clone(), None);
@@ -229,11 +245,11 @@ impl Exchange {
     }
 
     /// Closes the prefix of a response, and opens the prefixes that the node has to request next.
-    fn apply(&mut self, response: &Message, has_brought: bool) {
+    fn apply(&mut self, response: &Message, has_brought_entries: bool) {
         let prefix = &response.prefix;
-        self.has_brought |= has_brought;
+        self.has_brought_entries |= has_brought_entries;
         self.open.remove(prefix);
-        if has_brought && !response.more.is_empty() {
+        if has_brought_entries && !response.more.is_empty() {
             // This request comes on top of a second request for a doubled digit.
             self.open.insert(prefix.clone(), None);
             return;
@@ -261,7 +277,7 @@ pub struct Hypothesis {
     /// When the last exchange started.
     started: Time,
     /// Whether the last exchange brought new entries.
-    has_brought: bool,
+    has_brought_entries: bool,
     /// The last partner, if the next partner has to differ, and the check that fails otherwise.
     avoid: Option<(String, Name)>,
     /// The last partner, if the node gave up that exchange and may therefore avoid the partner.
@@ -305,7 +321,7 @@ impl Hypothesis {
             running: Vec::new(),
             is_synchronized,
             started: NEVER,
-            has_brought: false,
+            has_brought_entries: false,
             avoid: None,
             abandoned: None,
             incomplete: None,
@@ -370,8 +386,8 @@ impl Hypothesis {
         (self.started, self.ended)
     }
 
-    pub fn has_brought(&self) -> bool {
-        self.has_brought
+    pub fn has_brought_entries(&self) -> bool {
+        self.has_brought_entries
     }
 
     pub fn avoided(&self) -> Option<&(String, Name)> {
@@ -494,7 +510,7 @@ impl Hypothesis {
 
         self.preferences.waive(|address, _| address == partner);
         self.started = now;
-        self.has_brought = false;
+        self.has_brought_entries = false;
         self.running.push(Exchange {
             partner: partner.to_owned(),
             incarnation: members.get(partner).map(incarnation),
@@ -502,7 +518,7 @@ impl Hypothesis {
             heard: now,
             open: [(String::new(), Some(now))].into(),
             doubled: BTreeSet::new(),
-            has_brought: false,
+            has_brought_entries: false,
             has_skipped_future: false,
         });
     }
@@ -518,6 +534,7 @@ impl Hypothesis {
         next
     }
 
+    /// The value of `avoid` after this exchange. Only the last exchange restricts the next partner.
     fn avoiding(&self, exchange: &Exchange, check: Name) -> Option<(String, Name)> {
         self.is_last(exchange).then(|| (exchange.partner.clone(), check))
     }
@@ -558,8 +575,8 @@ impl Hypothesis {
         }
 
         next.ended = me.now();
-        if state.has_brought {
-            next.has_brought |= self.is_last(state);
+        if state.has_brought_entries {
+            next.has_brought_entries |= self.is_last(state);
             next.allow_early_start();
         }
         (next, Some(state.clone()))

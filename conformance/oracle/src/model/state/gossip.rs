@@ -118,6 +118,7 @@ impl Gossip {
 
     /// Forgets the entries that are no longer recent under any tolerance.
     pub fn expire(&mut self, me: &Me) {
+        // An entry is recent for three intervals, and the fourth covers the tolerances.
         let limit = 4 * me.config().gossip_interval;
         self.recent.retain(|_, recent| me.now() - me.resumed().max(recent.since) <= limit);
     }

@@ -29,6 +29,7 @@ impl Received {
         self.sent.is_some()
     }
 
+    /// Whether the message came from another source than the `address` in its envelope.
     pub fn is_relocated(&self) -> bool {
         self.from != self.message.address
     }

@@ -1,9 +1,12 @@
 //! The running leases, and the cutoffs that decide which registrations readers see.
+//!
+//! Readers see a writer's registrations while the writer is a live member, or while its *lease*
+//! runs. In both cases, they see only registrations that are dated at the *cutoff* or later.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::me::Me;
-use super::members::{Member, Members, named};
+use super::members::{Member, Members, live_with_id};
 use crate::model::duty::Duty;
 use crate::model::finding::Name;
 use crate::model::freedoms::{
@@ -20,7 +23,7 @@ pub struct Leases {
     running: BTreeMap<String, Lease>,
     /// Until when the node keeps the registrations of its previous run.
     keep_until: Span,
-    /// Until when it accepts items of `leases`; `None` until it is synchronized.
+    /// Until when the node accepts items of `leases`; `None` until it is synchronized.
     accept_until: Option<Span>,
     /// The writer and the cutoff of every item that has reached the node, even if it had to ignore
     /// the item.
@@ -31,6 +34,7 @@ pub struct Leases {
 #[derive(Clone, Copy)]
 pub struct Lease {
     started: Time,
+    /// When the lease expires. The minimum is [`NEVER`] if the node may not have the lease at all.
     pub until: Span,
     pub cutoff: Span,
     origin: Origin,
@@ -106,7 +110,7 @@ impl Leases {
     pub fn visibility(&self, me: &Me, members: &Members, entry: &Stored) -> (Duty, Name) {
         let writer = &entry.source_node;
         let timestamp = entry.time();
-        let members = || named(members.list(), writer);
+        let members = || live_with_id(members.list(), writer);
         let lease = self.running(me, writer);
         let has_lease = members().any(|member| member.lease > 0);
 
@@ -134,6 +138,7 @@ impl Leases {
         }
     }
 
+    /// Stores a lease. With more leases than `maxMembers`, the node may have dropped any of them.
     fn put(&mut self, me: &Me, id: &str, lease: Lease) {
         self.running.insert(id.to_owned(), lease);
 
@@ -175,6 +180,7 @@ impl Leases {
         self.put(me, &member.id, lease);
     }
 
+    /// Lets the node extend by a pause each deadline that had not passed when the pause began.
     pub fn forgive_pause(&mut self, me: &Me, pause: Time) {
         let running = self.running.values_mut().map(|lease| &mut lease.until);
         let ends = running.chain([&mut self.keep_until]).chain(&mut self.accept_until);
@@ -192,20 +198,21 @@ impl Leases {
             self.allow(me, &old.id, Lease::new(me, old.lease, old.cutoff, Origin::Death));
         }
 
-        let same = old.filter(|old| old.id == *id && old.updated == answer.updated);
+        let same_run = old.filter(|old| old.id == *id && old.updated == answer.updated);
         let lease = self.running(me, id).copied();
-        if !same.is_some_and(Member::is_live) {
+        if !same_run.is_some_and(Member::is_live) {
             self.running.remove(id);
         }
 
         if announced_in(me, answer) == 0 {
             return Span::at(0);
         }
-        if let Some(same) = same {
-            return same.cutoff;
+        if let Some(same_run) = same_run {
+            return same_run.cutoff;
         }
 
-        let with_lease = named(members.list(), id).filter(|member| member.lease > 0);
+        // A new run inherits the least cutoff of its id's live members and running lease.
+        let with_lease = live_with_id(members.list(), id).filter(|member| member.lease > 0);
         let carried = with_lease.map(|member| member.cutoff).reduce(Span::least);
         let if_expired = carried.unwrap_or(Span::at(answer.updated));
         let cutoff = lease.map_or(if_expired, |lease| {
@@ -221,6 +228,7 @@ impl Leases {
         self.accept_until = Some(Span { min: end, max: end + me.config().tick() });
     }
 
+    /// Remembers the items of a message for [`Self::was_told`].
     pub fn note_items(&mut self, message: &Message) {
         let items = message.extensions.leases.iter();
         self.told.extend(items.map(|(id, item)| (id.clone(), to_time(item.cutoff))));
@@ -247,7 +255,7 @@ impl Leases {
                 if cutoff == me.updated() {
                     self.keep_until = lower(self.keep_until, me.now());
                 }
-            } else if named(members.list(), id).next().is_some() {
+            } else if live_with_id(members.list(), id).next().is_some() {
                 members.change_cutoffs(id, |old| lower(old, cutoff));
             } else if !is_certain || KEEP_LEASE.allows(self.running(me, id).is_some()) {
                 self.allow(me, id, lease);

@@ -28,9 +28,10 @@ pub struct Leaving {
     /// later.
     unacknowledged: Option<(Stored, Time)>,
     /// An upper bound on the number of the node's writes, which decides how many rounds it needs.
-    count: usize,
-    /// The time of the last write that `count` includes.
+    write_count: usize,
+    /// The time of the last write that `write_count` includes.
     last_write: Time,
+    /// When the node was told to stop.
     stopped: Option<Time>,
     /// The time of each round. A round is a broadcast of the writes after `stop`, with probes.
     rounds: BTreeSet<Time>,
@@ -101,7 +102,8 @@ impl Leaving {
     /// Whether enough rounds since the last write have been answered, however the node counts.
     pub fn is_acknowledged(&self) -> bool {
         let since_last_write = self.whole_rounds.range(self.last_write + 1..);
-        since_last_write.filter(|(_, probes)| probes.is_empty()).count() >= rounds_for(self.count)
+        let answered = since_last_write.filter(|(_, unanswered)| unanswered.is_empty());
+        answered.count() >= rounds_for(self.write_count)
     }
 
     pub fn stop(&mut self, me: &Me) {
@@ -119,7 +121,7 @@ impl Leaving {
 
     /// Notes a write that the node may or may not count when it decides on the number of rounds.
     pub fn allow_write(&mut self, me: &Me) {
-        self.count += 1;
+        self.write_count += 1;
         self.last_write = me.now();
     }
 
@@ -129,13 +131,15 @@ impl Leaving {
         self.unacknowledged = None;
     }
 
+    /// Notes the answer to a probe. Only an answer with heartbeats acknowledges anything.
     pub fn note_answer(&mut self, answer: &Message, probe: Probe, is_listed: bool) {
         if !answer.has_heartbeats {
             return;
         }
 
         self.unacknowledged.take_if(|(_, written)| probe.sent >= *written);
-        self.answered.extend(self.rounds.range(..=probe.sent).next_back());
+        let last_round_before_probe = self.rounds.range(..=probe.sent).next_back();
+        self.answered.extend(last_round_before_probe);
         if ANSWER_WITHOUT_ROOM.allows(is_listed)
             && let Some(probes) = self.whole_rounds.get_mut(&probe.sent)
         {

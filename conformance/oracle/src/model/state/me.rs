@@ -13,14 +13,17 @@ use crate::store::Entry;
 pub struct Me {
     config: Rc<Config>,
     run: Option<String>,
-    /// The monotonic time and the wall clock of the current step.
+    /// The monotonic time of the current step.
     now: Time,
+    /// The wall clock of the current step.
     wall: Time,
-    /// The monotonic time and the wall clock of the node's start.
+    /// The monotonic time of the node's start.
     started: Time,
+    /// The wall clock of the node's start.
     updated: Time,
     /// When the wall clock was last set back.
     set_back: Time,
+    /// When the node wants its next tick.
     wake: Time,
     last_tick: Time,
     /// The greatest possible length of the latest pause, or 0 once the node has had a tick since.

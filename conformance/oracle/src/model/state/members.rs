@@ -8,7 +8,10 @@ use crate::model::duty::Duty;
 use crate::model::finding::Name;
 use crate::model::freedoms::{OWN_UPTIME, PAUSE_IN_AGES, ROUNDED_AGE, TIME_OF_ANSWER};
 use crate::model::observation::{Message, MessageType, Status};
-use crate::model::time::{Span, Time};
+use crate::model::time::{Span, TENTH, Time};
+
+/// The shorter period of MGP1-REC-008 applies for this many `reconnectInterval`s after a death.
+const RECENT_DEATH_INTERVALS: Time = 6;
 
 /// The members by address.
 pub type List = BTreeMap<String, Member>;
@@ -42,7 +45,7 @@ pub struct Member {
     is_unverified_by_proof: bool,
     /// The offset from the member's wall clock to the node's monotonic time: the time of the last
     /// answered probe minus the `timestamp` of the answer.
-    clock: Time,
+    clock_offset: Time,
     /// When its last answer arrived.
     pub answered: Time,
     /// When it started, by the node's monotonic time.
@@ -57,7 +60,9 @@ pub struct Member {
     pub was_mentioned: bool,
     /// When it sent its last relocated message, if that was after its last answer.
     pub relocated: Option<Time>,
+    /// The lease that its last answer announced, or 0.
     pub lease: Time,
+    /// The least `timestamp` of its registrations that readers see.
     pub cutoff: Span,
 }
 
@@ -84,7 +89,7 @@ impl Member {
             last_sign: now,
             unverified: None,
             is_unverified_by_proof: false,
-            clock: probe.sent - answer.timestamp,
+            clock_offset: probe.sent - answer.timestamp,
             answered: now,
             started: TIME_OF_ANSWER.allows(Span { min: probe.sent - uptime, max: now - uptime }),
             has_left: false,
@@ -135,12 +140,30 @@ impl Member {
 
     /// The greatest age that a heartbeat of the member can have.
     pub fn greatest_age(&self, me: &Me) -> Time {
-        ROUNDED_AGE.allows(self.longest_silence(me) / 100 + 1)
+        ROUNDED_AGE.allows(self.longest_silence(me) / TENTH + 1)
+    }
+}
+
+/// Whether the node holds its id (MGP1-LIV-022).
+#[derive(Clone, Copy)]
+pub struct IdHolding {
+    /// At the start of the step.
+    pub before: bool,
+    pub now: bool,
+}
+
+impl IdHolding {
+    pub fn at_any_point(self) -> bool {
+        self.before || self.now
+    }
+
+    pub fn throughout(self) -> bool {
+        self.before && self.now
     }
 }
 
 /// The live members of a list that have this id.
-pub fn named<'a>(list: &'a List, id: &'a str) -> impl Iterator<Item = &'a Member> {
+pub fn live_with_id<'a>(list: &'a List, id: &'a str) -> impl Iterator<Item = &'a Member> {
     list.values().filter(move |member| member.is_live() && member.id == id)
 }
 
@@ -190,15 +213,16 @@ impl Members {
         self.list.len() >= me.config().max_members
     }
 
-    /// Whether the node holds its id (MGP1-LIV-022) at the start of the step, and now.
-    pub fn holds_id(&self, me: &Me) -> [bool; 2] {
+    /// Of all live nodes with one id, the holder has the least pair of `updated` and address.
+    pub fn holds_id(&self, me: &Me) -> IdHolding {
         let id = &me.config().id;
         let own = (me.updated(), &me.config().address);
-        self.both().map(|list| {
+        let is_holder = |list: &List| {
             let mut namesakes =
                 list.iter().filter(|(_, member)| member.is_live() && member.id == *id);
             namesakes.all(|(address, member)| own < (member.updated, address))
-        })
+        };
+        IdHolding { before: is_holder(&self.before), now: is_holder(&self.list) }
     }
 
     /// Since when the node has had a member with which it can start an exchange.
@@ -223,15 +247,15 @@ impl Members {
 
     /// Whether the wall clock of a live member is more than `maxFutureSkew` ahead.
     pub fn has_fast_clock(&self, me: &Me) -> bool {
-        self.live().any(|(_, member)| me.is_future(me.now() - member.clock))
+        self.live().any(|(_, member)| me.is_future(me.now() - member.clock_offset))
     }
 
     /// The periods that apply now to the probes of seeds and lost members, each with its check.
     pub fn reconnect_periods(&self, me: &Me) -> impl Iterator<Item = (Name, Time)> + use<> {
         let config = me.config();
         let is_alone = self.live().next().is_none();
-        let has_recent_death =
-            self.dead().any(|(_, member)| me.now() - member.since < 6 * config.reconnect_interval);
+        let recent = RECENT_DEATH_INTERVALS * config.reconnect_interval;
+        let has_recent_death = self.dead().any(|(_, member)| me.now() - member.since < recent);
 
         let periods = [
             Some(("LIV-017/period", config.reconnect_interval)),
@@ -262,7 +286,7 @@ impl Members {
     }
 
     /// Decides whether the sender is verified, as RECEIVE does. If so, returns when it sent the
-    /// message.
+    /// message. `from` is the UDP source, and `source` is where the message counts as sent from.
     pub fn verify_sender(
         &mut self,
         me: &Me,
@@ -286,7 +310,7 @@ impl Members {
             member.unverified.get_or_insert(Span::at(me.now()));
         }
 
-        member.unverified.is_none().then(|| me.now().min(message.timestamp + member.clock))
+        member.unverified.is_none().then(|| me.now().min(message.timestamp + member.clock_offset))
     }
 
     pub fn note_sign_of_life(&mut self, me: &Me, address: &str, time: Time) {

@@ -11,6 +11,7 @@
 //! - A *check* is one rule of `checks`, with a name such as `LIV-009/late`.
 //! - A `Span` is the range of values that a hidden number, such as a deadline, can have.
 //! - A `Duty` says whether the node must, may or must not do something.
+//! - `FREEDOM.allows(x)` is just `x`. It marks a tolerance, and names its entry in `freedoms`.
 //! - A method named `note_…` records what certainly happened. A method named `allow_…` records what
 //!   may have happened, so that later checks accept both outcomes.
 //!

@@ -26,7 +26,7 @@ use crate::model::freedoms::{
 };
 use crate::model::observation::{Input, Message, MessageType, Status};
 use crate::model::stored::{Stored, digests, tombstone};
-use crate::model::time::Time;
+use crate::model::time::{TENTH, Time};
 
 #[derive(Clone)]
 pub struct Node {
@@ -127,7 +127,7 @@ impl Node {
             return options;
         }
 
-        let may_be_holder = self.members.holds_id(me).contains(&true);
+        let may_be_holder = self.members.holds_id(me).at_any_point();
         if let Some(own) = self.registrations.get(key) {
             self.add_rewrites(&mut options, own, held, may_be_holder);
         }
@@ -283,7 +283,7 @@ impl Node {
         }
 
         for (address, tenths) in &message.heartbeats {
-            self.apply_heartbeat(message, address, sent - 100 * tenths);
+            self.apply_heartbeat(message, address, sent - TENTH * tenths);
         }
         self.leases.accept(&self.me, &mut self.members, message);
 
@@ -309,9 +309,10 @@ impl Node {
             }
             None => self.contacts.want_probe(me, address, PROBE_FROM_GOSSIP.allows(None)),
             Some(member) if !member.is_live() => {
-                let left = seen + me.config().suspect_timeout - me.now();
-                if left >= 0 {
-                    self.contacts.want_probe(me, address, (left > 0).then_some(PROBE_OF_DEAD));
+                // The heartbeat calls for a probe until it is `suspectTimeout` old.
+                let time_left = seen + me.config().suspect_timeout - me.now();
+                if time_left >= 0 {
+                    self.contacts.want_probe(me, address, (time_left > 0).then_some(PROBE_OF_DEAD));
                 }
             }
             Some(_) if SENDERS_OWN_HEARTBEAT.allows(address == message.address) => {

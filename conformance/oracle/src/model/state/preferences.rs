@@ -11,7 +11,7 @@ use crate::model::observation::Status;
 use crate::model::time::{NEVER, Span, Time};
 
 /// The number of preferred partners that a node has to queue.
-const QUEUE: usize = 4;
+const QUEUE_LENGTH: usize = 4;
 
 /// The check that demands an exchange with the new member that has been running longest.
 pub const OLDEST: Name = "REC-014/oldest";
@@ -102,7 +102,7 @@ impl Preferences {
 
     /// Queues a member. The `check` demands the exchange only if the queue certainly has room.
     pub fn add(&mut self, me: &Me, address: &str, check: Option<Name>) {
-        let has_room = SHORT_QUEUE.allows(self.0.len() < QUEUE);
+        let has_room = SHORT_QUEUE.allows(self.0.len() < QUEUE_LENGTH);
         let demand = self.0.entry(address.to_owned()).or_default();
         if demand.is_none() && has_room {
             *demand = check.map(|check| (check, me.now()));

@@ -16,6 +16,7 @@ const ROOM: usize = 32;
 pub struct Probes {
     /// The unanswered probes by `pingId`.
     open: BTreeMap<String, Open>,
+    /// Every `pingId` that the node has sent.
     used: BTreeSet<String>,
 }
 
@@ -23,6 +24,7 @@ pub struct Probes {
 struct Open {
     to: String,
     probe: Probe,
+    /// Whether the node may have forgotten the probe, and may therefore reject its answer.
     may_be_closed: bool,
 }
 

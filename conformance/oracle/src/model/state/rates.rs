@@ -10,14 +10,15 @@ use crate::model::time::{NEVER, Time};
 
 #[derive(Clone, Default)]
 pub struct Rates {
-    /// The last GOSSIP with a `pingId`, and the last such GOSSIP that can only have been periodic.
+    /// When the node sent its last GOSSIP with a `pingId`.
     last_gossip: Option<Time>,
+    /// When it sent the last such GOSSIP that can only have been periodic.
     last_periodic: Option<Time>,
     /// The latest probes of each address.
     probed: BTreeMap<String, Vec<(Time, MessageType)>>,
-    /// For each host: its last probe, excluding probes of seeds, and its last probe while it had no
-    /// listed member.
+    /// The last probe of each host, excluding probes of seeds.
     host_probed: BTreeMap<String, Time>,
+    /// The last such probe while the host had no listed member.
     stranger_probed: BTreeMap<String, Time>,
 }
 

@@ -29,8 +29,9 @@ struct Own {
 
 /// Whether MGP1-STO-017 applies to a registration `margin` milliseconds from now.
 pub fn needs_renewal(me: &Me, entry: &Stored, margin: Time) -> bool {
-    2 * (me.wall() - entry.time() + margin) > me.config().tombstone_retention
-        || me.is_future(entry.time())
+    let age = me.wall() - entry.time() + margin;
+    let is_half_expired = 2 * age > me.config().tombstone_retention;
+    is_half_expired || me.is_future(entry.time())
 }
 
 /// Whether the node may delete its registrations in this step because it is about to leave.
@@ -108,7 +109,7 @@ impl Registrations {
         for own in self.own.values_mut().filter(|own| me.is_expired(&own.entry)) {
             let others = held.values().filter(|entry| !entry.deleted && entry.key != own.entry.key);
             let is_full = others.count() >= me.config().max_entries;
-            let [was_holder, _] = members.holds_id(me);
+            let was_holder = members.holds_id(me).before;
             own.is_optional |= DROP_BEFORE_RENEWAL.allows(is_full || !was_holder);
         }
     }
@@ -123,7 +124,7 @@ impl Registrations {
         expected: &Entries,
         actual: &Entries,
     ) {
-        let is_holder = members.holds_id(me) == [true, true];
+        let is_holder = members.holds_id(me).throughout();
         let is_full =
             actual.values().filter(|entry| !entry.deleted).count() >= me.config().max_entries;
 

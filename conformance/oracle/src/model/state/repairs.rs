@@ -2,8 +2,8 @@
 //!
 //! A node that finds such entries waits for the end of an exchange that started afterward. It then
 //! *repairs* each entry, by writing it again with its current time or by dropping it. The model
-//! does not know exactly when the node found the entries, so it tells an exchange that permits a
-//! repair from one that makes the repair due.
+//! does not know exactly when the node found the entries, so it distinguishes an exchange that
+//! permits a repair from one that makes the repair due.
 
 use std::collections::BTreeSet;
 
@@ -40,6 +40,7 @@ struct FutureEntries {
 #[derive(Clone)]
 struct Repair {
     at: Time,
+    /// Whether the node's wall clock was plausible then.
     was_plausible: bool,
     /// The entries that the node has to write again or drop.
     due: Vec<Stored>,
@@ -160,7 +161,8 @@ impl Repairs {
         store: &Store,
         ends: &[Option<Exchange>],
     ) {
-        // A node that runs its timers first can find the entries, start an exchange and end it in one step.
+        // A node that runs its timers first can find the entries, start an exchange and end it in
+        // one step.
         if TIMERS_FIRST.allows(self.future.is_none()) {
             self.note_store(me, store);
         }
@@ -193,12 +195,12 @@ impl Repairs {
     /// Forgets the entries that the node has repaired, or no longer has to repair.
     pub fn expire(&mut self, me: &Me, members: &Members, store: &Store) {
         let Some(repair) = &mut self.repair else { return };
-        let adopts = repair.was_plausible && is_plausible(me, members);
+        let repairs_other_writers = repair.was_plausible && is_plausible(me, members);
         repair.due.retain(|entry| {
             let is_due = if me.is_writer_of(entry) {
                 !entry.registered
             } else {
-                adopts && (entry.registered || written_again(me, entry).is_some())
+                repairs_other_writers && (entry.registered || written_again(me, entry).is_some())
             };
             is_due && store.future_entries(me).any(|held| held == entry)
         });

@@ -13,10 +13,11 @@ use crate::model::time::{NEVER, Span, Time};
 /// A kind of report.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Report {
+    /// The name of its event in the adapter protocol.
     pub event: &'static str,
-    /// The names of the checks that fail if the node omits the report, and if it repeats the report
-    /// too soon.
+    /// The check that fails if the node omits the report.
     pub reports: Name,
+    /// The check that fails if the node repeats the report too soon.
     pub repeats: Name,
 }
 
@@ -54,6 +55,7 @@ impl Reports {
             (true, true) => Duty::Must,
         };
 
+        // The member read its clock at some time between the probe and now.
         let difference =
             Span { min: answer.timestamp - me.wall(), max: answer.timestamp - probe.wall };
         let warning = me.config().clock_warning;

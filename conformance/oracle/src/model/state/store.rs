@@ -1,4 +1,7 @@
 //! The entries, and what happens to them in the current step.
+//!
+//! The model first applies the step's input to its own entries, without expiry or eviction. It then
+//! compares them with the `actual` entries that the node reports, and adopts those.
 
 use std::collections::{BTreeMap, BTreeSet};
 

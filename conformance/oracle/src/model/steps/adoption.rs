@@ -12,7 +12,8 @@ use crate::model::observation::{State, Status};
 use crate::model::state::node::Node;
 use crate::model::stored::{Entries, Stored};
 
-/// Any step may show a change that is due, and no step may lack a change that is overdue.
+/// Adopts the status of each member, and its removal. Any step may show a change that is due, and
+/// no step may lack a change that is overdue.
 pub fn members(node: &mut Node, ledger: &Ledger, state: &State) -> Checked {
     members::no_strangers(node, state)?;
     for (address, member) in &node.members.list().clone() {
@@ -33,6 +34,7 @@ pub fn members(node: &mut Node, ledger: &Ledger, state: &State) -> Checked {
     Ok(())
 }
 
+/// Explains each difference between the model's entries and the node's, and adopts the node's.
 pub fn store(node: &mut Node, ledger: &Ledger, actual: &Entries) -> Checked {
     node.store.compare(actual);
     let keys = node.store.entries().keys().chain(node.registrations.keys());
@@ -71,7 +73,9 @@ fn other_entry(node: &mut Node, ledger: &Ledger, entry: &Stored, actual: &Entrie
             node.store.note_own(entry);
         }
         Origin::Merged => {
-            node.registrations.note_replacement(&node.me, node.store.get(&entry.key), entry, false);
+            let held = node.store.get(&entry.key);
+            let may_overflow = false;
+            node.registrations.note_replacement(&node.me, held, entry, may_overflow);
             node.store.put(entry);
         }
         Origin::Unexplained => {
@@ -113,7 +117,8 @@ fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) ->
         node.gossip.allow_new_entry(&node.me, older);
     }
 
-    let removal = store::missing_entry(ledger, node, &held, actual, !unseen.is_empty())?;
+    let may_be_rewritten = !unseen.is_empty();
+    let removal = store::missing_entry(ledger, node, &held, actual, may_be_rewritten)?;
     if removal == Removal::Counted {
         node.counters.require("entry.capacity");
     }

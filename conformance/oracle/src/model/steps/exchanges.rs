@@ -178,6 +178,7 @@ fn survivors(
         return Ok(survivors);
     }
 
+    // A stray request and an idle node say the least, and a missed timeout says the most.
     let closest = findings.into_iter().min_by_key(|(is_idle, Finding { check, .. })| {
         (*check == Check(sync::STRAY), *is_idle, *check != Check(sync::GIVES_UP))
     });
@@ -255,7 +256,7 @@ fn without_early_starts(
     ledger: &Ledger,
     mut all: BTreeSet<Hypothesis>,
 ) -> Checked<BTreeSet<Hypothesis>> {
-    // `None` is the least value.
+    // `None` sorts first, so there is a `pause` only if every hypothesis needs an early start.
     let Some(pause) = all.iter().map(Hypothesis::hurried).min().flatten() else {
         all.retain(|hypothesis| hypothesis.hurried().is_none());
         return Ok(all);

@@ -14,6 +14,7 @@ use crate::model::state::node::Node;
 use crate::model::stored::{Stored, tombstone};
 use crate::store::Entry;
 
+/// Applies one request. `response` and `state` show which choices the node made.
 pub fn apply(
     node: &mut Node,
     ledger: &Ledger,
@@ -58,6 +59,7 @@ fn is_repetition(node: &Node, key: &str, value: &Value, state: &State) -> bool {
     })
 }
 
+/// Stores a local write, unless the node has `refused` it.
 fn write(node: &mut Node, entry: &Stored, refused: Option<&str>) {
     match refused {
         Some(reason) => {

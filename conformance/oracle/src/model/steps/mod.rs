@@ -42,12 +42,13 @@ impl Step<'_> {
         // A node that ignores `run` acts as version 1.0 prescribes, which must not fail `core`.
         let is_proved = networks::is_proved_by_run(ledger, node, self.input);
         let depends_on_run = is_proved || networks::has_earlier_proof(ledger, node);
-        let start = depends_on_run.then(|| (node.clone(), ledger.clone()));
+        let before = depends_on_run.then(|| (node.clone(), ledger.clone()));
+
         let finding = match self.follow_in_either_order(node, ledger) {
             Ok(sent) => return Ok(sent),
             Err(finding) => finding,
         };
-        let Some((mut core_node, mut core_ledger)) = start else { return Err(finding) };
+        let Some((mut core_node, mut core_ledger)) = before else { return Err(finding) };
 
         // Blame the profile `networks` if the step would be right for a node without that profile.
         core_node.members.ignore_proofs();

@@ -51,16 +51,17 @@ pub fn messages(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
         probe(node, ledger, sent)?;
     }
 
+    // The node need not send a probe that a rate limit forbids now.
     let me = &node.me;
-    let members = &node.members;
-    node.contacts.waive_demands(me, members, |address| {
-        me.now() - node.rates.last_limiting_probe(me, members, address)
-            <= me.config().half_interval()
-    });
+    let is_limited = |address: &str| {
+        let last = node.rates.last_limiting_probe(me, &node.members, address);
+        me.now() - last <= me.config().half_interval()
+    };
+    node.contacts.waive_demands(me, &node.members, is_limited);
     members::immediate_probes(ledger, node)
 }
 
-/// BROADCAST.
+/// Checks and notes the broadcast among the messages, if there is one (BROADCAST).
 fn broadcast(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
     let datagrams = Vec::from_iter(sent.iter().filter(|sent| sent.message.is_broadcast()));
     let Some(first) = datagrams.first() else { return Ok(()) };
@@ -79,7 +80,8 @@ fn broadcast(node: &mut Node, ledger: &Ledger, sent: &[Sent]) -> Checked {
     dissemination::queue_after(ledger, node, &broadcast, &first.message)
 }
 
-/// PROBE. A probe without another reason must be the periodic GOSSIP or a reconnection.
+/// Checks and notes a probe (PROBE). A probe without another reason must be the periodic GOSSIP or
+/// a reconnection.
 fn probe(node: &mut Node, ledger: &Ledger, Sent { to, message }: &Sent) -> Checked {
     envelope::ping_id(ledger, node, message)?;
 
