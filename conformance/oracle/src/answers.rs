@@ -2,6 +2,8 @@
 //!
 //! Several probes can have the same `pingId`, and a node may answer them in any order (chapter 1).
 //! A PONG is therefore wrong only if no assignment of all PONGs to those probes explains it.
+//!
+//! An answer is *long* if it has heartbeats or entries, and *short* otherwise.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -70,8 +72,8 @@ impl Probe {
             return Err(Violation::proven("MGP1-NET-003", expected, format!("it went to {to}")));
         }
 
-        let is_full = self.is_gossip() && *is_to_member;
-        if !is_full && let Some(name) = answer.field_for_members() {
+        let may_be_long = self.is_gossip() && *is_to_member;
+        if !may_be_long && let Some(name) = answer.field_for_members() {
             let expected =
                 format!("no {name} in the answer to a PING or to a host that is not a member");
             return Err(Violation::proven("MGP1-LIV-002", expected, data[name].to_string()));
@@ -109,7 +111,8 @@ impl ReceivedProbes {
         let result = match assign(probes, answer, &mut is_visited) {
             Ok(()) => Ok(()),
             Err(answer) => {
-                // Prefer a GOSSIP for a long answer, and a PING for a short one.
+                // No probe accepts the answer, so let the closest open probe say what is wrong: a
+                // GOSSIP for a long answer, and a PING for a short one.
                 let open = probes
                     .iter()
                     .enumerate()
@@ -144,13 +147,16 @@ fn assign(probes: &mut [Probe], answer: Answer, is_visited: &mut [bool]) -> Resu
         }
 
         is_visited[place] = true;
-        match probes[place].answer.take().map(|earlier| assign(probes, earlier, is_visited)) {
-            Some(Err(earlier)) => probes[place].answer = Some(earlier),
-            None | Some(Ok(())) => {
-                probes[place].answer = Some(answer);
-                return Ok(());
-            }
+        if let Some(earlier) = probes[place].answer.take()
+            && let Err(earlier) = assign(probes, earlier, is_visited)
+        {
+            // The earlier answer fits no other probe, so it keeps this one.
+            probes[place].answer = Some(earlier);
+            continue;
         }
+
+        probes[place].answer = Some(answer);
+        return Ok(());
     }
     Err(answer)
 }

@@ -16,7 +16,8 @@ const OVERLAP: u64 = 50;
 /// Between two answers, metadata can change and change back. A node is suspected only if its answers
 /// have had this many values of `updated`, and never any other metadata.
 const SUSPICIOUS_VALUES: usize = 3;
-/// A concurrent node can show its next metadata just before its next `updated`, but not the one after.
+/// A concurrent node can show new metadata just before it changes `updated`, so two versions with
+/// one `updated` are harmless. This many are not.
 const SUSPICIOUS_VERSIONS: usize = 3;
 
 /// What a node has done without the suite asking for it, as far as its messages show.
@@ -330,8 +331,11 @@ mod tests {
         let old = &json!({"a": 1});
         let new = &json!({"a": 1, "b": 2});
         for answers in [
+            // The metadata changes 40 ms before `updated` does.
             [(0, 100, old), (0, 200, new), (0, 250, new), (240, 900, new)],
+            // The same, but the first two answers are read out of order.
             [(0, 200, new), (0, 100, old), (0, 250, new), (240, 900, new)],
+            // The old metadata still appears 50 ms after the new `updated`.
             [(0, 100, old), (200, 250, old), (200, 300, new), (200, 900, new)],
         ] {
             assert_eq!(violated(&answers), None, "{answers:?}");

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 
 use serde_json::{Number, Value};
 
-/// How a text without white space orders names, writes numbers, and which characters it escapes
-/// although JSON does not demand it.
+/// One way to write JSON without white space: how it orders names, how it writes numbers, and which
+/// characters it escapes beyond those that JSON demands.
 #[derive(Clone, Copy)]
 pub struct Form {
     order: fn(&str, &str) -> Ordering,
@@ -17,10 +17,10 @@ pub struct Form {
 pub(super) const RFC_8785: Form =
     Form { order: utf16_order, number: ecmascript_number, is_escaped: |_| false };
 
-/// Names in the reverse order: a node that hashes what it received differs from all others.
+/// Names in reverse order. A node that hashes such a text as it arrived gets a wrong digest.
 pub const REVERSED: Form = Form { order: |a, b| utf16_order(b, a), ..RFC_8785 };
 
-/// What nodes take for the canonical form by mistake.
+/// The forms that nodes commonly mistake for the canonical one.
 pub(super) const MISTAKES: [Form; 8] = [
     REVERSED,
     // By code points, and as a locale orders names.
@@ -61,7 +61,7 @@ pub fn utf16_order(a: &str, b: &str) -> Ordering {
     a.encode_utf16().cmp(b.encode_utf16())
 }
 
-/// Every JSON number that the oracle reads is a finite double; 0 stands for what cannot occur.
+/// Every JSON number that the oracle reads is a finite double, so the fallback 0 is never used.
 fn ecmascript_number(number: &Number) -> String {
     ryu_js::Buffer::new().format(number.as_f64().unwrap_or(0.0)).to_owned()
 }

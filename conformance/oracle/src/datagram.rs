@@ -11,12 +11,15 @@ use super::sealed::{self, Keyring, Plain};
 use super::{Decoded, Extensions, json_equal};
 use crate::verdict::Violation;
 
+/// zlib's default level.
+const COMPRESSION_LEVEL: u32 = 6;
+
 /// The node that sent a datagram. Fields that are `None` are not checked.
 #[derive(Debug, Clone)]
 pub struct Sender {
     /// Its node id.
     pub id: Option<String>,
-    /// The address at which others reach it.
+    /// The address at which its peers reach it.
     pub address: Option<String>,
     /// The name of its cluster.
     pub cluster: String,
@@ -51,7 +54,7 @@ impl Default for Sender {
     }
 }
 
-/// A datagram that breaks no MUST.
+/// A datagram that violates no MUST.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Judged {
     /// Its frame.
@@ -60,14 +63,14 @@ pub struct Judged {
     pub message: Value,
     /// The fields that chapters 17 and 18 add to the envelope.
     pub extensions: Extensions,
-    /// A SHOULD that it breaks.
+    /// A SHOULD that it violates.
     pub advice: Option<Violation>,
 }
 
 /// Checks one datagram. `wall` is the range of the sender's wall clock at that time.
 ///
 /// # Errors
-/// The first MUST that it breaks.
+/// The first MUST that the datagram violates.
 pub fn check_datagram(
     datagram: &[u8],
     sender: &Sender,
@@ -81,8 +84,8 @@ pub fn check_datagram(
 
     let datagram = &*unseal(datagram, sender, wall.as_ref())?;
     let Accepted { frame, text, parsed, message } = accept(datagram)?;
-    envelope(&message, sender, wall)?;
-    body(&message, sender)?;
+    check_envelope(&message, sender, wall)?;
+    check_body(&message, sender)?;
 
     let has_secrets = sender.keyring.is_some() && has_items(&message, "localData");
     if has_secrets && (frame != Frame::Raw || has_items(&message, "heartbeats")) {
@@ -152,7 +155,7 @@ fn missed_compression(text: &[u8], sender: &Sender) -> Option<Violation> {
     if text.len() <= sender.compression_threshold {
         return None;
     }
-    let compressed = frame::deflate(text, 6).len();
+    let compressed = frame::deflate(text, COMPRESSION_LEVEL).len();
     if compressed >= text.len() {
         return None;
     }
@@ -216,7 +219,8 @@ fn rule_for_senders(reason: &str, message: &Value) -> &'static str {
     }
 }
 
-fn envelope(
+/// Checks the envelope against what is known about its sender.
+fn check_envelope(
     message: &Value,
     sender: &Sender,
     wall: Option<RangeInclusive<u64>>,
@@ -247,7 +251,8 @@ fn envelope(
     }
 }
 
-fn body(message: &Value, sender: &Sender) -> Result<(), Violation> {
+/// Checks that a PONG has its sender's metadata, and that no heartbeat names the sender.
+fn check_body(message: &Value, sender: &Sender) -> Result<(), Violation> {
     let data = &message["data"];
     if let Some(metadata) = &sender.metadata
         && message["type"] == "PONG"
@@ -259,11 +264,8 @@ fn body(message: &Value, sender: &Sender) -> Result<(), Violation> {
 
     let own = message["address"].as_str().unwrap_or_default();
     if data["heartbeats"].get(own).is_some() {
-        return Err(Violation::proven(
-            "MGP1-DIS-002",
-            "heartbeats of members",
-            format!("one of {own}, the sender"),
-        ));
+        let actual = format!("one of {own}, the sender");
+        return Err(Violation::proven("MGP1-DIS-002", "heartbeats of members", actual));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Tells the copies that a network makes of datagrams from a node that repeats itself.
+//! Distinguishes datagrams that the network has duplicated from those that a node has sent twice.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

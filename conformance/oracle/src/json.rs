@@ -1,8 +1,8 @@
-//! Chapter 3: from the bytes of a text to a value, or the rule that the text breaks.
+//! Chapter 3: from the bytes of a text to a value, or the rule that the text violates.
 //!
-//! A small recursive-descent reader of RFC 8259 that tells the reasons apart. Integers without
-//! fraction and exponent stay integers in the value (`u64` or `i64` where they fit), all other
-//! numbers become the nearest double.
+//! A small recursive-descent reader of RFC 8259 that gives each kind of error its own reason. A
+//! number without fraction and exponent stays an integer if it fits `u64` or `i64`. Any other
+//! number becomes the nearest double.
 
 use serde_json::{Map, Number, Value};
 
@@ -15,7 +15,7 @@ pub const MAX_NUMBER_TOKEN: usize = 64;
 /// Reads a text that must be one JSON object (MGP1-JSN-001 to MGP1-JSN-008).
 ///
 /// # Errors
-/// The reason of the first broken rule that is met.
+/// The reason for the first violation in the text.
 pub fn parse(text: &[u8]) -> Result<Value, &'static str> {
     // MGP1-JSN-001: the standard library refuses overlong forms, surrogates and values above
     // U+10FFFF.
@@ -236,7 +236,7 @@ impl Reader<'_> {
         }
         match self.take()? {
             b'0' => {}
-            b'1'..=b'9' => self.digits(),
+            b'1'..=b'9' => self.skip_digits(),
             _ => return Err("json.syntax"),
         }
 
@@ -244,7 +244,7 @@ impl Reader<'_> {
         if self.peek() == Some(b'.') {
             is_integer = false;
             self.at += 1;
-            self.some_digits()?;
+            self.expect_digits()?;
         }
         if matches!(self.peek(), Some(b'e' | b'E')) {
             is_integer = false;
@@ -252,41 +252,47 @@ impl Reader<'_> {
             if matches!(self.peek(), Some(b'+' | b'-')) {
                 self.at += 1;
             }
-            self.some_digits()?;
+            self.expect_digits()?;
         }
 
         let token = std::str::from_utf8(&self.text[start..self.at]).map_err(|_| "json.encoding")?;
-        // MGP1-JSN-007
-        if token.len() > MAX_NUMBER_TOKEN {
-            return Err("json.number");
-        }
-
-        if is_integer && token != "-0" {
-            if let Ok(integer) = token.parse::<u64>() {
-                return Ok(Value::Number(integer.into()));
-            }
-            if let Ok(integer) = token.parse::<i64>() {
-                return Ok(Value::Number(integer.into()));
-            }
-        }
-
-        // The standard library rounds correctly. MGP1-JSN-007: infinity is no `Number`.
-        let double: f64 = token.parse().map_err(|_| "json.number")?;
-        Number::from_f64(double).map(Value::Number).ok_or("json.number")
+        to_number(token, is_integer)
     }
 
-    fn digits(&mut self) {
+    fn skip_digits(&mut self) {
         while matches!(self.peek(), Some(b'0'..=b'9')) {
             self.at += 1;
         }
     }
 
-    fn some_digits(&mut self) -> Read<()> {
+    fn expect_digits(&mut self) -> Read<()> {
         let start = self.at;
-        self.digits();
+        self.skip_digits();
         if self.at == start {
             return Err("json.syntax");
         }
         Ok(())
     }
+}
+
+/// Converts a token that has the syntax of a number.
+fn to_number(token: &str, is_integer: bool) -> Read<Value> {
+    // MGP1-JSN-007
+    if token.len() > MAX_NUMBER_TOKEN {
+        return Err("json.number");
+    }
+
+    // Only a double can hold the sign of zero.
+    if is_integer && token != "-0" {
+        if let Ok(integer) = token.parse::<u64>() {
+            return Ok(Value::Number(integer.into()));
+        }
+        if let Ok(integer) = token.parse::<i64>() {
+            return Ok(Value::Number(integer.into()));
+        }
+    }
+
+    // The standard library rounds correctly. MGP1-JSN-007: infinity is no `Number`.
+    let double: f64 = token.parse().map_err(|_| "json.number")?;
+    Number::from_f64(double).map(Value::Number).ok_or("json.number")
 }

@@ -11,9 +11,13 @@ use super::{Decoded, frame, json as text, message};
 /// How one dialect names its fields, and in which frame it answers.
 struct Dialect {
     name: &'static str,
+    /// The field with the message's type.
     kind: &'static str,
+    /// The field with the sender's id.
     sender: &'static str,
+    /// The field of `data` with the entries of a GOSSIP.
     entries: &'static str,
+    /// The field of `data` with the id of a PING or a PONG.
     ping_id: &'static str,
     /// Whether types may be in lower case.
     ignores_case: bool,
@@ -70,7 +74,7 @@ pub(super) fn is_version_0(datagram: &[u8]) -> bool {
     })
 }
 
-/// MGP1-LEG-001 to MGP1-LEG-003.
+/// Returns the meaning of a valid version 0 message (MGP1-LEG-001 to MGP1-LEG-003).
 fn read(top: &Map<String, Value>) -> Option<Decoded> {
     let dialect = if top.contains_key(JAVA.kind) { &JAVA } else { &PYTHON };
     let mut kind = top.get(dialect.kind)?.as_str()?.to_owned();
@@ -115,7 +119,7 @@ impl Dialect {
         Ok(Entry::check(key, &item)?.to_value())
     }
 
-    /// Milliseconds: as they are, or seconds times 1000 as doubles, rounded half to even.
+    /// Reads a time in milliseconds. Seconds are multiplied as doubles, and rounded half to even.
     fn time(&self, value: Option<&Value>) -> Option<u64> {
         if !self.uses_seconds {
             return integer(value);
@@ -126,8 +130,8 @@ impl Dialect {
     }
 }
 
-/// What is wrong with the answer to a version 0 PING (MGP1-LEG-005): it has the members of its
-/// dialect and no other. Returns its JSON.
+/// Checks the answer to a version 0 PING, which must have exactly the members of the PING's dialect
+/// (MGP1-LEG-005). Returns the answer's JSON, or else a description of the right answer.
 pub(super) fn check_answer(
     datagram: &[u8],
     probe: &Value,

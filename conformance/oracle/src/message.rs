@@ -1,5 +1,5 @@
-//! Chapters 4, 5, 6, 8 and 10: from a JSON object to the meaning of a message, or the reason why it
-//! is none.
+//! Turns a JSON object into the meaning of a message, or the reason to reject it (chapters 4, 5, 6,
+//! 8 and 10).
 
 use std::net::SocketAddr;
 
@@ -15,10 +15,12 @@ pub(super) const TYPES: [&str; 5] = ["GOSSIP", "PING", "PONG", "MEMBERSHIP", "SY
 /// Largest metadata in canonical form, in bytes (chapter 5).
 const MAX_METADATA: usize = 512;
 
-/// The most hex digits in the `prefix` of a SYNC, and the number of hex digits in a digest.
+/// The most hex digits in the `prefix` of a SYNC.
 const MAX_PREFIX: usize = 63;
+/// The number of hex digits in a digest.
 const DIGEST_LENGTH: usize = 16;
 
+/// A valid part of a message, or the code of the reason to reject or skip it.
 type Validated<T> = Result<T, &'static str>;
 
 /// Checks a parsed text from `protocolVersion` on and says what it means.
@@ -65,8 +67,8 @@ pub(super) fn meaning(text: &Value) -> Validated<Decoded> {
     Ok(Decoded::Accepted { message, skipped })
 }
 
-/// MGP1-MSG-001 and MGP1-MSG-002: the members that the type defines, in the order in which their
-/// faults count.
+/// Validates the fields of `data` that the type defines (MGP1-MSG-001 and MGP1-MSG-002). The order
+/// of the checks decides which reason counts if several fields are invalid.
 fn body(kind: &str, data: &Map<String, Value>, skipped: &mut Vec<Value>) -> Validated<Value> {
     let mut meaning = Map::new();
     let mut put = |name: &str, value: Value| meaning.insert(name.to_owned(), value);
@@ -86,7 +88,7 @@ fn body(kind: &str, data: &Map<String, Value>, skipped: &mut Vec<Value>) -> Vali
     }
 
     let empty = json!({});
-    // Only in a PONG, it makes a difference whether a section is absent or empty.
+    // An absent section counts as empty, except in a PONG, where the difference matters.
     let section = |name: &str| optional(data, name).or((kind != "PONG").then_some(&empty));
     // Heartbeats are checked before entries, but are listed after them if they are skipped.
     let mut skipped_heartbeats = Vec::new();
@@ -141,7 +143,8 @@ fn is_digest((digit, digest): (&String, &Value)) -> bool {
     digit.len() == 1 && is_hex(digit) && digest.len() == DIGEST_LENGTH && is_hex(digest)
 }
 
-/// The valid items of a section; the others are listed by name, as RFC 8785 orders them.
+/// Returns the valid items of a section, and adds the invalid ones to `skipped`, in the order of
+/// their names in RFC 8785.
 pub(super) fn keep(
     items: &Map<String, Value>,
     skipped: &mut Vec<Value>,
@@ -197,22 +200,25 @@ mod tests {
             assert!(address(good).is_some(), "{good}");
         }
         for bad in [
+            // A missing or invalid port.
             "127.0.0.1",
             "127.0.0.1:0",
-            "127.0.0.1:09000",
-            "127.0.0.01:1",
+            "127.0.0.1:65536",
+            // Not the address of one peer.
             "0.0.0.0:1",
             "224.0.0.1:1",
             "255.255.255.255:1",
             "[::]:1",
             "[ff02::1]:1",
+            // Not in canonical form.
+            "127.0.0.1:09000",
+            "127.0.0.01:1",
+            " 127.0.0.1:1",
             "[::ffff:1.2.3.4]:1",
             "[fe80::1%1]:1",
             "[2001:DB8::1]:1",
             "[2001:db8:0:0:0:0:0:1]:1",
             "localhost:1",
-            "127.0.0.1:65536",
-            " 127.0.0.1:1",
         ] {
             assert_eq!(address(bad), None, "{bad}");
         }

@@ -1,4 +1,7 @@
 //! The patterns in vectors (`fixtures/README.md`).
+//!
+//! A pattern is JSON. An object matches any object whose named fields match, null matches an absent
+//! field, `{"$any":true}` matches any present one, and `{"$ge":5}` and its like compare numbers.
 
 use serde_json::Value;
 
@@ -170,8 +173,8 @@ pub fn difference(expected: &Value, actual: &Value, path: &str) -> Option<Mismat
     }
 
     // A pattern ignores the fields that it does not name, so match in both directions.
-    let there = matches(expected, Some(actual), path).err();
-    let back = || {
+    let forward = matches(expected, Some(actual), path).err();
+    let backward = || {
         matches(actual, Some(expected), path).err().map(|back| Mismatch {
             expected: back.actual.unwrap_or_else(|| "nothing".into()),
             actual: Some(back.expected),
@@ -180,7 +183,7 @@ pub fn difference(expected: &Value, actual: &Value, path: &str) -> Option<Mismat
     };
 
     // Patterns do not distinguish null from absence.
-    Some(there.or_else(back).unwrap_or_else(|| Mismatch {
+    Some(forward.or_else(backward).unwrap_or_else(|| Mismatch {
         path: path.to_owned(),
         expected: expected.clone(),
         actual: Some(actual.clone()),

@@ -69,11 +69,15 @@ fn too_few_bits(actual: String) -> Violation {
     Violation::proven("MGP1-ENV-007", "pingIds with 64 random bits", actual)
 }
 
-/// How much information texts can carry, judging by the characters that occur at each place.
+/// Estimates how many bits of information the strings carry, from the distinct characters that
+/// occur at each place.
 pub fn varying_bits(texts: &[&str]) -> f64 {
     let length = texts.iter().map(|text| text.len()).max().unwrap_or(0);
-    let at = |place: usize| texts.iter().map(|text| text.as_bytes().get(place)).collect();
-    (0..length).map(at).map(|seen: BTreeSet<_>| (seen.len() as f64).log2()).sum()
+    let bits_at = |place: usize| {
+        let distinct = BTreeSet::from_iter(texts.iter().map(|text| text.as_bytes().get(place)));
+        (distinct.len() as f64).log2()
+    };
+    (0..length).map(bits_at).sum()
 }
 
 #[cfg(test)]
@@ -107,8 +111,7 @@ mod tests {
     #[test]
     fn a_padded_counter_is_a_violation() {
         let mut ids = PingIds::default();
-        assert!(
-            (0..SAMPLE_SIZE).any(|counter| ids.add("PING", &format!("{counter:016x}")).is_err())
-        );
+        let is_refused = |counter: usize| ids.add("PING", &format!("{counter:016x}")).is_err();
+        assert!((0..SAMPLE_SIZE).any(is_refused));
     }
 }

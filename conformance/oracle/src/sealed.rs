@@ -23,12 +23,16 @@ const KEY_ID: Range<usize> = 1..5;
 const TIME: Range<usize> = 5..11;
 const SALT: Range<usize> = 11..HEADER;
 const NONCE: Range<usize> = 9..HEADER;
-/// Bytes of a sealed datagram beside its frame.
+/// The bytes that sealing adds to a frame: the header and the tag.
 pub const OVERHEAD: usize = 37;
 /// Most keys in a file (MGP1-SEA-012).
 const MAX_KEYS: usize = 8;
+/// The first byte of the hash input that derives a key id.
+const KEY_ID_LABEL: u8 = 0;
+/// The first byte of the hash input that derives a salt.
+const SALT_LABEL: u8 = 1;
 
-/// A cluster key. Its `Debug` text does not contain it.
+/// A cluster key. Its `Debug` output does not reveal the secret.
 #[derive(Debug, Clone)]
 pub struct Key {
     secret: hmac::Key,
@@ -39,7 +43,8 @@ impl Key {
     /// The key with these bytes.
     pub fn new(bytes: &[u8; 32]) -> Self {
         let key = Self { secret: hmac::Key::new(HMAC_SHA256, bytes), id: [0; 4] };
-        Self { id: key.hash(&[&[0]])[..4].try_into().expect("4 bytes"), ..key }
+        let id = key.hash(&[&[KEY_ID_LABEL]])[..4].try_into().expect("4 bytes");
+        Self { id, ..key }
     }
 
     /// H(x) of chapter 15, over the parts of x.
@@ -57,19 +62,19 @@ impl Key {
     }
 
     fn salt(&self, time: &[u8], frame: &[u8]) -> [u8; 10] {
-        self.hash(&[&[1], time, frame])[..10].try_into().expect("10 bytes")
+        self.hash(&[&[SALT_LABEL], time, frame])[..10].try_into().expect("10 bytes")
     }
 
     /// Seals a frame at a time in milliseconds.
     pub fn seal(&self, frame: &[u8], time: u64) -> Vec<u8> {
-        self.seal_with_salt(frame, time, self.salt(&time.to_be_bytes()[2..], frame))
+        self.seal_with_salt(frame, time, self.salt(&time_bytes(time), frame))
     }
 
     /// Seals a frame with any salt, as a faulty node would.
     pub fn seal_with_salt(&self, frame: &[u8], time: u64, salt: [u8; 10]) -> Vec<u8> {
         let mut datagram = vec![FIRST_BYTE];
         datagram.extend(self.id());
-        datagram.extend(&time.to_be_bytes()[2..]);
+        datagram.extend(time_bytes(time));
         datagram.extend(salt);
 
         let (cipher, nonce) = self.cipher(&datagram);
@@ -102,14 +107,20 @@ impl Key {
     }
 }
 
+/// The time as the header has it: its low 48 bits in big-endian order.
+fn time_bytes(time: u64) -> [u8; 6] {
+    let [_, _, low @ ..] = time.to_be_bytes();
+    low
+}
+
 /// What a node with keys does with plain datagrams.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Plain {
-    /// It sends and accepts them.
+    /// The node sends and accepts plain datagrams.
     Send,
-    /// It accepts them.
+    /// The node accepts plain datagrams, but seals its own.
     Accept,
-    /// Neither.
+    /// The node rejects plain datagrams.
     Refuse,
 }
 
@@ -185,7 +196,7 @@ pub fn time(datagram: &[u8]) -> u64 {
     bytes.iter().fold(0, |time, byte| time << 8 | u64::from(*byte))
 }
 
-/// A datagram that people can read: without the seal if it has one of the suite's own keys.
+/// Removes a datagram's seal if it has one of the suite's own keys, so that reports can show it.
 pub fn readable(datagram: &[u8]) -> Cow<'_, [u8]> {
     static KEYRING: LazyLock<Keyring> =
         LazyLock::new(|| Keyring { plain: Plain::Accept, window: u64::MAX, keys: own_keys() });

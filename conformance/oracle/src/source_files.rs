@@ -1,4 +1,4 @@
-//! Tells source files from the lock files and backups that editors keep beside them.
+//! Distinguishes source files from the lock files and backups that editors keep beside them.
 
 use std::path::Path;
 

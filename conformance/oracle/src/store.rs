@@ -60,13 +60,18 @@ impl Entry {
         Ok(entry)
     }
 
-    /// Most entries are far below the limit, and their canonical form would take much of a run.
+    /// Whether the entry can exceed the size limit. Most entries are far below it, and computing
+    /// their canonical form would take much of a run's time.
     fn may_be_long(&self, key: &str) -> bool {
+        /// The longest spelling of one byte of a string, which is `\uXXXX`.
+        const MAX_ESCAPE: usize = 6;
+        /// A bound on all parts of an entry other than its key and a string value.
+        const MAX_OTHER_PARTS: usize = 200;
+
         let text = self.value.as_str().unwrap_or_default();
-        // A byte takes at most six, and all other parts of an entry fewer than 200.
         self.value.is_array()
             || self.value.is_object()
-            || 6 * (key.len() + text.len()) + 200 > MAX_ENTRY_SIZE
+            || MAX_ESCAPE * (key.len() + text.len()) + MAX_OTHER_PARTS > MAX_ENTRY_SIZE
     }
 
     /// Reads an entry that a node holds, without the checks of a receiver.
@@ -91,7 +96,7 @@ impl Entry {
         })
     }
 
-    /// The fields of the canonical form: `deleted` and `registered` only where true.
+    /// The fields of the canonical form, which omits `deleted` and `registered` if they are false.
     fn fields(&self) -> Value {
         let mut object = json!({
             "value": self.value, "timestamp": self.timestamp, "sourceNode": self.source_node,
@@ -139,7 +144,7 @@ pub fn path(key: &str) -> String {
     hex::encode(Sha256::digest(key))
 }
 
-/// The digest of a prefix over a store, or `None` where nothing lies below it (chapter 8).
+/// The digest of a store's entries below a prefix, or `None` if there are none (chapter 8).
 pub fn prefix_digest<'a>(
     prefix: &str,
     entries: impl IntoIterator<Item = (&'a str, &'a Entry)>,

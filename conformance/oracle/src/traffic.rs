@@ -22,14 +22,18 @@ use crate::model::history::History;
 use crate::verdict::Violation;
 
 /// The conversation of one node. Times are monotonic, in milliseconds.
+///
+/// Pass each datagram to [`Self::received`] or [`Self::sent`], and call [`Self::settled`] whenever
+/// the node must have answered all probes so far.
 #[derive(Debug, Clone, Default)]
 pub struct TrafficChecker {
     sender: Sender,
     seeds: BTreeSet<SocketAddr>,
+    /// Whether the node also accepts version 0.
     legacy: bool,
     has_left: bool,
-    /// Whether it knows every datagram since the start of the node. Otherwise it reports only what
-    /// no unknown datagram can explain.
+    /// Whether the checker knows every datagram since the node's start. Otherwise it reports only
+    /// what no unknown datagram can explain.
     is_complete: bool,
     /// Whether the node got a datagram that was wrong only in the time of its seal. The node may
     /// have handled that datagram when the time was right, so the conversation proves nothing
@@ -42,23 +46,24 @@ pub struct TrafficChecker {
     invalid_legacy_sources: BTreeSet<SocketAddr>,
     /// The sources of messages that the node must reject because of their version.
     other_version_sources: BTreeSet<SocketAddr>,
-    /// Source and `pingId` of messages that it must reject, and the requirement that demands it.
+    /// The source and `pingId` of each message that the node must reject, with the requirement.
     rejected: BTreeMap<(SocketAddr, String), &'static str>,
     /// The `pingId`s of probes that had a `run` and came from another source than their `address`,
     /// each with that source and with that `address`.
     through_nat: BTreeSet<(String, String)>,
-    /// Its own probes, by `pingId`.
+    /// The destinations of the node's own probes, by `pingId`.
     probes: BTreeMap<String, SocketAddr>,
     probe_times: ProbeTimes,
     /// Addresses that answered a probe. Only these can be members.
     answered: BTreeSet<SocketAddr>,
-    /// Its `broadcastInterval`, if that is checked, and when its last broadcast began.
+    /// The node's `broadcastInterval`, if that is checked.
     broadcast_interval: Option<u64>,
+    /// When the node's last broadcast began.
     last_broadcast: u64,
-    /// When it received each entry first, by key and `timestamp`.
+    /// When the node first received each entry, by key and `timestamp`.
     arrivals: BTreeMap<(String, Option<u64>), u64>,
-    /// The prefixes that SYNC responses named, and who sent them.
-    named: BTreeSet<(SocketAddr, String)>,
+    /// The prefixes that SYNC responses named in `more`, each after the response's sender.
+    named_prefixes: BTreeSet<(SocketAddr, String)>,
     history: Option<History>,
     ping_ids: PingIds,
     /// The application around a node program. Without one, `updated` and the metadata are fixed.
@@ -80,7 +85,7 @@ impl TrafficChecker {
         Self { sender, seeds, probe_times, legacy, is_complete: true, ..Self::default() }
     }
 
-    /// Also checks that interval between its broadcasts (MGP1-DIS-004).
+    /// Also checks the interval between the node's broadcasts (MGP1-DIS-004).
     #[must_use]
     pub fn with_broadcast_interval(self, interval: u64) -> Self {
         Self { broadcast_interval: Some(interval), ..self }
@@ -138,7 +143,7 @@ impl TrafficChecker {
         }
     }
 
-    /// Replaces the keys of the node. It can seal with each of them.
+    /// Replaces the keys of the node, and allows it to seal with any of them.
     pub fn allow_keys(&mut self, keys: Vec<Key>) {
         self.sender.seals_with_any_key = true;
         self.set_keys(keys);
@@ -228,14 +233,7 @@ impl TrafficChecker {
                 let probed = self.probes.get(id).filter(|to| message["address"] == to.to_string());
                 self.answered.extend(probed);
             }
-            (Some("SYNC"), _) => {
-                let data = &message["data"];
-                let prefix = data["prefix"].as_str().unwrap_or_default();
-                let more = data["more"].as_str().unwrap_or_default().chars();
-                let sender = message["address"].as_str().and_then(|text| text.parse().ok());
-                let sender = sender.unwrap_or(from);
-                self.named.extend(more.map(|digit| (sender, format!("{prefix}{digit}"))));
-            }
+            (Some("SYNC"), _) => self.note_named_prefixes(from, message),
             _ if self.has_left => {}
             (Some("PING"), Some(_)) if message["protocolVersion"] == 0 => {
                 self.legacy_pings.push((from, message.clone()));
@@ -245,10 +243,24 @@ impl TrafficChecker {
         }
     }
 
-    /// Checks a datagram that the node sent.
+    /// Notes the prefixes for which a SYNC response invites further requests.
+    fn note_named_prefixes(&mut self, from: SocketAddr, message: &Value) {
+        let data = &message["data"];
+        let prefix = data["prefix"].as_str().unwrap_or_default();
+        let more = data["more"].as_str().unwrap_or_default();
+        let address = message["address"].as_str().and_then(|text| text.parse().ok());
+        let sender = address.unwrap_or(from);
+
+        for digit in more.chars() {
+            self.named_prefixes.insert((sender, format!("{prefix}{digit}")));
+        }
+    }
+
+    /// Checks a datagram that the node sent at the time `at`. `wall` is the range in which the
+    /// node's wall clock was then, if that is known.
     ///
     /// # Errors
-    /// The first MUST that it breaks.
+    /// The first MUST that the datagram violates.
     pub fn sent(
         &mut self,
         to: SocketAddr,
@@ -306,7 +318,7 @@ impl TrafficChecker {
         if let Some(application) = &mut self.application {
             return application.sent(message);
         }
-        // Its first message shows when it started.
+        // The node's first message shows when it started.
         if self.sender.updated.is_none() {
             self.sender.updated = message["updated"].as_u64();
         }
@@ -322,7 +334,7 @@ impl TrafficChecker {
     /// Checks a datagram that a peer has read at `wall` against the node's history, if it has one.
     ///
     /// # Errors
-    /// A MUST that it breaks. The evidence is dated by the wall clock.
+    /// A MUST that the datagram violates. The evidence is dated by the wall clock.
     pub fn check_history(
         &mut self,
         to: SocketAddr,
@@ -346,7 +358,8 @@ impl TrafficChecker {
         self.check_destination(to, kind)?;
         self.check_prefix(to, kind, data)?;
 
-        if kind == "GOSSIP" && data["pingId"].is_null() && self.sender.keyring.is_none() {
+        let is_broadcast = kind == "GOSSIP" && data["pingId"].is_null();
+        if is_broadcast && self.sender.keyring.is_none() {
             self.check_broadcast(at, &judged.message)?;
         }
         match (kind, data["pingId"].as_str()) {
@@ -357,7 +370,7 @@ impl TrafficChecker {
         Ok(())
     }
 
-    /// MGP1-LIV-019 and MGP1-DIS-007.
+    /// Checks that the node may send this type of message to this address now.
     fn check_destination(&self, to: SocketAddr, kind: &str) -> Result<(), Violation> {
         if self.has_left && kind != "MEMBERSHIP" {
             let expected = "nothing after the leave messages";
@@ -371,7 +384,7 @@ impl TrafficChecker {
         Ok(())
     }
 
-    /// MGP1-SYN-003 and MGP1-SYN-001, which restrict messages with a prefix that is not empty.
+    /// Checks the entries and the reason of a SYNC whose prefix is not empty.
     fn check_prefix(&self, to: SocketAddr, kind: &str, data: &Value) -> Result<(), Violation> {
         let prefix = data["prefix"].as_str().unwrap_or_default();
         if prefix.is_empty() {
@@ -385,7 +398,8 @@ impl TrafficChecker {
         }
 
         let is_request = kind == "SYNC" && !data["digests"].is_null();
-        if is_request && self.is_complete && !self.named.contains(&(to, prefix.to_owned())) {
+        if is_request && self.is_complete && !self.named_prefixes.contains(&(to, prefix.to_owned()))
+        {
             let expected = "requests for the empty prefix, and for those that `more` named";
             return Err(Violation::proven("MGP1-SYN-001", expected, format!("one for {prefix:?}")));
         }
@@ -417,7 +431,7 @@ impl TrafficChecker {
         }
     }
 
-    /// MGP1-LIV-001 and MGP1-LIV-002.
+    /// Checks that a PONG answers a received probe, and has the right content for that probe.
     fn check_answer(&mut self, to: SocketAddr, id: &str, data: &Value) -> Result<(), Violation> {
         // A capture can show the destination after NAT has translated it.
         let is_through_nat =
@@ -454,8 +468,8 @@ impl TrafficChecker {
         Err(Violation::proven(requirement, expected, actual))
     }
 
-    /// MGP1-DIS-004. One broadcast can take several datagrams and some time. Only an entry that
-    /// arrived after its first datagram shows that the next one has begun.
+    /// Checks the pause between broadcasts. One broadcast can take several datagrams and some time,
+    /// so only an entry that arrived after its first datagram shows that the next one has begun.
     fn check_broadcast(&mut self, at: u64, message: &Value) -> Result<(), Violation> {
         let Some(interval) = self.broadcast_interval else { return Ok(()) };
         let newest = entries(message).filter_map(|entry| self.arrivals.get(&entry)).max();
@@ -475,7 +489,7 @@ impl TrafficChecker {
         Err(Violation::of_rate("MGP1-DIS-004", expected, format!("{pause} ms")))
     }
 
-    /// MGP1-ENV-007, MGP1-DIS-005 and MGP1-DIS-006.
+    /// Checks a probe's `pingId`, and the rate of probes to its address and its host.
     fn check_probe(
         &mut self,
         to: SocketAddr,
@@ -488,7 +502,6 @@ impl TrafficChecker {
             return Err(Violation::proven("MGP1-ENV-007", expected, format!("{id:?}")));
         }
         self.ping_ids.add(kind, id)?;
-
         self.probe_times.add(to, kind, at)?;
 
         let has_no_member = || self.answered.range(ports_of_host(to)).next().is_none();
@@ -514,7 +527,8 @@ impl TrafficChecker {
         };
 
         // A message for a version 1 node at the same address can come before the answer.
-        let id = &self.legacy_pings[place].1["data"]["pingId"];
+        let (_, ping) = &self.legacy_pings[place];
+        let id = &ping["data"]["pingId"];
         let decoded = decode(&sealed::readable(datagram));
         if decoded.message().is_some_and(|message| message["data"]["pingId"] != *id) {
             return Ok(None);
@@ -579,11 +593,12 @@ mod tests {
         checker
     }
 
-    /// A GOSSIP in the member's name, and a PONG. Null leaves the heartbeats out.
+    /// A GOSSIP in the member's name. Null leaves the heartbeats out.
     fn gossip(heartbeats: Value) -> Value {
         message("GOSSIP", MEMBER, json!({"pingId": "q", "heartbeats": heartbeats}))
     }
 
+    /// The node's answer to [`gossip`].
     fn pong(heartbeats: Value) -> Value {
         message("PONG", NODE, json!({"pingId": "q", "heartbeats": heartbeats}))
     }
@@ -600,7 +615,8 @@ mod tests {
             }
 
             assert_eq!(checker.clone().settled(), Ok(()));
-            assert!(send(&mut checker, answers[0].0, &answers[0].1).is_some());
+            let (to, repeated) = &answers[0];
+            assert!(send(&mut checker, *to, repeated).is_some());
         }
     }
 
@@ -657,6 +673,7 @@ mod tests {
 
     #[test]
     fn the_network_of_a_running_node_may_duplicate_some_answers_but_not_all() {
+        // The network duplicates one answer in `every`.
         let first_violation = |every: usize| {
             let mut checker = node_with_a_member().for_running_node();
             (0..40).find_map(|number| {
@@ -684,6 +701,7 @@ mod tests {
         assert_eq!(send(&mut checker, MEMBER, &later), Some("MGP1-ENV-007"));
     }
 
+    /// A message of version 0, in the Java dialect.
     fn legacy(kind: &str, id: &str) -> Value {
         json!({"type": kind, "senderId": "n", "messageId": "m", "timestamp": 1, "data": {"pingId": id}})
     }

@@ -9,7 +9,7 @@ use crate::spec::requirements::RequirementId;
 pub enum Verdict {
     /// The requirement holds.
     Pass,
-    /// A requirement is broken.
+    /// A requirement is violated.
     Fail(Box<Violation>),
     /// A cluster of several implementations did not do what an `interop` scenario expects. The text
     /// says what went wrong, which need not be the fault of one particular node.
@@ -34,8 +34,8 @@ impl Verdict {
     }
 }
 
-/// Why a case is inconclusive. A case first checks that the node works, and then what it does. This
-/// tells the author of the node which of the two was missing, and how to get a verdict.
+/// Why a case is inconclusive. A case first establishes its preconditions, and then tests the node.
+/// A gap tells the node's author what was missing, and how to get a verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Gap {
     /// What was missing.
@@ -190,10 +190,11 @@ pub enum Direction {
     Received,
 }
 
-/// Datagrams that are kept of one case: the first half and the last half of that number.
+/// The number of datagrams that a case keeps: half from its start, and half from its end.
 pub const KEPT: usize = 400;
 
-/// Appends a datagram. A long case loses its middle: its start and its end explain it.
+/// Appends a datagram to a case's log. A full log drops from its middle, because the start and the
+/// end explain a failure best.
 pub fn push(datagrams: &mut Vec<LoggedDatagram>, logged: LoggedDatagram) {
     if datagrams.len() >= KEPT {
         datagrams.remove(KEPT / 2);

@@ -5,15 +5,15 @@ use std::sync::LazyLock;
 /// A line of the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Parameter {
-    /// Its name, `gossipInterval`.
+    /// Its name, such as `gossipInterval`.
     pub name: &'static str,
-    /// Its default, in milliseconds, bytes or pieces.
+    /// Its default, which is a number of milliseconds, of bytes or of items.
     pub default: u64,
-    /// Whether a node with shorter rounds has it shorter in proportion.
+    /// Whether [`scaled`] changes it in proportion to `gossipInterval`.
     pub scales: bool,
 }
 
-/// Times that follow `gossipInterval`: the others are not multiples of it in their meaning.
+/// The timeouts and intervals that only make sense in proportion to `gossipInterval`.
 const SCALED: [&str; 7] = [
     "gossipInterval",
     "suspectTimeout",
@@ -44,14 +44,14 @@ pub fn all() -> &'static [Parameter] {
 /// The default of a parameter.
 ///
 /// # Panics
-/// Where chapter 11 has no such parameter: the suite is wrong then.
+/// If chapter 11 has no such parameter, which is a bug in the suite.
 pub fn default(name: &str) -> u64 {
     let found = all().iter().find(|parameter| parameter.name == name);
     found.unwrap_or_else(|| panic!("chapter 11 has no {name}")).default
 }
 
-/// The value of a parameter of a node with that round length: in proportion where it scales, else
-/// the default.
+/// The value of a parameter for a node with this `gossipInterval`. It is the default unless the
+/// parameter scales.
 pub fn scaled(name: &str, gossip_interval: u64) -> u64 {
     let value = default(name);
     if SCALED.contains(&name) { value * gossip_interval / default("gossipInterval") } else { value }

@@ -1,4 +1,5 @@
-//! The sentences of the specification, read from its pages, and the reasons why some have no case.
+//! Reads the requirements from the pages of the specification, and the reasons why some of them
+//! have no test case from `untestable.toml`.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -17,13 +18,13 @@ static REASONS: &str = include_str!("../../../untestable.toml");
 /// The RFC 2119 keyword of a requirement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keyword {
-    /// Absolute.
+    /// An absolute requirement.
     Must,
     /// An absolute prohibition.
     MustNot,
-    /// To be followed but for good reason.
+    /// A recommendation.
     Should,
-    /// To be avoided but for good reason.
+    /// A recommendation against something.
     ShouldNot,
     /// An option.
     May,
@@ -41,7 +42,7 @@ impl Keyword {
         }
     }
 
-    /// Whether breaking the requirement makes an implementation non-conformant.
+    /// Whether violating the requirement makes an implementation non-conformant.
     pub fn is_absolute(self) -> bool {
         matches!(self, Keyword::Must | Keyword::MustNot)
     }
@@ -169,7 +170,9 @@ struct Catalogue {
     faults: Vec<String>,
 }
 
-static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| {
+static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(read_catalogue);
+
+fn read_catalogue() -> Catalogue {
     let mut catalogue =
         Catalogue { requirements: Vec::new(), untested: Vec::new(), faults: Vec::new() };
     let mut pages: Vec<_> = PAGES.files().filter(|page| is_source(page.path(), "md")).collect();
@@ -191,7 +194,7 @@ static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(|| {
         Err(why) => catalogue.faults.push(format!("untestable.toml: {why}")),
     }
     catalogue
-});
+}
 
 /// Every requirement, in the order of the specification.
 ///
@@ -213,7 +216,7 @@ pub fn profiles() -> Vec<String> {
     profiles.map(|name| (*name).to_owned()).collect()
 }
 
-/// Why a requirement does not judge a node that claims these profiles.
+/// Says why a requirement does not apply to a node that claims these profiles, if it does not.
 pub fn reason_not_to_judge(id: &str, profiles: &[String]) -> Option<String> {
     reason_among(all(), id, profiles)
 }
@@ -239,14 +242,12 @@ pub fn untested_reason(id: &str) -> Option<&'static Untested> {
     untested().iter().find(|untested| untested.id == id)
 }
 
-/// Lines of the specification or of `untestable.toml` that could not be read, one sentence each;
-/// empty in a sound release.
+/// Describes each line of the specification or of `untestable.toml` that could not be read.
 pub fn faults() -> &'static [String] {
     &CATALOGUE.faults
 }
 
-/// Reads the requirements of one page. Returns with them a line for each that is not of the one
-/// allowed form.
+/// Reads the requirements of one page. Also returns an error message for each malformed one.
 pub fn read_page(name: &str, text: &str) -> (Vec<Requirement>, Vec<String>) {
     let mut requirements = Vec::new();
     let mut faults = Vec::new();
@@ -307,7 +308,7 @@ fn read_line(line: &str) -> Result<Requirement, String> {
     })
 }
 
-/// `FRM` of `MGP1-FRM-004`.
+/// Returns the group of a valid id, such as `FRM` for `MGP1-FRM-004`.
 fn group_of(id: &str) -> Option<&str> {
     let (group, number) = id.strip_prefix("MGP1-")?.split_once('-')?;
     let is_valid = group.len() == 3
