@@ -11,6 +11,7 @@ MAX_INTEGER = 2**53 - 1
 
 _ID = re.compile(r"[A-Za-z0-9._:-]{1,64}").fullmatch
 _V4 = re.compile(r"(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})\.(0|[1-9]\d{0,2})", re.ASCII).fullmatch
+# The first twelve bytes of an IPv4-mapped IPv6 address.
 _MAPPED = bytes(10) + b"\xff\xff"
 _PORT = re.compile(r"[1-9]\d{0,4}", re.ASCII).fullmatch
 
@@ -45,18 +46,23 @@ def _is_address(text: str) -> bool:
     host, _, port = text.rpartition(":")
     if _PORT(port) is None or int(port) > 65535:
         return False
+
     v4 = _V4(host)
     if v4 is not None:
         octets = [int(octet) for octet in v4.groups()]
+        # Neither 0.0.0.0, nor a multicast address, nor the broadcast address.
         return max(octets) < 256 and any(octets) and not 224 <= octets[0] < 240 and min(octets) < 255
+
     if host[:1] != "[" or host[-1:] != "]" or "%" in host:
         return False
     try:
         v6 = inet_pton(AF_INET6, host[1:-1])
     except (OSError, ValueError):
         return False
+    # Neither ::, nor a multicast address, nor an IPv4 address in disguise.
     if not any(v6) or v6[0] == 0xFF or v6.startswith(_MAPPED):
         return False
+
     if any(v6[:12]):
         return inet_ntop(AF_INET6, v6) == host[1:-1]
     # `inet_ntop` writes ::102:304 as ::1.2.3.4.
@@ -74,8 +80,11 @@ def address_of(host: str, port: int) -> str:
     """The canonical text of a socket address. An IPv4-mapped host becomes IPv4."""
     if ":" not in host:
         return f"{host}:{port}"
+
     host = host.partition("%")[0]
-    return f"{host[7:]}:{port}" if host.startswith("::ffff:") and "." in host else f"[{host}]:{port}"
+    if host.startswith("::ffff:") and "." in host:
+        return f"{host.removeprefix('::ffff:')}:{port}"
+    return f"[{host}]:{port}"
 
 
 @lru_cache(maxsize=8192)

@@ -24,8 +24,10 @@ _MAX_DEPTH = 32
 _MAX_NUMBER = 64
 _STRINGS = re.compile(rb'"[^"\\]*(?:\\.[^"\\]*)*"', re.DOTALL)
 _SURROGATE = re.compile(rb"\\u[dD][89a-fA-F]")
+# The arguments of `bytes.translate` that keep only brackets and quotes, and turn square brackets into curly ones.
 _NO_BRACKET = bytes(code for code in range(256) if code not in b'{}[]"')
 _ALIKE = bytes.maketrans(b"[]", b"{}")
+# A double represents every integer up to this one.
 _EXACT = 2**53
 
 
@@ -33,10 +35,12 @@ def parse(data: bytes) -> Object:
     """The object in a text; raises Rejected with the rule of chapter 3 that the text breaks."""
     if not data.startswith(b"{"):
         raise Rejected("json.not-object")
+
     try:
         text = data.decode()
     except UnicodeDecodeError:
         raise Rejected("json.encoding") from None
+
     try:
         value, end = _DECODER.raw_decode(text)
     except RecursionError:
@@ -45,6 +49,7 @@ def parse(data: bytes) -> Object:
         raise Rejected("json.syntax") from None
     if end != len(text) and text[end:].strip(" \t\n\r"):
         raise Rejected("json.syntax")
+
     if data.count(b"{") + data.count(b"[") > _MAX_DEPTH and _is_too_deep(data):
         raise Rejected("json.depth")
     if _SURROGATE.search(data):
@@ -52,6 +57,7 @@ def parse(data: bytes) -> Object:
             json.dumps(value, ensure_ascii=False).encode()
         except UnicodeEncodeError:
             raise Rejected("json.surrogate") from None
+
     found: Object = value
     return found
 
@@ -120,6 +126,7 @@ def canonical(value: object, most: float = inf) -> str:
         return _number(value)
     if not isinstance(value, (dict, list, tuple)):
         raise TypeError(f"{type(value).__name__} is not a JSON value")
+
     if len(value) > most:
         raise TooLong
     parts = []
@@ -129,6 +136,7 @@ def canonical(value: object, most: float = inf) -> str:
         most -= len(part)
         if most < 0:
             raise TooLong
+
     text = ",".join(parts)
     return f"{{{text}}}" if isinstance(value, dict) else f"[{text}]"
 
@@ -137,8 +145,15 @@ def changed_integer(value: object) -> int | None:
     """An integer that readers would see changed, because the numbers of JSON are doubles."""
     if isinstance(value, int) and not -_EXACT <= value <= _EXACT:
         return None if json.loads(canonical(value)) == value else value
-    items = value.values() if isinstance(value, dict) else value if isinstance(value, (list, tuple)) else ()
-    return next((found for found in map(changed_integer, items) if found is not None), None)
+
+    if isinstance(value, dict):
+        value = list(value.values())
+    if isinstance(value, (list, tuple)):
+        for item in value:
+            changed = changed_integer(item)
+            if changed is not None:
+                return changed
+    return None
 
 
 def in_order(names: Object) -> list[str]:
@@ -159,13 +174,16 @@ def _number(value: float) -> str:
         raise ValueError(f"{value} is not a JSON number")
     if value == 0:
         return "0"
+
     sign = "-" if value < 0 else ""
     mantissa, _, exponent = repr(abs(value)).partition("e")
     whole, _, fraction = mantissa.partition(".")
+
     # The value is 0.digits times ten to the power of point.
     digits = (whole + fraction).lstrip("0")
     point = len(whole) + int(exponent or 0) - len(whole + fraction) + len(digits)
     digits = digits.rstrip("0")
+
     if len(digits) <= point <= 21:
         return sign + digits.ljust(point, "0")
     if 0 < point <= 21:

@@ -25,6 +25,7 @@ def read_legacy(text: Object, skipped: list[Skip]) -> Message:
     dialect = next((dialect for dialect, names in _NAMES.items() if names[0] in text), None)
     if dialect is None:
         raise Rejected("legacy.invalid")
+
     type_name, sender_name, entries_name, ping_name = _NAMES[dialect]
     kind, sender, data = text.get(type_name), text.get(sender_name), text.get("data")
     if dialect == "v0-python" and type(kind) is str and kind.isascii():
@@ -66,5 +67,6 @@ def legacy_pong(ping: Message, sender_id: str, token: str, timestamp: int) -> by
     if ping.dialect == "v0-java":
         pong = {"type": "PONG", "senderId": sender_id, "messageId": token, "timestamp": timestamp}
         return canonical({**pong, "data": {"pingId": ping.ping_id}}).encode()
+
     pong = {"message_type": "pong", "sender_id": sender_id, "message_id": token, "timestamp": timestamp / 1000}
     return zlib.compress(canonical({**pong, "data": {"ping_id": ping.ping_id}}).encode())

@@ -77,9 +77,12 @@ def inflate(datagram: bytes) -> bytes:
         return datagram
     if not datagram:
         raise Rejected("size.empty")
+
+    # A zlib header (RFC 1950) names deflate, a window of at most 32 KiB and no dictionary, and is a multiple of 31.
     head = int.from_bytes(datagram[:2], "big")
     if len(datagram) < 2 or head & 0x8F20 != 0x0800 or head % 31:
         raise Rejected("frame.unknown")
+
     stream = zlib.decompressobj()
     try:
         text = stream.decompress(datagram, MAX_TEXT + 1)
@@ -113,16 +116,39 @@ def mentions_run(frame: bytes, run: str) -> bool:
 
 def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> Message:
     """Reads a message; raises Rejected with the first check of chapter 10 that fails."""
-    version, cluster = text.get("protocolVersion"), text.get("cluster")
+    version = text.get("protocolVersion")
+    cluster = text.get("cluster")
     if type(version) is not int or version != 1:
         raise Rejected("version.unsupported")
     cluster = "" if cluster is None else cluster
     if not is_cluster(cluster) or own_cluster not in (None, cluster):
         raise Rejected("cluster.mismatch")
+
     for name, valid in _ENVELOPE:
         if not valid(text.get(name)):
             raise Rejected(f"envelope.{name}")
     kind, data = text["type"], text["data"]
+
+    body = _read_body(kind, data, skipped)
+    if type(leases := text.get("leases")) is dict:
+        body["leases"] = {name: Lease(*item) for name, item in leases.items() if is_id(name) and _is_lease(item)}
+    run, lease = text.get("run"), text.get("lease")
+
+    return Message(
+        kind,
+        text["senderId"],
+        text["address"],
+        text["updated"],
+        text["timestamp"],
+        cluster,
+        run=run if _is_run(run) else None,
+        lease=lease if is_integer(lease) else 0,
+        **body,
+    )
+
+
+def _read_body(kind: str, data: Object, skipped: list[Skip]) -> dict[str, Any]:
+    """The fields of `Message` that are in `data`; raises Rejected."""
 
     def member(name: str, valid: Callable[[Any], object]) -> Any:
         if not valid(data.get(name)):
@@ -137,6 +163,7 @@ def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> M
         body["metadata"] = member("metadata", _is_metadata) or {}
     if kind in ("GOSSIP", "PONG"):
         body["heartbeats"] = read_items(member("heartbeats", _is_section), _heartbeat, skipped)
+
     is_request = kind == "SYNC" and data.get("digests") is not None
     if kind in ("GOSSIP", "PONG", "SYNC") and not is_request:
         entries = read_items(member("localData", _is_section), Entry, skipped)
@@ -147,26 +174,14 @@ def read(text: Object, skipped: list[Skip], own_cluster: str | None = None) -> M
             body["digests"] = member("digests", _is_digests)
         else:
             body["more"] = member("more", _is_digits) or ""
-    if type(leases := text.get("leases")) is dict:
-        body["leases"] = {name: Lease(*item) for name, item in leases.items() if is_id(name) and _is_lease(item)}
-    run, lease = text.get("run"), text.get("lease")
-    return Message(
-        kind,
-        text["senderId"],
-        text["address"],
-        text["updated"],
-        text["timestamp"],
-        cluster,
-        run=run if _is_run(run) else None,
-        lease=lease if is_integer(lease) else 0,
-        **body,
-    )
+    return body
 
 
 def read_items(section: Object | None, item: Callable[[str, Any], _T], skipped: list[Skip]) -> dict[str, _T] | None:
     """The valid items of a section; the others are skipped one by one (MGP1-MSG-002)."""
     if section is None:
         return None
+
     found = {}
     for name, value in section.items():
         try:
@@ -238,12 +253,14 @@ def write(message: Message) -> str:
     if message.heartbeats is not None:
         data.append(f'"heartbeats":{_plain(message.heartbeats)}')
     if message.entries is not None:
-        data.append(f'"localData":{{{",".join([entry.text for entry in sorted(message.entries, key=_key)])}}}')
+        entries = ",".join([entry.text for entry in sorted(message.entries, key=_key)])
+        data.append(f'"localData":{{{entries}}}')
     if message.metadata is not None:
         data.append(f'"metadata":{canonical(message.metadata)}')
     for name, value in (("more", message.more), ("pingId", message.ping_id), ("prefix", message.prefix)):
         if value is not None:
             data.append(f'"{name}":"{value}"')
+
     cluster = f'"cluster":"{message.cluster}",' if message.cluster else ""
     run = f'"run":"{message.run}",' if message.run else ""
     lease = f'"lease":{message.lease},' if message.lease else ""
@@ -267,11 +284,13 @@ def encode(message: Message, max_packet_size: int = 1_400, compression_threshold
 
 def meaning(message: Message) -> Object:
     """A message with all defaults, as `decode` prints it (chapters 9 and 10)."""
-    heartbeats, entries = message.heartbeats, message.entries
+    heartbeats = message.heartbeats
+    entries = message.entries
     if message.type == "GOSSIP":
         heartbeats = heartbeats or {}
     if message.type == "GOSSIP" or message.more is not None:
         entries = entries or ()
+
     data = {
         "pingId": message.ping_id,
         "metadata": message.metadata,
@@ -281,19 +300,22 @@ def meaning(message: Message) -> Object:
         "digests": message.digests,
         "more": message.more,
     }
+
+    envelope: Object
+    if message.dialect is not None:
+        envelope = {"protocolVersion": 0, "dialect": message.dialect}
+    else:
+        envelope = {
+            "protocolVersion": 1,
+            "cluster": message.cluster,
+            "address": message.address,
+            "updated": message.updated,
+        }
+
     return {
         "type": message.type,
         "senderId": message.sender_id,
         "timestamp": message.timestamp,
         "data": {name: value for name, value in data.items() if value is not None},
-        **(
-            {"protocolVersion": 0, "dialect": message.dialect}
-            if message.dialect is not None
-            else {
-                "protocolVersion": 1,
-                "cluster": message.cluster,
-                "address": message.address,
-                "updated": message.updated,
-            }
-        ),
+        **envelope,
     }

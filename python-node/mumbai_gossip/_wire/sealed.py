@@ -1,5 +1,13 @@
 """Keys, and datagrams that are encrypted and authenticated with them (chapter 15).
 
+An encrypted datagram is a header of 21 bytes, the encrypted frame, and a tag of 16 bytes:
+
+    offset  0      1        5      11     21
+            | 0xE1 | key id | time | salt | frame ... | tag |
+
+Each datagram has its own AES-GCM key, which is the keyed hash of its header. The nonce is the header's
+last 12 bytes, from offset 9.
+
 Needs the package `cryptography`, so only nodes with keys import this module.
 """
 
@@ -23,6 +31,8 @@ except ImportError as why:
 _PLAIN = ("send", "accept", "refuse")
 """What a node with keys does with plain datagrams. All but `refuse` are for changing a cluster."""
 
+_MARKER = b"\xe1"
+# The header and the tag.
 _OVERHEAD = 37
 _MAX_KEYS = 8
 _KEY = re.compile(r"[0-9a-fA-F]{64}").fullmatch
@@ -76,15 +86,19 @@ class Keyring:
             digits = line.partition("#")[0].strip(" \t\r")
             if not digits:
                 continue
+
             if not _KEY(digits):
                 found = f"a length of {len(digits)}" if len(digits) != 64 else "other characters"
                 raise ConfigError(f"{where} has {found} instead of the 64 hex digits that `keygen` prints")
+
             key = _Key(digits)
             if key.id in keys:
                 raise ConfigError(f"{where} has a second key with the id {key.id.hex()}: remove one of them")
             if len(keys) == _MAX_KEYS:
                 raise ConfigError(f"{where} has one key more than the {_MAX_KEYS} allowed: remove old keys")
+
             keys[key.id] = key
+
         if not keys:
             raise ConfigError(f"{self._source}: there is no key: add one that `keygen` prints")
         # One assignment, so that other threads see either all old or all new keys.
@@ -107,31 +121,37 @@ class Keyring:
     def seal(self, frame: bytes, wall: int) -> bytes:
         """Seals a frame with the first key."""
         key, time = next(iter(self._keys.values())), wall.to_bytes(6, "big")
-        header = b"\xe1" + key.id + time + key.salt(time, frame)
+        header = _MARKER + key.id + time + key.salt(time, frame)
         return header + AESGCM(key.hash(header)).encrypt(header[9:], frame, header)
 
     def open(self, datagram: bytes, wall: int, window: int = 300_000) -> Opened:
         """The frame in a datagram that may be `window` milliseconds old or early; raises Rejected."""
         if not datagram:
             raise Rejected("size.empty")
-        if datagram[0] != 0xE1:
+        if datagram[0] != _MARKER[0]:
             if self.plain == "refuse":
                 raise Rejected("seal.missing")
             return Opened(datagram, "plain", "seal.missing")
+
         if len(datagram) <= _OVERHEAD:
             raise Rejected("seal.short")
-        keys, header = self._keys, datagram[:21]
+
+        keys = self._keys
+        header = datagram[:21]
         key = keys.get(header[1:5])
         if key is None:
             raise Rejected("seal.key")
+
         try:
             frame = AESGCM(key.hash(header)).decrypt(header[9:], datagram[21:], header)
         except InvalidTag:
             raise Rejected("seal.tag") from None
+
         if not hmac.compare_digest(key.salt(header[5:11], frame), header[11:]):
             raise Rejected("seal.salt")
         if abs(int.from_bytes(header[5:11], "big") - wall) > window:
             raise Rejected("seal.time")
+
         return Opened(frame, key.id.hex(), None if key is next(iter(keys.values())) else "seal.other-key")
 
 
