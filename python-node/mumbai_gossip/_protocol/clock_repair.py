@@ -54,6 +54,7 @@ def repairs(entries: Iterable[Entry], horizon: Wall, node_id: str, *, is_right: 
     for entry in entries:
         if entry.timestamp <= horizon:
             continue
+
         is_own = entry.source_node == node_id
         if not entry.registered and (is_own or is_right):
             found.append((Repair.REWRITE, entry))

@@ -48,6 +48,7 @@ class Config:
             raise ConfigError(f"cluster {cluster!r} is not up to 32 characters of A-Z a-z 0-9 . _ : -")
         if not is_integer(lease):
             raise ConfigError(f"the lease must be 0 to {2**53 - 1} milliseconds, not {lease!r}")
+
         self.node_id = node_id
         self.lease = lease
         self.address = address
@@ -57,6 +58,7 @@ class Config:
         self.legacy = legacy
         self.parameters = parameters or Parameters()
         self.keyring = keyring
+
         if keyring is not None:
             if legacy and keyring.plain == "refuse":
                 raise ConfigError("legacy messages are plaintext; set plain to accept, or turn legacy off")
@@ -71,9 +73,11 @@ def checked_metadata(metadata: Any) -> Object:
         copy = parse(text.encode())["data"]["metadata"]
     except (*NOT_JSON, Rejected) as why:
         raise ConfigError(f"metadata is not valid JSON: {why}") from None
+
     changed = changed_integer(metadata)
     if changed is not None:
         raise ConfigError(f"metadata: {changed} has more digits than a JSON number keeps; store it as a string")
+
     size = len(canonical(copy).encode())
     if type(copy) is not dict or size > MAX_METADATA:
         raise ConfigError(f"metadata must be an object of at most {MAX_METADATA} bytes, but is {size} bytes")

@@ -1,4 +1,17 @@
-"""The members and their states (chapters 1 and 5)."""
+"""The members and their states (chapters 1 and 5).
+
+A version 1 peer becomes a member only by *answering* a probe. Its *silence* is the time since its last
+sign of life, which is an answer, another message, or a heartbeat that a peer passes on.
+
+- An answer makes a member ALIVE, whatever its state was.
+- A member is SUSPECT while its silence exceeds `suspectTimeout`.
+- A member that leaves, restarts or changes is *unverified* until its next answer.
+- A member becomes DEAD when its silence exceeds `failureTimeout`, or when it has been unverified for
+  longer than `verifyTimeout`.
+- A DEAD member is removed after `deadRetention`, or when a new member needs its place.
+
+The addresses of DEAD and removed members are *lost*, and are still probed from time to time.
+"""
 
 from __future__ import annotations
 
@@ -89,6 +102,7 @@ class Members:
         if member is None:
             return
         self._leases.member_listed(answer, now.mono)
+
         if member.state is not None and member.updated != answer.updated:
             self._report(Restarted(answer.sender_id, member.address))
         if member.id != answer.sender_id:
@@ -97,6 +111,7 @@ class Members:
                 # Another node has taken over the address.
                 self._report(MemberChanged(member.id, member.address, member.state, None))
                 member.state = None
+
         member.id = answer.sender_id
         member.updated = answer.updated
         member.metadata = answer.metadata or {}
@@ -110,8 +125,14 @@ class Members:
             member.is_legacy = False
             self._index = None
         self._set_state(member, ALIVE, now.mono)
+
         if member.id == self._me.node_id:
             self._report_rarely(member, IdConflict(member.address), now.mono)
+
+        self._check_clock(member, answer, probe_sent, now)
+
+    def _check_clock(self, member: Member, answer: Message, probe_sent: Mono, now: Clocks) -> None:
+        """Reports a member whose clock differs from this node's by more than `clockWarning`."""
         # The answer was written between the probe and now, so report the smallest possible skew.
         ahead = answer.timestamp - now.wall
         difference = max(ahead, min(ahead + (now.mono - probe_sent), 0))
@@ -132,6 +153,7 @@ class Members:
             if member is None:
                 return
             member.is_legacy = True
+
         if member.is_legacy:
             self._leases.legacy_member_listed(source, message.sender_id)
             member.id = message.sender_id
@@ -152,6 +174,7 @@ class Members:
         """Returns whether a member without NAT support sent a message from another address."""
         if message.address == source or not self.is_live(message.address):
             return False
+
         member = self._members[message.address]
         return member.run is None and (member.id, member.updated) == (message.sender_id, message.updated)
 
@@ -162,6 +185,7 @@ class Members:
         """
         if message.address != source or not self.is_live(source):
             return None
+
         member = self._members[source]
         if member.unverified_since is None and (message.type == "MEMBERSHIP" or message.updated != member.updated):
             member.unverified_since = mono
@@ -173,6 +197,7 @@ class Members:
         sent = min(mono, sender.clock.to_mono(message.timestamp))
         if is_sign_of_life:
             sender.heard = max(sender.heard, sent)
+
         back = []
         for address, tenths in (message.heartbeats or {}).items():
             member, heard = self._members.get(address), sent - tenths * 100
@@ -205,6 +230,7 @@ class Members:
                 is_silent = silence > limits.suspect_timeout - limits.gossip_interval // 2
                 if not member.is_legacy and (is_silent or member.unverified_since is not None):
                     to_probe.append(member.address)
+
         self._lost = {a: since for a, since in self._lost.items() if mono - since <= limits.remembered_retention}
         self._reported = {report: last for report, last in self._reported.items() if mono - last < _REPORT_PAUSE_MS}
         return to_probe
@@ -218,6 +244,7 @@ class Members:
         live = self.live()
         if len(live) < _EARLY_PROBE_MEMBERS:
             return None
+
         interval = self._me.parameters.gossip_interval
         limit = self._me.parameters.suspect_timeout - interval // 2
         targets = [address for address in live if limit - interval <= mono - self._members[address].heard < limit]
@@ -237,6 +264,7 @@ class Members:
             if not dead:
                 return None
             self._remove(min(dead, key=lambda member: member.since), mono)
+
         self._lost.pop(address, None)
         member = self._members[address] = Member(address)
         return member
@@ -303,6 +331,7 @@ class Members:
         """Returns whether a member started before this node and every other ALIVE member."""
         if not self.is_alive(address):
             return False
+
         start = self._members[address].started
         others = (member for member in self if member.address != address and member.state == ALIVE)
         return start < own_start and all(member.is_legacy or member.started > start for member in others)
@@ -394,6 +423,7 @@ class Members:
             address = self._unvisited.pop()
             if self.is_live(address):
                 return address
+
         self._unvisited = self.live()
         self._random.shuffle(self._unvisited)
         return self._unvisited.pop() if self._unvisited else None

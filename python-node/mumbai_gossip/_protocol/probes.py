@@ -21,7 +21,9 @@ class Probes:
         self._random = random
         self._pause = pause
         self._lifetime = lifetime
+        # The address and time of each open probe, by `pingId`.
         self._open: dict[str, tuple[str, Mono]] = {}
+        # When each address and each untrusted host was last probed.
         self._last: dict[str, Mono] = {}
 
     def allow(self, address: str, is_trusted: bool, mono: Mono) -> bool:
@@ -55,7 +57,9 @@ class Probes:
 
     def expire(self, mono: Mono) -> None:
         """Forgets old probes."""
-        self._open = {key: probe for key, probe in self._open.items() if mono - probe[1] <= self._lifetime}
+        self._open = {
+            ping_id: (address, sent) for ping_id, (address, sent) in self._open.items() if mono - sent <= self._lifetime
+        }
         self._last = {key: last for key, last in self._last.items() if mono - last < self._pause}
 
 
@@ -66,6 +70,7 @@ class Candidates:
         self._limits = limits
         # When each address was named, with the least recently probed address first.
         self._since: dict[str, Mono] = {}
+        # When each address was probed, for those probed within the last half `gossipInterval`.
         self._probed: dict[str, Mono] = {}
 
     def add(self, addresses: Iterable[str], mono: Mono) -> None:
@@ -88,7 +93,9 @@ class Candidates:
         """Probes addresses in turn (MGP1-LIV-015). `probe` returns false if it is rate-limited."""
         half = self._limits.gossip_interval // 2
         self._probed = {address: sent for address, sent in self._probed.items() if mono - sent < half}
-        for address in [address for address in self._since if address not in self._probed]:
+
+        waiting = [address for address in self._since if address not in self._probed]
+        for address in waiting:
             if len(self._probed) >= _CANDIDATES_AT_ONCE:
                 break
             if probe(address):

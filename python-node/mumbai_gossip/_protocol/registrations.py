@@ -61,6 +61,7 @@ class Registrations:
         self, store: Store, wall: Wall, horizon: Wall, *, holds_id: bool, is_inheriting: bool
     ) -> Iterator[tuple[str, Entry | None]]:
         """Yields each key to repair, with the registration to write again or None to delete it."""
+        # Undo what a previous run or another node wrote with this node's id.
         if holds_id:
             for key in tuple(self._received):
                 held = store.get(key)
@@ -71,10 +72,14 @@ class Registrations:
                         continue
                     yield key, None
                 self._received.pop(key, None)
+
+        # Renew old registrations before they expire.
         while self._intact and wall - self._intact.oldest()[0] > self._refresh:
             entry = self._own[self._intact.oldest()[1]]
             self._intact.discard(entry)
             yield entry.key, entry
+
+        # Rewrite future-dated registrations, which remain after a fast clock is corrected.
         if self._latest > horizon:
             self._latest = horizon
             yield from [(entry.key, entry) for entry in self.intact() if entry.timestamp > horizon]

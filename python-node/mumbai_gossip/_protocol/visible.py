@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import chain
-
 from .._time import Wall
 from .._wire.entry import Entry
 from ..events import EntryChanged, Report
@@ -36,27 +34,40 @@ class VisibleEntries:
                 del self._registrations[before.source_node]
         if after is not None and after.registered:
             self._registrations.setdefault(after.source_node, {})[after.key] = after
+
         self.hidden_registrations += self._is_hidden_registration(after) - self._is_hidden_registration(before)
-        self._report_change(*(entry if entry and self.includes(entry) else None for entry in (before, after)))
+
+        visible_before = before if before is not None and self.includes(before) else None
+        visible_after = after if after is not None and self.includes(after) else None
+        self._report_change(visible_before, visible_after)
 
     def set_visible_from(self, visible_from: dict[str, Wall]) -> None:
         """Applies the result of `Leases.visible_from`, and reports what appears or disappears."""
         before, self._visible_from = self._visible_from, visible_from
         if before is visible_from:
             return
-        changed = (own for writer, own in self._registrations.items() if before.get(writer) != visible_from.get(writer))
-        for entry in chain.from_iterable(own.values() for own in changed):
-            was_shown, is_shown = _is_shown(entry, before), _is_shown(entry, visible_from)
-            if was_shown != is_shown:
-                self.hidden_registrations += was_shown - is_shown
-                self._report_change(entry if was_shown else None, entry if is_shown else None)
+
+        for writer, registrations in self._registrations.items():
+            if before.get(writer) == visible_from.get(writer):
+                continue
+            for entry in registrations.values():
+                was_shown = _is_shown(entry, before)
+                is_shown = _is_shown(entry, visible_from)
+                if was_shown != is_shown:
+                    self.hidden_registrations += 1 if was_shown else -1
+                    self._report_change(entry if was_shown else None, entry if is_shown else None)
 
     def _report_change(self, before: Entry | None, after: Entry | None) -> None:
         """Reports a new value. Renewing a registration keeps its value, so it causes no event."""
         entry = after or before
-        if entry is not None and not (before and after and before.value_text == after.value_text):
-            values = before and before.value, after and after.value
-            self._report(EntryChanged(entry.key, *values, deleted=after is None))
+        if entry is None:
+            return
+        if before is not None and after is not None and before.value_text == after.value_text:
+            return
+
+        old_value = None if before is None else before.value
+        new_value = None if after is None else after.value
+        self._report(EntryChanged(entry.key, old_value, new_value, deleted=after is None))
 
 
 def _is_shown(registration: Entry, visible_from: dict[str, Wall]) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from functools import partial
 
+from ..._time import Mono
 from ..._wire.entry import Entry
 from ..._wire.message import Message, Skip
 from ...errors import Refused
@@ -19,18 +20,25 @@ from .state import State
 # Requests
 
 
-def tick(node: State) -> None:
-    """Starts the exchange that is due, and sends or retries its requests."""
-    mono = node.now.mono
+def _update_clock_repair(node: State, mono: Mono) -> None:
+    """Begins a repair when the store has future-dated entries, and ends it when the store has none."""
     if node.clock_repair is ClockRepair.IDLE and node.store.may_be_ahead(node.now.wall):
         # The entry may be long gone, and then this node has found nothing.
         node.store.find_latest()
+
     if not node.store.may_be_ahead(node.now.wall):
         node.clock_repair = ClockRepair.IDLE
     elif node.clock_repair is ClockRepair.IDLE:
         # Only an exchange that begins after the clock was corrected counts (MGP1-REC-007).
         node.clock_repair = ClockRepair.AWAITING_EXCHANGE
         node.sync.restart(mono)
+
+
+def tick(node: State) -> None:
+    """Starts the exchange that is due, and sends or retries its requests."""
+    mono = node.now.mono
+    _update_clock_repair(node, mono)
+
     if isinstance(node.bootstrap, Loading):
         is_waiting = mono < node.bootstrap.seeds_until and not all(map(node.members.is_live, node.seeds))
         node.sync.tick([] if is_waiting else node.members.longest_running(), mono, Partner.OLDEST)
@@ -81,6 +89,7 @@ def on_sync(node: State, m: Message, skipped: list[Skip], *, has_changes: bool) 
     if m.digests is not None:
         _on_sync_request(node, m.address, m.prefix, m.digests)
         return
+
     if has_changes:
         node.reachability.progressed(node.now.mono)
     skipped_future = any(skip.reason == "entry.future" for skip in skipped)
@@ -98,6 +107,7 @@ def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, s
         node.pending_writes.clear()
         if node.handoff is not None:
             node.handoff.rounds_needed = 0
+
     datagram = fill_response(node.store, prefix, digests, node.outbox.max_text, partial(_encode_response, node, prefix))
     if datagram is not None:
         send.push(node, sender, datagram)
@@ -112,6 +122,7 @@ def _encode_response(node: State, prefix: str, entries: list[Entry], more: str) 
 def _on_exchange_done(node: State, response: Message, done: Done) -> None:
     # Regular reviews let the requests of peers confirm orphaned entries long before a stop.
     node.witnesses.review(node.members)
+
     latest_member_clock = node.members.latest_clock(node.now.mono)
     if is_clock_slow(response, node.horizon, latest_member_clock, skipped_future=done.skipped_future):
         # Either this node's clock is slow or the partner's is fast, so try another (MGP1-REC-013).
@@ -122,6 +133,7 @@ def _on_exchange_done(node: State, response: Message, done: Done) -> None:
         if isinstance(node.bootstrap, Discovering):
             head_start = node.members.head_start(response.address, node.run.started)
             node.bootstrap.loaded_from(Donor(response.address, head_start))
+
     if node.clock_repair is ClockRepair.AWAITING_EXCHANGE and response.timestamp <= node.horizon:
         _repair_future_entries(node)
     compare_with_next(node)

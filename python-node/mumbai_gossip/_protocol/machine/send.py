@@ -52,6 +52,7 @@ def send_filled(node: State, to: str, type: str, heartbeats: dict[str, int], **d
     recent = node.broadcast.recent(node.limits.packet_size // 4, node.now.mono)
     # With encryption, entries follow in a message of their own (MGP1-SEA-002).
     entries = list(recent) if node.config.keyring is None else []
+
     while True:
         leases = node.leases_for(entries)
         datagram = encode(node, type, heartbeats=dict(ages), entries=entries or None, leases=leases, **data)
@@ -62,12 +63,14 @@ def send_filled(node: State, to: str, type: str, heartbeats: dict[str, int], **d
             del entries[len(entries) * 3 // 4 :]
         else:
             del ages[len(ages) * 3 // 4 :]
+
     if recent and not entries and node.config.keyring is None:
         # A small entry may fit even though the newest entry does not (MGP1-DIS-002).
         smallest = [min(recent, key=lambda entry: len(entry.text.encode()))]
         leases = node.leases_for(smallest)
         datagram = encode(node, type, heartbeats=dict(ages), entries=smallest, leases=leases, **data) or datagram
     push(node, to, datagram)
+
     if not recent or node.config.keyring is None:
         return
     if type == "GOSSIP" or node.members.admit_entries(to, node.now.mono):

@@ -56,14 +56,17 @@ def write_at(
         deleted=deleted,
         registered=registered,
     )
+
     has_evicted = node.store.write(entry)
     if has_evicted:
         node.counters["entry.capacity"] += 1
     if isinstance(node.shutdown, Left):
         node.warnings.warn(WarningKind.WRITE_AFTER_LEAVE, node.now.mono)
+
     node.registrations.wrote(entry)
     if not is_retraction:
         node.witnesses.doubt(entry, Doubt.WRITTEN)
+
     delivery = Delivery.HANDOFF if node.stop is None else node.stop.on_write(node.now.mono)
     if delivery is Delivery.NONE:
         return
@@ -86,6 +89,7 @@ def repair_registrations(node: State) -> None:
     must_decide = node.has_joined or node.registrations.has_waited_since(node.now.mono - node.half_interval)
     holds_id = must_decide and node.members.holds_own_id()
     is_inheriting = node.leases.is_inheriting(node.now.mono)
+
     due = node.registrations.due(
         node.store, node.now.wall, node.horizon, holds_id=holds_id, is_inheriting=is_inheriting
     )
