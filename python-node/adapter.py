@@ -66,6 +66,7 @@ class Adapter:
         """The response: `ok` or `error`, with the id of the request."""
         if type(request) is not dict:
             return {"id": None, "error": {"code": "bad-request", "message": "a request is an object"}}
+
         number = request.get("id")
         try:
             operation = _OPERATIONS.get(_member(request, "op", str))
@@ -78,17 +79,23 @@ class Adapter:
         except Refused as why:
             return {"id": number, "ok": {"refused": why.reason}}
         except RequestError as why:
-            code, message = why.code, str(why)
+            code = why.code
+            message = str(why)
         except ConfigError as why:
-            code, message = "bad-request", str(why)
+            code = "bad-request"
+            message = str(why)
         except Exception as why:
-            code, message = "internal", repr(why)
+            code = "internal"
+            message = repr(why)
         return {"id": number, "error": {"code": code, "message": message}}
 
     def create(self, request: Object) -> Object:
-        handle, now, config = _member(request, "node", str), _now(request), _member(request, "config", dict)
+        handle = _member(request, "node", str)
+        now = _now(request)
+        config = _member(request, "config", dict)
         if handle in self._machines:
             raise RequestError("bad-request", f"there is a node {handle} already")
+
         seeds = _member(config, "seeds", list, [])
         if not all(map(is_address, seeds)):
             raise RequestError("bad-request", f"`seeds` must be addresses, not {seeds}")
@@ -103,9 +110,9 @@ class Adapter:
             keyring=_keyring(config),
             parameters=Parameters(**{_FIELD[name]: config[name] for name in config if name in _FIELD}),
         )
-        machine = self._machines[handle] = Machine(
-            options, now, Random(_member(config, "randomSeed", int)), _restore(config)
-        )
+        machine = Machine(options, now, Random(_member(config, "randomSeed", int)), _restore(config))
+        self._machines[handle] = machine
+
         return _effects(machine)
 
     def destroy(self, request: Object) -> Object:
@@ -136,7 +143,8 @@ def _hello(_adapter: Adapter, _request: Object) -> Object:
 
 
 def _decode(_adapter: Adapter, request: Object) -> Object:
-    datagram, keyring = _datagram(request), _keyring(request)
+    datagram = _datagram(request)
+    keyring = _keyring(request)
     if keyring is not None:
         try:
             datagram = keyring.open(datagram, _member(request, "wall", int)).frame
@@ -156,6 +164,7 @@ def _encode(_adapter: Adapter, request: Object) -> Object:
         raise Refused("json.syntax") from None
     if skipped:
         raise Refused(skipped[0].reason)
+
     keyring = _keyring(request)
     datagram = encode(message) if keyring is None else keyring.encode(message, _member(request, "wall", int))
     if datagram is None:

@@ -102,9 +102,12 @@ def _check(parameters: Parameters) -> None:
         if value > most:
             raise _must(name, f"be at most {most}", value)
         if value < minimum:
-            raise _must(name, f"be at least {least} ({minimum})" if least != minimum else f"be at least {least}", value)
+            described = f"{least} ({minimum})" if isinstance(least, str) else str(least)
+            raise _must(name, f"be at least {described}", value)
+
     for name, other in (("suspect_timeout", "gossip_interval"), ("failure_timeout", "suspect_timeout")):
-        value, limit = getattr(parameters, name), getattr(parameters, other)
+        value = getattr(parameters, name)
+        limit = getattr(parameters, other)
         if value <= limit:
             raise _must(name, f"be greater than {other} ({limit})", value)
 

@@ -25,6 +25,7 @@ class EventListener:
         if self._previous is not None:
             for removal in _removals(self._previous, machine):
                 subscription.add(removal)
+
         # A function that restarts the node itself may go on to wait for an event of the new run.
         after = None if self._thread is threading.current_thread() else self._thread
         self._thread = subscription._listen(self._function, after=after)

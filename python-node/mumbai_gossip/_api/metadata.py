@@ -34,6 +34,7 @@ class Metadata:
         except ConfigError as why:
             warn(f"ignoring changes to the metadata since the node was created: {why}")
             return self._initial
+
         if merged != current:
             warn("ignoring changed or removed metadata fields; create a new node to change a field's value")
         return merged

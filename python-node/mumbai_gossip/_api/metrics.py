@@ -30,34 +30,33 @@ def metrics(machine: Machine, statistics: Counter[str], failed_saves: int = 0) -
     """Returns a node's metrics. `statistics` holds the traffic counters."""
 
     def gauge(name: str, help: str, value: int) -> Metric:
-        return Metric(f"mumbai_gossip_{name}", help, False, (), [((), value)])
+        return Metric(f"mumbai_gossip_{name}", help, is_counter=False, labels=(), samples=[((), value)])
 
-    def counter(name: str, help: str, key: str) -> Metric:
-        return Metric(f"mumbai_gossip_{name}_total", help, True, (), [((), statistics[key])])
+    def counter(name: str, help: str, value: int) -> Metric:
+        return Metric(f"mumbai_gossip_{name}_total", help, is_counter=True, labels=(), samples=[((), value)])
 
     def counters(name: str, help: str, label: str, values: Counter[str]) -> Metric:
-        return Metric(
-            f"mumbai_gossip_{name}_total", help, True, (label,), [((key,), value) for key, value in values.items()]
-        )
+        samples: list[tuple[tuple[str, ...], int]] = [((key,), value) for key, value in values.items()]
+        return Metric(f"mumbai_gossip_{name}_total", help, is_counter=True, labels=(label,), samples=samples)
 
     states = Counter(member.state for member in machine.members)
     return [
         Metric(
             "mumbai_gossip_members",
             "Other members by state",
-            False,
-            ("state",),
-            [((state.lower(),), states[state]) for state in ("ALIVE", "SUSPECT", "DEAD")],
+            is_counter=False,
+            labels=("state",),
+            samples=[((state.lower(),), states[state]) for state in ("ALIVE", "SUSPECT", "DEAD")],
         ),
         gauge("entries", "Entries that readers see", machine.count_visible()),
         gauge("free_entries", "New keys that fit into the store", machine.store.free_entries),
         gauge("synchronized", "Whether the node has loaded the entries of the cluster", machine.is_synchronized),
-        counter("sent_datagrams", "Datagrams sent", "messages_sent"),
-        counter("sent_bytes", "Bytes sent in datagrams", "bytes_sent"),
-        counter("failed_sends", "Datagrams that could not be sent", "failed_sends"),
-        counter("received_datagrams", "Datagrams received", "messages_received"),
-        counter("received_bytes", "Bytes received in datagrams", "bytes_received"),
-        Metric("mumbai_gossip_failed_saves_total", "Failed writes of the state file", True, (), [((), failed_saves)]),
+        counter("sent_datagrams", "Datagrams sent", statistics["messages_sent"]),
+        counter("sent_bytes", "Bytes sent in datagrams", statistics["bytes_sent"]),
+        counter("failed_sends", "Datagrams that could not be sent", statistics["failed_sends"]),
+        counter("received_datagrams", "Datagrams received", statistics["messages_received"]),
+        counter("received_bytes", "Bytes received in datagrams", statistics["bytes_received"]),
+        counter("failed_saves", "Failed writes of the state file", failed_saves),
         counters("refused", "Rejected datagrams and skipped parts by reason", "reason", machine.counters),
         counters("accepted", "Accepted datagrams by the id of their key", "key", machine.accepted_by_key),
     ]

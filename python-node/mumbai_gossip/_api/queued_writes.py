@@ -43,6 +43,7 @@ class QueuedWrites:
                 # If the write stayed queued, every later start would fail too.
                 del self._queued[entry.key]
                 refusals.append(why)
+
         if refusals:
             refusals[0].advice += f" (queued writes discarded: {len(refusals)})"
             raise refusals[0]

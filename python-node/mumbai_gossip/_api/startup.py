@@ -60,6 +60,7 @@ class Startup:
             raise ConfigError(f"parameters must be a Parameters object, not {type(parameters).__name__}")
         if isinstance(lease_ms, bool) or not isinstance(lease_ms, int) or lease_ms < 0:
             raise ConfigError(f"lease_ms must be a non-negative integer, not {lease_ms!r}")
+
         self.node_id = node_id
         self.host = arguments.host("host", host)
         self.port = arguments.port("port", port)
@@ -71,6 +72,7 @@ class Startup:
         self._key_file = arguments.path("key_file", key_file)
         self._plain = plain
         self._state_dir = arguments.path("state_dir", state_dir)
+
         # The last runtime is kept after a stop, for reads and for the next start.
         self._runtime: Runtime | None = None
         self._queued = QueuedWrites()
@@ -82,27 +84,34 @@ class Startup:
 
     def _prepare_run(self) -> tuple[Machine, Sockets, EventLog, KeyFile | None, StateFile | None]:
         """Opens everything that a run needs. After an exception, nothing stays open."""
-        key_path, state_path = arguments.anchored(self._key_file), arguments.anchored(self._state_dir)
+        key_path = arguments.anchored(self._key_file)
+        state_path = arguments.anchored(self._state_dir)
+
         with contextlib.ExitStack() as on_failure:
             sockets = self._listen()
             on_failure.callback(sockets.close)
             event_log = EventLog(self.node_id, names_flags=self._logs_flags)
             on_failure.callback(event_log.close)
+
             key_file = self._open_key_file(key_path, event_log)
             config = self._config(sockets.port, key_file, event_log)
             sockets.advertise(config.address)
+
             state_file = self._open_state_file(state_path, event_log)
             if state_file is not None:
                 on_failure.callback(state_file.close)
+
             # The system's random source, because an attacker must not be able to predict a `pingId`.
             machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
             if state_file is not None:
                 state_file.write_first(machine.snapshot())
             self._apply_queued_writes(machine)
             on_failure.pop_all()
+
         event_log.started(config.address)
         self.port = sockets.port
-        self._key_file, self._state_dir = key_path, state_path
+        self._key_file = key_path
+        self._state_dir = state_path
         return machine, sockets, event_log, key_file, state_file
 
     def _config(self, port: int, key_file: KeyFile | None, event_log: EventLog) -> Config:
@@ -147,6 +156,7 @@ class Startup:
             replaced = [entry for entry in previous.store if entry.registered and self._queued.get(entry.key)]
             kept = previous.snapshot()
             return kept._replace(entries=kept.entries + replaced)
+
         snapshot = state_file.read() if state_file else None
         if state_file and snapshot:
             state_file.check_age(snapshot, self._tuning.parameters().tombstone_retention)

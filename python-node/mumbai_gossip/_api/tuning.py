@@ -55,6 +55,7 @@ class Tuning:
             self._warn(f"ignoring the assignments to config: {problem}")
             self._parameters = self._given
             problem = _problem(self._given)
+
         if problem and self._parameters.gossip_interval < 1:
             raise problem
         if problem:

@@ -31,6 +31,7 @@ class _Copier:
         self._budget -= 1 + (len(value) if isinstance(value, str) else 0)
         if self._budget < 0:
             raise Refused("entry.size", f"the value is more than {_COPY_BUDGET} bytes; store a reference instead")
+
         if value is None or isinstance(value, bool):
             return value
         if isinstance(value, str):
@@ -39,12 +40,16 @@ class _Copier:
             return _integer(value)
         if isinstance(value, float):
             return _float(value)
+
         if not isinstance(value, (dict, list, tuple)):
             raise _not_json(f"{type(value).__name__} is not JSON serializable")
         if depth == _MAX_DEPTH:
             raise _not_json(f"the value contains itself, or is nested more than {_MAX_DEPTH} levels deep")
-        if not isinstance(value, dict):
-            return [self.copy(item, depth + 1) for item in value]
+        if isinstance(value, dict):
+            return self._copy_fields(value, depth)
+        return [self.copy(item, depth + 1) for item in value]
+
+    def _copy_fields(self, value: dict[object, object], depth: int) -> dict[str, Any]:
         fields: dict[str, Any] = {}
         for key, item in value.items():
             name = self.copy(_field_name(key))
@@ -116,6 +121,7 @@ def _entry(key: str, value: Any, node_id: str, *, registered: bool) -> Entry:
     key_size = len(key.encode())
     if not 1 <= key_size <= _MAX_KEY_BYTES:
         raise Refused("entry.key", f"the key is {key_size} bytes, but must be 1 to {_MAX_KEY_BYTES}")
+
     # An invalid node id is reported by `start`, and is not the fault of this write.
     source = node_id if is_id(node_id) else "invalid"
     item = {"value": value, "timestamp": time.time_ns() // 1_000_000, "sourceNode": source}
@@ -124,6 +130,7 @@ def _entry(key: str, value: Any, node_id: str, *, registered: bool) -> Entry:
     except Refused as why:
         if why.reason != "entry.size":
             raise
+
     size = len(f"{quote(key)[1:-1]}{canonical(value)}{source}".encode())
     limit = _MAX_REGISTRATION_BYTES if registered else _MAX_ENTRY_BYTES
     raise Refused("entry.size", f"the entry is {size} bytes, but the limit is {limit}; store a reference instead")

@@ -38,8 +38,9 @@ def decode_lines(lines: BinaryIO, output: BinaryIO, legacy: bool) -> None:
     """Writes one line of canonical JSON for each line of hexadecimal digits."""
     for number, line in enumerate(lines, 1):
         digits = line.rstrip(b"\r\n")
-        result: Object = {"error": f"line {number} is not hexadecimal"}
         if _HEX(digits):
             result = describe(bytes.fromhex(digits.decode()), legacy)
+        else:
+            result = {"error": f"line {number} is not hexadecimal"}
         output.write(canonical(result).encode() + b"\n")
         output.flush()

@@ -22,36 +22,50 @@ def mumbai_distributed_system_demo(first_port: int = 0) -> None:
     _say("Mumbai Distributed System Gossip Demo")
     nodes: list[ProductionGossipProtocol] = []
     try:
-        for number, suburb in enumerate(SUBURBS):
-            port = first_port + number if first_port else 0
-            seeds = [("127.0.0.1", node.port) for node in nodes[:2]]
-            node = ProductionGossipProtocol(f"mumbai_{suburb}", "127.0.0.1", port, seeds)
-            node.start()
-            nodes.append(node)
-            # All nodes write the first key, so the last write wins. The others belong to one node.
-            node.set_local_data("location", suburb)
-            node.set_local_data(f"{suburb}/service_type", random.choice(["web", "database", "cache", "queue"]))
-            node.set_local_data(f"{suburb}/load", random.randint(10, 90))
+        _start_nodes(nodes, first_port)
         _say(f"Started {len(nodes)} Mumbai nodes")
+
         keys = 1 + 2 * len(SUBURBS)
         _wait(lambda: all(_has_all(node, len(nodes) - 1, keys) for node in nodes), "all nodes have all entries")
         _say("\nCluster status from each Mumbai node:")
         for node in nodes:
             _show(node)
-        _say("\nPowai leaves, Worli crashes...")
-        nodes[2].stop()
-        nodes[4].kill()
-        left = [node for number, node in enumerate(nodes) if number not in (2, 4)]
-        _wait(lambda: all(_states(node).count("dead") == 2 for node in left), "the other nodes mark both DEAD")
-        for node in left:
-            states = _states(node)
-            counts = ", ".join(f"{state.capitalize()}={states.count(state)}" for state in ("alive", "suspect", "dead"))
-            _say(f"Node {node.node_id}: {counts}")
+
+        _stop_two_nodes(nodes)
     finally:
         _say("\nCleaning up Mumbai distributed system...")
         for node in nodes:
             node.stop()
     _say("Mumbai distributed system demo completed!")
+
+
+def _start_nodes(nodes: list[ProductionGossipProtocol], first_port: int) -> None:
+    """Adds each node to `nodes` as soon as it runs, so that the caller can stop it after an error."""
+    for number, suburb in enumerate(SUBURBS):
+        port = first_port + number if first_port else 0
+        seeds = [("127.0.0.1", node.port) for node in nodes[:2]]
+        node = ProductionGossipProtocol(f"mumbai_{suburb}", "127.0.0.1", port, seeds)
+        node.start()
+        nodes.append(node)
+
+        # All nodes write the first key, so the last write wins. The others belong to one node.
+        node.set_local_data("location", suburb)
+        node.set_local_data(f"{suburb}/service_type", random.choice(["web", "database", "cache", "queue"]))
+        node.set_local_data(f"{suburb}/load", random.randint(10, 90))
+
+
+def _stop_two_nodes(nodes: list[ProductionGossipProtocol]) -> None:
+    bandra, andheri, powai, colaba, worli = nodes
+    _say("\nPowai leaves, Worli crashes...")
+    powai.stop()
+    worli.kill()
+
+    remaining = bandra, andheri, colaba
+    _wait(lambda: all(_states(node).count("dead") == 2 for node in remaining), "the other nodes mark both DEAD")
+    for node in remaining:
+        states = _states(node)
+        counts = ", ".join(f"{state.capitalize()}={states.count(state)}" for state in ("alive", "suspect", "dead"))
+        _say(f"Node {node.node_id}: {counts}")
 
 
 def _say(text: str) -> None:

@@ -33,7 +33,8 @@ class _Parser(argparse.ArgumentParser):
     def error(self, message: str) -> NoReturn:
         given = next((word.strip(":") for word in message.split() if word.startswith("--")), "")
         # Misspelt names, for which `argparse` has no advice.
-        similar = get_close_matches(given, ["--" + name.replace("_", "-") for name in OPTIONS], 1, 0.75)
+        flags = ["--" + name.replace("_", "-") for name in OPTIONS]
+        similar = get_close_matches(given, flags, n=1, cutoff=0.75)
         meant = f"; did you mean {similar[0]}?" if similar and similar != [given] else ""
         raise ValueError(f"{message}{meant}; see --help")
 
@@ -41,20 +42,7 @@ class _Parser(argparse.ArgumentParser):
 def main(arguments: Sequence[str] | None = None) -> int:
     """Runs the program; returns its exit status."""
     try:
-        options = _parse(arguments)
-        command = options.pop("command")
-        if command == "run":
-            run(options)
-        elif command == "validate":
-            validate(options)
-        elif command == "keygen":
-            from .._wire.sealed import new_key
-
-            write_line(new_key(), sys.stdout)
-        elif command == "decode":
-            decode_lines(sys.stdin.buffer, sys.stdout.buffer, legacy=options["legacy"] == "true")
-        else:
-            mumbai_distributed_system_demo(options["first_port"])
+        _run_command(_parse(arguments))
     except BrokenPipeError:
         # The reader closed the output: the interpreter must not write the rest at its end.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
@@ -66,6 +54,22 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
+def _run_command(options: dict[str, Any]) -> None:
+    command = options.pop("command")
+    if command == "run":
+        run(options)
+    elif command == "validate":
+        validate(options)
+    elif command == "keygen":
+        from .._wire.sealed import new_key
+
+        write_line(new_key(), sys.stdout)
+    elif command == "decode":
+        decode_lines(sys.stdin.buffer, sys.stdout.buffer, legacy=options["legacy"] == "true")
+    else:
+        mumbai_distributed_system_demo(options["first_port"])
+
+
 def _parse(arguments: Sequence[str] | None) -> dict[str, Any]:
     parser = _parser()
     # A stray argument, or the value of a misspelled flag, may be a secret.
@@ -73,6 +77,7 @@ def _parse(arguments: Sequence[str] | None) -> dict[str, Any]:
         options, unknown = parser.parse_known_args(arguments)
     except argparse.ArgumentError as why:
         parser.error("unknown command <hidden>" if why.argument_name == "COMMAND" else str(why))
+
     if unknown:
         flag = unknown[0].partition("=")[0]
         if re.fullmatch(r"--\S*|-.", flag):
@@ -89,6 +94,7 @@ def _parser() -> argparse.ArgumentParser:
     )
     top.add_argument("--version", action="version", version=f"mumbai-gossip {__version__} (Python)")
     commands = top.add_subparsers(dest="command", required=True, metavar="COMMAND", parser_class=_Parser)
+
     for command, about in (
         ("run", "run a node; on SIGINT, SIGTERM or SIGHUP, leave the cluster and exit"),
         ("validate", "check the settings of `run` and print them, without starting a node"),
@@ -99,9 +105,12 @@ def _parser() -> argparse.ArgumentParser:
         )
         for name, option in OPTIONS.items():
             option.add_to(flags, name)
+
     commands.add_parser("keygen", help="print a new encryption key, as a line for `run --key-file`")
+
     decode = commands.add_parser("decode", help="read one hexadecimal datagram per line, and print each as JSON")
     OPTIONS["legacy"].add_to(decode, "legacy")
+
     demo = commands.add_parser("demo", help="run a demo cluster of five nodes in one process")
     demo.add_argument("--first-port", type=int, default=0, metavar="PORT", help="first node's port, or 0 for any")
     return top

@@ -7,6 +7,8 @@ from collections.abc import Callable, Container, Iterator
 from typing import Any, NamedTuple
 
 _Parser = Callable[[str], dict[str, Any]]
+# The start of a line that assigns to a key, which may be quoted or dotted.
+_ASSIGNMENT = re.compile(r"""[ \t]*(["']?)(?P<key>[\w-]+)\1[ \t]*[=.]""")
 
 
 class Misplaced(NamedTuple):
@@ -37,32 +39,42 @@ class Misplaced(NamedTuple):
 
 
 def find_misplaced(path: str, text: str, unset: Container[str], parse_toml: _Parser) -> list[Misplaced]:
-    """The keys in sections and comments that look like one of the `unset` settings.
+    """The keys in sections and comments that look like one of the `unset` settings."""
+    found = _keys_in_sections(path, text, unset, parse_toml)
+    for line in _commented_key_files(text, parse_toml):
+        found.append(Misplaced(f"{path}: line {line}", "key_file", is_in_comment=True))
+    return found
+
+
+def _keys_in_sections(path: str, text: str, unset: Container[str], parse_toml: _Parser) -> list[Misplaced]:
+    """The keys below a `[section]` that have the name of an `unset` setting.
 
     A key counts only if appending a line could have put it there. The parser reports no positions, so each candidate is
     renamed after its line and then looked up in the parsed tables.
     """
-    lines, candidates = text.split("\n"), {}
+    lines = text.split("\n")
+    candidates: dict[str, tuple[int, str]] = {}
     for index, line in enumerate(lines):
-        start = re.match(r"""[ \t]*(["']?)([\w-]+)\1[ \t]*[=.]""", line)
-        if start and _setting_name(start[2]) in unset:
-            marker = f"{start[2]}--line-{index}"
-            lines[index] = line.replace(start[2], marker, 1)
-            candidates[marker] = index, start[2]
+        assignment = _ASSIGNMENT.match(line)
+        if assignment and _setting_name(key := assignment["key"]) in unset:
+            marker = f"{key}--line-{index}"
+            lines[index] = line.replace(key, marker, 1)
+            candidates[marker] = index, key
+
     keys = list(_sections(parse_toml("\n".join(lines)), ()))
     sections = dict(keys)
     # In a value that has a certificate, a key file is the certificate's private key.
     tls = {section for key, section in keys if len(section) > 1 and "cert" in key.lower()}
-    found = [
-        Misplaced(f"{path}: line {index + 1}", key)
-        for marker, (index, key) in candidates.items()
-        if marker in sections
-        and not _is_usual_data(sections[marker], key)
-        and _is_whole(lines[:index], parse_toml)
-        and not (sections[marker] in tls and _setting_name(key) == "key_file")
-    ]
-    commented = _commented_key_files(text, parse_toml)
-    return found + [Misplaced(f"{path}: line {line}", "key_file", is_in_comment=True) for line in commented]
+
+    found = []
+    for marker, (index, key) in candidates.items():
+        section = sections.get(marker)
+        if section is None or _is_usual_data(section, key) or not _is_whole(lines[:index], parse_toml):
+            continue
+        if section in tls and _setting_name(key) == "key_file":
+            continue
+        found.append(Misplaced(f"{path}: line {index + 1}", key))
+    return found
 
 
 def _commented_key_files(text: str, parse_toml: _Parser) -> Iterator[int]:

@@ -62,6 +62,7 @@ def _json_or_text(text: str) -> Any:
         if isinstance(why, Rejected) and why.reason == "json.duplicate":
             raise ValueError(f"`{text}` has the same field twice; keep only one") from None
         return text
+
     value = found[""] if len(found) == 1 else text
     # A number that would change stays text, such as the version 1.10.
     is_number = type(value) in (int, float)
@@ -126,6 +127,7 @@ def gather(options: dict[str, Any]) -> dict[str, Any]:
                 settings[name] = _read_flag(option, given, settings.get(name))
             except ValueError as why:
                 raise ValueError(f"--{name.replace('_', '-')} {why}") from None
+
     parameters = {name: settings.pop(flag) for flag, name in PARAMETERS.items() if flag in settings}
     try:
         return {**settings, "parameters": Parameters(**parameters)}
@@ -143,8 +145,11 @@ def with_flags(message: str) -> str:
 def _read_flag(option: Option, given: Any, before: Any) -> Any:
     if option.kind is bool:
         return given == "true"
+    if option.kind is list:
+        return given
     if option.kind is not dict:
-        return given if option.kind is list else option.read(given)
+        return option.read(given)
+
     values = dict(before or {})
     for pair in given:
         key, equals, value = pair.partition("=")
@@ -160,7 +165,9 @@ def _read_flag(option: Option, given: Any, before: Any) -> Any:
 def nearly_json(options: dict[str, Any]) -> Iterator[str]:
     """The texts in flags that begin like JSON: some shells take the quotes out of it."""
     for name, option in OPTIONS.items():
-        for pair in options[name] or () if option.kind is dict else ():
+        if option.kind is not dict:
+            continue
+        for pair in options[name] or ():
             value = pair.partition("=")[2].lstrip()
             if value.startswith(("{", "[")) and option.read(value) == value:
                 yield value
@@ -185,6 +192,14 @@ def _read_file(path: str) -> dict[str, Any]:
         remedy = "; write a path with \\ in single quotes" if "\\" in faulty else ""
         raise ValueError(f"{path}: {why}{remedy}") from None
 
+    _check_settings(path, text, settings)
+    unset = OPTIONS.keys() - settings.keys()
+    return {**settings, "misplaced": find_misplaced(path, text, unset, tomllib.loads)}
+
+
+def _check_settings(path: str, text: str, settings: dict[str, Any]) -> None:
+    """Raises ValueError with the line of the first key that is unknown or has the wrong type."""
+
     def place(key: str) -> str:
         found = re.search(rf"(?m)^[ \t\[]*([\"']?){re.escape(key)}\1[ \t]*[=.\]]", text)
         line = text.count("\n", 0, found.start()) + 1 if found else 1
@@ -196,10 +211,10 @@ def _read_file(path: str) -> dict[str, Any]:
         kind = OPTIONS[name].kind
         if type(value) is not kind:
             raise ValueError(f"{place(name)}: `{name}` must be {_KINDS[kind]}, not {value!r}")
-        for key, entry in value.items() if isinstance(value, dict) else ():
-            if _has_no_json(entry):
-                raise ValueError(f"{place(key)}: write `{key}` in quotes: JSON has no dates, inf or nan")
-    return {**settings, "misplaced": find_misplaced(path, text, OPTIONS.keys() - settings.keys(), tomllib.loads)}
+        if isinstance(value, dict):
+            for key, entry in value.items():
+                if _has_no_json(entry):
+                    raise ValueError(f"{place(key)}: write `{key}` in quotes: JSON has no dates, inf or nan")
 
 
 def _advice(unknown: str, value: Any) -> str:
@@ -211,6 +226,8 @@ def _advice(unknown: str, value: Any) -> str:
 
 
 def _has_no_json(value: Any) -> bool:
-    if isinstance(value, (dict, list)):
-        return any(map(_has_no_json, value.values() if isinstance(value, dict) else value))
+    if isinstance(value, dict):
+        return any(map(_has_no_json, value.values()))
+    if isinstance(value, list):
+        return any(map(_has_no_json, value))
     return isinstance(value, (date, time)) or (isinstance(value, float) and not isfinite(value))

@@ -50,16 +50,19 @@ class StandaloneNode(ProductionGossipProtocol):
         """Takes the steps of `start`, with their errors and warnings, but opens no port and changes no file."""
         from .._runtime.state_file import inspect
 
-        key_path, state_path = anchored(self._key_file), anchored(self._state_dir)
+        key_path = anchored(self._key_file)
+        state_path = anchored(self._state_dir)
         with contextlib.closing(EventLog(self.node_id, names_flags=True)) as event_log:
             family = socket.AF_INET6 if resolve(self.host, self.port).startswith("[") else socket.AF_INET
             config = self._config(self.port or 1, self._open_key_file(key_path, event_log), event_log)
             retention = self.parameters.tombstone_retention
             earlier = None if state_path is None else inspect(state_path, config.cluster, retention, event_log.warn)
+
             machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
             self._apply_queued_writes(machine)
             for warning in machine.take_warnings():
                 event_log.warn(warning)
+
             # Each step looks up one seed, and warns if that fails.
             list(Seeds(self._seeds, family, event_log.warn).look_up())
 
@@ -71,18 +74,19 @@ class StandaloneNode(ProductionGossipProtocol):
 
 def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode:
     """Starts the log, and returns a node with its writes queued; raises OSError or ValueError."""
-    level = str(settings.get("log", "info")).lower()
-    is_encrypted = "key_file" in settings
     if "id" not in settings:
-        misplaced = (it.describe(is_encrypted=is_encrypted) for it in settings["misplaced"] if it.key == "id")
-        raise ValueError(next(misplaced, "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help"))
+        raise ValueError(_describe_missing_id(settings))
     node_id = socket.gethostname() if settings["id"] == "@hostname" else settings["id"]
+
+    level = str(settings.get("log", "info")).lower()
     if level not in _LEVELS:
         raise ValueError(f"--log takes {', '.join(_LEVELS)}, not `{level}`")
     log_format = settings.get("log_format", "text").lower()
     if log_format not in ("text", "json"):
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
-    advertise, seeds = settings.get("advertise"), [str(seed) for seed in settings.get("seed", ())]
+
+    advertise = settings.get("advertise")
+    seeds = [str(seed) for seed in settings.get("seed", ())]
     node = StandaloneNode(
         node_id,
         settings.get("host", "127.0.0.1"),
@@ -98,25 +102,47 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
         state_dir=settings.get("state_dir"),
         lease_ms=settings.get("lease_ms", 0),
     )
-    logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
-    if log_format == "json":
-        logging.root.handlers[0].setFormatter(JsonLines(node.node_id))
-    _alerts.setLevel(logging.ERROR)
-    for it in settings["misplaced"]:
-        # A node that starts has its id from elsewhere.
-        if it.key != "id" and not (it.is_in_comment and is_encrypted):
-            report = _alerts.error if it.disables_encryption(is_encrypted=is_encrypted) else _log.warning
-            report("%s: %s", node.node_id, it.describe(is_encrypted=is_encrypted))
-    for warning in [_several_seeds(seed) for seed in seeds if "," in seed]:
-        _log.warning("%s: %s", node.node_id, warning)
+
+    _start_log(node.node_id, level, log_format)
+    _report_misplaced(node.node_id, settings)
+    for seed in seeds:
+        if "," in seed:
+            _log.warning("%s: %s", node.node_id, _several_seeds(seed))
     for text in nearly_json(options):
         _log.warning("%s: %r is not JSON, so it is stored as a string", node.node_id, text)
+
     with naming_flags():
         for key, value in settings.get("set", {}).items():
             node.set_local_data(key, value)
         for key, value in settings.get("register", {}).items():
             node.register(key, value)
     return node
+
+
+def _describe_missing_id(settings: dict[str, Any]) -> str:
+    for misplaced in settings["misplaced"]:
+        if misplaced.key == "id":
+            description: str = misplaced.describe(is_encrypted="key_file" in settings)
+            return description
+    return "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help"
+
+
+def _start_log(node_id: str, level: str, log_format: str) -> None:
+    logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
+    if log_format == "json":
+        logging.root.handlers[0].setFormatter(JsonLines(node_id))
+    _alerts.setLevel(logging.ERROR)
+
+
+def _report_misplaced(node_id: str, settings: dict[str, Any]) -> None:
+    """Warns about each setting in the wrong place. One that leaves the node unencrypted is an alert."""
+    is_encrypted = "key_file" in settings
+    for misplaced in settings["misplaced"]:
+        # A node that starts has its id from elsewhere.
+        if misplaced.key == "id" or (misplaced.is_in_comment and is_encrypted):
+            continue
+        report = _alerts.error if misplaced.disables_encryption(is_encrypted=is_encrypted) else _log.warning
+        report("%s: %s", node_id, misplaced.describe(is_encrypted=is_encrypted))
 
 
 @contextlib.contextmanager
@@ -135,27 +161,36 @@ def run(options: dict[str, Any]) -> None:
     """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
     settings = gather(options)
     node = prepare(options, settings)
+
     # Installed before the node starts, so that no signal is missed. Each writes a byte, because
     # `Event.wait` would miss one that comes just before it blocks.
     signals, sender = socket.socketpair()
     sender.setblocking(False)
     signal.set_wakeup_fd(sender.fileno())
-    for name in ("SIGINT", "SIGTERM", "SIGHUP"):
-        number = getattr(signal, name, None)
-        # `nohup` makes a process ignore SIGHUP. A shell does this with SIGINT in the background.
-        is_wanted = name != "SIGHUP" or signal.getsignal(signal.SIGHUP) != signal.SIG_IGN
-        if number is not None and is_wanted:
-            signal.signal(number, lambda _number, _frame: None)
+    _catch_stop_signals()
+
     with naming_flags():
         node.start()
     node.log(describe_encryption(settings))
     # A closed output does not stop the node.
     with contextlib.suppress(OSError):
         write_line(f"mumbai-gossip {node.node_id} listening on {node.address}", sys.stdout)
-    node.log(f"received {_wait(node, signals).name}; leaving the cluster")
+
+    received = _wait(node, signals)
+    node.log(f"received {received.name}; leaving the cluster")
     signal.set_wakeup_fd(-1)
     notify("STOPPING=1")
     node.stop()
+
+
+def _catch_stop_signals() -> None:
+    """Installs handlers that do nothing, so that each signal only writes its number to the wakeup socket."""
+    for name in ("SIGINT", "SIGTERM", "SIGHUP"):
+        number = getattr(signal, name, None)
+        # `nohup` makes a process ignore SIGHUP. A shell does this with SIGINT in the background.
+        is_wanted = name != "SIGHUP" or signal.getsignal(signal.SIGHUP) != signal.SIG_IGN
+        if number is not None and is_wanted:
+            signal.signal(number, lambda _number, _frame: None)
 
 
 def describe_encryption(settings: dict[str, Any]) -> str:
@@ -173,7 +208,8 @@ def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> signal.Sign
 
     A host that boots first, or alone, would otherwise be restarted forever.
     """
-    pause, end = 0.05, time.monotonic() + _LOADING_SECONDS
+    pause = 0.05
+    end = time.monotonic() + _LOADING_SECONDS
     while not node.wait_until_loaded(0):
         if pause < 1 and time.monotonic() > end:
             notify("READY=1\nSTATUS=running, but the entries of the cluster are not loaded yet")
@@ -181,6 +217,7 @@ def _wait(node: ProductionGossipProtocol, signals: socket.socket) -> signal.Sign
         signals.settimeout(pause)
         with contextlib.suppress(TimeoutError):
             return signal.Signals(signals.recv(1)[0])
+
     notify("READY=1\nSTATUS=running")
     signals.settimeout(None)
     return signal.Signals(signals.recv(1)[0])
@@ -217,8 +254,9 @@ def notify(state: str) -> None:
 
 
 def _advertised(text: str) -> tuple[str, int]:
-    is_host = text[-1:] == "]" or ":" not in text or (text[0] != "[" and text.count(":") > 1)
-    return (text, 0) if is_host else _host_and_port(text)
+    is_bare_ipv6 = text.count(":") > 1 and not text.startswith("[")
+    has_no_port = text.endswith("]") or ":" not in text or is_bare_ipv6
+    return (text, 0) if has_no_port else _host_and_port(text)
 
 
 def _seed(text: str) -> tuple[str, int]:

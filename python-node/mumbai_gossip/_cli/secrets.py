@@ -18,8 +18,12 @@ def hide_secrets(message: str) -> str:
 def _hide_credentials(word: str) -> str:
     """Handles `SCHEME://CREDENTIALS@HOST` and `USER:PASSWORD@HOST`."""
     before, _, host = word.rpartition("@")
+    if ":" not in before:
+        return word
+
     scheme, separator, _ = before.partition("://")
-    return f"{scheme + separator if separator else ''}{_HIDDEN}@{host}" if ":" in before else word
+    prefix = scheme + separator if separator else ""
+    return f"{prefix}{_HIDDEN}@{host}"
 
 
 def _has_secret(word: str) -> bool:

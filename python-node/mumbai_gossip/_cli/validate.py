@@ -29,6 +29,7 @@ def validate(options: dict[str, Any]) -> None:
     with naming_flags():
         node.check()
     logging.getLogger("mumbai_gossip").info("%s: %s", node.node_id, describe_encryption(settings))
+
     effective = {
         **{name: settings.get(name, _DEFAULTS.get(name)) for name in OPTIONS},
         **{flag: getattr(node.parameters, name) for flag, name in PARAMETERS.items()},

@@ -122,11 +122,13 @@ class Inbox:
         self._clock = clock
         self._is_member = is_member
         self._priority = priority
+
         self._in_order: deque[_Stored] = deque()
         self._unexamined = _Turns()
         self._initial_sync = _Turns()
         self._deferred = _Turns()
         self._backlog = self._deferred, self._initial_sync, self._unexamined
+
         self._last_turn = Priority.DEFERRED
         self._numbers = count()
         self._size = 0
@@ -154,6 +156,7 @@ class Inbox:
             datagram = self._find_urgent(now) or self._take_in_turn()
         else:
             datagram = self._in_order.popleft() if self._in_order else None
+
         if datagram is None:
             return None
         self._size -= datagram.size
@@ -178,6 +181,7 @@ class Inbox:
         self._dropped += self._expire(self._unexamined, now) + self._expire(self._deferred, now)
         # Expired SYNC messages do not count as dropped, because their requests have been repeated.
         self._expire(self._initial_sync, now)
+
         queues = [queue for turns in self._backlog for queue in turns.queues.values()]
         while self._size > _CAPACITY:
             self._size -= max(queues, key=len).popleft().datagram.size
@@ -206,6 +210,7 @@ class Inbox:
             except Exception:
                 self._size -= queued.datagram.size
                 raise
+
             if priority is Priority.URGENT:
                 return queued.datagram
             turns = self._initial_sync if priority is Priority.INITIAL_SYNC else self._deferred
@@ -230,6 +235,7 @@ class Inbox:
         """
         if not self._deferred.queues:
             return None
+
         senders = self._deferred.next_sender(), _NON_MEMBERS
         queues = [turns.queues.get(sender) for turns in (self._deferred, self._unexamined) for sender in senders]
         oldest = min(filter(None, queues), key=lambda queue: queue[0].number).popleft()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import stat
 from collections.abc import Callable
 
 from .._wire.sealed import Keyring
@@ -27,6 +28,7 @@ class KeyFile:
         if re.search("[0-9a-fA-F]{32}", os.path.basename(path)) and not os.path.exists(path):
             # The message must not show the key.
             raise ConfigError("the key file's path looks like a key; save the key in a file, and pass that file's path")
+
         self._path = path
         self._warn = warn
         self._is_open_to_all = False
@@ -49,6 +51,7 @@ class KeyFile:
         except (ConfigError, OSError) as why:
             self._warn(f"{why}; keeping the current keys")
             return False
+
         self._used = last
         self._check_comments()
         return True
@@ -71,6 +74,7 @@ class KeyFile:
             error = OSError if text_file.is_transient_error(self._path, why) else ConfigError
             advice = shell_advice(self._path) or "; check that the key file exists and is readable"
             raise error(f"{self._path}: {why.strerror}{advice}") from why
+
         if text_file.has_mark(data):
             raise ConfigError(
                 f"{self._path}: the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8"
@@ -78,8 +82,9 @@ class KeyFile:
         return data.decode(errors="replace")
 
     def _check_access(self, mode: int) -> None:
+        was_open = self._is_open_to_all
+        self._is_open_to_all = os.name == "posix" and mode & (stat.S_IROTH | stat.S_IWOTH) != 0
         # No error, because secrets in containers often have this mode.
-        was_open, self._is_open_to_all = self._is_open_to_all, os.name == "posix" and mode & 0o006 != 0
         if self._is_open_to_all and not was_open:
             self._warn(
                 f"{self._path}: every user on this host can read or write the encryption keys; "

@@ -43,5 +43,11 @@ def _has_local_route(host: str) -> bool:
 
 def _is_local_route_to(address: int, route: list[bytes]) -> bool:
     """A local default route does not count, because transparent proxies have one for foreign addresses."""
-    prefix, length, flags = (int(route[index], 16) for index in (0, 1, 8))
-    return flags & _RTF_LOCAL != 0 and length > 0 and (prefix ^ address) >> (128 - length) == 0
+    # The columns of `_ROUTES` that hold the destination, its length in bits, and the flags.
+    prefix = int(route[0], 16)
+    length = int(route[1], 16)
+    flags = int(route[8], 16)
+
+    if flags & _RTF_LOCAL == 0 or length <= 0:
+        return False
+    return (prefix ^ address) >> (128 - length) == 0

@@ -26,17 +26,23 @@ class Seeds:
 
         Can block for many seconds. A host that has no address now keeps those that it had.
         """
+        # A socket for IPv6 also reaches IPv4.
+        family = self._family if self._family == socket.AF_INET else 0
         # IP literals first, because they need no name server.
-        for host, port in sorted(self._found, key=lambda seed: ":" not in seed[0] and not seed[0][-1:].isdigit()):
+        for host, port in sorted(self._found, key=lambda seed: _is_name(seed[0])):
             try:
-                # A socket for IPv6 also reaches IPv4.
-                found = find_addresses(host, port, self._family if self._family == socket.AF_INET else 0)
-                self._found[host, port] = found
+                self._found[host, port] = find_addresses(host, port, family)
             except OSError as why:
                 self._warn(f"cannot resolve seed {host}:{port}: {why.strerror or why}; retrying")
+
             known = [found for found in list(self._found.values()) if found is not None]
             addresses = dict.fromkeys(address for found in known for address in found)
             yield list(addresses), len(known) == len(self._found)
+
+
+def _is_name(host: str) -> bool:
+    """Whether a host looks like a name rather than an IP literal."""
+    return ":" not in host and not host[-1:].isdigit()
 
 
 def resolve(host: str, port: int) -> str:
@@ -62,7 +68,8 @@ def _candidates(host: str, port: int) -> list[str]:
         addresses = list(dict.fromkeys(find_addresses(host, port)))
     except OSError as why:
         raise OSError(f"cannot resolve `{host}`: {why.strerror or why}") from why
-    return [address for address in addresses if address[0] != "["] or addresses
+    ipv4 = [address for address in addresses if not address.startswith("[")]
+    return ipv4 or addresses
 
 
 def find_addresses(host: str, port: int, family: int = 0) -> list[str]:

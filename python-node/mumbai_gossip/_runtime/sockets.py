@@ -75,10 +75,12 @@ class Sockets:
         host = self._source
         if host is None or time.monotonic() < self._next_check:
             return
+
         self._next_check = time.monotonic() + _CHECK_INTERVAL_SECONDS
         self._has_source = is_own(host)
         if not self._has_source or self._advertised is not None:
             return
+
         with contextlib.suppress(OSError):
             self._share_port(self._main, True)
             try:
@@ -108,6 +110,7 @@ class Sockets:
             with contextlib.suppress(BlockingIOError):
                 datagram, source = self._advertised.recvfrom(_LARGEST)
                 return Datagram(datagram, address_of(source[0], source[1]), time.monotonic(), is_for_other=False)
+
         # Only a second socket tells which datagrams were sent to the advertised address.
         is_for_other = self._advertised is not None
         # Register the second socket here, because only the receiving thread may change its selector.
@@ -136,12 +139,14 @@ class Sockets:
             except OSError:
                 # If the advertised address has left the host or has no route, any source beats silence.
                 pass
+
         is_mapped = self._main.family == socket.AF_INET6 and ":" not in host
         self._main.sendto(datagram, (f"::ffff:{host}" if is_mapped else host, port))
 
     def remedy(self, to: str) -> str:
         """Returns advice for the operator after a send to this address has failed."""
-        own, host = self._main.getsockname()[0], socket_address(to)[0]
+        own = self._main.getsockname()[0]
+        host = socket_address(to)[0]
         if _is_loopback(own) and not _is_loopback(host):
             return "this node listens only on loopback: start it with --host"
         return "check this host's addresses, routes and firewall"
@@ -178,6 +183,7 @@ def _open(address: str, *, shares_port: bool) -> socket.socket:
             # Datagrams wait here while the thread is busy.
             udp.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
         _raise_send_buffer(udp)
+
         udp.bind((host, port))
         udp.setblocking(False)
     except OSError:

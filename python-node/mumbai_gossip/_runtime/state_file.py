@@ -1,4 +1,11 @@
-"""The file from which a node continues after a restart."""
+"""The file from which a node continues after a restart.
+
+A state directory holds these files:
+
+- `state.json` is the last snapshot. Each write goes to `state.json.new` first, and replaces it atomically.
+- `state.json.invalid` keeps a file that was damaged in whole or in part.
+- `lock` keeps other nodes out. Its modification time shows when a node last ran.
+"""
 
 from __future__ import annotations
 
@@ -26,6 +33,7 @@ except ImportError:  # Windows
 
 _VERSION = 1
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
+_TOUCH_INTERVAL_SECONDS = 60
 
 
 class _Repeating:
@@ -75,13 +83,17 @@ def _read(path: str) -> bytes | None:
 def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any] | None:
     """None if the file is damaged. Raises ConfigError for the state of a later version or of another cluster."""
     found = _parse(data)
-    version, cluster, updated = found.get("version"), found.get("cluster"), found.get("updated")
+    version = found.get("version")
+    cluster = found.get("cluster")
+    updated = found.get("updated")
     if is_integer(version) and version > _VERSION:
         raise ConfigError(
             f"{path}: the file has format version {version}, but this node reads only version {_VERSION}; "
             "upgrade the node, or use another state directory"
         )
-    members, entries = found.get("members"), found.get("entries")
+
+    members = found.get("members")
+    entries = found.get("entries")
     if (
         not is_integer(version)
         or version != _VERSION
@@ -91,6 +103,7 @@ def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any] 
         or not isinstance(entries, (dict, _Repeating))
     ):
         return None
+
     if cluster != own_cluster:
         raise ConfigError(f"{path}: the state belongs to cluster `{cluster}`; use another state directory")
     return found
@@ -132,6 +145,7 @@ def _replace(path: str, temporary: str, data: bytes) -> None:
         file.flush()
         os.fsync(file.fileno())
     os.replace(temporary, path)
+
     # Windows and some network file systems cannot flush a directory, and the file has been replaced either way.
     with contextlib.suppress(OSError):
         directory = os.open(os.path.dirname(path) or ".", os.O_RDONLY)
@@ -149,10 +163,13 @@ def _warn_if_unexpanded(directory: str, warn: Callable[[str], None]) -> None:
 def _snapshot(fields: dict[str, Any]) -> tuple[Snapshot, str | None]:
     """The valid part of a file, and a description of the rest."""
     entries, skipped = _entries(fields["entries"].items())
+    members = [member for member in fields["members"] if is_address(member)]
     skipped += [(member, "envelope.address") for member in fields["members"] if not is_address(member)]
-    snapshot = Snapshot(fields["updated"], [member for member in fields["members"] if is_address(member)], entries)
+
+    snapshot = Snapshot(fields["updated"], members, entries)
     if not skipped:
         return snapshot, None
+
     name, reason = skipped[0]
     first = f"{json.dumps(name, default=str)[:80]} ({reason})"
     return snapshot, f"has invalid entries or members: skipping {len(skipped)}, starting with {first}"
@@ -161,7 +178,9 @@ def _snapshot(fields: dict[str, Any]) -> tuple[Snapshot, str | None]:
 def _downtime(directory: str) -> float:
     """The seconds since a node last ran, by the time of the lock file."""
     lock = os.path.join(directory, "lock")
-    return time.time() - os.path.getmtime(lock) if os.path.exists(lock) and not os.path.islink(lock) else 0
+    if not os.path.exists(lock) or os.path.islink(lock):
+        return 0
+    return time.time() - os.path.getmtime(lock)
 
 
 def _check_age(directory: str, away: float, snapshot: Snapshot, retention: int, warn: Callable[[str], None]) -> None:
@@ -187,6 +206,7 @@ def _is_writable(directory: str) -> bool:
     existing = directory
     while not os.path.lexists(existing) and existing != os.path.dirname(existing):
         existing = os.path.dirname(existing)
+
     if not os.path.isdir(existing):
         # A file is in the way, so this creates nothing and raises the error of a start.
         with _naming_directory(directory):
@@ -197,20 +217,24 @@ def _is_writable(directory: str) -> bool:
 def inspect(directory: str, cluster: str, retention: int, warn: Callable[[str], None]) -> Snapshot | None:
     """The state with which a node would start. Neither changes nor locks the directory."""
     _warn_if_unexpanded(directory, warn)
-    path, lock = os.path.join(directory, "state.json"), os.path.join(directory, "lock")
+    path = os.path.join(directory, "state.json")
+    lock = os.path.join(directory, "lock")
     is_writable = _is_writable(directory)
     unwritable = f"cannot write to {directory}; check that the state directory and its files are writable"
     if not is_writable or (os.path.exists(lock) and not os.access(lock, os.W_OK)):
         if not os.path.isfile(path):
             raise OSError(unwritable)
         warn(unwritable)
+
     if (data := _read(path)) is None:
         return None
     if fields := _checked_fields(path, data, cluster):
         snapshot, damage = _snapshot(fields)
         _check_age(directory, _downtime(directory), snapshot, retention, warn)
     else:
-        snapshot, damage = None, f"is invalid, so the node would start without it: {_describe_damage(data)}"
+        snapshot = None
+        damage = f"is invalid, so the node would start without it: {_describe_damage(data)}"
+
     if damage:
         # A node does not start unless it can keep an invalid file under another name.
         if not is_writable:
@@ -233,6 +257,7 @@ class StateFile:
         self._written: Snapshot | None = None
         self.failed_saves = 0
         self._touched = time.monotonic()
+
         _warn_if_unexpanded(directory, warn)
         with _naming_directory(directory):
             os.makedirs(directory, exist_ok=True)
@@ -240,6 +265,7 @@ class StateFile:
             # The system releases the lock when the process exits.
             self._lock = self._open_lock(os.path.join(directory, "lock"))
             self._touch()
+
         if fcntl is not None and self._lock >= 0:
             try:
                 fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -291,10 +317,12 @@ class StateFile:
         data = _read(self._path)
         if data is None:
             return None
+
         found = _checked_fields(self._path, data, self._cluster)
         if found is None:
             self._set_aside(_describe_damage(data))
             return None
+
         snapshot, skipped = _snapshot(found)
         if skipped:
             self._keep_copy(data, skipped)
@@ -331,13 +359,15 @@ class StateFile:
 
     def write(self, snapshot: Snapshot) -> None:
         """Replaces the file if the state changed; raises OSError."""
-        if time.monotonic() - self._touched > 60:
+        if time.monotonic() - self._touched > _TOUCH_INTERVAL_SECONDS:
             self._touch()
         if snapshot == self._written:
             return
+
         entries = ",".join([entry.text for entry in snapshot.entries])
         others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
         text = f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'
+
         try:
             _replace(self._path, self._path + ".new", text.encode())
         except OSError as why:
