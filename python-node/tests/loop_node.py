@@ -38,6 +38,7 @@ class Node:
             seeds=settings.get("seeds", ()),
             parameters=Parameters(**{_FIELD[name]: value for name, value in settings.items() if name in _FIELD}),
         )
+
         self.log = log
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind((settings["host"], settings["port"]))
@@ -51,6 +52,7 @@ class Node:
                 self.socket.sendto(datagram, socket_address(address))
             for event in events:
                 self.log(adapter._event(event))
+
             self.socket.settimeout(max(1, self.machine.wake - read_clocks().mono) / 1000)
             try:
                 datagram, (host, port) = self.socket.recvfrom(65_536)

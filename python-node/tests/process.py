@@ -41,6 +41,7 @@ class NodeProcess:
             text=True,
             env=ENVIRONMENT,
         )
+
         line = _of(self.process.stdout).readline()
         match = re.fullmatch(rf"mumbai-gossip {re.escape(node_id)} listening on (\S+)\n", line)
         if match is None:
@@ -52,6 +53,7 @@ class NodeProcess:
         # At the deadline, the log ends with the process.
         deadline = threading.Timer(20, self.process.kill)
         deadline.start()
+
         lines: list[str] = []
         for line in _of(self.process.stderr):
             lines.append(line)

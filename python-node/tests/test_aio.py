@@ -29,17 +29,21 @@ class AsyncNodes(unittest.IsolatedAsyncioTestCase):
         ):
             changes = b.watch_keys("k")
             await a.set_local_data("k", 1)
-            self.assertEqual(await asyncio.wait_for(changes.__anext__(), 20), EntryChanged("k", None, 1, False))
-            self.assertEqual((b.get_cluster_data("k"), (await b.entries())["k"].source_node), (1, "a"))
+            self.assertEqual(await asyncio.wait_for(changes.__anext__(), 20), EntryChanged("k", None, 1, deleted=False))
+            self.assertEqual(b.get_cluster_data("k"), 1)
+            self.assertEqual((await b.entries())["k"].source_node, "a")
             self.assertEqual([member.id for member in await b.members()], ["a"])
+
             await b.delete_local_data("k")
-            self.assertEqual((await changes.__anext__()), EntryChanged("k", 1, None, True))
+            self.assertEqual((await changes.__anext__()), EntryChanged("k", 1, None, deleted=True))
+
         self.assertEqual([change async for change in changes], [], "it ends with the node")
 
     async def test_no_call_blocks_the_event_loop_while_the_node_is_busy(self) -> None:
         async with AsyncNode(ProductionGossipProtocol("a", "127.0.0.1", 0)) as a:
             await a.set_local_data("k", 1)
-            is_held, release = threading.Event(), threading.Event()
+            is_held = threading.Event()
+            release = threading.Event()
             in_time: list[bool] = []
 
             def hold(_machine: object) -> None:
@@ -49,16 +53,21 @@ class AsyncNodes(unittest.IsolatedAsyncioTestCase):
             holder = threading.Thread(target=a.node._call, args=(hold,))
             holder.start()
             await asyncio.to_thread(is_held.wait, 20)
+
             writing = asyncio.gather(a.set_local_data("k", 2), a.register("r", 1), a.entries(), a.members())
             watching = a.watch_keys()
             await asyncio.sleep(0)
             self.assertEqual(a.get_cluster_data("k"), 1)
+
             release.set()
             await writing
             holder.join()
+
             self.assertEqual(in_time, [True], "the loop went on")
             written = {await watching.__anext__(), await watching.__anext__()}
-            self.assertEqual(written, {EntryChanged("k", 1, 2, False), EntryChanged("r", None, 1, False)})
+            self.assertEqual(
+                written, {EntryChanged("k", 1, 2, deleted=False), EntryChanged("r", None, 1, deleted=False)}
+            )
 
     async def test_the_wrapped_node_may_override_methods_without_their_options(self) -> None:
         class Converting(ProductionGossipProtocol):
@@ -96,10 +105,12 @@ class Metrics(unittest.TestCase):
 
         example = re.search("```python\n(from prometheus_client.*?)```", (NODE / "README.md").read_text("utf-8"), re.S)
         assert example is not None
+
         with ProductionGossipProtocol("a", "127.0.0.1", 0) as node:
             node.set_local_data("k", 1)
             exec(example[1], {"node": node})
             text = generate_latest().decode()
+
         for line in (
             "# TYPE mumbai_gossip_members gauge",
             'mumbai_gossip_members{state="alive"} 0.0',

@@ -50,7 +50,8 @@ def test_the_constructor_names_a_malformed_argument(options: dict[str, Any], mes
 
 
 def test_all_exceptions_share_a_base_class() -> None:
-    assert all(issubclass(kind, GossipError) for kind in (ConfigError, NodeStopped, Refused, StartError))
+    for kind in (ConfigError, NodeStopped, Refused, StartError):
+        assert issubclass(kind, GossipError)
 
 
 def test_a_start_error_keeps_its_cause(tmp_path: Path) -> None:
@@ -68,12 +69,15 @@ def test_relative_paths_survive_a_change_of_directory(tmp_path: Path, monkeypatc
     (tmp_path / "work").mkdir()
     (tmp_path / "keys").write_text("1f" * 32)
     monkeypatch.chdir(tmp_path)
+
     node = new_node(state_dir="state", key_file=Path("keys"))
     with node:
         monkeypatch.chdir("work")
         node.set_local_data("first run", 1)
+
     with node:
         node.set_local_data("second run", 2)
+
     with new_node(state_dir=tmp_path / "state") as restored:
         assert sorted(restored.entries()) == ["first run", "second run"]
 
@@ -81,7 +85,8 @@ def test_relative_paths_survive_a_change_of_directory(tmp_path: Path, monkeypatc
 @pytest.mark.parametrize("clone", [copy.copy, copy.deepcopy, lambda value: pickle.loads(pickle.dumps(value))])
 def test_parameters_can_be_copied(clone: Callable[[Parameters], Parameters]) -> None:
     cloned = clone(Parameters(gossip_interval=500))
-    assert (type(cloned), cloned) == (Parameters, Parameters(gossip_interval=500))
+    assert type(cloned) is Parameters
+    assert cloned == Parameters(gossip_interval=500)
 
 
 def test_parameter_errors_name_the_keyword() -> None:
@@ -100,8 +105,10 @@ def test_assignments_to_config_take_effect_in_any_order() -> None:
     node = new_node()
     node.config["suspect_timeout"] = 10.0
     node.config.update(failure_timeout=30.0)
+
     with node:
-        assert (node.parameters.suspect_timeout, node.parameters.failure_timeout) == (10_000, 30_000)
+        assert node.parameters.suspect_timeout == 10_000
+        assert node.parameters.failure_timeout == 30_000
         assert json.loads(json.dumps(node.config))["failure_timeout"] == 30.0
 
 
@@ -111,6 +118,7 @@ def test_an_assignment_to_config_that_cannot_take_effect_is_reported(caplog: pyt
     node.config["fanout"] = -1
     with node:
         node.config["fanout"] = 2
+
     assert node.parameters == Parameters()
     for warning in ("config['failure_timout'] because the only", "must be a number", "because the node is running"):
         assert caplog.text.count(warning) == 1
@@ -119,6 +127,7 @@ def test_an_assignment_to_config_that_cannot_take_effect_is_reported(caplog: pyt
 def test_assignments_that_make_the_parameters_invalid_are_ignored(caplog: pytest.LogCaptureFixture) -> None:
     node = new_node()
     node.config["gossip_interval"] *= 1000
+
     with node:
         assert node.parameters == Parameters()
     assert "ignoring the assignments to config" in caplog.text
@@ -142,7 +151,8 @@ def test_config_is_a_plain_dict_that_the_application_can_edit(caplog: pytest.Log
         page = node.config
         page["uptime"] = page.pop("fanout")
         assert type(page) is dict
-        assert ("fanout" in node.config, "uptime" in node.config) == (True, False)
+        assert "fanout" in node.config
+        assert "uptime" not in node.config
     assert "ignoring" not in caplog.text
 
 
@@ -176,11 +186,25 @@ def test_an_advertised_port_of_none_stands_for_the_listen_port() -> None:
 @pytest.mark.parametrize(
     ("initial", "change", "published", "warns"),
     [
-        ({}, lambda fields: fields.update(http=80), {"http": 80}, False),
-        ({"ports": {}}, lambda fields: fields["ports"].update(http=80), {"ports": {"http": 80}}, False),
-        ({"zone": "a"}, lambda fields: fields.update(zone="b", http=80), {"zone": "a", "http": 80}, True),
-        ({"zone": "a"}, lambda fields: fields.update(log=object()), {"zone": "a"}, True),
-        ({"zone": "a"}, lambda fields: fields.update(routes="x" * 512), {"zone": "a"}, True),
+        pytest.param({}, lambda fields: fields.update(http=80), {"http": 80}, False, id="a new field"),
+        pytest.param(
+            {"ports": {}},
+            lambda fields: fields["ports"].update(http=80),
+            {"ports": {"http": 80}},
+            False,
+            id="a new nested field",
+        ),
+        pytest.param(
+            {"zone": "a"},
+            lambda fields: fields.update(zone="b", http=80),
+            {"zone": "a", "http": 80},
+            True,
+            id="a changed field",
+        ),
+        pytest.param({"zone": "a"}, lambda fields: fields.update(log=object()), {"zone": "a"}, True, id="not JSON"),
+        pytest.param(
+            {"zone": "a"}, lambda fields: fields.update(routes="x" * 512), {"zone": "a"}, True, id="too large"
+        ),
     ],
 )
 def test_metadata_gains_new_fields_until_the_start_and_keeps_its_values(
@@ -192,6 +216,7 @@ def test_metadata_gains_new_fields_until_the_start_and_keeps_its_values(
 ) -> None:
     node = new_node(metadata=initial)
     change(initial)
+
     with node, new_node(node_id="b", initial_nodes=[node.address]) as peer:
         assert peer.wait_until_loaded(30)
         assert peer.members()[0].metadata == published

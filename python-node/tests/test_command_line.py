@@ -25,7 +25,9 @@ class Usage(unittest.TestCase):
     def expect_line(self, status: int, said: str, *arguments: str) -> None:
         with self.subTest(arguments):
             got = run("run", *arguments)
-            self.assertEqual((got.returncode, got.stdout, got.stderr.count("\n")), (status, "", 1), got.stderr)
+            self.assertEqual(got.returncode, status, got.stderr)
+            self.assertEqual(got.stdout, "", got.stderr)
+            self.assertEqual(got.stderr.count("\n"), 1, got.stderr)
             self.assertIn(said, got.stderr)
 
     def test_errors_are_one_line(self) -> None:
@@ -54,6 +56,7 @@ class Usage(unittest.TestCase):
             ("cannot store 'k': the entry is 594 bytes, but the limit is 585", "--set", f"k={'x' * 590}"),
         ]:
             self.expect_line(2, said, "--id", "a", *arguments)
+
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
             taken.bind(("127.0.0.1", 0))
             port = str(taken.getsockname()[1])
@@ -62,6 +65,7 @@ class Usage(unittest.TestCase):
     def test_errors_that_can_end_by_themselves_are_status_1(self) -> None:
         for flag in ("--host", "--advertise"):
             self.expect_line(1, "cannot resolve `unknown.invalid`", "--id", "a", flag, "unknown.invalid")
+
         with tempfile.TemporaryDirectory() as folder:
             # The state file cannot be written, as on a full disk.
             (Path(folder) / "state.json.new").mkdir()
@@ -78,11 +82,13 @@ class Usage(unittest.TestCase):
                 '{"reason":"version.unsupported","verdict":"rejected"}',
             ],
         )
+
         self.assertEqual(json.loads(run("decode", "--legacy", lines=old).stdout)["message"]["dialect"], "v0-java")
 
     def test_the_adapter_continues_after_errors(self) -> None:
         requests = ["x", '{"id":1,"op":"no"}', '{"id":2,"op":"tick","node":"n"}', '{"id":3,"op":"create"}']
         got = run(lines="\n".join([*requests, '{"id":4,"op":"hello"}', ""]), command=ADAPTER)
+
         *errors, hello = map(json.loads, got.stdout.splitlines())
         self.assertEqual(
             [(error["id"], error["error"]["code"]) for error in errors],
@@ -93,7 +99,9 @@ class Usage(unittest.TestCase):
                 (3, "bad-request"),
             ],
         )
-        self.assertEqual((hello["id"], hello["ok"]["adapter"], got.returncode), (4, 1, 0))
+        self.assertEqual(hello["id"], 4)
+        self.assertEqual(hello["ok"]["adapter"], 1)
+        self.assertEqual(got.returncode, 0)
 
 
 @unittest.skipIf(sys.version_info < (3, 11), "tomllib needs Python 3.11")
@@ -111,7 +119,8 @@ class MisplacedSettings(unittest.TestCase):
     def test_a_setting_below_a_section_is_found_with_its_line(self) -> None:
         for section in ("[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"):
             found = self.misplaced(f"port = 1\n{section}\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2")
-            self.assertEqual([(it.place[-6:], it.key) for it in found], [("line 5", "key_file"), ("line 6", "fanout")])
+            lines_and_keys = [(setting.place[-6:], setting.key) for setting in found]
+            self.assertEqual(lines_and_keys, [("line 5", "key_file"), ("line 6", "fanout")])
 
     def test_data_that_cannot_be_a_misplaced_setting_is_not_found(self) -> None:
         above = "metadata.port = 1\nregister = {port = 1}\n"
@@ -162,13 +171,17 @@ class Run(unittest.TestCase):
         eventually(lambda: of.get_cluster_data(key) == value, f"{key} is {value}")
 
     def test_a_node_leaves_on_each_signal(self) -> None:
+        numbers = [signal.SIGTERM, signal.SIGINT]
         # Under `nohup`, the node rightly ignores SIGHUP.
-        is_ignored = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
-        for number in (signal.SIGTERM, signal.SIGINT, *(() if is_ignored else (signal.SIGHUP,))):
+        if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
+            numbers.append(signal.SIGHUP)
+
+        for number in numbers:
             with self.subTest(number), ProductionGossipProtocol("here", "127.0.0.1", 0) as here:
                 process = self.start("there", "--seed", here.address, "--set", 'k={"a":[1]}', "--register", "t=text")
                 self.expect_value(here, "k", {"a": [1]})
                 self.expect_value(here, "t", "text")
+
                 status, log = process.end(number)
                 self.assertEqual(status, 0, log)
                 self.assertIn("gossip is not encrypted", log)
@@ -183,11 +196,13 @@ class Run(unittest.TestCase):
             seed = f"127.0.0.1:{silent.getsockname()[1]}"
             seeds = ["--seed", here.address, "--seed", seed]
             flags = [*seeds, "--suspect-timeout-ms", "1500", "--failure-timeout-ms", "2000"]
+
             for log_format in ("text", "json"):
                 with self.subTest(log_format):
                     log = self.start("there", *flags, "--log-format", log_format).read_log(f"no answer from {seed}")
                     member = f"member here at {here.address}: new -> ALIVE"
                     self.assertTrue(any(member in line for line in log), log)
+
         lines = [json.loads(line) for line in log]
         self.assertIn(("there", "info", member), [(line["node"], line["level"], line["message"]) for line in lines])
         self.assertEqual(lines[-1]["level"], "warn")
@@ -205,11 +220,16 @@ class Run(unittest.TestCase):
     @unittest.skipUnless(hasattr(socket, "AF_UNIX"), "this system has no Unix sockets")
     def test_a_service_manager_learns_of_start_and_end(self) -> None:
         with tempfile.TemporaryDirectory() as folder:
-            # Linux also has names outside the file system.
-            for path in [f"{folder}/notify", f"@{folder}"][: 1 + (sys.platform == "linux")]:
+            paths = [f"{folder}/notify"]
+            if sys.platform == "linux":
+                # Linux also has names outside the file system.
+                paths.append(f"@{folder}")
+
+            for path in paths:
                 with self.subTest(path), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
                     manager.settimeout(20)
                     manager.bind(path.replace("@", "\0"))
+
                     with mock.patch.dict(ENVIRONMENT, NOTIFY_SOCKET=path):
                         process = self.start("a")
                     self.assertEqual(manager.recv(100), b"READY=1\nSTATUS=running")
@@ -221,6 +241,7 @@ class Run(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
             manager.settimeout(20)
             manager.bind(f"{folder}/notify")
+
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
                 silent.bind(("127.0.0.1", 0))
                 port = silent.getsockname()[1]
@@ -228,6 +249,7 @@ class Run(unittest.TestCase):
                     self.start("a", "--seed", f"127.0.0.1:{port}")
                 late = b"READY=1\nSTATUS=running, but the entries of the cluster are not loaded yet"
                 self.assertEqual(manager.recv(100), late)
+
             with ProductionGossipProtocol("b", "127.0.0.1", port):
                 self.assertEqual(manager.recv(100), b"READY=1\nSTATUS=running")
 
@@ -260,6 +282,7 @@ class Run(unittest.TestCase):
         here = ProductionGossipProtocol("here", "127.0.0.1", 0, cluster="c")
         with tempfile.TemporaryDirectory() as folder, here:
             file = Path(folder) / "node.toml"
+
             file.write_text(
                 f'id = "file"\ncluster = "c"\nseed = ["{here.address}"]\ngossip_interval_ms = 100\n'
                 'legacy = true\n[metadata]\nzone = "bkc"\n[set]\nk = [1, 2]\n',
@@ -268,6 +291,7 @@ class Run(unittest.TestCase):
             self.start("flag", "--config", str(file))
             self.expect_value(here, "k", [1, 2])
             self.assertEqual(here.get_cluster_status()["cluster_nodes"]["flag"]["metadata"], {"zone": "bkc"})
+
             for text, said in [
                 ("port = ", "Invalid"),
                 ("fanout = 3\nfan = 1", "line 2: unknown key `fan`"),
@@ -282,7 +306,8 @@ class Run(unittest.TestCase):
             ]:
                 file.write_text(text, encoding="cp1252")
                 got = run("run", "--id", "a", "--config", str(file))
-                self.assertEqual((got.returncode, got.stderr.count("\n")), (2, 1), got.stderr)
+                self.assertEqual(got.returncode, 2, got.stderr)
+                self.assertEqual(got.stderr.count("\n"), 1, got.stderr)
                 self.assertIn(said, got.stderr)
 
     @unittest.skipUnless(OTHERS, "neither MUMBAI_GOSSIP_RUST nor MUMBAI_GOSSIP_JAVA names a node")

@@ -73,7 +73,10 @@ def test_a_slow_import_after_gevent_has_patched_does_not_deadlock_the_process() 
 @pytest.mark.parametrize("before_fork", ["", "time.sleep(0.1); node.set_local_data('k', 2)", "node.stop()"])
 def test_no_thread_of_the_node_does_anything_in_a_forked_child(before_fork: str, tmp_path: Path) -> None:
     (tmp_path / "key").write_text("1" * 64)
-    files = {"state_dir": str(tmp_path), **({"key_file": str(tmp_path / "key")} if find_spec("cryptography") else {})}
+    files = {"state_dir": str(tmp_path)}
+    if find_spec("cryptography"):
+        files["key_file"] = str(tmp_path / "key")
+
     run(
         "gevent.monkey.patch_all()",
         STEPS[0],

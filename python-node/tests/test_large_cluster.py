@@ -44,6 +44,7 @@ class Scripted:
             while sent := self.node.take_effects()[0]:
                 for peer, datagram in sent:
                     self._respond(peer, read(parse(inflate(datagram)), []))
+
             if self.node.wake > end:
                 break
             self.mono = self.node.wake
@@ -63,6 +64,7 @@ class EarlyProbe(unittest.TestCase):
         cluster = Scripted()
         cluster.introduce(members - 1)
         cluster.run(1_999)
+
         cluster.probes = 0
         cluster.run(900)
         return cluster.probes
@@ -88,8 +90,10 @@ class Readiness(unittest.TestCase):
             cluster.introduce(3)
             cluster.run(1_500)
             self.assertFalse(cluster.node.is_loaded)
+
         cluster.run(1_800)
         self.assertTrue(cluster.node.is_loaded)
+
         cluster.introduce(3)
         cluster.run(300)
         self.assertTrue(cluster.node.is_loaded)

@@ -52,6 +52,7 @@ class OwnLease(AgentTest):
     def test_a_restarted_agent_deletes_only_what_is_not_renewed_within_its_lease(self) -> None:
         self.start_agent()
         self.cluster.run(5_000)
+
         self.cluster.write(AGENT, "web", registered=True)
         self.assertAlmostEqual(self.time_until_hidden("db"), LEASE - 5_000, delta=1_000)
         self.assertIsNotNone(self.cluster[OBSERVER].read("web"))
@@ -59,6 +60,7 @@ class OwnLease(AgentTest):
     def test_an_agent_that_returns_after_its_lease_does_not_revive_its_registrations(self) -> None:
         self.crash()
         self.cluster.run(30_000)
+
         self.start_agent()
         self.assertEqual(self.cluster.run(2_000, until=lambda: self.cluster[OBSERVER].read("db") is not None), 2_000)
         self.assertIsNone(self.cluster[AGENT].read("db"))
@@ -66,6 +68,7 @@ class OwnLease(AgentTest):
     def test_a_node_that_loads_from_the_restarted_agent_sees_the_previous_run(self) -> None:
         self.start_agent()
         self.cluster.run(2_000)
+
         self.cluster.is_cut = lambda source, to: {source, to} == {address(OBSERVER), address(NEWCOMER)}
         self.cluster.add(NEWCOMER, seeds=[address(AGENT)])
         self.cluster.run(2_000)
@@ -89,6 +92,7 @@ class NewAddress(AgentTest):
         self.crash()
         self.start_agent(AGENT + 1)
         self.cluster.run(1_000)
+
         self.cluster.add(NEWCOMER)
         self.cluster.run(1_000)
         self.assertAlmostEqual(self.time_until_hidden("web", NEWCOMER), LEASE - 2_000, delta=1_000)
@@ -102,9 +106,11 @@ class SameRun(unittest.TestCase):
     def test_a_dead_member_that_returns_without_a_restart_keeps_its_own_cutoff(self) -> None:
         leases = Leases(Config("me", address(0)), Run(Wall(1), Mono(0)))
         answer = Message("PONG", "agent", address(1), Wall(500), Wall(500), lease=LEASE)
+
         leases.member_listed(answer, Mono(0))
         leases.member_died(address(1), Mono(0))
         leases.expire(Mono(LEASE))
+
         leases.adopt({"agent": Lease(LEASE, Wall(100))}, Mono(LEASE))
         leases.member_listed(answer, Mono(LEASE))
         self.assertEqual(leases.visible_from()["agent"], 500)

@@ -16,8 +16,10 @@ def test_an_unbuffered_command_writes_each_line_in_one_piece(arguments: list[str
     # Unlike a pipe, a datagram socket shows where each write ends.
     reader, writer = socket.socketpair(type=socket.SOCK_DGRAM)
     reader.settimeout(60)
-    command, environment = [*COMMAND, *arguments], {**ENVIRONMENT, "PYTHONUNBUFFERED": "1"}
+    command = [*COMMAND, *arguments]
+    environment = {**ENVIRONMENT, "PYTHONUNBUFFERED": "1"}
     output = writer.fileno()
+
     with reader, writer, subprocess.Popen(command, stdout=output, stderr=output, env=environment) as process:
         try:
             while b" INFO " in (piece := reader.recv(1 << 16)):
@@ -39,4 +41,5 @@ def test_an_unbuffered_command_writes_each_line_in_one_piece(arguments: list[str
 )
 def test_an_error_does_not_repeat_a_secret_in_the_wrong_place(argument: str, secret: str) -> None:
     got = run("validate", "--id=a", argument.format(secret))
-    assert got.returncode != 0 and secret not in got.stderr
+    assert got.returncode != 0
+    assert secret not in got.stderr

@@ -34,7 +34,7 @@ class SlowNode:
         return Priority.of(datagram.payload, self.verified_run, is_loaded=False)
 
     def add(self, source: str, payload: bytes, count: int = 1) -> None:
-        datagrams = iter([Datagram(payload, source, self.now, False)] * count)
+        datagrams = iter([Datagram(payload, source, self.now, is_for_other=False)] * count)
         self.inbox.fill(lambda: next(datagrams, None))
 
     def handle(self) -> Datagram:
@@ -50,6 +50,7 @@ def test_a_late_burst_loses_nothing_and_the_next_burst_keeps_its_order() -> None
         for payload in (ENTRIES, PROBE, ENTRIES):
             node.add("busy", payload)
         node.now += wait
+
         handled = [node.handle().payload for _ in range(3)]
         assert handled[0] == first
         assert node.inbox.is_empty()
@@ -61,13 +62,16 @@ def test_an_overloaded_node_handles_each_probe_and_some_entries(prober: str, per
     node = SlowNode()
     node.add("busy", ENTRIES)
     node.now += 2
+
     for _ in range(60):
         node.add(prober, PROBE)
         node.add("busy", ENTRIES, per_round)
         assert node.handle().payload == PROBE
         node.add("busy", ENTRIES, per_round)
         assert node.handle().payload == ENTRIES
+
     assert node.inbox.take_dropped() > 0
+
     node.now += 11
     assert node.inbox.take() is None
     assert node.inbox.is_empty()
@@ -75,11 +79,13 @@ def test_an_overloaded_node_handles_each_probe_and_some_entries(prober: str, per
 
 @pytest.mark.parametrize("size", [100, 1_000, 65_000])
 def test_a_backlog_releases_the_block_that_a_datagram_was_read_into(size: int) -> None:
-    node, payload = SlowNode(), bytes(number % 251 for number in range(size))
+    node = SlowNode()
+    payload = bytes(number % 251 for number in range(size))
     references = sys.getrefcount(payload)
+
     node.add("busy", payload)
     assert sys.getrefcount(payload) == references
-    assert node.handle() == Datagram(payload, "busy", 0, False)
+    assert node.handle() == Datagram(payload, "busy", 0, is_for_other=False)
 
 
 def test_members_take_turns_at_a_node_that_is_behind() -> None:
@@ -87,6 +93,7 @@ def test_members_take_turns_at_a_node_that_is_behind() -> None:
     node.add("busy", ENTRIES, 20)
     node.add("quiet", ENTRIES)
     node.now += 2
+
     assert {node.handle().source, node.handle().source} == {"quiet", "busy"}
 
 
@@ -98,7 +105,9 @@ def test_a_leave_message_does_not_overtake_the_writes_of_an_old_or_a_new_member(
     for write in writes:
         node.add(writer, write)
     node.now += 2
+
     assert node.handle().payload == writes[0]
+
     node.members.add("newcomer")
     node.add(writer, LEAVE)
     assert [datagram.payload for datagram in iter(node.inbox.take, None)] == [*writes[1:], LEAVE]
@@ -106,10 +115,12 @@ def test_a_leave_message_does_not_overtake_the_writes_of_an_old_or_a_new_member(
 
 def test_the_initial_sync_alternates_with_entries_and_begins_with_its_newest_response() -> None:
     node = SlowNode()
-    old, new = b'{"type":"SYNC","timestamp":1}', b'{"type":"SYNC","timestamp":2}'
+    old = b'{"type":"SYNC","timestamp":1}'
+    new = b'{"type":"SYNC","timestamp":2}'
     for payload in (ENTRIES, PROBE, old, new, LEAVE):
         node.add("busy", payload)
     node.now += 2
+
     assert [node.handle().payload for _ in range(5)] == [PROBE, new, ENTRIES, old, LEAVE]
 
 
@@ -121,6 +132,7 @@ def test_a_probe_overtakes_writes_after_a_change_of_metadata_but_not_after_a_res
     for payload in (ENTRIES, changed, restarted):
         node.add("busy", payload)
     node.now += 2
+
     assert [node.handle().payload for _ in range(3)] == [changed, ENTRIES, restarted]
 
 
@@ -130,6 +142,7 @@ def test_a_new_run_does_not_wait_once_its_member_is_unverified() -> None:
     members = cluster[0].members
     previous = members.verified_run(address(1))
     assert previous is not None
+
     cluster.add(1)
     cluster.run(3000, lambda: members.verified_run(address(1)) != previous)
     assert members.verified_run(address(1)) is None
@@ -140,8 +153,11 @@ def test_duplicates_from_the_initial_sync_expire_without_a_warning() -> None:
     node.add("busy", b'{"type":"SYNC"}', 3)
     node.now += 2
     node.handle()
+
     node.now += 10
-    assert (node.inbox.take(), node.inbox.is_empty(), node.inbox.take_dropped()) == (None, True, 0)
+    assert node.inbox.take() is None
+    assert node.inbox.is_empty()
+    assert node.inbox.take_dropped() == 0
 
 
 def test_a_flood_from_many_non_members_does_not_displace_a_member() -> None:
@@ -149,6 +165,7 @@ def test_a_flood_from_many_non_members_does_not_displace_a_member() -> None:
     node.add("quiet", PROBE)
     for port in range(10_000):
         node.add(str(port), PROBE)
+
     assert "quiet" in (node.handle().source, node.handle().source)
     assert node.inbox.take_dropped() > 0
 

@@ -47,20 +47,28 @@ def run(*command: str | Path, folder: Path | None = None) -> str:
     return got.stdout
 
 
+def install_wheel(folder: Path) -> Path:
+    """Builds the wheel, and installs it into a new environment. Returns that environment's interpreter."""
+    # A copy, because setuptools writes beside the source.
+    ignored = shutil.ignore_patterns("build", "*.egg-info", "__pycache__")
+    shutil.copytree(NODE, folder / "source", ignore=ignored)
+    pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
+    run(*pip, "wheel", "--no-deps", "--wheel-dir", folder, folder / "source")
+    [wheel] = folder.glob("*.whl")
+
+    venv.create(folder / "new")
+    python = folder / "new" / ("Scripts" if sys.platform == "win32" else "bin") / "python"
+    run(*pip, "--python", python, "install", "--no-deps", wheel)
+    return python
+
+
 @unittest.skipUnless(find_spec("pip"), "pip is not installed")
 class Package(unittest.TestCase):
     def test_an_installed_wheel_has_asyncio_types_and_the_command(self) -> None:
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)
-            # A copy, because setuptools writes beside the source.
-            ignored = shutil.ignore_patterns("build", "*.egg-info", "__pycache__")
-            shutil.copytree(NODE, folder / "source", ignore=ignored)
-            pip = (sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet")
-            run(*pip, "wheel", "--no-deps", "--wheel-dir", folder, folder / "source")
-            [wheel] = folder.glob("*.whl")
-            venv.create(folder / "new")
-            python = folder / "new" / ("Scripts" if sys.platform == "win32" else "bin") / "python"
-            run(*pip, "--python", python, "install", "--no-deps", wheel)
+            python = install_wheel(folder)
+
             program = folder / "program.py"
             program.write_text(PROGRAM)
             self.assertEqual(
@@ -71,6 +79,7 @@ class Package(unittest.TestCase):
                     f".. mumbai_gossip mumbai_gossip-{__version__}.dist-info",
                 ],
             )
+
             self.assertIn("(Python)", run(python.with_name("mumbai-gossip-python"), "--version"))
             if find_spec("mypy"):
                 run(sys.executable, "-m", "mypy", "--strict", "--python-executable", python, program, folder=folder)

@@ -51,16 +51,8 @@ def state(of: ProductionGossipProtocol, name: str) -> str | None:
 
 class PublishedSurface(unittest.TestCase):
     def test_brackets_around_a_host_are_not_doubled(self) -> None:
-        self.assertEqual(
-            [
-                node.address
-                for node in (
-                    ProductionGossipProtocol("a", "::1", 1),
-                    ProductionGossipProtocol("a", "[::1]", 1),
-                )
-            ],
-            ["[::1]:1"] * 2,
-        )
+        for host in ("::1", "[::1]"):
+            self.assertEqual(ProductionGossipProtocol("a", host, 1).address, "[::1]:1")
 
     def test_integers_that_readers_would_not_see_are_refused(self) -> None:
         with node("a") as a:
@@ -68,8 +60,10 @@ class PublishedSurface(unittest.TestCase):
             for value in (2**53 + 1, [{"id": -1234567890123456789}], (10**30,), -(2**63)):
                 with self.assertRaisesRegex(Refused, "^cannot store 'id': .* store it as a string$"):
                     a.set_local_data("id", value)
+
             with self.assertRaisesRegex(ConfigError, "^invalid metadata: .* store it as a string$"):
                 node("b", metadata={"id": 2**53 + 1}).start()
+
             for value in (10**18, 123456789012345670000, 10**21, 1e300, 2**53, True):
                 a.set_local_data("id", value)
                 self.assertEqual(a.get_cluster_data("id"), value)
@@ -80,11 +74,13 @@ class PublishedSurface(unittest.TestCase):
             a.set_local_data("k", {"nested": [1, 2.5, None, "ü"]})
             eventually(lambda: b.get_cluster_data("k") == {"nested": [1, 2.5, None, "ü"]}, "the value arrives")
             eventually(lambda: state(a, "b") == "alive", "b is a member")
+
             status = b.get_cluster_status()
             self.assertEqual(status["local_node"], {"node_id": "b", "address": b.address, "state": "alive"})
             self.assertEqual(status["cluster_nodes"]["a"]["address"], a.address)
             self.assertEqual(status["local_state"]["k"]["sourceNode"], "a")
             self.assertGreater(status["statistics"]["messages_sent"], 0)
+
             b.delete_local_data("k")
             eventually(lambda: a.get_cluster_data("k") is None, "the deletion arrives")
 
@@ -104,7 +100,8 @@ class PublishedSurface(unittest.TestCase):
             eventually(lambda: a.get_cluster_data("early") == 1, "the entry arrives")
 
     def test_a_start_waits_for_a_stop_in_another_thread(self) -> None:
-        stops, leave = threading.Event(), Runtime.leave
+        stops = threading.Event()
+        leave = Runtime.leave
 
         def report_and_leave(runtime: Runtime, seconds: float) -> None:
             stops.set()
@@ -124,14 +121,18 @@ class PublishedSurface(unittest.TestCase):
             b.register("b/port", 80)
             b.start()
             eventually(lambda: a.get_cluster_data("b/port") == 80, "the registration arrives")
+
             b.stop()
             eventually(lambda: state(a, "b") == "dead", "a marks b DEAD")
             self.assertIsNone(a.get_cluster_data("b/port"))
+
             samples = {metric.name: metric.samples for metric in a.metrics()}
             self.assertEqual(samples["mumbai_gossip_entries"], [((), 0)], "as readers see them")
             self.assertEqual(samples["mumbai_gossip_free_entries"], [((), 65_536)], "it takes no space")
-            self.assertEqual((b.running, b.get_cluster_status()["local_node"]["state"]), (False, "stopped"))
+            self.assertFalse(b.running)
+            self.assertEqual(b.get_cluster_status()["local_node"]["state"], "stopped")
             self.assertIn("a", b.get_cluster_status()["cluster_nodes"], "the last members")
+
             with b:
                 eventually(lambda: state(a, "b") == "alive", "b is back")
 
@@ -140,18 +141,23 @@ class PublishedSurface(unittest.TestCase):
         with a:
             a.set_local_data("k", 1)
             a.register("r", 1)
+
         for _ in range(2):
             self.assertEqual(a.get_cluster_data("k"), 1)
             with a:
-                self.assertEqual((a.get_cluster_data("k"), a.get_cluster_data("r")), (1, None))
+                self.assertEqual(a.get_cluster_data("k"), 1)
+                self.assertIsNone(a.get_cluster_data("r"))
 
     def test_a_second_start_or_stop_does_nothing(self) -> None:
         a = node("a")
         a.stop()
         a.start()
+
         port = a.port
         a.start()
-        self.assertEqual((a.port, a.running), (port, True))
+        self.assertEqual(a.port, port)
+        self.assertTrue(a.running)
+
         a.stop()
         a.stop()
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as free:
@@ -161,17 +167,22 @@ class PublishedSurface(unittest.TestCase):
         with node("a") as a:
             with self.assertRaises(StartError):
                 ProductionGossipProtocol("b", "127.0.0.1", a.port).start()
+
             for value in ("x" * 1_000, float("nan"), "\ud800", object(), {1: 1, "1": 2}, 10**400):
                 with self.assertRaises(Refused):
                     a.set_local_data("k", value)
+
             for key in ("", "x" * 257, "\ud800"):
                 with self.assertRaises(Refused):
                     a.set_local_data(key, 1)
+
             with self.assertRaises(Refused):
                 a.delete_local_data("nothing")
             self.assertIsNone(a.get_cluster_data("k"))
+
         with self.assertRaises(NodeStopped):
             a.delete_local_data("k")
+
         with self.assertRaises(ValueError):
             ProductionGossipProtocol("a", "127.0.0.1", 0, [("localhost", 65_536)])
 
@@ -190,15 +201,18 @@ class PublishedSurface(unittest.TestCase):
                 cluster.append(stack.enter_context(node(name, *cluster[:1])))
                 cluster[-1].register(f"service/{name}", 1)
             eventually(lambda: len(cluster[0].entries()) == 6, "the first node shows all")
+
             # The others have one `gossip_interval` to answer, and that of `FAST` is short for a busy machine.
             seeds = [(cluster[0].host, cluster[0].port)]
             newcomer = stack.enter_context(ProductionGossipProtocol("newcomer", "127.0.0.1", 0, seeds))
             self.assertTrue(newcomer.wait_until_loaded(timeout=20))
             self.assertEqual(sorted(newcomer.entries()), [f"service/{name}" for name in "abcdef"])
+
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
                 silent.bind(("127.0.0.1", 0))
                 alone = stack.enter_context(ProductionGossipProtocol("alone", "127.0.0.1", 0, [silent.getsockname()]))
                 self.assertFalse(alone.wait_until_loaded(timeout=0.05))
+
         with self.assertRaises(NodeStopped):
             newcomer.wait_until_loaded()
 
@@ -222,6 +236,7 @@ class PublishedSurface(unittest.TestCase):
                 thread.start()
             for thread in threads:
                 thread.join(60)
+
             last = {f"k{number}-{step}": 40 + step for number in range(8) for step in range(10)}
             eventually(lambda: all(b.get_cluster_data(key) == last[key] for key in last), "all values arrive")
 
@@ -241,10 +256,12 @@ class PublishedSurface(unittest.TestCase):
                 eventually(lambda: a.get_cluster_data("response") == 42, "the listener responds")
                 eventually(lambda: Synchronized() in heard, "it is synchronized")
                 self.assertTrue(listener.is_synchronized)
+
         self.assertIn(MemberChanged("a", a.address, None, "ALIVE"), heard)
 
     def test_a_slow_listener_does_not_stop_the_node(self) -> None:
-        called, done = threading.Event(), threading.Event()
+        called = threading.Event()
+        done = threading.Event()
 
         def listen(_event: Event) -> None:
             called.set()
@@ -262,17 +279,20 @@ class PublishedSurface(unittest.TestCase):
         with node("a") as a, node("b", a) as b:
             changes = a.watch_keys("x/")
             a.watch_keys("x/").call(heard.append)
+
             a.set_local_data("x/1", [1])
             a.set_local_data("y/1", 1)
             b.register("x/2", "here")
             eventually(lambda: a.get_cluster_data("x/2") == "here", "the registration arrives")
             self.assertEqual({key: entry.value for key, entry in a.entries("x/").items()}, {"x/1": [1], "x/2": "here"})
+
             b.stop()
             eventually(lambda: a.get_cluster_data("x/2") is None, "the registration disappears")
+
         seen = [
-            EntryChanged("x/1", None, [1], False),
-            EntryChanged("x/2", None, "here", False),
-            EntryChanged("x/2", "here", None, True),
+            EntryChanged("x/1", None, [1], deleted=False),
+            EntryChanged("x/2", None, "here", deleted=False),
+            EntryChanged("x/2", "here", None, deleted=True),
         ]
         self.assertEqual(list(changes), seen, "it ends with the node")
         eventually(lambda: heard == seen, "the listener gets the same")
@@ -282,16 +302,18 @@ class PublishedSurface(unittest.TestCase):
         early = a.watch_keys()
         a.set_local_data("k", 1)
         with a:
-            self.assertEqual(next(early), EntryChanged("k", None, 1, False))
+            self.assertEqual(next(early), EntryChanged("k", None, 1, deleted=False))
+
         for changes in (early, a.watch_keys(), a.watch_members()):
             consumer = threading.Thread(target=list, args=(changes,), daemon=True)
             consumer.start()
             consumer.join(10)
             self.assertFalse(consumer.is_alive(), "it ends")
+
         with a:
             again = a.watch_keys()
             a.set_local_data("k", 2)
-            self.assertEqual(next(again), EntryChanged("k", 1, 2, False))
+            self.assertEqual(next(again), EntryChanged("k", 1, 2, deleted=False))
 
     def test_members_can_be_watched_with_asyncio(self) -> None:
         async def first(changes: Subscription[MemberChanged]) -> MemberChanged | Missed | None:
@@ -371,6 +393,7 @@ class HostNames(unittest.TestCase):
             a = ProductionGossipProtocol("a", "127.0.0.1", 0, [("seed.test", 1)], parameters=FAST)
             with a, node("b", a):
                 eventually(lambda: state(a, "old") == state(a, "b") == "alive", "both are members")
+
                 self.names["seed.test"] = [new]
                 old.stop()
                 eventually(lambda: state(a, "new") == "alive", "the replacement is a member", 30)
@@ -417,13 +440,16 @@ class Robustness(unittest.TestCase):
         with node("here") as here:
             command = [sys.executable, "-c", code, str(here.port)]
             got = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=30, check=False)
-            self.assertEqual((got.returncode, got.stdout, got.stderr), (0, "k\nk\n", ""))
+            self.assertEqual(got.returncode, 0)
+            self.assertEqual(got.stdout, "k\nk\n")
+            self.assertEqual(got.stderr, "")
             eventually(lambda: state(here, "there") == "dead", "it has left")
 
     @unittest.skipUnless(hasattr(os, "fork"), "this system has no fork")
     def test_calls_in_a_forked_child_say_what_to_do(self) -> None:
         with ProductionGossipProtocol("a", "127.0.0.1", 0) as node:
             node.set_local_data("k", 1)
+
             child = os.fork()
             if child == 0:
                 failed = 0
@@ -439,6 +465,7 @@ class Robustness(unittest.TestCase):
                     except NodeStopped as why:
                         failed += "after the fork" in str(why)
                 os._exit(failed)
+
             self.assertEqual(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), 5)
             self.assertEqual(node.get_cluster_data("k"), 1)
 
@@ -486,6 +513,7 @@ class Robustness(unittest.TestCase):
             self.addCleanup(parent.wait, 20)
             # With its child.
             self.addCleanup(os.killpg, parent.pid, signal.SIGKILL)
+
             seen: list[str] = []
             entries: list[Entry] = []
             deadline = time.monotonic() + 30
@@ -500,11 +528,14 @@ class Robustness(unittest.TestCase):
                         "PONG", "m", f"127.0.0.1:{port}", Wall(1), Wall(1), ping_id=message.ping_id, metadata={}
                     )
                     member.sendto(encode(pong) or b"", source)
-        self.assertEqual((entries[0].key, entries[0].value), ("status", 0))
+
+        self.assertEqual(entries[0].key, "status")
+        self.assertEqual(entries[0].value, 0)
         self.assertNotIn("MEMBERSHIP", seen)
 
     def test_an_unexpected_exception_does_not_stop_a_node(self) -> None:
-        receive, failures = Machine.receive, iter([True] * 5)
+        receive = Machine.receive
+        failures = iter([True] * 5)
 
         def fail_first(machine: Machine, *arguments: Any) -> Any:
             if next(failures, False):
@@ -538,10 +569,12 @@ class Robustness(unittest.TestCase):
         with outside, self.assertLogs("mumbai_gossip", "WARNING") as logs, node("a") as a, node("b", a) as b:
             for datagram in [b"", b"\x00" * 65_507, *datagrams, *[generator.randbytes(200) for _ in range(300)]]:
                 outside.sendto(datagram[:65_507], ("127.0.0.1", a.port))
+
             a.set_local_data("k", 1)
             eventually(lambda: b.get_cluster_data("k") == 1, "it still gossips")
             b.set_local_data("l", 2)
             eventually(lambda: a.get_cluster_data("l") == 2, "it still receives")
+
             self.assertGreater(sum(a.get_cluster_status()["refused_input"].values()), 100)
         self.assertLess(len(logs.output), 10, "refused input is logged at a limited rate")
 
@@ -564,6 +597,7 @@ class Robustness(unittest.TestCase):
         with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as closed:
             closed.bind(("127.0.0.1", 0))
             port = closed.getsockname()[1]
+
         a = ProductionGossipProtocol("a", "127.0.0.1", 0, [("127.0.0.1", port), ("::1", 9)], parameters=FAST)
         with a, node("b", a) as b:
             b.set_local_data("k", 1)
@@ -575,6 +609,7 @@ class Robustness(unittest.TestCase):
                 probe.bind(("::1", 0))
         except OSError:
             self.skipTest("no IPv6 on this host")
+
         a = ProductionGossipProtocol("a", "::1", 0, parameters=FAST)
         with a, ProductionGossipProtocol("b", "::1", 0, parameters=FAST) as b:
             b.add_node("a", "::1", a.port)

@@ -48,6 +48,7 @@ class Restarts(unittest.TestCase):
         founder.start()
         with ProductionGossipProtocol("b", "127.0.0.1", 0, [(founder.host, founder.port)]) as b:
             eventually(lambda: founder.members() and b.members(), "they are members")
+
             founder.stop()
             b.set_local_data("k", 1)
             with self.node("founder") as again:
@@ -61,17 +62,20 @@ class Restarts(unittest.TestCase):
                 for earlier in range(step):
                     self.assertEqual(a.get_cluster_data(f"k{earlier}"), earlier)
                 self.assertIsNone(a.get_cluster_data("gone"))
+
                 a.set_local_data("gone", 1)
                 b.set_local_data(f"k{step}", step)
                 a.register("r", 1)
                 self.expect_entries(a, step + 1)
                 a.delete_local_data("gone")
+
         with self.node("a") as a:
             self.assertEqual(sorted(a.entries()), ["k0", "k1", "k2"], "no registration")
 
     def test_a_process_that_is_killed_while_it_writes_leaves_a_complete_file(self) -> None:
         directory = str(self.folder / "state")
-        complete, incomplete = (self.folder / "state" / name for name in ("state.json", "state.json.new"))
+        complete = self.folder / "state" / "state.json"
+        incomplete = self.folder / "state" / "state.json.new"
         interrupted = 0
         for kept in range(4):
             process = NodeProcess("a", "--state-dir", directory, "--set", f"k{kept}={kept}")
@@ -79,9 +83,11 @@ class Restarts(unittest.TestCase):
             seeds = [("127.0.0.1", int(process.address.rpartition(":")[2]))]
             with ProductionGossipProtocol("b", "127.0.0.1", 0, seeds) as b:
                 self.expect_entries(b, kept + 1)
+
                 for number in range(1_000):
                     b.set_local_data(f"x{number}", "x" * 500)
                 self.expect_text(complete, f'"k{kept}"')
+
                 deadline = time.monotonic() + 20
                 while not incomplete.exists() and time.monotonic() < deadline:
                     b.set_local_data("x0", time.monotonic())
@@ -118,8 +124,10 @@ class Restarts(unittest.TestCase):
     def test_a_node_that_missed_deletions_warns(self) -> None:
         with self.node("a") as node:
             node.set_local_data("k", 1)
+
         with self.node("a"), self.assertNoLogs("mumbai_gossip", "WARNING"):
             pass
+
         two_days_ago = time.time() - 49 * 3600
         os.utime(self.folder / "a" / "lock", (two_days_ago, two_days_ago))
         with self.assertLogs("mumbai_gossip", "WARNING") as logs, self.node("a"):
@@ -130,6 +138,7 @@ class Restarts(unittest.TestCase):
         file = self.open(self.folder)
         first = Snapshot(1, [address(1)], [])
         file.write(first)
+
         full = OSError(errno.ENOSPC, "No space left on device")
         with mock.patch("os.fsync", side_effect=full), self.assertRaisesRegex(OSError, "No space left"):
             file.write(Snapshot(2, [], []))
@@ -143,10 +152,13 @@ class Restarts(unittest.TestCase):
             '"members":["127.0.0.1:9100","[::1]:9101"],"updated":5,"version":1}\n'
         )
         (self.folder / "state.json").write_text(text, "utf-8")
+
         file = self.open(self.folder, "c")
         state = file.read()
         assert state is not None
-        self.assertEqual((state.updated, state.members), (5, ["127.0.0.1:9100", "[::1]:9101"]))
+        self.assertEqual(state.updated, 5)
+        self.assertEqual(state.members, ["127.0.0.1:9100", "[::1]:9101"])
+
         file.write(state)
         self.assertEqual((self.folder / "state.json").read_text("utf-8"), text)
 
@@ -155,12 +167,18 @@ class Restarts(unittest.TestCase):
             pass
         with self.assertRaisesRegex(ConfigError, "belongs to cluster `one`; use another state directory"):
             self.node("a", cluster="two").start()
+
         (self.folder / "file").touch()
         got = run("run", "--id", "a", "--state-dir", str(self.folder / "file"), command=COMMAND)
-        self.assertEqual((got.returncode, got.stderr.count("\n")), (2, 1), got.stderr)
+        self.assertEqual(got.returncode, 2, got.stderr)
+        self.assertEqual(got.stderr.count("\n"), 1, got.stderr)
+
         path = self.folder / "a" / "state.json"
         valid = path.read_text()
-        versions = [valid.replace('"version":1', f'"version":{it}') for it in ("0", "-2", "2.5", '"2"', "true", "null")]
+        versions = [
+            valid.replace('"version":1', f'"version":{version}')
+            for version in ("0", "-2", "2.5", '"2"', "true", "null")
+        ]
         for text in ("", "[]", '{"version":1}', valid[:-3], valid.replace('"version"', '"v"'), *versions):
             path.write_text(text)
             with self.subTest(text), self.assertLogs("mumbai_gossip", "WARNING") as logs:
@@ -173,6 +191,7 @@ class Restarts(unittest.TestCase):
         warnings: list[str] = []
         file = StateFile(str(self.folder / "~"), "", warnings.append)
         self.addCleanup(file.close)
+
         (self.folder / "~" / "state.json").write_text('{\n"version":1,}')
         self.assertIsNone(file.read())
         self.assertRegex(" ".join(warnings), "are not expanded.*line 2")
@@ -183,27 +202,26 @@ class Restarts(unittest.TestCase):
             path.write_text(text)
             got = run("run", "--id", "a", "--state-dir", str(self.folder), command=COMMAND)
             # No supervisor starts it again after status 2.
+            self.assertEqual(got.returncode, 2)
             self.assertEqual(
-                (got.returncode, got.stderr),
-                (
-                    2,
-                    (
-                        f"mumbai-gossip: {path}: the file has format version 2, but this node reads only version 1; "
-                        "upgrade the node, or use another state directory\n"
-                    ),
-                ),
+                got.stderr,
+                f"mumbai-gossip: {path}: the file has format version 2, but this node reads only version 1; "
+                "upgrade the node, or use another state directory\n",
             )
             self.assertEqual(path.read_text(), text)
             self.assertFalse((self.folder / "state.json.invalid").exists())
 
     def read(self, entries: list[str], members: str) -> tuple[Snapshot, str]:
         """The state in a file with invalid parts, and the warning."""
-        path, warnings = self.folder / "state.json", list[str]()
+        path = self.folder / "state.json"
+        warnings: list[str] = []
         text = f'{{"cluster":"","entries":{{{" , ".join(entries)}}},"members":[{members}],"updated":5,"version":1}}\n'
         path.write_text(text)
+
         file = StateFile(str(self.folder), "", warnings.append)
         state = file.read()
         file.close()
+
         assert state is not None
         self.assertEqual((self.folder / "state.json.invalid").read_text(), text)
         self.assertEqual(len(warnings), 1, warnings)
@@ -226,20 +244,22 @@ class Restarts(unittest.TestCase):
         ):
             with self.subTest(invalid):
                 state, _ = self.read([entry("first", "1"), invalid, entry("last", '["}"]')], '"127.0.0.1:9100"')
-                self.assertEqual([(it.key, it.value) for it in state.entries], [("first", 1), ("last", ["}"])])
+                self.assertEqual([(kept.key, kept.value) for kept in state.entries], [("first", 1), ("last", ["}"])])
                 self.assertEqual(state.members, ["127.0.0.1:9100"])
 
     def test_an_invalid_member_costs_no_other(self) -> None:
         for invalid in ("5", "null", '{"a":1,"a":2}', '"localhost:9100"'):
             with self.subTest(invalid):
                 state, _ = self.read([entry("k", "1")], f'{invalid}, "127.0.0.1:9100"')
-                self.assertEqual((state.members, len(state.entries)), (["127.0.0.1:9100"], 1))
+                self.assertEqual(state.members, ["127.0.0.1:9100"])
+                self.assertEqual(len(state.entries), 1)
 
     def test_a_warning_names_the_first_invalid_entry(self) -> None:
         entries = [entry(f"k{number}", "1") for number in range(5_000)]
         entries[2_500] = '"k2500":null'
         state, warning = self.read(entries, "")
         self.assertEqual(len(state.entries), 4_999)
+
         path = self.folder / "state.json"
         self.assertEqual(
             warning,

@@ -24,8 +24,10 @@ class Determinism(unittest.TestCase):
         for key in keys:
             cluster.write(1, key, registered=True)
         cluster.run(3_000)
+
         cluster.add(1)
         cluster.run(3_000)
+
         changes = [event for event in cluster.events[address(1)] if isinstance(event, EntryChanged)]
         received = [change.key for change in changes if not change.deleted]
         self.assertCountEqual(received, keys)
@@ -34,17 +36,20 @@ class Determinism(unittest.TestCase):
 
 class Registrations(unittest.TestCase):
     def send(self, cluster: Cluster, source: int, to: int, **entries: dict[str, object]) -> None:
-        updated, data = cluster[source].updated, {"localData": entries}
+        updated = cluster[source].updated
+        data = {"localData": entries}
         cluster.forge(address(source), address(to), type="GOSSIP", senderId=f"n{source}", updated=updated, data=data)
 
     def test_a_deleted_registration_stays_deleted_even_if_its_tombstone_is_dropped_at_once(self) -> None:
         cluster = Cluster(2, max_tombstones=1, tombstone_retention=8_000)
         cluster.run(2_000)
+
         cluster.is_cut = lambda source, _to: source == address(0)
         cluster.write(0, "a", registered=True)
         tombstone = {"deleted": True, "sourceNode": "n1", "value": None}
         self.send(cluster, 1, 0, b={**tombstone, "timestamp": WALL + 2_002}, a={**tombstone, "timestamp": WALL + 2_001})
         cluster.run(100)
+
         cluster.is_cut = lambda _source, _to: False
         cluster.run(5_000)
         self.assertEqual([cluster[number].read("a") for number in (0, 1)], [None, None])
@@ -53,9 +58,11 @@ class Registrations(unittest.TestCase):
         cluster = Cluster(2)
         cluster.run(1_000, until=lambda: bool(cluster.states(1)))
         cluster.is_cut = lambda _source, _to: True
+
         self.send(cluster, 0, 1, a={"registered": True, "sourceNode": "n1", "timestamp": WALL - 1, "value": 1})
         cluster.run(1)
         self.assertIsNotNone(cluster[1].read("a"))
+
         cluster.run(999)
         self.assertIsNone(cluster[1].read("a"))
 
@@ -64,6 +71,7 @@ class Registrations(unittest.TestCase):
         cluster.write(1, "a", registered=True)
         cluster.run(15_000)
         before = cluster.contents(0)
+
         cluster.add(2, node_id="n1")
         cluster.run(5_000)
         self.assertEqual(cluster.contents(2), before)
@@ -79,6 +87,7 @@ class Registrations(unittest.TestCase):
             cluster.run(1_000)
         cluster.run(2_500)
         self.assertEqual(timestamps(), {"a": 2_000, "b": 5_250})
+
         cluster.clocks[address(0)] = -3_000
         cluster.run(250)
         self.assertEqual(timestamps(), {"a": 2_000, "b": 2_750})
@@ -87,6 +96,7 @@ class Registrations(unittest.TestCase):
         cluster = Cluster(1, max_future_skew=5_000)
         cluster.run(2_000)
         cluster.write(0, "a", registered=True)
+
         cluster.clocks[address(0)] = -7_000
         cluster.run(250)
         self.assertEqual([int(entry.timestamp) for entry in cluster[0].store], [WALL])
@@ -99,7 +109,9 @@ class Reports(unittest.TestCase):
             cluster.add(1, clock=7_000, node_id="n0")
             cluster.run(2_000)
             kinds = [type(event) for event in cluster.events[address(0)]]
-            self.assertEqual((kinds.count(ClockSkew), kinds.count(IdConflict)), (count, count))
+            self.assertEqual(kinds.count(ClockSkew), count)
+            self.assertEqual(kinds.count(IdConflict), count)
+
             cluster.do(1, Machine.leave)
             del cluster.nodes[address(1)]
             cluster.run(pause)

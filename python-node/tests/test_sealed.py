@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import socket
+import subprocess
 import sys
 import tempfile
 import time
@@ -12,7 +13,7 @@ import unittest
 from collections import Counter
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 from unittest import mock
 
 from process import COMMAND, OTHERS, NodeProcess, run
@@ -27,8 +28,27 @@ if HAS_LIBRARY or TYPE_CHECKING:
     from mumbai_gossip._runtime.key_file import KeyFile
     from mumbai_gossip._wire.sealed import Keyring
 
-OLD, NEW = "00" * 32, "1f" * 32
-OLD_ID, NEW_ID = "6620b31f", "d93409d9"
+# Two keys, and their ids.
+OLD = "00" * 32
+NEW = "1f" * 32
+OLD_ID = "6620b31f"
+NEW_ID = "d93409d9"
+# The first byte of an encrypted datagram.
+SEALED = 0xE1
+# A clock difference in milliseconds that is beyond the default `seal_window` of 300 seconds.
+BEYOND_WINDOW = 401_000
+
+
+def wall_clock() -> int:
+    return time.time_ns() // 1_000_000
+
+
+def assert_usage_error(test: unittest.TestCase, got: subprocess.CompletedProcess[str], said: str) -> None:
+    """Asserts that a command has exited with status 2, and with only one line that contains `said`."""
+    test.assertEqual(got.returncode, 2, got.stderr)
+    test.assertEqual(got.stdout, "", got.stderr)
+    test.assertEqual(got.stderr.count("\n"), 1, got.stderr)
+    test.assertIn(said, got.stderr)
 
 
 class WithoutTheLibrary(unittest.TestCase):
@@ -36,8 +56,7 @@ class WithoutTheLibrary(unittest.TestCase):
         code = "import sys; sys.modules['cryptography'] = None; from mumbai_gossip.cli import main; sys.exit(main())"
         for arguments in (["keygen"], ["run", "--id", "a", "--key-file", "/none"]):
             got = run(*arguments, command=[sys.executable, "-c", code])
-            self.assertEqual((got.returncode, got.stdout, got.stderr.count("\n")), (2, "", 1), got.stderr)
-            self.assertIn("pip install 'cryptography>=42'", got.stderr)
+            assert_usage_error(self, got, "pip install 'cryptography>=42'")
 
 
 @unittest.skipUnless(HAS_LIBRARY, "the package cryptography is not installed")
@@ -46,19 +65,25 @@ class RunningClusters(unittest.TestCase):
         self.assertLess(cluster.run(30_000, cluster.agree), 30_000, "all nodes have all others ALIVE")
 
     def test_a_key_is_replaced_without_an_event(self) -> None:
-        cluster, rings = Cluster(0), [Keyring(OLD) for _ in range(6)]
+        cluster = Cluster(0)
+        rings = [Keyring(OLD) for _ in range(6)]
         for number, keyring in enumerate(rings):
             cluster.add(number, keyring=keyring)
         self.settled(cluster)
         cluster.run(5_000)
         seen = {where: len(events) for where, events in cluster.events.items()}
+
+        # The three steps of a rotation: accept the new key, seal with it, and retire the old key.
         for text in (f"{OLD}\n{NEW}", f"{NEW}\n{OLD}", NEW):
             for keyring in rings:
                 keyring.replace(text)
                 cluster.run(3_000)
         cluster.run(20_000)
-        self.assertEqual([event for where in seen for event in cluster.events[where][seen[where] :]], [])
+
+        new_events = [event for where in seen for event in cluster.events[where][seen[where] :]]
+        self.assertEqual(new_events, [])
         self.assertGreater(cluster[0].counters["seal.other-key"], 0, "datagrams under the old key")
+
         cluster.add(6, keyring=Keyring(OLD))
         cluster.run(5_000)
         self.assertEqual(cluster.states(6), {}, "the old key is worth nothing")
@@ -67,6 +92,7 @@ class RunningClusters(unittest.TestCase):
         cluster = Cluster(5)
         self.settled(cluster)
         cluster.write(0, "k", "v")
+
         for plain in ("send", "accept", "refuse"):
             for number in range(5):
                 seed = address((number + 1) % 5)
@@ -74,27 +100,35 @@ class RunningClusters(unittest.TestCase):
                 self.settled(cluster)
                 cluster.run(2_000, lambda: all(machine.read("k") is not None for machine in cluster.nodes.values()))
                 self.assertIsNotNone(cluster[number].read("k"), f"{number} after its restart with {plain}")
+
         sent = len(cluster.sent)
         cluster.run(5_000)
-        self.assertEqual({datagram[0] for _, _, datagram in cluster.sent[sent:]}, {0xE1})
+        first_bytes = {datagram[0] for _, _, datagram in cluster.sent[sent:]}
+        self.assertEqual(first_bytes, {SEALED})
+
         cluster.add(5)
         cluster.run(5_000)
         self.assertEqual(cluster.states(5), {}, "a node without keys finds no member")
         self.assertGreater(cluster[0].counters["seal.missing"], 0)
 
     def test_copies_of_a_probe_cause_few_datagrams_with_entries(self) -> None:
-        cluster, keyring = Cluster(0), Keyring(NEW)
+        cluster = Cluster(0)
+        keyring = Keyring(NEW)
         for number in range(2):
             cluster.add(number, keyring=keyring)
         self.settled(cluster)
         cluster.run(5_000)
+
         to_first = [datagram for _, to, datagram in cluster.sent if to == address(0)]
         frames = {datagram: inflate(keyring.open(datagram, WALL).frame) for datagram in to_first}
-        probe = [datagram for datagram, text in frames.items() if b'"GOSSIP"' in text and b'"pingId"' in text][-1]
+        probes = [datagram for datagram, text in frames.items() if b'"GOSSIP"' in text and b'"pingId"' in text]
+
         cluster.write(0, "k")
         cluster.run(200)
+
         for _ in range(50):
-            cluster[0].receive(cluster.now(address(0)), address(1), probe)
+            cluster[0].receive(cluster.now(address(0)), address(1), probes[-1])
+
         sent, _ = cluster[0].take_effects()
         self.assertIn(len(sent), (50, 51), "an answer to each, and the entry at most once")
 
@@ -103,10 +137,21 @@ class RunningClusters(unittest.TestCase):
         for number in range(4):
             cluster.add(number, keyring=Keyring(NEW))
         self.settled(cluster)
+
         for key in range(200):
             cluster.write(key % 4, f"k{key}", "x" * (key * 2))
+
         cluster.run(60_000, lambda: all(len(cluster.contents(number)) == 200 for number in range(4)))
         self.assertEqual([len(cluster.contents(number)) for number in range(4)], [200] * 4)
+
+
+class InvalidStart(NamedTuple):
+    """A key file and further flags with which a node does not start."""
+
+    # The contents of the file, or None if there is no file.
+    text: str | None
+    said: str
+    flags: tuple[str, ...] = ()
 
 
 @unittest.skipUnless(HAS_LIBRARY, "the package cryptography is not installed")
@@ -118,9 +163,13 @@ class KeyFiles(unittest.TestCase):
         self.write(OLD)
         self.warnings: list[str] = []
 
-    def write(self, text: str) -> None:
-        self.path.touch(0o600)
-        self.path.write_text(text)
+    def write(self, text: str | None) -> None:
+        """Replaces the contents of the key file. None deletes the file."""
+        if text is None:
+            self.path.unlink()
+        else:
+            self.path.touch(0o600)
+            self.path.write_text(text)
 
     def open(self) -> KeyFile:
         return KeyFile(str(self.path), "refuse", self.warnings.append)
@@ -130,24 +179,29 @@ class KeyFiles(unittest.TestCase):
         for half in (f"{NEW}\n", f"{NEW}\n{OLD[:20]}"):
             self.write(half)
             self.assertFalse(file.check())
+
         self.write(f"{NEW}\n{OLD}")
         self.assertFalse(file.check(), "it could still be half written")
         self.assertEqual(file.keyring.ids, [OLD_ID])
+
         self.assertTrue(file.check())
-        self.assertEqual((file.keyring.ids, self.warnings), ([NEW_ID, OLD_ID], []))
+        self.assertEqual(file.keyring.ids, [NEW_ID, OLD_ID])
+        self.assertEqual(self.warnings, [])
 
     def test_an_invalid_or_missing_file_replaces_no_keys(self) -> None:
         file = self.open()
+
         for text, said in (
             ("", "there is no key"),
             (f"{NEW}\n{OLD[:63]}", "line 2 has a length of 63"),
             (None, "No such file"),
         ):
-            self.path.unlink() if text is None else self.write(text)
+            self.write(text)
             file.check()
             self.assertFalse(file.check())
             self.assertEqual(file.keyring.ids, [OLD_ID])
             self.assertIn(f"{self.path}: {said}", self.warnings[-1])
+
         self.write(NEW)
         file.check()
         self.assertTrue(file.check())
@@ -155,53 +209,74 @@ class KeyFiles(unittest.TestCase):
     @unittest.skipUnless(os.name == "posix", "files have no mode")
     def test_a_file_that_all_users_can_read_gives_a_warning(self) -> None:
         file = self.open()
-        for mode, count in ((0o640, 0), (0o644, 1), (0o644, 1), (0o600, 1), (0o644, 2)):
+
+        def warnings_after_chmod(mode: int) -> int:
             self.path.chmod(mode)
             file.check()
-            self.assertEqual(len(self.warnings), count)
+            return len(self.warnings)
+
+        self.assertEqual(warnings_after_chmod(0o640), 0, "the group may read it")
+        self.assertEqual(warnings_after_chmod(0o644), 1, "all users can read it")
+        self.assertEqual(warnings_after_chmod(0o644), 1, "the warning is not repeated")
+        self.assertEqual(warnings_after_chmod(0o600), 1, "it is private again")
+        self.assertEqual(warnings_after_chmod(0o644), 2, "it was opened to all users again")
+
         self.open()
-        self.assertEqual(len(self.warnings), 3)
+        self.assertEqual(len(self.warnings), 3, "a new node warns too")
 
     def test_a_key_that_was_appended_to_a_comment_is_a_warning(self) -> None:
         self.write(f"{NEW} # {NEW_ID}\n# {OLD} # {OLD_ID}\n")
         file = self.open()
         self.assertEqual(self.warnings, [])
+
         for end in (f"{NEW} # {NEW_ID}", "# keys", "# 1", f"#{OLD}"):
             self.write(f"{OLD}\n{end}{NEW} # {NEW_ID}\n")
-            self.assertEqual([file.check(), file.check()], [False, True])
+            self.assertFalse(file.check(), "it could still be half written")
+            self.assertTrue(file.check())
+
         self.open()
-        self.assertEqual(["line 2 has a key in its comment" in line for line in self.warnings], [True] * 5)
-        self.assertNotIn(NEW, "".join(self.warnings))
+        self.assertEqual(len(self.warnings), 5, "one for each change, and one for the new node")
+        for warning in self.warnings:
+            self.assertIn("line 2 has a key in its comment", warning)
+            self.assertNotIn(NEW, warning)
 
     def test_errors_and_objects_show_no_key(self) -> None:
         keyring = Keyring(OLD)
         shown = [repr(vars(keyring))]
+
         for text in (f"{NEW}0", f"{NEW[:-1]}x", f"{NEW}\n{NEW}", f"0x{NEW}"):
             with self.assertRaises(ConfigError) as error:
                 keyring.replace(text)
             shown.append(str(error.exception))
+
         with self.assertRaisesRegex(ConfigError, "path looks like a key") as error:
             KeyFile(NEW, "refuse", self.warnings.append)
         shown.append(str(error.exception))
+
         self.assertNotRegex(" ".join(shown), "(00|1f){5}")
 
     def test_errors_at_start_are_one_line_that_names_the_file(self) -> None:
-        for text, said, *arguments in (
-            ("", "no key"),
-            ("\nabc", "line 2 has a length of 3"),
-            (f"{OLD}\n{OLD}", "line 2"),
-            (None, "No such file"),
-            (OLD, "legacy", "--legacy"),
-            (OLD, "'no'", "--plain", "no"),
-            (OLD, "--seal-window-ms", "--tombstone-retention-ms", "1000"),
-        ):
-            self.path.unlink() if text is None else self.write(text)
-            got = run("run", "--id", "a", "--key-file", str(self.path), *arguments)
-            self.assertEqual((got.returncode, got.stdout, got.stderr.count("\n")), (2, "", 1), got.stderr)
-            self.assertIn(said, got.stderr)
-            if not arguments:
-                self.assertIn(str(self.path), got.stderr)
-        self.assertIn("key file", run("run", "--id", "a", "--plain", "accept").stderr)
+        starts = {
+            "an empty file": InvalidStart("", said="no key"),
+            "a short key": InvalidStart("\nabc", said="line 2 has a length of 3"),
+            "the same key twice": InvalidStart(f"{OLD}\n{OLD}", said="line 2"),
+            "no file": InvalidStart(None, said="No such file"),
+            "version 0 needs plaintext": InvalidStart(OLD, said="legacy", flags=("--legacy",)),
+            "an unknown mode": InvalidStart(OLD, said="'no'", flags=("--plain", "no")),
+            "a short retention": InvalidStart(OLD, said="--seal-window-ms", flags=("--tombstone-retention-ms", "1000")),
+        }
+        for name, start in starts.items():
+            with self.subTest(name):
+                self.write(start.text)
+                got = run("run", "--id", "a", "--key-file", str(self.path), *start.flags)
+
+                assert_usage_error(self, got, start.said)
+                if not start.flags:
+                    self.assertIn(str(self.path), got.stderr)
+
+        got = run("run", "--id", "a", "--plain", "accept")
+        self.assertIn("key file", got.stderr)
+
         got = run("run", "--id", "a", "--key-file", OLD)
         self.assertIn("looks like a key", got.stderr)
         self.assertNotIn(OLD[:8], got.stderr)
@@ -222,12 +297,16 @@ class KeyFiles(unittest.TestCase):
             process = NodeProcess("b", *arguments, command=command)
             self.addCleanup(process.close)
             eventually(lambda: a.get_cluster_data("k") == 1, "the entry arrives")
+
             old = self.path.read_text()
             self.write(f"{old}{NEW}\n")
             eventually(lambda: any(NEW_ID in line for line in logs.output), "a uses the new file")
+
             self.write(f"{NEW}\n{old}")
             eventually(lambda: NEW_ID in a.get_cluster_status()["accepted_by_key"], "b seals with the new key")
+
             status, log = process.end(signal.SIGTERM)
+
         self.assertEqual(status, 0)
         self.assertNotRegex(log + " ".join(logs.output), "[0-9a-f]{64}", "no log shows a key")
 
@@ -235,9 +314,11 @@ class KeyFiles(unittest.TestCase):
 @unittest.skipUnless(HAS_LIBRARY, "the package cryptography is not installed")
 class Warnings(unittest.TestCase):
     def expect(self, warning: str, datagram: bytes, plain: str | None) -> None:
+        """Sends a datagram to a node, and waits for a warning. The node has the old key, unless `plain` is None."""
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder) / "keys"
             path.write_text(OLD)
+
             outside = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
             with (
                 self.assertLogs("mumbai_gossip", "WARNING") as logs,
@@ -248,26 +329,30 @@ class Warnings(unittest.TestCase):
                 eventually(lambda: any(warning in line for line in logs.output), warning)
 
     def test_a_clock_that_is_too_far_off_is_named(self) -> None:
-        wall = time.time_ns() // 1_000_000
-        self.expect("differs by +40", Keyring(OLD).seal(b"{}", wall + 401_000), "refuse")
+        from_the_future = Keyring(OLD).seal(b"{}", wall_clock() + BEYOND_WINDOW)
+        self.expect("differs by +40", from_the_future, plain="refuse")
 
     def test_accepted_plain_datagrams_are_counted(self) -> None:
         message = (
             b'{"protocolVersion":1,"type":"GOSSIP","senderId":"b","address":"127.0.0.1:9","updated":1,"timestamp":1,'
             b'"data":{}}'
         )
-        self.expect("plain 1", message, "accept")
+        self.expect("plain 1", message, plain="accept")
 
     def test_refused_datagrams_of_nodes_with_other_keys_name_the_remedy(self) -> None:
-        sealed = Keyring(NEW).seal(b"{}", time.time_ns() // 1_000_000)
-        self.expect("seal.missing 1 (a plaintext datagram; start its sender with `key_file`)", b"{}", "refuse")
+        plaintext = b"{}"
+        sealed = Keyring(NEW).seal(plaintext, wall_clock())
+
         self.expect(
-            "seal.key 1 (encrypted with an unknown key; give its sender this node's key file)", sealed, "refuse"
+            "seal.missing 1 (a plaintext datagram; start its sender with `key_file`)", plaintext, plain="refuse"
         )
-        self.expect("an encrypted datagram; start this node with `key_file`", sealed, None)
+        self.expect(
+            "seal.key 1 (encrypted with an unknown key; give its sender this node's key file)", sealed, plain="refuse"
+        )
+        self.expect("an encrypted datagram; start this node with `key_file`", sealed, plain=None)
 
     def test_a_copy_of_an_old_datagram_of_a_member_is_no_wrong_clock(self) -> None:
-        old = Keyring(OLD).seal(b"{}", time.time_ns() // 1_000_000 - 401_000)
+        old = Keyring(OLD).seal(b"{}", wall_clock() - BEYOND_WINDOW)
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder) / "keys"
             path.write_text(OLD)
@@ -278,12 +363,15 @@ class Warnings(unittest.TestCase):
                 ProductionGossipProtocol("b", "127.0.0.1", 0, [("127.0.0.1", a.port)], key_file=str(path)) as b,
             ):
                 eventually(lambda: "b" in a.get_cluster_status()["cluster_nodes"], "b is a member")
+
+                # The same old datagram comes from the member and from a stranger. A plaintext one marks the end.
                 assert b._runtime is not None
                 b._runtime._sockets.send(old, f"127.0.0.1:{a.port}")
                 outside.sendto(old, ("127.0.0.1", a.port))
                 outside.sendto(b"{}", ("127.0.0.1", a.port))
                 eventually(lambda: any("seal.missing" in line for line in logs.output), "the last datagram is refused")
                 port = outside.getsockname()[1]
+
         clocks = [line for line in logs.output if "differs" in line]
         self.assertEqual(len(clocks), 1)
         self.assertIn(f"127.0.0.1:{port} differs by -40", clocks[0])
@@ -296,9 +384,18 @@ class Warnings(unittest.TestCase):
             ProductionGossipProtocol("a", "127.0.0.1", 0) as a,
         ):
             assert a._runtime is not None
-            for second, count, first in ((1_000, 5, "old"), (1_001, 9, "new"), (1_060, 12, "new"), (1_061, 16, "new")):
+            event_log = a._runtime._event_log
+
+            def report(second: int, *, first_key: str, accepted_with_old_key: int) -> None:
                 clock.monotonic.return_value = second
-                a._runtime._event_log.other_keys(Counter(old=count), first)
+                event_log.other_keys(Counter(old=accepted_with_old_key), first_key)
+
+            report(1_000, first_key="old", accepted_with_old_key=5)
+            report(1_001, first_key="new", accepted_with_old_key=9)
+            report(1_060, first_key="new", accepted_with_old_key=12)
+            # The minute is over, so only the last four datagrams are reported.
+            report(1_061, first_key="new", accepted_with_old_key=16)
+
             eventually(lambda: logs.output, "a warning")
         self.assertIn("old 4", logs.output[0])
 

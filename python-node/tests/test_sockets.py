@@ -25,6 +25,7 @@ def test_on_windows_only_a_socket_for_one_address_is_exclusive() -> None:
     main = mock_socket()
     second = mock_socket()
     main.getsockname.return_value = ("0.0.0.0", 9100)
+
     with (
         mock.patch.object(sockets, "_IS_WINDOWS", True),
         mock.patch.object(sockets, "is_own", return_value=True),
@@ -32,9 +33,11 @@ def test_on_windows_only_a_socket_for_one_address_is_exclusive() -> None:
         mock.patch.object(socket, "socket", side_effect=[main, second]),
     ):
         sockets.Sockets("0.0.0.0:9100").advertise("192.0.2.1:9100")
+
     second.bind.assert_called_once_with(("192.0.2.1", 9100))
     exclusive = mock.call(socket.SOL_SOCKET, EXCLUSIVE, 1)
-    assert [exclusive in udp.setsockopt.call_args_list for udp in (main, second)] == [False, True]
+    assert exclusive not in main.setsockopt.call_args_list
+    assert exclusive in second.setsockopt.call_args_list
 
 
 @pytest.mark.parametrize(("default", "expected"), [(MACOS_SEND_BUFFER, [65_536]), (LINUX_SEND_BUFFER, [])])

@@ -14,18 +14,21 @@ from mumbai_gossip._runtime.state_file import StateFile
 
 
 def test_links_in_the_state_directory_are_not_written_through(tmp_path: Path) -> None:
-    other, directory = tmp_path / "other", tmp_path / "state"
+    other = tmp_path / "other"
+    directory = tmp_path / "state"
     other.write_text("precious")
     directory.mkdir()
     with_invalid_entry = '{"cluster":"","entries":{"k":5},"members":[],"updated":5,"version":1}'
     (directory / "state.json").write_text(with_invalid_entry)
     for name in ("lock", "state.json.new", "state.json.invalid"):
         (directory / name).symlink_to(other)
+
     file = StateFile(str(directory), "", lambda _: None)
     snapshot = file.read()
     assert snapshot is not None
     file.write(snapshot)
     file.close()
+
     assert other.read_text() == "precious"
     assert (directory / "state.json.invalid").read_text() == with_invalid_entry
     assert not any(path.is_symlink() for path in directory.iterdir())
@@ -45,6 +48,7 @@ def test_a_node_starts_on_a_full_disk_and_saves_once_there_is_room(
     node = new_node(tmp_path)
     with mock.patch("os.fsync", side_effect=OSError(errno.ENOSPC, "No space left on device")):
         node.start()
+
     with node:
         assert failed_saves(node) >= 1
         eventually((tmp_path / "state.json").exists, "the state is saved")
@@ -55,7 +59,9 @@ def test_a_read_only_directory_is_used_only_if_it_has_a_state(tmp_path: Path) ->
     with new_node(tmp_path / "used") as node:
         node.set_local_data("k", 1)
         assert failed_saves(node) == 0
-    read_only, real_open = OSError(errno.EROFS, "Read-only file system"), os.open
+
+    read_only = OSError(errno.EROFS, "Read-only file system")
+    real_open = os.open
 
     def open_for_reading(path: str, flags: int, *others: Any) -> int:
         if flags & os.O_RDWR:
@@ -66,6 +72,7 @@ def test_a_read_only_directory_is_used_only_if_it_has_a_state(tmp_path: Path) ->
         with pytest.raises(StartError, match="Read-only"):
             new_node(tmp_path / "empty").start()
         with new_node(tmp_path / "used") as node:
-            assert (node.get_cluster_data("k"), failed_saves(node) > 0) == (1, True)
+            assert node.get_cluster_data("k") == 1
+            assert failed_saves(node) > 0
             with pytest.raises(StartError, match="locked by another node"):
                 new_node(tmp_path / "used").start()

@@ -61,9 +61,14 @@ class Run:
     """One run of a node, with the inbox of a real node."""
 
     def __init__(self, world: World, number: int, earlier: Snapshot | None) -> None:
-        self.world, self.number = world, number
+        self.world = world
+        self.number = number
         self.keyring = Keyring("5a" * 32) if world.is_sealed else None
-        seeds = [address(it) for it in range(world.size) if it != number] if number or world.mono else []
+
+        seeds = []
+        # Node 0 founds the cluster, but has seeds after a restart.
+        if number > 0 or world.mono > 0:
+            seeds = [address(peer) for peer in range(world.size) if peer != number]
         parameters = Parameters(sync_interval=world.sync_interval)
         config = Config(f"n{number}", address(number), seeds=seeds, parameters=parameters, keyring=self.keyring)
         self.machine = Machine(config, self.now(), Random(world.random.random()), earlier)
@@ -111,6 +116,7 @@ class World:
         self.runs: list[Run] = []
         self._queue: list[tuple[int, int, Callable[[], None]]] = []
         self._order = itertools.count()
+
         for number in range(self.size):
             self.start(number)
 
@@ -131,19 +137,22 @@ class World:
             self.flush(run)
 
     def flush(self, run: Run) -> None:
-        faults, random = self.faults, self.random
+        faults = self.faults
+        random = self.random
         for to, payload in run.machine.take_effects()[0]:
             data = json.loads(inflate(run.frame(payload)))["data"]
             is_transfer = run.number == 0 and data.get("localData") and "pingId" not in data
             if (faults.drops_entries and is_transfer) or random.random() < faults.loss:
                 continue
+
             stragglers = 1 if faults.late_field in data else faults.stragglers
-            for _ in range(1 + (random.random() < faults.duplication)):
+            copies = 2 if random.random() < faults.duplication else 1
+            for _ in range(copies):
                 delay = random.randint(0, 3_000 if random.random() < stragglers else 10)
                 self.at(self.mono + delay, partial(self.arrive, address(run.number), to, payload))
 
     def arrive(self, source: str, to: str, payload: bytes) -> None:
-        waiting = iter([Datagram(payload, source, self.mono / 1000, False)])
+        waiting = iter([Datagram(payload, source, self.mono / 1000, is_for_other=False)])
         self.up[to].inbox.fill(lambda: next(waiting, None))
 
     def run(self, end: int, until: Callable[[], bool] = lambda: False) -> None:
@@ -151,10 +160,12 @@ class World:
             run = min(self.up.values(), key=Run.due)
             action = self._queue[0][0] if self._queue else NEVER
             self.mono = max(self.mono, min(run.due(), action, end))
+
             if self.mono == end:
                 return
             if action <= self.mono:
-                heapq.heappop(self._queue)[2]()
+                _, _, perform = heapq.heappop(self._queue)
+                perform()
             else:
                 run.step()
                 self.flush(run)
@@ -166,13 +177,17 @@ class World:
         machine.stop(run.now(), 5_000)
         self.flush(run)
         self.run(self.mono + 6_000, until=lambda: machine.has_left)
+
         assert machine.has_left
         if not machine.members.has_staying_live_member():
             return None
+
         # A run that has crashed counts, unless the node has noticed the crash.
-        trusted = [it for it in self.runs if machine.members.is_staying(address(it.number), Wall(it.machine.updated))]
-        unheld = [entry.key for entry in machine.store if not any(it.holds(entry) for it in trusted)]
-        return Outcome(any("may be lost" in text for text in machine.take_warnings()), unheld)
+        is_staying = machine.members.is_staying
+        trusted = [peer for peer in self.runs if is_staying(address(peer.number), Wall(peer.machine.updated))]
+        unheld = [entry.key for entry in machine.store if not any(peer.holds(entry) for peer in trusted)]
+        has_warned = any("may be lost" in text for text in machine.take_warnings())
+        return Outcome(has_warned, unheld)
 
 
 def play(seed: int) -> Outcome | None:
@@ -182,6 +197,7 @@ def play(seed: int) -> Outcome | None:
     world.run(1_200)
     world.write(random.randrange(world.size), "old", 60, 10)
     world.run(2_500)
+
     world.faults = Faults(
         loss=random.choice((0, 0, 0.2)),
         duplication=random.choice((0, 0.5)),
@@ -190,6 +206,7 @@ def play(seed: int) -> Outcome | None:
         drops_entries=random.random() < 0.8,
         cost=Counter({number: random.choice((0, 0, 200)) for number in range(1, world.size)}),
     )
+
     stop = random.randint(4_000, 6_000)
 
     def shortly_before() -> int:
@@ -204,6 +221,7 @@ def play(seed: int) -> Outcome | None:
     if random.random() < 0.15:
         step = {random.randrange(world.size): random.choice((-3_000, 3_000))}
         world.at(shortly_before(), partial(world.clocks.update, step))
+
     world.run(stop)
     return world.stop()
 

@@ -30,8 +30,9 @@ def test_an_invalid_prefix_is_refused_and_affects_no_other_subscription(node: Pr
     for method in (node.watch_keys, node.watch_entries, node.entries):
         with pytest.raises(TypeError, match="prefix must be a str, not None"):
             method(None)  # type: ignore[arg-type]
+
     node.set_local_data("k", 1)
-    assert changes.get(0) == EntryChanged("k", None, 1, False)
+    assert changes.get(0) == EntryChanged("k", None, 1, deleted=False)
 
 
 @pytest.mark.parametrize("listener", [async_listener, functools.partial(async_listener), 5])
@@ -53,14 +54,16 @@ def test_a_listener_that_returns_a_coroutine_is_reported(
 def test_cancelling_one_consumer_does_not_cancel_another(node: ProductionGossipProtocol) -> None:
     async def consume() -> object:
         changes = node.watch_keys()
-        first, second = asyncio.create_task(changes.__anext__()), asyncio.create_task(changes.__anext__())
+        first = asyncio.create_task(changes.__anext__())
+        second = asyncio.create_task(changes.__anext__())
         await asyncio.sleep(0)
+
         first.cancel()
         await asyncio.wait([first])
         node.set_local_data("job", 1)
         return await asyncio.wait_for(second, 30)
 
-    assert asyncio.run(consume()) == EntryChanged("job", None, 1, False)
+    assert asyncio.run(consume()) == EntryChanged("job", None, 1, deleted=False)
 
 
 def test_stopping_a_node_that_never_ran_keeps_its_subscriptions() -> None:
@@ -69,7 +72,7 @@ def test_stopping_a_node_that_never_ran_keeps_its_subscriptions() -> None:
     node.stop()
     with node:
         node.set_local_data("k", 1)
-    assert list(changes) == [EntryChanged("k", None, 1, False)]
+    assert list(changes) == [EntryChanged("k", None, 1, deleted=False)]
 
 
 def test_get_has_a_timeout_and_with_closes_the_subscription(node: ProductionGossipProtocol) -> None:
@@ -84,7 +87,7 @@ def test_get_without_a_timeout_keeps_waiting(node: ProductionGossipProtocol, mon
     monkeypatch.setattr("mumbai_gossip._api.subscription._IDLE_SECONDS", 0.001)
     changes = node.watch_keys()
     threading.Timer(0.1, node.set_local_data, ["k", 1]).start()
-    assert changes.get() == EntryChanged("k", None, 1, False)
+    assert changes.get() == EntryChanged("k", None, 1, deleted=False)
 
 
 def test_watch_entries_names_the_writer(node: ProductionGossipProtocol) -> None:
@@ -93,18 +96,22 @@ def test_watch_entries_names_the_writer(node: ProductionGossipProtocol) -> None:
     node.set_local_data("k", 1)
     entry = node.entries()["k"]
     node.delete_local_data("k")
+
     assert entry.source_node == "a"
     assert [updates.get(0), updates.get(0)] == [EntryUpdate(key="k", entry=entry), EntryUpdate(key="k", entry=None)]
 
 
 def test_watch_members_reports_restarts_only_on_request(node: ProductionGossipProtocol) -> None:
-    plain, with_restarts = node.watch_members(), node.watch_members(restarts=True)
+    plain = node.watch_members()
+    with_restarts = node.watch_members(restarts=True)
     with ProductionGossipProtocol("b", "127.0.0.1", 0, [node.address]) as b:
         eventually(node.members, "b is a member")
+
         b.kill()
         b.start()
         while (event := with_restarts.get(30)) != Restarted("b", b.address):
             assert event == plain.get(0)
+
     plain.close()
     assert not any(isinstance(event, Restarted) for event in plain)
 

@@ -21,8 +21,12 @@ def test_valid_settings_are_printed_without_secrets_and_without_using_the_port_o
         taken.bind(("127.0.0.1", 0))
         port = taken.getsockname()[1]
         got = run("validate", "--id=a", f"--port={port}", "--set=k=secret", f"--state-dir={tmp_path}")
+
     shown = json.loads(got.stdout)
-    assert (got.returncode, shown["port"], shown["set"], shown["gossip_interval_ms"]) == (0, port, ["k"], 1_000)
+    assert got.returncode == 0
+    assert shown["port"] == port
+    assert shown["set"] == ["k"]
+    assert shown["gossip_interval_ms"] == 1_000
     assert not list(tmp_path.iterdir())
 
 
@@ -34,7 +38,9 @@ def test_settings_that_only_a_start_would_refuse_are_refused(tmp_path: Path) -> 
         (f"--state-dir={tmp_path}", "version 2"),
     ):
         got = run("validate", "--id=a", flag)
-        assert (got.returncode, got.stdout) == (2, "") and said in got.stderr
+        assert got.returncode == 2
+        assert got.stdout == ""
+        assert said in got.stderr
 
 
 def test_a_state_directory_that_cannot_be_created_or_is_full_gets_the_error_of_run(tmp_path: Path) -> None:
@@ -42,18 +48,24 @@ def test_a_state_directory_that_cannot_be_created_or_is_full_gets_the_error_of_r
     (tmp_path / "state.json").write_text(STATE)
     for directory in ("dangling", "state.json/below", "."):
         flags = ["--id=a", "--log=off", "--max-entries=1", "--set=new=1", f"--state-dir={tmp_path / directory}"]
-        checked, ran = run("validate", *flags), run("run", *flags)
-        assert (checked.returncode, checked.stderr) == (ran.returncode, ran.stderr)
+        checked = run("validate", *flags)
+        ran = run("run", *flags)
+        assert checked.returncode == ran.returncode
+        assert checked.stderr == ran.stderr
 
 
 def test_a_state_gets_the_warnings_of_run_and_stays_unchanged(tmp_path: Path) -> None:
     (tmp_path / "state.json").write_text(STATE)
     (tmp_path / "lock").touch()
     os.utime(tmp_path / "lock", (1, 1))
+
     log = run("validate", "--id=a", f"--state-dir={tmp_path}").stderr
-    assert "has invalid entries" in log and "this node was down for" in log
+    assert "has invalid entries" in log
+    assert "this node was down for" in log
+
     assert sorted(os.listdir(tmp_path)) == ["lock", "state.json"]
-    assert ((tmp_path / "state.json").read_text(), (tmp_path / "lock").stat().st_mtime) == (STATE, 1)
+    assert (tmp_path / "state.json").read_text() == STATE
+    assert (tmp_path / "lock").stat().st_mtime == 1
 
 
 def test_an_error_repeats_neither_a_stray_argument_nor_a_secret() -> None:
@@ -65,7 +77,8 @@ def test_an_error_repeats_neither_a_stray_argument_nor_a_secret() -> None:
         ("1f" * 32, "validate --id=a --key-file={}"),
     ):
         got = run(*arguments.format(secret).split())
-        assert got.returncode == 2 and secret not in got.stderr
+        assert got.returncode == 2
+        assert secret not in got.stderr
 
 
 def test_an_error_names_a_missing_file() -> None:

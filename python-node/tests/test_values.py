@@ -86,8 +86,10 @@ def test_a_peer_reads_and_watches_the_value_that_was_written(
     a, b = pair
     key = f"k{len(a.entries())}"
     with b.watch_keys(key) as changes:
-        (a.register if registered else a.set_local_data)(key, value)
+        write = a.register if registered else a.set_local_data
+        write(key, value)
         change = changes.get(30)
+
     assert isinstance(change, EntryChanged)
     for read in (change.after, b.get_cluster_data(key), b.entries(key)[key].value, a.get_cluster_data(key)):
         assert as_doubles(read) == as_doubles(value)
@@ -161,6 +163,7 @@ def test_metadata_takes_the_same_values_and_is_copied(
 def test_a_refusal_names_the_key_and_the_problem(node: ProductionGossipProtocol, value: object, problem: str) -> None:
     with pytest.raises(Refused) as refusal:
         node.set_local_data("flag/y", value)
+
     assert str(refusal.value).startswith(f"cannot store 'flag/y': {problem}")
     assert refusal.value.key == "flag/y"
     assert node.entries() == {}
@@ -176,8 +179,10 @@ def test_the_size_limit_in_a_refusal_is_exact(node: ProductionGossipProtocol, me
 
 def test_changing_an_event_affects_neither_the_store_nor_other_subscribers(node: ProductionGossipProtocol) -> None:
     node.start()
-    first, second = node.watch_keys(), node.watch_keys()
+    first = node.watch_keys()
+    second = node.watch_keys()
     node.set_local_data("k", [1])
+
     event: Any = first.get(5)
     event.after.clear()
     event = second.get(5)

@@ -29,12 +29,15 @@ class Responses(unittest.TestCase):
         self.answer(0)
         self.cluster.run(1_000)
         self.assertTrue(any(b'"digests"' in inflate(datagram) for _, _, datagram in self.cluster.sent))
+
         if rewrites:
             self.cluster.write(0, "a", 2)
+
         self.witnesses = self.node._node.witnesses
         sample = mock.patch.object(self.witnesses, "sample", return_value=entries[1:])
         sample.start()
         self.addCleanup(sample.stop)
+
         self.cluster.do(0, lambda machine, now: machine.stop(now, 5_000))
         self.cluster.run(100)
 
@@ -67,12 +70,16 @@ class Responses(unittest.TestCase):
         self.witnesses.carried.clear()
         self.send("GOSSIP", 1_120, localData={"w7": self.w7})
         self.answer(1_100)
-        self.assertEqual([self.confirms_a(time) for time in (1_110, 1_120, 1_121)], [False, False, True])
+
+        self.assertFalse(self.confirms_a(1_110), "written before the peer showed w7")
+        self.assertFalse(self.confirms_a(1_120), "written in the same millisecond")
+        self.assertTrue(self.confirms_a(1_121), "written afterward")
 
     def test_a_response_with_the_timestamp_of_an_answer_counts_for_what_the_previous_answer_showed(self) -> None:
         self.begin_stop()
         self.answer(1_100)
         self.assertFalse(self.confirms_a(1_100))
+
         self.cluster.run(800)
         self.answer(1_900)
         self.assertTrue(self.confirms_a(1_900))
@@ -85,7 +92,9 @@ class Responses(unittest.TestCase):
     def test_a_tombstone_that_has_expired_at_the_peer_does_not_show_that_its_digit_has_entries(self) -> None:
         self.begin_stop(value=None, deleted=True, timestamp=WALL - DAY + 3_000)
         self.answer(1_100)
-        self.assertEqual([self.confirms_a(time) for time in (3_001, 2_999)], [False, True])
+
+        self.assertFalse(self.confirms_a(3_001), "the tombstone has expired by then")
+        self.assertTrue(self.confirms_a(2_999))
 
     def test_addresses_beyond_the_limit_cover_nothing_that_arrived_after_it_was_reached(self) -> None:
         for rewrites in (False, True):
@@ -94,7 +103,8 @@ class Responses(unittest.TestCase):
                 self.witnesses._asked = {"another address": 0}
                 self.witnesses.on_request(address(1))
                 self.answer(1_100)
-                self.assertEqual((self.confirms_a(1_101), len(self.witnesses._asked)), (not rewrites, 1))
+                self.assertEqual(self.confirms_a(1_101), not rewrites)
+                self.assertEqual(len(self.witnesses._asked), 1)
 
 
 if __name__ == "__main__":

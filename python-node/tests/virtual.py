@@ -6,7 +6,7 @@ import heapq
 import json
 from collections.abc import Callable
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 import support  # noqa: F401
 
@@ -24,6 +24,17 @@ def address(number: int) -> str:
     return f"10.0.{number // 250}.{number % 250 + 1}:9000"
 
 
+class _Arrival(NamedTuple):
+    """A datagram in flight."""
+
+    mono: int
+    # Keeps datagrams that arrive together in the order in which they were sent.
+    number: int
+    source: str
+    to: str
+    datagram: bytes
+
+
 class Cluster:
     """Nodes `n0`, `n1`, …; each but the first has the first as its seed."""
 
@@ -32,14 +43,20 @@ class Cluster:
         self.loss = loss
         self.mono = 0
         self.parameters = Parameters(**parameters)
+
         self.nodes: dict[str, Machine] = {}
         self.events: dict[str, list[Event]] = {}
+
+        # How far each node's wall clock is ahead.
         self.clocks: dict[str, int] = {}
         self.paused: set[str] = set()
+        # Whether the network drops the datagrams from one address to another.
         self.is_cut: Callable[[str, str], bool] = lambda _source, _to: False
+        # The source, destination and bytes of every datagram, including the lost ones.
         self.sent: list[tuple[str, str, bytes]] = []
-        self._arrivals: list[tuple[int, int, str, str, bytes]] = []
+        self._arrivals: list[_Arrival] = []
         self._count = 0
+
         for number in range(size):
             self.add(number)
 
@@ -47,6 +64,7 @@ class Cluster:
         """Starts a node whose wall clock is ahead by `clock`."""
         where = address(number)
         self.clocks[where] = clock
+
         config = Config(
             options.pop("node_id", f"n{number}"),
             where,
@@ -54,6 +72,7 @@ class Cluster:
             seeds=options.pop("seeds", [address(0)] if number else []),
             **options,
         )
+
         machine = self.nodes[where] = Machine(config, self.now(where), Random(self.random.random()), earlier)
         self.events[where] = []
         self.take(where)
@@ -85,7 +104,7 @@ class Cluster:
     def send(self, source: str, to: str, datagram: bytes, delay: int) -> None:
         """Sends a datagram with any source address."""
         self._count += 1
-        heapq.heappush(self._arrivals, (self.mono + delay, self._count, source, to, datagram))
+        heapq.heappush(self._arrivals, _Arrival(self.mono + delay, self._count, source, to, datagram))
 
     def forge(self, source: str, to: str, delay: int = 0, **message: Any) -> None:
         """Sends a message that no node wrote, with any source address."""
@@ -101,26 +120,31 @@ class Cluster:
 
     def run(self, milliseconds: int, until: Callable[[], bool] | None = None) -> int:
         """Advances the time until a condition holds or `milliseconds` pass; returns by how much."""
-        begin, end = self.mono, self.mono + milliseconds
+        begin = self.mono
+        end = self.mono + milliseconds
         while until is None or not until():
             awake = [(machine.wake, where) for where, machine in self.nodes.items() if where not in self.paused]
             wake, where = min(awake, default=(end + 1, ""))
-            arrival = self._arrivals[0][0] if self._arrivals else end + 1
+            arrival = self._arrivals[0].mono if self._arrivals else end + 1
             self.mono = max(self.mono, min(wake, arrival, end))
             if min(wake, arrival) > end:
                 break
+
             if arrival <= wake:
-                _, _, source, where, datagram = heapq.heappop(self._arrivals)
-                if where in self.paused:
-                    # A datagram for a paused node waits in the buffer of its socket.
-                    self.send(source, where, datagram, 100)
-                elif where in self.nodes:
-                    self.nodes[where].receive(self.now(where), source, datagram)
-                    self.take(where)
+                self._deliver(heapq.heappop(self._arrivals))
             else:
                 self.nodes[where].tick(self.now(where))
                 self.take(where)
         return self.mono - begin
+
+    def _deliver(self, arrival: _Arrival) -> None:
+        to = arrival.to
+        if to in self.paused:
+            # A datagram for a paused node waits in the buffer of its socket.
+            self.send(arrival.source, to, arrival.datagram, 100)
+        elif to in self.nodes:
+            self.nodes[to].receive(self.now(to), arrival.source, arrival.datagram)
+            self.take(to)
 
     def states(self, number: int) -> dict[str, str | None]:
         """The member states of a node by address."""
