@@ -44,6 +44,14 @@ struct Stream {
     next_review: Instant,
 }
 
+impl Stream {
+    /// The uptime in the comment before a `state` event, or zero if there is none.
+    fn agent_uptime(&self) -> Duration {
+        let seconds = self.comment.strip_prefix("uptime ").and_then(|text| text.parse().ok());
+        Duration::from_secs(seconds.unwrap_or(0))
+    }
+}
+
 /// What a part of the stream told.
 enum Progress {
     Applied,
@@ -92,11 +100,11 @@ impl Feed<'_> {
             Err(ClientError::Invalid(_)) => self.client.stream(&path, SILENCE).await?,
             lines => lines?,
         };
-        let (event, comment) = Default::default();
+
         Ok(Stream {
             lines,
-            event,
-            comment,
+            event: String::new(),
+            comment: String::new(),
             has_state: false,
             settles_at: None,
             next_review: Instant::now() + REVIEW,
@@ -125,6 +133,7 @@ impl Feed<'_> {
                 Err(reason) => break reason,
             }
         };
+
         let lost = self.client.agent().to_owned();
         self.client.fail_over();
         problem
@@ -155,10 +164,16 @@ impl Feed<'_> {
                 return Ok(Progress::Applied);
             }
         };
+
+        Ok(self.apply_lines(stream, &text))
+    }
+
+    /// Applies the events in some lines. An event's lines may arrive in separate calls.
+    fn apply_lines(&self, stream: &mut Stream, text: &str) -> Progress {
         let mut progress = Progress::Applied;
         for line in text.lines() {
             if line == REVOKED {
-                return Ok(Progress::Revoked);
+                return Progress::Revoked;
             } else if let Some(name) = line.strip_prefix("event: ") {
                 name.clone_into(&mut stream.event);
             } else if let Some(comment) = line.strip_prefix(": ") {
@@ -173,7 +188,7 @@ impl Feed<'_> {
                 stream.comment.clear();
             }
         }
-        Ok(progress)
+        progress
     }
 
     /// Does nothing if the agent is busy, or is too old to have a catalog.
@@ -190,6 +205,7 @@ impl Feed<'_> {
     fn apply_state(&self, stream: &mut Stream, mut data: Value) -> Progress {
         let entries = data.get_mut("entries").map(Value::take).unwrap_or_default();
         let Ok(entries) = serde_json::from_value(entries) else { return Progress::Applied };
+
         if data["complete"] == false {
             // A partial list is better than none only because a proxy cannot start without a file.
             if self.output.is_missing() {
@@ -197,17 +213,20 @@ impl Feed<'_> {
             }
             return Progress::Loading;
         }
+
         let is_first = !std::mem::replace(&mut stream.has_state, true);
         let has_old_file = self.output.has_old_contents();
         self.view.send_modify(|view| {
             if !is_first && stream.settles_at.is_none() {
+                // The agent repeats its state after the wait for services is over.
                 view.replace(entries);
             } else if view.is_current() || !has_old_file {
+                // Keep the known services until they have had time to register again.
                 view.merge(entries);
                 stream.settles_at.get_or_insert(Instant::now() + RENEWAL);
             } else {
-                let uptime = stream.comment.strip_prefix("uptime ").and_then(|it| it.parse().ok());
-                let wait = RENEWAL.saturating_sub(Duration::from_secs(uptime.unwrap_or(0)));
+                // Only the file knows the services of the previous run, so keep the file instead.
+                let wait = RENEWAL.saturating_sub(stream.agent_uptime());
                 view.replace_deferred(entries);
                 stream.settles_at = Some(Instant::now() + wait);
             }

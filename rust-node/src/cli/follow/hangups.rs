@@ -31,6 +31,7 @@ impl Hangups {
             if signal.is_some() && self.attached_at.is_some() {
                 sleep(SHELL_EXIT).await;
             }
+
             match (self.attached_at, signal) {
                 (Some(_), _) if size().is_some() => self.attached_at = Some(Instant::now()),
                 (Some(_), Some(signal)) => return signal,
@@ -38,6 +39,7 @@ impl Hangups {
                 (Some(at), None) if at.elapsed() > WITHIN => self.attached_at = None,
                 _ => {}
             }
+
             if signal.is_some() {
                 reload();
             }

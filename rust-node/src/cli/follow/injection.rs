@@ -44,10 +44,10 @@ impl Guard {
             (Self::Service, Value::Array(items)) => {
                 items.iter().map(|item| self.mask_value(item)).collect()
             }
-            (Self::Service, Value::Object(fields)) => {
-                let field = |(name, value)| (self.mask_key(name), self.mask_value(value));
-                fields.iter().map(|(name, value)| field((name.as_str(), value))).collect()
-            }
+            (Self::Service, Value::Object(fields)) => fields
+                .iter()
+                .map(|(name, value)| (self.mask_key(name), self.mask_value(value)))
+                .collect(),
             _ => value.clone(),
         }
     }
@@ -74,13 +74,15 @@ fn is_syntax(c: char) -> bool {
 
 /// Whether a key or value has any character that a guard would mask.
 pub(super) fn has_syntax(key: &str, value: &Value) -> bool {
-    key.chars().any(is_syntax)
-        || match value {
-            Value::String(text) => text.chars().any(is_syntax),
-            Value::Array(items) => items.iter().any(|item| has_syntax("", item)),
-            Value::Object(fields) => fields.iter().any(|(name, value)| has_syntax(name, value)),
-            _ => false,
-        }
+    if key.chars().any(is_syntax) {
+        return true;
+    }
+    match value {
+        Value::String(text) => text.chars().any(is_syntax),
+        Value::Array(items) => items.iter().any(|item| has_syntax("", item)),
+        Value::Object(fields) => fields.iter().any(|(name, value)| has_syntax(name, value)),
+        _ => false,
+    }
 }
 
 /// Whether a rendered file names `host` as a proxy's backend.
@@ -105,11 +107,14 @@ pub(super) fn leaks(real: &str, masked: &str) -> bool {
 
 /// Whether any masked character would act as syntax where it stands.
 fn has_harmful_mask(masked: &str) -> bool {
-    let (has_delimiters, has_quotes) = (masked.contains(DELIMITERS), masked.contains('"'));
+    let has_delimiters = masked.contains(DELIMITERS);
+    let has_quotes = masked.contains('"');
     // JSON and YAML open a string after punctuation, but for nginx such a quote is part of a word.
     let before_quote = if masked.contains(';') { "" } else { "{[,:" };
-    let (mut place, mut previous) = (Place::Bare, '\n');
-    masked.char_indices().any(|(at, c)| {
+
+    let mut place = Place::Bare;
+    let mut previous = '\n';
+    for (at, c) in masked.char_indices() {
         let rest_of_line = || masked[at..].lines().next().unwrap_or_default();
         let is_harmful = match (c, place) {
             (LINE_BREAK, _) | (QUOTE, Place::Quoted) => true,
@@ -120,9 +125,14 @@ fn has_harmful_mask(masked: &str) -> bool {
             (QUOTE, _) => has_delimiters || has_quotes,
             _ => false,
         };
-        (place, previous) = (place.after(c, previous, before_quote), c);
-        is_harmful
-    })
+        if is_harmful {
+            return true;
+        }
+
+        place = place.after(c, previous, before_quote);
+        previous = c;
+    }
+    false
 }
 
 /// A position in a configuration file, as far as common formats agree on it.

@@ -74,9 +74,9 @@ enum Method {
 
 impl<'a> Candidate<'a> {
     pub(super) fn write(output: &Output, text: &'a str) -> io::Result<Self> {
-        let printed = |stream: Box<dyn Write>| {
-            Self::elsewhere(Path::new(""), text)
-                .map(|it| Self { method: Method::Print(stream), ..it })
+        let printed = |stream: Box<dyn Write>| -> io::Result<Self> {
+            let candidate = Self::elsewhere(Path::new(""), text)?;
+            Ok(Self { method: Method::Print(stream), ..candidate })
         };
         let candidate = match output {
             Output::File(path) => Self::for_file(path, text)?,
@@ -88,20 +88,28 @@ impl<'a> Candidate<'a> {
     }
 
     fn for_file(output: &Path, text: &'a str) -> io::Result<Self> {
-        Ok(match fs::metadata(output) {
-            Ok(old) if old.is_dir() => return Err(ErrorKind::IsADirectory.into()),
-            Ok(old) if !old.is_file() => Self::elsewhere(output, text)?,
-            Ok(old) => match Self::beside(output, text, 0o600) {
-                Ok(candidate) => {
-                    copy_access(output, &old, candidate.file.file())?;
-                    candidate
-                }
-                Err(error) if is_read_only(&error) => Self::elsewhere(output, text)?,
-                Err(error) => return Err(error),
-            },
-            Err(error) if error.kind() == ErrorKind::NotFound => Self::beside(output, text, 0o666)?,
+        let old = match fs::metadata(output) {
+            Ok(old) => old,
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                return Self::beside(output, text, 0o666);
+            }
             Err(error) => return Err(error),
-        })
+        };
+        if old.is_dir() {
+            return Err(ErrorKind::IsADirectory.into());
+        }
+        if !old.is_file() {
+            return Self::elsewhere(output, text);
+        }
+
+        match Self::beside(output, text, 0o600) {
+            Ok(candidate) => {
+                copy_access(output, &old, candidate.file.file())?;
+                Ok(candidate)
+            }
+            Err(error) if is_read_only(&error) => Self::elsewhere(output, text),
+            Err(error) => Err(error),
+        }
     }
 
     /// Creates the file next to the target. If `output` is a symbolic link, the link stays.
@@ -110,11 +118,13 @@ impl<'a> Candidate<'a> {
         let follow = |link: &PathBuf| Some(link.parent()?.join(link.read_link().ok()?));
         let chain = std::iter::successors(Some(output.to_owned()), follow);
         let target = chain.take(MAX_LINKS + 1).last().unwrap_or_default();
+
         let path = std::path::absolute(target.with_file_name(temporary_name()))?;
         let file = Replacement::create(path.clone(), mode)?;
         Ok(Self { text, path, file, target, method: Method::Rename })
     }
 
+    /// Creates the file in the temporary directory, from where it cannot be renamed into place.
     fn elsewhere(output: &Path, text: &'a str) -> io::Result<Self> {
         let path = std::env::temp_dir().join(temporary_name());
         let file = Replacement::create(path.clone(), 0o600)?;
@@ -129,6 +139,7 @@ impl<'a> Candidate<'a> {
         if let Method::Print(mut stream) = self.method {
             return stream.write_all(self.text.as_bytes()).and_then(|()| stream.flush());
         }
+
         if let Method::Rename = self.method {
             match self.file.commit(&self.target) {
                 // The target is a mount point, such as a single file mounted into a container.
@@ -136,6 +147,7 @@ impl<'a> Candidate<'a> {
                 result => return result,
             }
         }
+
         // Truncating last means that a reader never finds the file empty.
         let mut file = File::options().write(true).open(&self.target)?;
         file.write_all(self.text.as_bytes())?;
@@ -187,6 +199,7 @@ fn copy_extended_attributes(path: &Path, new: &File) -> io::Result<()> {
         // The new file may have inherited an ACL from its directory.
         Err(_) => drop(fremovexattr(new, ACL)),
     }
+
     if let Ok(length) = getxattr(path, "security.selinux", &mut value[..]) {
         // The policy may forbid this, and then the directory's default label applies.
         let _ = fsetxattr(new, "security.selinux", &value[..length], XattrFlags::empty());

@@ -1,13 +1,12 @@
 //! The registrations that were hidden last. They stand in for a list without services.
 
 use std::collections::BTreeMap;
-use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::view::Item;
+use super::item::Item;
 
 /// Registrations that are hidden within this time of each other count as hidden together.
 pub(super) const TOGETHER: Duration = Duration::from_secs(1);
@@ -45,23 +44,30 @@ pub(super) struct StandIns {
 
 impl StandIns {
     /// Only a change to a service makes the hidden services obsolete.
-    fn superseded_by(&mut self, kind: Kind) -> impl Iterator<Item = &mut Group> {
-        iter::once(&mut self.others).chain((kind == Kind::Service).then_some(&mut self.services))
+    fn superseded_by(&mut self, kind: Kind) -> Vec<&mut Group> {
+        match kind {
+            Kind::Service => vec![&mut self.others, &mut self.services],
+            Kind::Other => vec![&mut self.others],
+        }
     }
 
     /// Drops the stand-ins that a change to a key of this kind makes obsolete.
     pub(super) fn supersede(&mut self, kind: Kind) {
-        self.superseded_by(kind).for_each(|group| group.items.clear());
+        for group in self.superseded_by(kind) {
+            group.items.clear();
+        }
     }
 
     /// Adds a registration. It supersedes the registrations that were hidden clearly earlier.
     pub(super) fn add(&mut self, item: Arc<Item>, now: Instant) {
         let kind = Kind::of([&item]);
         for group in self.superseded_by(kind) {
-            if group.hidden_at.replace(now).is_some_and(|before| now - before > TOGETHER) {
+            let previous = group.hidden_at.replace(now);
+            if previous.is_some_and(|previous| now - previous > TOGETHER) {
                 group.items.clear();
             }
         }
+
         self.remove(&item.key);
         let group = if kind == Kind::Service { &mut self.services } else { &mut self.others };
         group.items.insert(item.key.clone(), item);
@@ -69,7 +75,7 @@ impl StandIns {
 
     /// Returns whether the key was a stand-in.
     pub(super) fn remove(&mut self, key: &str) -> bool {
-        self.services.items.remove(key).or_else(|| self.others.items.remove(key)).is_some()
+        self.services.items.remove(key).is_some() || self.others.items.remove(key).is_some()
     }
 
     pub(super) fn is_empty(&self) -> bool {

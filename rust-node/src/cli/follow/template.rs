@@ -1,24 +1,25 @@
-//! The Jinja template, and the variables that it gets.
+//! The Jinja template, and the checks that keep a mistake or a hostile entry out of the file.
 //!
 //! Jinja renders an unknown name as an empty string, so a typo would silently produce a file
 //! without servers. This module reports such names instead.
+//!
+//! A rendering first leaves out the services on which the template fails, and then the entries
+//! whose text would inject syntax. Each of these steps evaluates the template on trial.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use minijinja::machinery::{Instruction, get_compiled_template};
-use minijinja::value::{Enumerator, Object};
 use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context};
 
 use super::injection::{self, Guard};
-use super::view::Item;
+use super::instructions::{assigns, has_fallback};
+use super::item::Item;
+use super::variables::{ATTRIBUTES, Entry, Lookups};
 use crate::terminal::report;
 
 const NAME: &str = "template";
 const VARIABLES: [&str; 3] = ["addresses", "entries", "prefix"];
-const ATTRIBUTES: &[&str] = &["key", "name", "value", "address"];
 /// The number of services that may be skipped because the template fails on them.
 const MAX_SKIPPED: usize = 100;
 
@@ -31,6 +32,12 @@ pub(super) struct Template {
     lists_services: bool,
     /// The warnings of the last rendering, which are not repeated.
     warnings: BTreeSet<String>,
+}
+
+/// The result of running the template once.
+struct Evaluation {
+    text: Result<String, String>,
+    lookups: Lookups,
 }
 
 impl Template {
@@ -54,16 +61,23 @@ impl Template {
         environment.set_lstrip_blocks(true);
         environment.add_filter("slug", slug);
         environment.add_template_owned(NAME, source).map_err(|error| error.to_string())?;
-        let (prefix, warnings) = (prefix.to_owned(), BTreeSet::new());
-        let mut template =
-            Self { environment, path, prefix, allows_raw_text, lists_services: false, warnings };
+
+        let mut template = Self {
+            environment,
+            path,
+            prefix: prefix.to_owned(),
+            allows_raw_text,
+            lists_services: false,
+            warnings: BTreeSet::new(),
+        };
         template.check()?;
         Ok(template)
     }
 
     /// Finds the mistakes that can be found without real entries.
     fn check(&mut self) -> Result<(), String> {
-        self.evaluate(&[], &[]).0.map_err(|error| format!("with no entries: {error}"))?;
+        self.evaluate(&[], &[]).text.map_err(|error| format!("with no entries: {error}"))?;
+
         let template = self.environment.get_template(NAME).map_err(|error| error.to_string())?;
         let variables = template.undeclared_variables(false);
         let is_known = |name: &String| {
@@ -71,13 +85,14 @@ impl Template {
                 || self.environment.globals().any(|(global, _)| global == name)
                 || assigns(&template, name)
         };
-        if let Some(name) = variables.iter().find(|it| !is_known(it)) {
+        if let Some(name) = variables.iter().find(|name| !is_known(name)) {
             return Err(format!("`{name}` is not a variable; use {}", VARIABLES.join(", ")));
         }
+
         // Real values may have another shape, so other errors of this sample mean nothing.
         let value = serde_json::json!({"address": "192.0.2.1:80"});
         let sample = [Item::new(format!("{}sample", self.prefix), value)];
-        let (_, lookups) = self.evaluate(&sample, &sample);
+        let lookups = self.evaluate(&sample, &sample).lookups;
         self.lists_services = variables.contains("addresses")
             || lookups.lock().has_read_address
             || self.prints_values_as_backends();
@@ -93,7 +108,10 @@ impl Template {
                 && !has_fallback(&template, name)
         };
         let names = lookups.lock();
-        names.attributes.iter().find(is_typo).map_or(Ok(()), |name| Err(unknown_attribute(name)))
+        match names.attributes.iter().find(is_typo) {
+            Some(name) => Err(unknown_attribute(name)),
+            None => Ok(()),
+        }
     }
 
     /// Whether the template lists services without an address, as in `server {{ e.value }}`.
@@ -102,7 +120,8 @@ impl Template {
         let values = [format!("{host}:80").into(), serde_json::json!({"host": host, "port": 80})];
         values.into_iter().any(|value| {
             let sample = [Item::new(format!("{}sample", self.prefix), value)];
-            self.evaluate(&sample, &sample).0.is_ok_and(|file| injection::has_backend(&file, host))
+            let text = self.evaluate(&sample, &sample).text;
+            text.is_ok_and(|file| injection::has_backend(&file, host))
         })
     }
 
@@ -118,6 +137,7 @@ impl Template {
     pub(super) fn render(&mut self, items: &[Arc<Item>]) -> Result<String, String> {
         let (text, warnings) =
             self.render_with_warnings(items).map_err(|error| format!("{}: {error}", self.path))?;
+
         for warning in warnings.difference(&self.warnings) {
             report(&format!("{}: {warning}", self.path));
         }
@@ -131,44 +151,62 @@ impl Template {
     ) -> Result<(String, BTreeSet<String>), String> {
         let mut warnings = BTreeSet::new();
         let renderable = self.without_failures(items, &mut warnings)?;
+
         // The sample misses an address that is read only for certain entries.
         if !self.lists_services && items.iter().any(|item| item.has_syntax) {
-            self.lists_services = self.evaluate(&renderable, items).1.lock().has_read_address;
+            let lookups = self.evaluate(&renderable, items).lookups;
+            self.lists_services = lookups.lock().has_read_address;
         }
+
         let (entries, skipped) = self.without_injections(&renderable, items);
-        let skipping = |item: &Arc<Item>| {
-            format!(
+        for item in skipped {
+            warnings.insert(format!(
                 "skipping {:?}, whose text would add a line break or configuration syntax to \
                  the file; print it with the `tojson` or `slug` filter, or add --allow-raw-text",
                 item.key
-            )
-        };
-        warnings.extend(skipped.iter().map(skipping));
+            ));
+        }
+
+        let text = self.render_checking_names(&entries, items, &mut warnings)?;
+        Ok((text, warnings))
+    }
+
+    /// Renders the entries, and warns about the attributes and fields that they lack.
+    fn render_checking_names(
+        &self,
+        entries: &[Arc<Item>],
+        all: &[Arc<Item>],
+        warnings: &mut BTreeSet<String>,
+    ) -> Result<String, String> {
         // Released templates may print undefined values, so doing so causes only a warning.
         let mut strict = self.environment.clone();
         strict.set_undefined_behavior(UndefinedBehavior::SemiStrict);
-        let (mut text, mut lookups) = self.evaluate_in(&strict, &entries, items);
-        let prints_undefined = text.is_err();
-        if let Err(error) = text {
-            (text, lookups) = self.evaluate(&entries, items);
-            let names = lookups.lock();
-            if names.fields.is_empty() && names.attributes.is_empty() {
-                warnings.insert(format!("{error}; check the spelling of the attribute"));
-            }
+        let mut evaluation = self.evaluate_in(&strict, entries, all);
+        let strict_error = evaluation.text.as_ref().err().cloned();
+        if strict_error.is_some() {
+            evaluation = self.evaluate(entries, all);
         }
-        self.check_attributes(&lookups)?;
-        for name in &lookups.lock().attributes {
+        self.check_attributes(&evaluation.lookups)?;
+
+        let names = evaluation.lookups.lock();
+        if let Some(error) = &strict_error
+            && names.fields.is_empty()
+            && names.attributes.is_empty()
+        {
+            warnings.insert(format!("{error}; check the spelling of the attribute"));
+        }
+        for name in &names.attributes {
             warnings.insert(format!("{}, or `value.{name}`", unknown_attribute(name)));
         }
-        for (field, key) in &lookups.lock().fields {
-            if items.iter().all(|item| item.value.get(field).is_none()) {
+        for (field, key) in &names.fields {
+            if all.iter().all(|item| item.value.get(field).is_none()) {
                 warnings.insert(format!("no entry's value has the field `{field}`"));
-            } else if prints_undefined {
+            } else if strict_error.is_some() {
                 warnings
                     .insert(format!("{key:?} lacks the field `{field}`; use the `default` filter"));
             }
         }
-        Ok((text?, warnings))
+        evaluation.text
     }
 
     /// Leaves out the services on which the template fails, so that they do not hold up the rest.
@@ -180,15 +218,17 @@ impl Template {
         warnings: &mut BTreeSet<String>,
     ) -> Result<Vec<Arc<Item>>, String> {
         let mut kept = items.to_vec();
-        while let (Err(error), lookups) = self.evaluate(&kept, items) {
+        while let Evaluation { text: Err(error), lookups } = self.evaluate(&kept, items) {
             self.check_attributes(&lookups)?;
             let Some(last) = lookups.lock().last_item.take() else { return Err(error) };
             let error = format!("{error}, after reading {:?}", last.key);
             kept.retain(|item| item.key != last.key);
+
             let can_skip = last.address.is_some()
                 && kept.iter().any(|item| item.address.is_some())
                 && items.len() - kept.len() <= MAX_SKIPPED
-                && self.evaluate(&[last], items).0.is_err();
+                && self.evaluate(&[last], items).text.is_err();
+
             if !can_skip {
                 return Err(error);
             }
@@ -210,6 +250,7 @@ impl Template {
         };
         let (kept, skipped): (Vec<_>, Vec<_>) =
             items.iter().cloned().partition(|item| !leaks_alone(item));
+
         // A template can print an entry only in certain positions. No single entry can be blamed
         // then, so all suspects are left out.
         if kept.iter().any(is_suspect) && self.leaks(&kept, all) != Some(false) {
@@ -220,27 +261,30 @@ impl Template {
 
     /// Whether text from these entries becomes syntax, or `None` if they cannot be rendered.
     fn leaks(&self, entries: &[Arc<Item>], all: &[Arc<Item>]) -> Option<bool> {
-        let mask = |item: &Arc<Item>| {
-            if !item.has_syntax {
-                return Arc::clone(item);
-            }
-            let is_service = self.lists_services || item.address.is_some();
-            let guard = if is_service { Guard::Service } else { Guard::Setting };
-            let name = item.key.strip_prefix(&self.prefix).unwrap_or(&item.key);
-            let key = format!("{}{}", self.prefix, guard.mask_key(name));
-            let (value, address) = (guard.mask_value(&item.value), item.address.clone());
-            Arc::new(Item { key, value, address, has_syntax: true })
-        };
-        let masked: Vec<_> = entries.iter().map(mask).collect();
-        let real = self.evaluate(entries, all).0.ok()?;
-        Some(injection::leaks(&real, &self.evaluate(&masked, all).0.ok()?))
+        let masked: Vec<_> = entries.iter().map(|item| self.mask(item)).collect();
+        let real_text = self.evaluate(entries, all).text.ok()?;
+        let masked_text = self.evaluate(&masked, all).text.ok()?;
+        Some(injection::leaks(&real_text, &masked_text))
     }
 
-    fn evaluate(
-        &self,
-        entries: &[Arc<Item>],
-        all: &[Arc<Item>],
-    ) -> (Result<String, String>, Lookups) {
+    /// Returns the item with a mask in place of each character that must not reach the file.
+    fn mask(&self, item: &Arc<Item>) -> Arc<Item> {
+        if !item.has_syntax {
+            return Arc::clone(item);
+        }
+
+        let is_service = self.lists_services || item.address.is_some();
+        let guard = if is_service { Guard::Service } else { Guard::Setting };
+        let name = item.key.strip_prefix(&self.prefix).unwrap_or(&item.key);
+        Arc::new(Item {
+            key: format!("{}{}", self.prefix, guard.mask_key(name)),
+            value: guard.mask_value(&item.value),
+            address: item.address.clone(),
+            has_syntax: true,
+        })
+    }
+
+    fn evaluate(&self, entries: &[Arc<Item>], all: &[Arc<Item>]) -> Evaluation {
         self.evaluate_in(&self.environment, entries, all)
     }
 
@@ -250,19 +294,19 @@ impl Template {
         environment: &Environment<'_>,
         entries: &[Arc<Item>],
         all: &[Arc<Item>],
-    ) -> (Result<String, String>, Lookups) {
+    ) -> Evaluation {
         let lookups = Lookups::default();
         let entry = |item: &Arc<Item>| {
-            let (item, lookups) = (Arc::clone(item), lookups.clone());
-            let (prefix_length, listing) = (self.prefix.len(), Listing::default());
-            Value::from_object(Entry { item, prefix_length, lookups, listing })
+            Value::from_object(Entry::new(Arc::clone(item), self.prefix.len(), lookups.clone()))
         };
         let entries: Value = entries.iter().map(entry).collect();
-        let addresses: BTreeSet<_> = all.iter().filter_map(|it| it.address.as_deref()).collect();
+        let addresses: BTreeSet<_> =
+            all.iter().filter_map(|item| item.address.as_deref()).collect();
         let addresses: Value = addresses.into_iter().collect();
+
         let variables = context! { prefix => self.prefix, entries, addresses };
-        let text = environment.get_template(NAME).and_then(|it| it.render(variables));
-        (text.map_err(|error| error.to_string()), lookups)
+        let text = environment.get_template(NAME).and_then(|template| template.render(variables));
+        Evaluation { text: text.map_err(|error| error.to_string()), lookups }
     }
 }
 
@@ -271,141 +315,8 @@ fn slug(text: String) -> String {
     text.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "-")
 }
 
-/// Whether a template assigns a variable. MiniJinja reports one that is assigned inside a branch as
-/// undeclared.
-fn assigns(template: &minijinja::Template<'_, '_>, name: &str) -> bool {
-    let instructions = &get_compiled_template(template).instructions;
-    let mut instructions = (0..).map_while(|at| instructions.get(at));
-    instructions.any(|it| matches!(it, Instruction::StoreLocal(assigned) if *assigned == name))
-}
-
-/// Whether a template passes an attribute to the `default` filter, or tests whether it is defined.
-fn has_fallback(template: &minijinja::Template<'_, '_>, attribute: &str) -> bool {
-    use Instruction::{ApplyFilter, Emit, GetAttr, JumpIfFalse, PerformTest};
-    let instructions = &get_compiled_template(template).instructions;
-    let from = |start| (start..).map_while(|at| instructions.get(at));
-    let reads =
-        (0..).zip(from(0)).filter(|(_, it)| matches!(it, GetAttr(name) if *name == attribute));
-    // The arguments of a filter are computed between the attribute and the filter.
-    let is_use = |it: &&Instruction<'_>| {
-        matches!(it, ApplyFilter(..) | PerformTest(..) | Emit | JumpIfFalse(_))
-    };
-    reads.filter_map(|(at, _)| from(at).find(is_use)).any(|it| {
-        matches!(it, ApplyFilter("default" | "d", ..) | PerformTest("defined" | "undefined", ..))
-    })
-}
-
 fn unknown_attribute(name: &str) -> String {
     format!("`{name}` is not an attribute of an entry; use {}", ATTRIBUTES.join(", "))
-}
-
-/// What a template looked up during one rendering.
-#[derive(Debug, Clone, Default)]
-struct Lookups(Arc<Mutex<Names>>);
-
-#[derive(Debug, Default)]
-struct Names {
-    /// Attributes that no entry has.
-    attributes: BTreeSet<String>,
-    /// Fields that a value lacked, each with the key of the first such value.
-    fields: BTreeMap<String, String>,
-    /// The entry that was read last, which probably caused an error if there was one.
-    last_item: Option<Arc<Item>>,
-    has_read_address: bool,
-}
-
-impl Lookups {
-    fn lock(&self) -> MutexGuard<'_, Names> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Tells a template that asks for `address` from one that reads all fields, as `tojson` and `items`
-/// do. Those filters list an object's names, and then read each field once.
-#[derive(Debug, Default)]
-struct Listing(AtomicBool);
-
-impl Listing {
-    fn begin(&self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-
-    /// Records a read of `address`, and returns whether the template asked for it by name.
-    fn read_address(&self) -> bool {
-        !self.0.swap(false, Ordering::Relaxed)
-    }
-}
-
-/// An element of `entries`. Its attributes are converted only when the template uses them.
-#[derive(Debug)]
-struct Entry {
-    item: Arc<Item>,
-    prefix_length: usize,
-    lookups: Lookups,
-    listing: Listing,
-}
-
-impl Object for Entry {
-    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
-        let Item { key, value, address, .. } = &*self.item;
-        self.lookups.lock().last_item = Some(Arc::clone(&self.item));
-        Some(match name.as_str()? {
-            "key" => key.as_str().into(),
-            "name" => key.get(self.prefix_length..).unwrap_or(key).into(),
-            "value" if value.is_object() => {
-                Value::from_object(Fields { entry: Arc::clone(self), listing: Listing::default() })
-            }
-            "value" => Value::from_serialize(value),
-            "address" => {
-                self.lookups.lock().has_read_address |= self.listing.read_address();
-                address.as_deref().into()
-            }
-            unknown => {
-                self.lookups.lock().attributes.insert(unknown.to_owned());
-                return None;
-            }
-        })
-    }
-
-    fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.listing.begin();
-        Enumerator::Str(ATTRIBUTES)
-    }
-
-    /// The default would begin a listing for a mere `if entry`.
-    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
-        Some(ATTRIBUTES.len())
-    }
-}
-
-/// An entry's value, if it is a JSON object.
-#[derive(Debug)]
-struct Fields {
-    entry: Arc<Entry>,
-    listing: Listing,
-}
-
-impl Object for Fields {
-    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
-        let name = name.as_str()?;
-        let field = self.entry.item.value.get(name);
-        let mut lookups = self.entry.lookups.lock();
-        lookups.has_read_address |= name == "address" && self.listing.read_address();
-        if field.is_none() {
-            lookups.fields.entry(name.to_owned()).or_insert_with(|| self.entry.item.key.clone());
-        }
-        field.map(Value::from_serialize)
-    }
-
-    fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.listing.begin();
-        let names = self.entry.item.value.as_object().into_iter().flat_map(|fields| fields.keys());
-        Enumerator::Values(names.map(|name| name.as_str().into()).collect())
-    }
-
-    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
-        self.entry.item.value.as_object().map(|fields| fields.len())
-    }
 }
 
 #[cfg(test)]
@@ -413,7 +324,12 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn template(body: &str, allows_raw_text: bool) -> Result<Template, String> {
+    /// A template that prints `body` in brackets for each entry.
+    fn template(body: &str) -> Result<Template, String> {
+        template_with(body, false)
+    }
+
+    fn template_with(body: &str, allows_raw_text: bool) -> Result<Template, String> {
         let source = format!("{{% for entry in entries %}}[{body}]{{% endfor %}}");
         Template::new("t".into(), source, "api/", allows_raw_text)
     }
@@ -422,7 +338,7 @@ mod tests {
     fn render(body: &str, name: &str, value: serde_json::Value) -> (String, usize) {
         let harmless = Item::new("api/a".into(), json!({"address": "a:1", "zone": "x"}));
         let items = [harmless, Item::new(format!("api/{name}"), value)];
-        let (text, warnings) = template(body, false).unwrap().render_with_warnings(&items).unwrap();
+        let (text, warnings) = template(body).unwrap().render_with_warnings(&items).unwrap();
         (text, warnings.len())
     }
 
@@ -435,6 +351,7 @@ mod tests {
                 ("[API/A;]".into(), 1)
             );
         }
+
         let value = json!({"address": "b:1", "zone": "y;\ndeny all"});
         assert_eq!(render("{{ entry.value.zone }}", "b", value), ("[x]".into(), 1));
     }
@@ -461,9 +378,11 @@ mod tests {
     #[test]
     fn a_list_of_services_is_protected_from_entries_without_a_valid_address() {
         let value = || json!("b:80; } server {");
-        assert_eq!(render("{{ entry.address or entry.value }};", "b", value()).0, "[a:1;]");
-        let value = json!({"address": value()});
-        assert_eq!(render("{{ entry.value.address }};", "b", value).0, "[a:1;]");
+        let (text, _) = render("{{ entry.address or entry.value }};", "b", value());
+        assert_eq!(text, "[a:1;]");
+
+        let (text, _) = render("{{ entry.value.address }};", "b", json!({"address": value()}));
+        assert_eq!(text, "[a:1;]");
     }
 
     #[test]
@@ -475,7 +394,7 @@ mod tests {
             ("\nserver b {{ entry.value.host }}:{{ entry.value.port }}", json!({"host": "b\nc"})),
         ] {
             let items = [Item::new("api/b".into(), value)];
-            assert_eq!(template(body, false).unwrap().render(&items).unwrap(), "", "{body}");
+            assert_eq!(template(body).unwrap().render(&items).unwrap(), "", "{body}");
         }
     }
 
@@ -488,36 +407,49 @@ mod tests {
             ("api/c", json!({"weight": 1, "address": "c:1"})),
         ];
         let items = items.map(|(key, value)| Item::new(key.into(), value));
-        assert_eq!(template(body, false).unwrap().render(&items).unwrap(), "[2 c:1;]");
+
+        assert_eq!(template(body).unwrap().render(&items).unwrap(), "[2 c:1;]");
     }
 
     #[test]
     fn punctuation_is_skipped_only_where_it_is_syntax() {
-        for (body, text, is_kept) in [
-            ("X {{ entry.address }}", "/users/{id}", true),
-            ("X {{ entry.address }}", r#"rack #4; 19""#, true),
-            ("server a; # X\n", "rack #4; {}", true),
-            (r#"{"path": "X"}"#, "/users/{id};#", true),
-            ("server a; # X\n", "a\nb", false),
-            ("location X {}", "/users/{id}", false),
-            (r#"name = "X""#, r#"a" admin = "1"#, false),
-            (r#"set a="X";"#, "; return 403;", false),
-            (r#"add_header Zone zone:"X";"#, "a; return 403; #", false),
-            (r#"return 200 ["X"];"#, "a; return 403; #", false),
-            ("add_header Zone {{ 'a\u{a0}' }}#X;", "a; return 403", false),
-            ("set ' # X';", "'; return 403; '", false),
-            (r#"set "X" "X";"#, r"; return 403; \", false),
-        ] {
+        // `X` stands for the entry's name.
+        let is_kept = |body: &str, text: &str| {
             let body = body.replace('X', "{{ entry.name }}");
             let (output, _) = render(&body, text, json!("b:1"));
-            assert_eq!(output.contains(text), is_kept, "{text} in {body}");
+            output.contains(text)
+        };
+
+        let harmless = [
+            ("X {{ entry.address }}", "/users/{id}"),
+            ("X {{ entry.address }}", r#"rack #4; 19""#),
+            ("server a; # X\n", "rack #4; {}"),
+            (r#"{"path": "X"}"#, "/users/{id};#"),
+        ];
+        for (body, text) in harmless {
+            assert!(is_kept(body, text), "{text} in {body}");
+        }
+
+        let harmful = [
+            ("server a; # X\n", "a\nb"),
+            ("location X {}", "/users/{id}"),
+            (r#"name = "X""#, r#"a" admin = "1"#),
+            (r#"set a="X";"#, "; return 403;"),
+            (r#"add_header Zone zone:"X";"#, "a; return 403; #"),
+            (r#"return 200 ["X"];"#, "a; return 403; #"),
+            ("add_header Zone {{ 'a\u{a0}' }}#X;", "a; return 403"),
+            ("set ' # X';", "'; return 403; '"),
+            (r#"set "X" "X";"#, r"; return 403; \"),
+        ];
+        for (body, text) in harmful {
+            assert!(!is_kept(body, text), "{text} in {body}");
         }
     }
 
     #[test]
     fn the_word_address_in_a_template_does_not_make_it_a_list_of_services() {
         let items = [Item::new("api/a".into(), json!("#f80;\n"))];
-        let mut template = template("bind_address={{ entry.value }};", false).unwrap();
+        let mut template = template("bind_address={{ entry.value }};").unwrap();
         assert_eq!(template.render(&items).unwrap(), "[bind_address=#f80;\n;]");
     }
 
@@ -526,11 +458,7 @@ mod tests {
         let items = [Item::new("api/a".into(), json!("x;\ny"))];
         for whole in ["entries | tojson", "entry | items | list", "entry | dictsort", "entry"] {
             let body = format!("{{% set all = ({whole}) | string %}}{{{{ entry.value }}}};");
-            assert_eq!(
-                template(&body, false).unwrap().render(&items).unwrap(),
-                "[x;\ny;]",
-                "{whole}"
-            );
+            assert_eq!(template(&body).unwrap().render(&items).unwrap(), "[x;\ny;]", "{whole}");
         }
     }
 
@@ -542,7 +470,7 @@ mod tests {
             "{% if entry %}{{ entry.address or entry.value }};{% endif %}",
             "{% set value = entry.value %}{% if value %}{{ value.address or value }};{% endif %}",
         ] {
-            assert_eq!(template(body, false).unwrap().render(&items).unwrap(), "", "{body}");
+            assert_eq!(template(body).unwrap().render(&items).unwrap(), "", "{body}");
         }
     }
 
@@ -568,15 +496,18 @@ mod tests {
     fn the_value_of_a_setting_is_printed_as_it_is() {
         let values = [("api/a", "x; y"), ("api/b", "1\n2"), ("api/c", "db:5432")];
         let items = values.map(|(key, value)| Item::new(key.into(), json!(value)));
-        let text = template("{{ entry.value }}", false).unwrap().render(&items).unwrap();
+        let text = template("{{ entry.value }}").unwrap().render(&items).unwrap();
         assert_eq!(text, "[x; y][1\n2][db:5432]");
     }
 
     #[test]
     fn the_key_of_a_setting_may_break_a_line_only_on_request() {
         let items = [Item::new("api/{a}".into(), json!(1)), Item::new("api/b\n".into(), json!(1))];
-        let render = |raw| template("{{ entry.name }}", raw).unwrap().render(&items).unwrap();
-        assert_eq!([render(false), render(true)], ["[{a}]", "[{a}][b\n]"]);
+        let render = |allows_raw_text| {
+            template_with("{{ entry.name }}", allows_raw_text).unwrap().render(&items).unwrap()
+        };
+        assert_eq!(render(false), "[{a}]");
+        assert_eq!(render(true), "[{a}][b\n]");
     }
 
     #[test]
@@ -594,11 +525,11 @@ mod tests {
     #[test]
     fn a_misspelled_attribute_is_an_error() {
         for body in ["{{ entry.adress }}", "{% if entry.adress %}x{% endif %}"] {
-            assert!(
-                template(body, false).err().unwrap().starts_with("`adress` is not an attribute")
-            );
+            let error = template(body).err().unwrap();
+            assert!(error.starts_with("`adress` is not an attribute"));
         }
-        let mut in_branch = template("{{ entry.adress if entry.name == 'a' }}", false).unwrap();
+
+        let mut in_branch = template("{{ entry.adress if entry.name == 'a' }}").unwrap();
         assert!(in_branch.render(&[Item::new("api/a".into(), json!(1))]).is_err());
     }
 
@@ -606,6 +537,7 @@ mod tests {
     fn printing_a_missing_field_is_a_warning() {
         assert_eq!(render("{{ entry.value.zoen }}", "b", json!({})), ("[][]".into(), 1));
         assert_eq!(render("{{ entry.value.zone }}", "b", json!({})), ("[x][]".into(), 1));
+
         let guarded = "{{ entry.value.zone | default(1) }}";
         assert_eq!(render(guarded, "b", json!({})), ("[x][1]".into(), 0));
     }
@@ -614,8 +546,9 @@ mod tests {
     fn a_service_on_which_the_template_fails_is_skipped_but_a_setting_is_named() {
         let body = "{{ entry.value.zone + '!' }}";
         assert_eq!(render(body, "b", json!("b:1")), ("[x!]".into(), 1));
+
         let items = [Item::new("api/size".into(), json!(1))];
-        assert!(template(body, false).unwrap().render(&items).unwrap_err().contains("api/size"));
+        assert!(template(body).unwrap().render(&items).unwrap_err().contains("api/size"));
     }
 
     #[test]

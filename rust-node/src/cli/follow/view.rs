@@ -13,30 +13,12 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::injection;
+use super::item::Item;
 use super::stand_ins::{Kind, StandIns};
-use crate::services::{Address, Instance, InstanceState};
+use crate::services::{Instance, InstanceState};
 
 /// The time that services get to register again with an agent that has just started.
 pub(super) const RENEWAL: Duration = Duration::from_secs(10);
-
-/// An entry, with everything that can be computed from it alone.
-#[derive(Debug)]
-pub(super) struct Item {
-    pub(super) key: String,
-    pub(super) value: Value,
-    pub(super) address: Option<String>,
-    /// The key or value has characters that could become syntax in the file.
-    pub(super) has_syntax: bool,
-}
-
-impl Item {
-    pub(super) fn new(key: String, value: Value) -> Arc<Self> {
-        let address = Address::of(&value).map(|address| address.to_string());
-        let has_syntax = injection::has_syntax(&key, &value);
-        Arc::new(Self { key, value, address, has_syntax })
-    }
-}
 
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
 enum Freshness {
@@ -60,9 +42,13 @@ pub(super) struct View {
 impl View {
     /// The items to render, or `None` while the file must stay as it is.
     pub(super) fn items(&self) -> Option<Vec<Arc<Item>>> {
+        if !self.is_current() {
+            return None;
+        }
+
         let mut items = self.stand_ins.beside(&self.items);
         items.extend(&self.items);
-        (self.freshness == Freshness::Current).then(|| items.into_values().cloned().collect())
+        Some(items.into_values().cloned().collect())
     }
 
     fn has_service(&self) -> bool {
@@ -77,6 +63,7 @@ impl View {
     pub(super) fn replace(&mut self, entries: BTreeMap<String, Value>) {
         let item = |(key, value): (String, Value)| (key.clone(), Item::new(key, value));
         self.items = entries.into_iter().map(item).collect();
+
         if self.has_service() {
             self.stand_ins.supersede(Kind::Service);
         }
@@ -95,6 +82,7 @@ impl View {
     pub(super) fn merge(&mut self, entries: BTreeMap<String, Value>) {
         let mut missing = mem::take(&mut self.items);
         missing.retain(|key, _| !entries.contains_key(key));
+
         self.replace(entries);
         self.unconfirmed = missing.keys().cloned().collect();
         self.items.append(&mut missing);
@@ -115,6 +103,7 @@ impl View {
             let is_unreachable = state == InstanceState::Unreachable.name();
             // After its agent has returned, a running service is failing until it renews.
             let may_return = state == InstanceState::Failing.name() && *age < RENEWAL.as_secs();
+
             if is_unreachable && self.unconfirmed.remove(key) {
                 self.hide(key, now);
                 has_changed = true;
@@ -136,14 +125,17 @@ impl View {
     pub(super) fn set(&mut self, key: String, value: Value) {
         self.unconfirmed.remove(&key);
         let item = Item::new(key.clone(), value);
+
         self.stand_ins.remove(&key);
-        self.stand_ins.supersede(Kind::of(self.items.get(&key).into_iter().chain([&item])));
+        let old_and_new = self.items.get(&key).into_iter().chain([&item]);
+        self.stand_ins.supersede(Kind::of(old_and_new));
         self.items.insert(key, item);
     }
 
     pub(super) fn delete(&mut self, key: &str) {
         self.stand_ins.remove(key);
-        self.stand_ins.supersede(Kind::of(&self.items.remove(key)));
+        let removed = self.items.remove(key);
+        self.stand_ins.supersede(Kind::of(&removed));
     }
 
     /// Removes a registration whose node is unreachable. Its service may still be running.
@@ -173,6 +165,7 @@ mod tests {
         view.replace(entries("abc"));
         view.merge(entries("cd"));
         assert_eq!(keys(&view).unwrap(), "abcd");
+
         view.set("a".into(), Value::Null);
         view.settle();
         assert_eq!(keys(&view).unwrap(), "acd");
@@ -184,6 +177,7 @@ mod tests {
         view.replace_deferred(entries("a"));
         view.replace(entries("b"));
         assert_eq!(keys(&view), None);
+
         view.settle();
         assert_eq!(keys(&view).unwrap(), "b");
     }
@@ -200,19 +194,24 @@ mod tests {
 
     #[test]
     fn a_restarted_agent_empties_the_list_only_once_no_instance_is_unreachable() {
-        let (mut view, now) = (View::default(), Instant::now());
+        let mut view = View::default();
+        let now = Instant::now();
         view.replace(entries("abcd"));
         view.merge(entries(""));
+
         view.review(
             &catalog(0, &[("a", "unreachable"), ("b", "unreachable"), ("c", "deregistered")]),
             now,
         );
         view.settle();
         assert_eq!(keys(&view).unwrap(), "ab");
+
         view.review(&catalog(9, &[("a", "deregistered"), ("b", "failing")]), now);
         assert_eq!(keys(&view).unwrap(), "b");
+
         view.review(&catalog(10, &[("b", "failing")]), now);
-        assert_eq!((keys(&view).unwrap().as_str(), view.has_doubts()), ("", false));
+        assert_eq!(keys(&view).unwrap(), "");
+        assert!(!view.has_doubts());
     }
 
     #[test]
@@ -223,6 +222,7 @@ mod tests {
         view.hide("a", Instant::now());
         view.set("m".into(), "maintenance".into());
         assert_eq!(keys(&view).unwrap(), "am");
+
         view.set("b".into(), "b:1".into());
         assert_eq!(keys(&view).unwrap(), "bm");
     }
@@ -230,27 +230,34 @@ mod tests {
     #[test]
     fn hiding_a_key_without_an_address_neither_replaces_nor_prolongs_the_last_service() {
         for (hidden_later, listed) in [("m", "am"), ("mb", "bm")] {
-            let (mut view, now) = (View::default(), Instant::now());
+            let mut view = View::default();
+            let now = Instant::now();
             view.replace(entries("m"));
             view.set("a".into(), "a:1".into());
             if hidden_later.contains('b') {
                 view.set("b".into(), "b:1".into());
             }
+
             view.hide("a", now);
-            hidden_later.chars().for_each(|key| view.hide(&key.to_string(), now + 5 * TOGETHER));
+            for key in hidden_later.chars() {
+                view.hide(&key.to_string(), now + 5 * TOGETHER);
+            }
             assert_eq!(keys(&view).unwrap(), listed);
         }
     }
 
     #[test]
     fn only_the_services_that_were_hidden_last_stand_in_for_an_empty_list() {
-        let (mut view, now) = (View::default(), Instant::now());
+        let mut view = View::default();
+        let now = Instant::now();
         view.replace(entries("abc"));
         view.hide("a", now);
         assert_eq!(keys(&view).unwrap(), "bc");
+
         view.hide("b", now + 5 * TOGETHER);
         view.hide("c", now + 5 * TOGETHER);
         assert_eq!(keys(&view).unwrap(), "bc");
+
         view.set("d".into(), Value::Null);
         view.delete("d");
         assert_eq!(keys(&view).unwrap(), "");

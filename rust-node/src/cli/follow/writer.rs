@@ -67,6 +67,10 @@ impl Writer {
         Self { template, output, validate, exec, printed: None, progress: Progress::NeverWritten }
     }
 
+    pub(super) fn output(&self) -> &Output {
+        &self.output
+    }
+
     pub(super) fn set_template(&mut self, template: Template) {
         self.template = template;
     }
@@ -81,14 +85,19 @@ impl Writer {
             self.template.check_not_empty().map_err(WriteError::Template)?;
         }
         let text = self.template.render(&items).map_err(WriteError::Template)?;
+
         let is_current = match self.output {
-            Output::File(_) => self.output.contents().is_some_and(|it| it == text.as_bytes()),
+            Output::File(_) => {
+                self.output.contents().is_some_and(|contents| contents == text.as_bytes())
+            }
             Output::Stdout | Output::Stderr => self.printed.as_ref() == Some(&text),
         };
         if !is_current {
             self.replace(&text).await?;
-            (self.progress, self.printed) = (Progress::AwaitingCommand, Some(text));
+            self.progress = Progress::AwaitingCommand;
+            self.printed = Some(text);
         }
+
         let has_changed = self.progress == Progress::AwaitingCommand;
         self.run_command().await?;
         Ok(has_changed)
@@ -96,8 +105,8 @@ impl Writer {
 
     /// Runs `--exec`, unless it has succeeded since the last change.
     pub(super) async fn run_command(&mut self) -> Result<(), WriteError> {
-        if let Some(hook) =
-            self.exec.as_ref().filter(|_| self.progress == Progress::AwaitingCommand)
+        if self.progress == Progress::AwaitingCommand
+            && let Some(hook) = &self.exec
         {
             hook.run(None).await.map_err(WriteError::Command)?;
         }
