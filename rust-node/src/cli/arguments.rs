@@ -7,14 +7,20 @@ const MAX_SECONDS: f64 = 86_400.0;
 
 /// Parses a number of seconds that may have a fraction.
 pub(super) fn seconds(text: &str) -> Result<Duration, String> {
-    let seconds = text.parse().ok().filter(|seconds| (0.0..=MAX_SECONDS).contains(seconds));
-    let error = || format!("expected a number of seconds from 0 to {MAX_SECONDS}, such as 0.5");
-    seconds.map(Duration::from_secs_f64).ok_or_else(error)
+    match text.parse::<f64>() {
+        Ok(seconds) if (0.0..=MAX_SECONDS).contains(&seconds) => {
+            Ok(Duration::from_secs_f64(seconds))
+        }
+        _ => Err(format!("expected a number of seconds from 0 to {MAX_SECONDS}, such as 0.5")),
+    }
 }
 
 pub(super) fn positive_seconds(text: &str) -> Result<Duration, String> {
     let time = seconds(text)?;
-    (!time.is_zero()).then_some(time).ok_or_else(|| "expected more than 0 seconds".to_owned())
+    if time.is_zero() {
+        return Err("expected more than 0 seconds".to_owned());
+    }
+    Ok(time)
 }
 
 /// Turns a port of 127.0.0.1, `HOST:PORT`, or the URL that `run` prints into `HOST:PORT`.

@@ -103,8 +103,9 @@ struct Server {
 impl Server {
     /// A proxy would route the header of another agent's name to its default site.
     fn check_host_header(&self) -> Result<(), &'static str> {
-        let names = self.http.iter().filter_map(|it| it.rsplit_once(':')).map(|(name, _)| name);
-        if self.host_header.is_some() && BTreeSet::from_iter(names).len() > 1 {
+        let addresses = self.http.iter().filter_map(|address| address.rsplit_once(':'));
+        let hosts: BTreeSet<_> = addresses.map(|(host, _)| host).collect();
+        if self.host_header.is_some() && hosts.len() > 1 {
             return Err("--host-header applies to every --http, so all must name the same host");
         }
         Ok(())
@@ -122,6 +123,7 @@ pub(super) fn run(matches: &ArgMatches, output: impl Write) -> Result<io::Result
     let (_, arguments) = matches.subcommand().ok_or_else(|| CliError::usage("missing command"))?;
     let server = Server::from_arg_matches(arguments).map_err(CliError::usage)?;
     server.check_host_header().map_err(CliError::usage)?;
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(CliError::failure)?;
     #[cfg(unix)]
@@ -129,6 +131,7 @@ pub(super) fn run(matches: &ArgMatches, output: impl Write) -> Result<io::Result
         let status = runtime.block_on(super::init::supervise()).map_err(CliError::failure)?;
         return CliError::exit_like(status).map(Ok);
     }
+
     let token = Token::find(server.http_token_file.as_deref()).map_err(CliError::usage)?;
     let client = Client::new(server.http, token, server.host_header);
     let result = runtime.block_on(execute(client, action, output));
@@ -147,6 +150,7 @@ async fn execute(
     if !matches!(action, Action::Members { .. } | Action::Services { .. } | Action::Register(_)) {
         client.prefer_connected().await;
     }
+
     let text = match action {
         Action::Members { json: true } => client.get("/members").await?.to_string(),
         Action::Members { json: false } => table::members(&client.get("/members").await?),
@@ -180,6 +184,7 @@ async fn execute(
         Action::Register(options) => return register::run(client, options).await.map(Ok),
         Action::Follow(options) => return follow::run(client, options).await.map(Ok),
     };
+
     Ok(writeln!(output, "{}", printable(&text)).and_then(|()| output.flush()))
 }
 
@@ -188,13 +193,15 @@ async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {
         client.request(Method::DELETE, &format!("/hosts/{}?hints", encoded(host)), "").await?;
     let Retirement { instances, live, unknown, similar } =
         serde_json::from_slice(&body).map_err(CliError::failure)?;
+
     if unknown {
-        let advice = similar.map_or_else(
-            || "use the node id, as in the HOST column of `services`".to_owned(),
-            |id| format!("did you mean {id}?"),
-        );
+        let advice = match similar {
+            Some(id) => format!("did you mean {id}?"),
+            None => "use the node id, as in the HOST column of `services`".to_owned(),
+        };
         report(&format!("the node at {} knows no host {host}; {advice}", client.agent()));
     }
+
     let effect = if live { "instances to remove once it stops" } else { "instances removed" };
     Ok(format!("retired {host}; {effect}: {instances}"))
 }
@@ -232,6 +239,7 @@ mod tests {
         ] {
             assert_eq!(agent_address(text).as_deref(), Ok(address));
         }
+
         for text in ["gossip.test", "http://", "http://gossip.test:x", "http://gossip.test/keys"] {
             assert!(agent_address(text).is_err(), "{text}");
         }

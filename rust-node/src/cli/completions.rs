@@ -10,6 +10,7 @@ pub fn script(shell: Shell, mut command: Command) -> String {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, &name, &mut script);
     let script = String::from_utf8_lossy(&script);
+
     match shell {
         // The generator spells a hyphen in the binary's name in two ways, so the script would never
         // find the options of a subcommand (clap-rs/clap#6421).

@@ -29,6 +29,7 @@ mod tests {
     fn every_line_gets_one_answer() {
         let mut out = Vec::new();
         super::run(&b"\nxyz\r\n7B\n20"[..], &mut out, false).unwrap();
+
         let out = String::from_utf8(out).unwrap();
         let lines: Vec<_> = out.lines().collect();
         assert_eq!(lines[0], r#"{"reason":"size.empty","verdict":"rejected"}"#);

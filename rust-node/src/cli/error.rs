@@ -29,10 +29,13 @@ impl CliError {
     /// Exits with the status that a shell would report for a child process.
     pub(super) fn exit_like(child: ExitStatus) -> Result<(), Self> {
         #[cfg(unix)]
-        let signal = std::os::unix::process::ExitStatusExt::signal(&child).map(|it| 128 + it);
+        let signal =
+            std::os::unix::process::ExitStatusExt::signal(&child).map(|signal| 128 + signal);
         #[cfg(not(unix))]
         let signal = None;
-        match u8::try_from(child.code().or(signal).unwrap_or(1)).unwrap_or(1) {
+
+        let code = child.code().or(signal).unwrap_or(1);
+        match u8::try_from(code).unwrap_or(1) {
             0 => Ok(()),
             status => Err(Self::silent(status)),
         }

@@ -19,12 +19,15 @@ pub(super) fn is_pid_1() -> bool {
 
 /// Runs this process's command line again in a child process, and returns the child's status.
 pub(super) async fn supervise() -> io::Result<ExitStatus> {
-    let (mut forwarded, mut exits) = (Signals::forwarded()?, Signals::catch([Signal::CHILD])?);
+    let mut forwarded = Signals::forwarded()?;
+    let mut exits = Signals::catch([Signal::CHILD])?;
+
     let mut arguments = std::env::args_os();
     let name = PathBuf::from(arguments.next().unwrap_or_default());
     // `current_exe` needs /proc, which a container may lack.
     let program = std::env::current_exe().unwrap_or(name);
     let child = Pid::from_child(&Command::new(program).args(arguments).spawn()?);
+
     loop {
         tokio::select! {
             signal = forwarded.next() => kill_process(child, signal)?,

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal, Write};
 use std::str::FromStr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
@@ -67,21 +67,20 @@ impl Log {
         let log = Self { lines, missed: Arc::default() };
         let missed = Arc::clone(&log.missed);
         thread::spawn(move || write(&waiting, &missed));
+
         let writer = log.clone();
-        let ansi = io::stderr().is_terminal();
-        let lines = tracing_subscriber::fmt()
+        let formatter = tracing_subscriber::fmt()
             .with_max_level(LevelFilter::TRACE)
             .with_target(false)
-            .with_ansi(ansi);
-        let lines = lines.with_writer(move || writer.clone());
+            .with_ansi(io::stderr().is_terminal())
+            .with_writer(move || writer.clone());
         let filter = Targets::new().with_default(level).with_target(ALERT, LevelFilter::ERROR);
         match format {
-            Format::Text => lines.finish().with(filter).init(),
-            Format::Json => lines
-                .event_format(JsonLines { node: node_id.to_owned() })
-                .finish()
-                .with(filter)
-                .init(),
+            Format::Text => formatter.finish().with(filter).init(),
+            Format::Json => {
+                let json_lines = JsonLines { node: node_id.to_owned() };
+                formatter.event_format(json_lines).finish().with(filter).init();
+            }
         }
         log
     }
@@ -120,21 +119,26 @@ impl Write for Log {
 }
 
 fn write(waiting: &Receiver<Line>, missed: &AtomicU64) {
-    loop {
-        let line = waiting.try_recv().or_else(|why| {
-            let missed = missed.swap(0, Ordering::Relaxed);
-            if missed > 0 {
-                tracing::warn!("dropped {missed} log lines because standard error was blocked");
-            }
-            if why == TryRecvError::Empty { waiting.recv().ok().ok_or(why) } else { Err(why) }
-        });
+    while let Some(line) = next_line(waiting, missed) {
         match line {
             // Standard error may be closed.
-            Ok(Line::Text(line)) => drop(io::stderr().write_all(&line)),
-            Ok(Line::Flush(written)) => drop(written.send(())),
-            Err(_) => return,
+            Line::Text(line) => drop(io::stderr().write_all(&line)),
+            Line::Flush(written) => drop(written.send(())),
         }
     }
+}
+
+/// Waits for a line. Dropped lines are reported once the queue is empty, and has room for that.
+fn next_line(waiting: &Receiver<Line>, missed: &AtomicU64) -> Option<Line> {
+    if let Ok(line) = waiting.try_recv() {
+        return Some(line);
+    }
+
+    let missed = missed.swap(0, Ordering::Relaxed);
+    if missed > 0 {
+        tracing::warn!("dropped {missed} log lines because standard error was blocked");
+    }
+    waiting.recv().ok()
 }
 
 /// Each line is a JSON object with `time`, `level`, `node`, `message` and the fields of the event.
@@ -158,7 +162,10 @@ where
         let level = event.metadata().level().as_str().to_lowercase();
         let mut fields = Fields(String::new());
         event.record(&mut fields);
-        let (time, level, node) = (json!(time), json!(level), json!(self.node));
+
+        let time = json!(time);
+        let level = json!(level);
+        let node = json!(self.node);
         writeln!(writer, r#"{{"time":{time},"level":{level},"node":{node}{}}}"#, fields.0)
     }
 }

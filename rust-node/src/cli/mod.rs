@@ -77,6 +77,7 @@ fn command() -> Command {
         .long("from")
         .value_name("FILE")
         .help("Print the token that clients read from this file, instead of a new token");
+
     Command::new(NAME)
         .version(env!("CARGO_PKG_VERSION"))
         .about("A gossip node: membership, failure detection and a key/value store over UDP")
@@ -114,6 +115,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         }
         Err(why) => return Err(CliError::usage(describe(why))),
     };
+
     let mut output = BufWriter::new(io::stdout().lock());
     let written = match matches.subcommand() {
         Some(("decode", arguments)) => {
@@ -121,13 +123,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         }
         Some(("keygen", _)) => writeln!(output, "{}", new_key()).and_then(|()| output.flush()),
         Some(("token", arguments)) => {
-            // Scripts store this output as a secret, and a line feed would end up in the clients' header.
-            let end = if io::stdout().is_terminal() { "\n" } else { "" };
-            let token = match arguments.get_one::<String>("from") {
-                Some(path) => token::first_in(path).map_err(CliError::usage)?,
-                None => hex::encode(rand::random::<[u8; 32]>()),
-            };
-            write!(output, "{token}{end}").and_then(|()| output.flush())
+            write!(output, "{}", token_text(arguments)?).and_then(|()| output.flush())
         }
         Some(("completions", arguments)) => {
             let shell = arguments.get_one::<Shell>("shell");
@@ -144,11 +140,23 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         }
         _ => commands::run(&matches, output)?,
     };
+
     match written {
         // The reader of the output may stop early, as `head` does.
         Err(why) if why.kind() != io::ErrorKind::BrokenPipe => Err(CliError::failure(why)),
         _ => Ok(()),
     }
+}
+
+/// The output of `token`.
+fn token_text(arguments: &ArgMatches) -> Result<String, CliError> {
+    // Scripts store this output as a secret, and a line feed would end up in the clients' header.
+    let end = if io::stdout().is_terminal() { "\n" } else { "" };
+    let token = match arguments.get_one::<String>("from") {
+        Some(path) => token::first_in(path).map_err(CliError::usage)?,
+        None => hex::encode(rand::random::<[u8; 32]>()),
+    };
+    Ok(format!("{token}{end}"))
 }
 
 fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {
@@ -160,8 +168,9 @@ fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {
 /// carries a password.
 fn describe(mut error: clap::Error) -> String {
     let argument = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-    let is_check = ["--check <", "--check-header <"].iter().any(|it| argument.starts_with(it));
+    let is_check = ["--check <", "--check-header <"].iter().any(|flag| argument.starts_with(flag));
     let hidden = ContextValue::String(secrets::HIDDEN.to_owned());
+
     match error.kind() {
         ErrorKind::UnknownArgument if !is_flag(&argument) => return STRAY_ARGUMENT.to_owned(),
         ErrorKind::InvalidSubcommand => error.insert(ContextKind::InvalidSubcommand, hidden),
@@ -182,6 +191,7 @@ fn one_line(message: &str) -> String {
     let lines = message.lines().map(str::trim);
     let tip = lines.clone().find_map(|line| line.strip_prefix("tip: "));
     let tip = tip.map(|tip| format!("; {tip}")).unwrap_or_default();
+
     let first: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
     let line = first.join(" ");
     format!("{}{tip}; see --help", line.trim_start_matches("error: "))

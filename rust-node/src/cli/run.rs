@@ -25,6 +25,7 @@ pub(super) fn run(settings: Settings) -> Result<(), CliError> {
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(CliError::failure)?;
     let (listen, config, log) = prepare(&settings)?;
+
     let result = runtime.block_on(run_node(&settings, listen, config));
     drop(runtime);
     log.flush();
@@ -34,16 +35,22 @@ pub(super) fn run(settings: Settings) -> Result<(), CliError> {
 /// Starts the log with the warnings about the settings. Returns the address to listen on, and the
 /// configuration of the node.
 pub(super) fn prepare(settings: &Settings) -> Result<(SocketAddr, Config, Log), CliError> {
-    let (level, format) = (settings.log_level()?, settings.log_format()?);
+    let level = settings.log_level()?;
+    let format = settings.log_format()?;
     let (listen, config) = settings.node()?;
     // Keys that a state directory restores can be written again even if they exceed the limit.
     if settings.state_dir.is_none() {
         check_key_count(settings, config.parameters.max_entries)?;
     }
+
     let log = Log::start(level, format, &config.node_id);
-    settings.alerts().for_each(|line| alert(&line));
+    for line in settings.alerts() {
+        alert(&line);
+    }
     let ambiguity = settings.ambiguous_name(config.address.ip());
-    settings.warnings().chain(ambiguity).for_each(|line| warn(&line));
+    for line in settings.warnings().chain(ambiguity) {
+        warn(&line);
+    }
     Ok((listen, config, log))
 }
 
@@ -65,7 +72,9 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     // Bind first, so that a port in use is reported before the node joins the cluster.
     let listeners = Listeners::bind(settings).await?;
     let shutdown = signals::shutdown().map_err(CliError::failure)?;
-    let (id, encryption) = (config.node_id.clone(), describe_encryption(&config));
+
+    let id = config.node_id.clone();
+    let encryption = describe_encryption(&config);
     let timeouts = Timeouts::new(settings.isolation_timeout(), &config.parameters);
     let node = Arc::new(start(settings, listen, config).await?);
     let (server, addresses) = listeners.serve(&node, &id, timeouts, settings.lease()).await?;
@@ -73,33 +82,42 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     // The node keeps running if standard output is closed.
     let _ =
         write!(io::stdout(), "mumbai-gossip {id} listening on {}\n{addresses}", node.local_addr());
+
     tokio::select! {
         signal = shutdown => tracing::info!("received {signal}; leaving the cluster"),
         () = node.stopped() => return Err(CliError::failure("the node stopped after an error")),
         () = async { systemd::report_start(&node).await; pending().await } => {}
     }
+
     systemd::report_stop();
-    let Some(server) = server else {
-        node.stop().await;
-        return Ok(());
-    };
-    if settings.http_drain().is_none() {
-        server.await_deregistrations().await;
+    match server {
+        Some(server) => stop_agent(&node, server, settings.http_drain()).await,
+        None => node.stop().await,
     }
-    server.drain();
-    drain(&node, settings.http_drain().unwrap_or_default()).await;
-    // Peers learn of the shutdown before any client does.
-    node.stop_as_agent().await;
-    server.stop().await;
     Ok(())
 }
 
+/// Stops a node and its HTTP server. `http_drain` is the value of `--http-drain`.
+async fn stop_agent(node: &Node, server: Server, http_drain: Option<Duration>) {
+    if http_drain.is_none() {
+        server.await_deregistrations().await;
+    }
+    server.drain();
+    drain(node, http_drain.unwrap_or_default()).await;
+
+    // Peers learn of the shutdown before any client does.
+    node.stop_as_agent().await;
+    server.stop().await;
+}
+
 pub(super) fn describe_encryption(config: &Config) -> &'static str {
-    match config.keyring.as_ref().map(|_| config.plain) {
-        None => "gossip is not encrypted, because no key file is set",
-        Some(Plain::Send) => "gossip is not encrypted, because `plain` is `send`",
-        Some(Plain::Accept) => "gossip is encrypted, but plaintext is accepted too",
-        Some(Plain::Refuse) => "gossip is encrypted",
+    if config.keyring.is_none() {
+        return "gossip is not encrypted, because no key file is set";
+    }
+    match config.plain {
+        Plain::Send => "gossip is not encrypted, because `plain` is `send`",
+        Plain::Accept => "gossip is encrypted, but plaintext is accepted too",
+        Plain::Refuse => "gossip is encrypted",
     }
 }
 
@@ -133,18 +151,22 @@ impl Listeners {
         timeouts: Timeouts,
         lease: Duration,
     ) -> Result<(Option<Server>, String), CliError> {
-        let (mut server, mut lines) = (None, String::new());
+        let mut server = None;
+        let mut lines = String::new();
         if self.http.is_none() && self.dns.is_none() {
             return Ok((server, lines));
         }
+
         let directory = Directory::start(Arc::clone(node), id, timeouts);
         if let Some((listener, access)) = self.http {
             access.follow_files(warn);
             let started =
                 Server::start(listener, Arc::clone(node), directory.clone(), access, lease);
-            let started = server.insert(started.await.map_err(CliError::failure)?);
+            let started = started.await.map_err(CliError::failure)?;
             lines += &format!("serving http://{}\n", started.address());
+            server = Some(started);
         }
+
         if let Some(sockets) = self.dns {
             let address = sockets.address().map_err(CliError::failure)?;
             lines += &format!("answering DNS queries at {address}\n");
@@ -182,9 +204,11 @@ async fn start(settings: &Settings, listen: SocketAddr, config: Config) -> Resul
     if let Some(path) = &settings.key_file {
         node.follow_key_file(path).map_err(CliError::usage)?;
     }
+
     if let Err(error) = write(&node, settings).await {
         node.stop().await;
-        return check_key_count(settings, max_entries).and(Err(error));
+        check_key_count(settings, max_entries)?;
+        return Err(error);
     }
     Ok(node)
 }
@@ -215,6 +239,7 @@ async fn drain(node: &Node, time: Duration) {
             Err(_) => pending().await,
         }
     };
+
     tokio::select! {
         () = tokio::time::sleep(time) => {}
         () = node.stopped() => {}
@@ -238,6 +263,7 @@ pub(super) fn write_error(error: WriteError) -> CliError {
     if let NodeError::Refused(reason) = error.kind {
         line += &format!(" ({reason})");
     }
+
     match error.kind {
         // A later start can succeed if keys are deleted in the meantime.
         NodeError::Stopped | NodeError::Refused(Reason::EntryCapacity) => CliError::failure(line),

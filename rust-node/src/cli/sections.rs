@@ -17,14 +17,18 @@ pub struct SectionKey<'a> {
 /// Such a key starts its line and is not in an inline table. `file` is the parsed `text`.
 pub fn section_keys<'a>(text: &str, file: &'a DeTable<'_>) -> Vec<SectionKey<'a>> {
     let mut found = Vec::new();
+
+    // The values that have yet to be searched, each with the name of its section.
     let mut values: Vec<_> =
         file.iter().map(|(key, value)| (vec![&**key.get_ref()], value)).collect();
     while let Some((section, value)) = values.pop() {
         if text[value.span()].starts_with('{') {
             continue;
         }
+
         let items = value.get_ref().as_array().into_iter().flat_map(|items| items.iter());
         values.extend(items.map(|item| (section.clone(), item)));
+
         for (key, value) in value.get_ref().as_table().into_iter().flatten() {
             let before = text[..key.span().start].trim_end_matches([' ', '\t']);
             let key = &**key.get_ref();
@@ -38,6 +42,7 @@ pub fn section_keys<'a>(text: &str, file: &'a DeTable<'_>) -> Vec<SectionKey<'a>
             values.push(([&section[..], &[key]].concat(), value));
         }
     }
-    found.sort_by_key(|it| it.line);
+
+    found.sort_by_key(|key| key.line);
     found
 }

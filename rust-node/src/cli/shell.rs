@@ -44,8 +44,10 @@ pub(super) async fn run(
     let mut command = command(script);
     command.args(argument);
     let Some(limit) = limit else { return outcome(command.status().await?) };
+
     let mut group = ProcessGroup::spawn(command)?;
-    outcome(timeout(limit, group.0.wait()).await.map_err(|_| timed_out(limit))??)
+    let status = timeout(limit, group.0.wait()).await.map_err(|_| timed_out(limit))?;
+    outcome(status?)
 }
 
 pub(super) fn timed_out(limit: Duration) -> io::Error {
@@ -59,6 +61,7 @@ pub(super) async fn run_quietly(script: &str, output: Option<&mut Capture>) -> i
     let stdout = if output.is_some() { Stdio::piped() } else { Stdio::null() };
     command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::null());
     let mut group = ProcessGroup::spawn(command)?;
+
     let pipe = group.0.stdout.take().zip(output);
     let mut reading = std::pin::pin!(async {
         let Some((mut pipe, output)) = pipe else { return };
@@ -68,6 +71,7 @@ pub(super) async fn run_quietly(script: &str, output: Option<&mut Capture>) -> i
             output.add(&buffer[..length]);
         }
     });
+
     tokio::select! {
         () = &mut reading => outcome(group.0.wait().await?),
         status = group.0.wait() => {

@@ -62,7 +62,9 @@ mod system {
 
         /// The requests to exit that would kill this process if it did not catch them.
         pub(in crate::cli) fn fatal() -> io::Result<Self> {
-            Self::catch([Signal::INT, Signal::TERM].into_iter().filter(|it| !is_ignored(*it)))
+            Self::catch(
+                [Signal::INT, Signal::TERM].into_iter().filter(|signal| !is_ignored(*signal)),
+            )
         }
 
         pub(in crate::cli) fn catch(signals: impl IntoIterator<Item = Signal>) -> io::Result<Self> {
@@ -121,9 +123,13 @@ mod system {
     pub(in crate::cli) fn stop_signal(text: &str) -> Result<Signal, String> {
         let name = text.to_ascii_uppercase();
         let name = name.strip_prefix("SIG").unwrap_or(&name);
-        let found = STOP_SIGNALS.iter().find(|(known, _)| *known == name);
-        let error = || format!("expected one of {}", STOP_SIGNALS.map(|(name, _)| name).join(", "));
-        found.map(|(_, signal)| *signal).ok_or_else(error)
+        match STOP_SIGNALS.iter().find(|(known, _)| *known == name) {
+            Some((_, signal)) => Ok(*signal),
+            None => {
+                let names = STOP_SIGNALS.map(|(name, _)| name);
+                Err(format!("expected one of {}", names.join(", ")))
+            }
+        }
     }
 }
 
@@ -170,6 +176,9 @@ mod system {
     }
 
     pub(in crate::cli) fn stop_signal(text: &str) -> Result<Signal, String> {
-        (text == "TERM").then_some(Signal::TERM).ok_or_else(|| "Windows has no signals".to_owned())
+        match text {
+            "TERM" => Ok(Signal::TERM),
+            _ => Err("Windows has no signals".to_owned()),
+        }
     }
 }

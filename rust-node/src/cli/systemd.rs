@@ -17,11 +17,13 @@ pub(super) async fn report_start(node: &Node) {
                 && event != Ok(Event::Synchronized)
             {}
         }
+
         // `loaded` polls, so it is used only for the short time after the initial sync.
         if node.loaded().await.is_err() {
             std::future::pending::<()>().await;
         }
     };
+
     let mut loaded = std::pin::pin!(loaded);
     if tokio::time::timeout(LOADING, loaded.as_mut()).await.is_err() {
         notify(match node.is_synchronized().await {
@@ -47,6 +49,7 @@ fn notify(message: &str) {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else {
         return;
     };
+
     let address = match path.as_bytes().strip_prefix(b"@") {
         Some(name) => SocketAddr::from_abstract_name(name),
         None => SocketAddr::from_pathname(&path),

@@ -31,17 +31,23 @@ fn check(settings: &Settings, listen: SocketAddr, config: &Config) -> Result<(),
     settings.dns()?;
     let (config, seed_names) =
         builder(settings, listen, config.clone()).checked_config().map_err(start_error)?;
+
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let now = Now { wall: wall.try_into().unwrap_or_default(), mono: 0 };
     let mut machine = restore(settings, config.clone(), now).map_err(start_error)?;
     if let Some(path) = &settings.key_file {
         key_file::inspect(absolute(path));
     }
+
     let written = check_writes(settings, &mut machine, &config.node_id, now);
-    machine.take_warnings().iter().for_each(|warning| warn(warning));
-    written.or_else(|error| {
-        check_key_count(settings, config.parameters.max_entries).and(Err(error))
-    })?;
+    for warning in machine.take_warnings() {
+        warn(&warning);
+    }
+    if let Err(error) = written {
+        check_key_count(settings, config.parameters.max_entries)?;
+        return Err(error);
+    }
+
     check_seed_names(seed_names, listen.is_ipv6());
     tracing::info!("{}", describe_encryption(&config));
     Ok(())

@@ -27,16 +27,22 @@ pub(super) async fn run(
         let lost = |why| CliError::failure(format!("lost the node at {}: {why}", client.agent()));
         let text = lines.next().await.map_err(lost)?;
         let text = text.ok_or_else(|| CliError::failure("the node has stopped"))?;
-        let mut events = text.lines().filter_map(|line| line.strip_prefix("data: "));
-        let written = events
-            .try_for_each(|data| output.write_all(format!("{}\n", printable(data)).as_bytes()));
-        if let Err(error) = written.and_then(|()| output.flush()) {
+
+        if let Err(error) = print_events(&text, &mut output) {
             return Ok(Err(error));
         }
         if text.lines().any(|line| line == REVOKED) {
             lines = reconnect(&mut client, &path).await?;
         }
     }
+}
+
+/// Prints the data of each event in some lines of the stream.
+fn print_events(text: &str, output: &mut impl Write) -> io::Result<()> {
+    for data in text.lines().filter_map(|line| line.strip_prefix("data: ")) {
+        output.write_all(format!("{}\n", printable(data)).as_bytes())?;
+    }
+    output.flush()
 }
 
 /// Opens a stream with the current token, which may reach this host later than the agent's.

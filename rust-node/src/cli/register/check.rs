@@ -110,12 +110,14 @@ impl Checks {
             published.send_replace(Condition::Healthy);
             return std::future::pending().await;
         }
+
         let mut health = Health::new(self.check_rise, self.check_fall);
         let mut slow_start = Some(Instant::now() + SLOW_START);
         let mut headers = Headers::new(&self.check_header);
         let mut pace = Pace::default();
         let mut ticks = interval(self.check_interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         loop {
             ticks.tick().await;
             let result = self.check_all(&headers.current()).await;
@@ -155,12 +157,14 @@ impl Checks {
             let request = async |output: Option<&mut Capture>| url.get(headers, output).await;
             self.check_one(url.name(), url.public_name(), request).await?;
         }
+
         for address in &self.check_tcp {
             let target = (address.host(), address.port());
             let connect = async |_: Option<&mut Capture>| TcpStream::connect(target).await;
             let name = format!("TCP port {address}");
             self.check_one(name.clone(), name, connect).await?;
         }
+
         for (number, script) in (1..).zip(&self.check_command) {
             let run = async |output: Option<&mut Capture>| shell::run_quietly(script, output).await;
             self.check_one(format!("`{script}`"), format!("check command {number}"), run).await?;
@@ -181,6 +185,7 @@ impl Checks {
             Ok(Err(error)) => error,
             Err(_) => shell::timed_out(self.check_timeout),
         };
+
         let output = capture.map(|capture| capture.text()).unwrap_or_default();
         Err(Failure { name, public_name, error, output })
     }
@@ -226,7 +231,8 @@ impl Health {
     /// Records the result of a check. Returns whether the health changed.
     fn record(&mut self, has_passed: bool) -> bool {
         self.streak = if has_passed == self.is_healthy { 0 } else { self.streak + 1 };
-        let has_changed = self.streak >= if self.is_healthy { self.fall } else { self.rise };
+        let needed = if self.is_healthy { self.fall } else { self.rise };
+        let has_changed = self.streak >= needed;
         if has_changed {
             self.is_healthy = has_passed;
             self.streak = 0;
@@ -255,11 +261,13 @@ mod tests {
 
     #[test]
     fn changing_output_is_published_every_ten_seconds_and_a_new_status_at_once() {
-        let (mut pace, start) = (Pace::default(), Instant::now());
+        let mut pace = Pace::default();
+        let start = Instant::now();
         let is_admitted = |second: &u64| {
             let status = if *second < 25 { "status 1" } else { "status 2" };
             pace.admits(status, &second.min(&30).to_string(), start + Duration::from_secs(*second))
         };
+
         assert_eq!((0..60).filter(is_admitted).collect::<Vec<_>>(), [0, 10, 20, 25, 35]);
     }
 

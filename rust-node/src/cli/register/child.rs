@@ -39,6 +39,7 @@ impl Child {
             // The terminal would suspend a background process group that reads from it.
             command.stdin(Stdio::null());
         }
+
         let process = command.args(arguments).kill_on_drop(true).spawn()?;
         Ok(Self {
             #[cfg(unix)]
@@ -76,6 +77,7 @@ impl Child {
         if let Ok(status) = timeout(limit, self.ask_to_stop(request)).await {
             return status;
         }
+
         report(&format!("the service did not stop within {} s; killing it", limit.as_secs_f64()));
         system::kill(&mut self.process);
         self.process.wait().await
@@ -86,8 +88,12 @@ impl Child {
         loop {
             // Ctrl-C is meant for all the processes of a command. They get the stop signal
             // instead of SIGINT, on which many servers drop open requests.
-            let send = if request == Signal::INT { system::signal_group } else { system::signal };
-            send(&mut self.process, self.stop_signal);
+            if request == Signal::INT {
+                system::signal_group(&mut self.process, self.stop_signal);
+            } else {
+                system::signal(&mut self.process, self.stop_signal);
+            }
+
             match self.run().await {
                 End::Exited(status) => return status,
                 End::Requested(again) => request = again,
@@ -119,11 +125,15 @@ mod system {
 
     /// Does nothing if the process has exited.
     pub(super) fn signal(process: &mut Child, signal: Signal) {
-        let _ = id(process).map(|id| kill_process(id, signal));
+        if let Some(id) = id(process) {
+            let _ = kill_process(id, signal);
+        }
     }
 
     pub(super) fn signal_group(process: &mut Child, signal: Signal) {
-        let _ = id(process).map(|id| kill_process_group(id, signal));
+        if let Some(id) = id(process) {
+            let _ = kill_process_group(id, signal);
+        }
     }
 
     pub(super) fn kill(process: &mut Child) {

@@ -29,6 +29,7 @@ impl Holder {
     }
 }
 
+/// This instance's relation to its key. Each read of the key advances it by [`after`](Self::after).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Claim {
     /// The key has not been read yet, or has been in maintenance since before this process started.
@@ -78,8 +79,10 @@ mod tests {
     fn maintenance_stops_every_claim_unless_it_began_before_the_process() {
         for claim in [Claim::Waiting, Claim::Registered, Claim::Withdrawn, Claim::Yielded] {
             let paused = claim.after(Holder::Operator).withdrawn();
-            assert_eq!([paused, paused.after(Holder::Nobody)], [Claim::Paused, Claim::Withdrawn]);
+            assert_eq!(paused, Claim::Paused);
+            assert_eq!(paused.after(Holder::Nobody), Claim::Withdrawn);
         }
+
         assert_eq!(Claim::New.after(Holder::Operator), Claim::New);
         assert_eq!(Claim::New.after(Holder::Nobody).after(Holder::Operator), Claim::Paused);
     }
@@ -88,6 +91,7 @@ mod tests {
     fn a_replaced_instance_takes_the_key_back_only_after_it_has_failed_and_recovered() {
         let replaced = Claim::Registered.after(Holder::Other);
         assert!(replaced.after(Holder::Other).is_suspended());
+
         for claim in [Claim::Registered, replaced] {
             assert!(!claim.withdrawn().after(Holder::Other).is_suspended());
         }
@@ -96,7 +100,9 @@ mod tests {
     #[test]
     fn a_value_without_an_address_is_maintenance_only_for_a_service_that_has_one() {
         let holder = |found: &str, own: &str| Holder::of(Some(&json!(found)), &json!(own));
-        assert_eq!([holder("off", "a:1"), holder("maintenance", "x")], [Holder::Operator; 2]);
-        assert_eq!([holder("off", "x"), holder("b:1", "a:1")], [Holder::Other; 2]);
+        assert_eq!(holder("off", "a:1"), Holder::Operator);
+        assert_eq!(holder("maintenance", "x"), Holder::Operator);
+        assert_eq!(holder("off", "x"), Holder::Other);
+        assert_eq!(holder("b:1", "a:1"), Holder::Other);
     }
 }

@@ -56,10 +56,11 @@ impl FirstAgent {
 
     /// Returns the agent's address if it is time to return, and then starts over.
     pub(super) fn take_if_settled(&mut self) -> Option<&str> {
-        (self.standing == Standing::Settled).then(|| {
-            self.standing = Standing::Absent;
-            self.client.agent()
-        })
+        if self.standing != Standing::Settled {
+            return None;
+        }
+        self.standing = Standing::Absent;
+        Some(self.client.agent())
     }
 
     /// Takes one look at the agent, unless it is the agent `in_use`.
@@ -72,7 +73,8 @@ impl FirstAgent {
     async fn has_rejoined(&mut self, fallback: &str) -> Option<bool> {
         self.client.request(Method::GET, CONNECTED, "").await.ok()?;
         let at_fallback = members(&mut self.client.only(fallback)).await?;
-        Some(can_take_over(&members(&mut self.client).await?, &at_fallback))
+        let at_first = members(&mut self.client).await?;
+        Some(can_take_over(&at_first, &at_fallback))
     }
 }
 
@@ -83,12 +85,18 @@ async fn members(client: &mut Client) -> Option<Vec<Member>> {
 /// Whether the fallback's peers, if it has any, would still see the instance. Being ready is not
 /// enough, because an agent without seeds is ready before it has met a peer.
 fn can_take_over(at_first: &[Member], at_fallback: &[Member]) -> bool {
-    let [first, fallback] = [at_first, at_fallback].map(|members| {
-        let live = members.iter().filter(|member| member.state != State::Dead.name());
-        live.map(|member| &member.address).collect::<BTreeSet<_>>()
-    });
-    let is_member = at_first.iter().any(|it| it.is_self && fallback.contains(&it.address));
-    fallback.len() == 1 || (is_member && fallback.is_subset(&first))
+    let first = live_addresses(at_first);
+    let fallback = live_addresses(at_fallback);
+
+    let is_fallback_alone = fallback.len() == 1;
+    let is_member =
+        at_first.iter().any(|member| member.is_self && fallback.contains(&member.address));
+    is_fallback_alone || (is_member && fallback.is_subset(&first))
+}
+
+fn live_addresses(members: &[Member]) -> BTreeSet<&String> {
+    let live = members.iter().filter(|member| member.state != State::Dead.name());
+    live.map(|member| &member.address).collect()
 }
 
 #[cfg(test)]
@@ -110,6 +118,7 @@ mod tests {
         for (first, fallback) in [("abc", "bac"), ("ab", "baC"), ("abc", "ba"), ("ac", "b")] {
             assert!(can_take_over(&list(first), &list(fallback)), "{first} {fallback}");
         }
+
         for (first, fallback) in [("a", "bac"), ("abC", "bac"), ("abc", "bAc")] {
             assert!(!can_take_over(&list(first), &list(fallback)), "{first} {fallback}");
         }
@@ -117,7 +126,10 @@ mod tests {
 
     #[test]
     fn an_agent_settles_after_five_seconds_without_an_interruption() {
-        let (start, mut standing) = (Instant::now(), Standing::Absent);
+        let start = Instant::now();
+        let mut standing = Standing::Absent;
+
+        // The agent is absent once, in second 3.
         let settled_at = (0..20).find(|second| {
             standing = standing.next(*second != 3, start + Duration::from_secs(*second));
             standing == Standing::Settled

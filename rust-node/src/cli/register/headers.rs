@@ -44,14 +44,24 @@ fn parse_lines(
     text: &str,
     is_header: fn(&str) -> bool,
 ) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
-    let header = |line: &str| {
-        let (name, value) = line.split_once(':')?;
-        Some((name.parse().ok()?, HeaderValue::from_bytes(value.trim().as_bytes()).ok()?))
-    };
-    let error = |number| format!("line {number}: write each header as `Name: value`");
-    let lines = (1..).zip(text.lines().map(str::trim));
-    let lines = lines.filter(|(_, line)| !line.is_empty() && is_header(line));
-    lines.map(|(number, line)| header(line).ok_or_else(|| error(number))).collect()
+    let mut headers = Vec::new();
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        if line.is_empty() || !is_header(line) {
+            continue;
+        }
+        let Some(header) = parse_header(line) else {
+            return Err(format!("line {number}: write each header as `Name: value`"));
+        };
+        headers.push(header);
+    }
+    Ok(headers)
+}
+
+fn parse_header(line: &str) -> Option<(HeaderName, HeaderValue)> {
+    let (name, value) = line.split_once(':')?;
+    let name = name.parse().ok()?;
+    let value = HeaderValue::from_bytes(value.trim().as_bytes()).ok()?;
+    Some((name, value))
 }
 
 /// The headers of all flags.
@@ -70,6 +80,7 @@ impl Headers {
                 Ok(()) => problem.clear(),
                 Err(error) => problem.report(format!("{error}; keeping the previous headers")),
             }
+
             for (name, value) in flag.headers.iter().cloned() {
                 // Servers reject a request that repeats one of these two headers.
                 if name == HOST || name == AUTHORIZATION {
@@ -89,7 +100,8 @@ mod tests {
     use std::fs;
 
     fn headers(flags: &[&str]) -> Headers {
-        Headers::new(&flags.iter().map(|it| HeaderFlag::parse(it).unwrap()).collect::<Vec<_>>())
+        let flags: Vec<_> = flags.iter().map(|flag| HeaderFlag::parse(flag).unwrap()).collect();
+        Headers::new(&flags)
     }
 
     fn values(headers: &mut Headers, name: &str) -> String {
@@ -99,13 +111,16 @@ mod tests {
     #[test]
     fn a_repeated_header_is_sent_each_time_unless_a_request_may_have_only_one() {
         let mut headers = headers(&["X-Role: a", "Host: a", "x-role: b", "Host: b"]);
-        assert_eq!([values(&mut headers, "x-role"), values(&mut headers, "host")], ["ab", "b"]);
+        assert_eq!(values(&mut headers, "x-role"), "ab");
+        assert_eq!(values(&mut headers, "host"), "b");
     }
 
     #[test]
     fn a_file_may_have_comments_and_indentation_and_an_error_names_its_line() {
         let parsed = parse_file("#Authorization: old\n # why\n  X-Site: Zürich\n").unwrap();
-        assert_eq!((parsed.len(), parsed[0].1.as_bytes()), (1, "Zürich".as_bytes()));
+        assert_eq!(parsed.len(), 1);
+        assert_eq!(parsed[0].1.as_bytes(), "Zürich".as_bytes());
+
         assert!(parse_file("# why\n\nX-Site").unwrap_err().starts_with("line 3: "));
     }
 
@@ -116,12 +131,15 @@ mod tests {
         fs::write(&path, "X-Token: old").unwrap();
         let mut headers = headers(&[&format!("@{}", path.display())]);
         assert_eq!(values(&mut headers, "x-token"), "old");
+
         for contents in ["X-Token: new", "", "X-Tok"] {
             fs::write(&path, contents).unwrap();
             assert_eq!(values(&mut headers, "x-token"), "new");
         }
+
         fs::remove_file(&path).unwrap();
         assert_eq!(values(&mut headers, "x-token"), "new");
+
         fs::write(&path, "#X-Token: new").unwrap();
         assert_eq!(values(&mut headers, "x-token"), "");
     }

@@ -39,11 +39,8 @@ impl Url {
         let (user, host) = authority.rsplit_once('@').unzip();
         let host = host.unwrap_or(authority);
         let address = Address::parse(host).or_else(|| Address::parse(&format!("{host}:80")))?;
-        let credentials = user.map(|user| {
-            let user = if user.contains(':') { user.to_owned() } else { format!("{user}:") };
-            let bytes: Vec<_> = percent_decode_str(&user).collect();
-            format!("Basic {}", BASE64_STANDARD.encode(bytes))
-        });
+        let credentials = user.map(basic_authorization);
+
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         Some(Self { address, path: format!("{}{query}", uri.path()), credentials })
     }
@@ -55,10 +52,13 @@ impl Url {
         if text.split(['?', '#']).next().and_then(Self::parse_valid).is_some() {
             return None;
         }
+
         let rest = text.strip_prefix("http://")?;
-        let (user, rest) = rest.split_at(rest.split('/').next()?.rfind('@')?);
+        let authority = rest.split('/').next()?;
+        let (user, rest) = rest.split_at(authority.rfind('@')?);
         let user = utf8_percent_encode(user, IN_CREDENTIALS);
         let url = Self::parse_valid(&format!("http://{user}{rest}"))?;
+
         report(&format!(
             "a --check URL is not valid; checking {} with the text before `@` as the user name \
              and password; percent-encode their special characters",
@@ -91,21 +91,32 @@ impl Url {
         let mut request = request.body(Body::empty()).map_err(io::Error::other)?;
         // The user's headers replace the two above.
         request.headers_mut().extend(headers.clone());
+
         let mut connection = Connection::open(&host).await?;
         let mut response = connection.send(request).await?;
         let status = response.status().as_u16();
         if status < 400 {
             return Ok(());
         }
+
         if let Some(output) = output {
             while !output.is_full()
                 && let Some(Ok(frame)) = response.frame().await
             {
-                output.add(frame.data_ref().map_or(&[], |data| data));
+                if let Some(data) = frame.data_ref() {
+                    output.add(data);
+                }
             }
         }
         Err(io::Error::other(format!("status {status}")))
     }
+}
+
+/// The `Authorization` header for a percent-encoded `USER` or `USER:PASSWORD`.
+fn basic_authorization(user: &str) -> String {
+    let user = if user.contains(':') { user.to_owned() } else { format!("{user}:") };
+    let bytes: Vec<_> = percent_decode_str(&user).collect();
+    format!("Basic {}", BASE64_STANDARD.encode(bytes))
 }
 
 #[cfg(test)]
@@ -136,6 +147,7 @@ mod tests {
     fn a_password_may_have_special_characters_with_or_without_escapes() {
         assert_eq!(request("http://me:p%40ss@a/").1, "me:p@ss");
         assert_eq!(request("http://me@a/").1, "me:");
+
         for password in ["p@ss", "p#ss", "p?ss", "p ss", "p:s:s", "p[ss", "{p}^\\", "päss", "100%"]
         {
             let expected = ("http://a:81/x".to_owned(), format!("me:{password}"));

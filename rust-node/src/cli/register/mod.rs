@@ -68,6 +68,7 @@ pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError
     if options.keep_maintenance {
         registration.keep_maintenance();
     }
+
     let mut service = start(&options.command, options.stop_signal)?;
     let (health, health_changes) = watch::channel(Condition::Starting);
     let end = tokio::select! {
@@ -78,6 +79,7 @@ pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError
             return Err(refusal);
         }
     };
+
     let crash = match &end {
         End::Exited(Ok(status)) if !status.success() => {
             Some(format!("the service exited ({status})"))
@@ -88,6 +90,7 @@ pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError
     // Callers must learn of the shutdown before the service does.
     let had_callers = registration.end(ending).await;
     registration.leave_status(crash).await;
+
     let status = match end {
         End::Exited(status) => status,
         End::Requested(signal) => {
@@ -105,6 +108,7 @@ fn start(command: &[String], stop_signal: Signal) -> Result<Child, CliError> {
     let [program, arguments @ ..] = command else {
         return Err(CliError::usage("the command that runs the service is missing"));
     };
+
     let signals = Signals::forwarded().map_err(CliError::failure)?;
     Child::start(program, arguments, signals, stop_signal).map_err(|error| CliError {
         // These are the statuses that a shell uses.

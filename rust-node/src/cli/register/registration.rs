@@ -1,4 +1,8 @@
 //! The service's key in the store.
+//!
+//! While the service is healthy, the key is written once per `RENEWAL`, with a `ttl` that removes
+//! it if this process dies. A read before the write shows who holds the key, and the `Claim`
+//! decides from that whether this instance may still write it.
 
 use std::convert::Infallible;
 use std::mem;
@@ -66,7 +70,8 @@ impl Registration {
 
     /// Respects maintenance even if it began before this process started.
     pub(super) fn keep_maintenance(&mut self) {
-        (self.claim, self.keeps_maintenance) = (Claim::Waiting, true);
+        self.claim = Claim::Waiting;
+        self.keeps_maintenance = true;
     }
 
     pub(super) fn publish_status(&mut self) {
@@ -95,6 +100,7 @@ impl Registration {
     ) -> Result<Infallible, CliError> {
         // An agent that is passed over from the start has no callers that need the key.
         self.client.prefer_connected().await;
+
         loop {
             // The next write replaces the fallback's entry, so the key never disappears.
             if let Some(first) = self.first_agent.take_if_settled() {
@@ -102,6 +108,7 @@ impl Registration {
                 self.client.switch_to(first);
             }
             self.choose_agent().await;
+
             let condition = health.borrow_and_update().clone();
             match condition {
                 // Maintenance may begin before the first check has passed.
@@ -118,7 +125,9 @@ impl Registration {
                     self.end(Ending::Failed(Cause::Check)).await;
                 }
             }
-            let (has_callers, in_use) = (self.has_callers(), self.client.agent().to_owned());
+
+            let has_callers = self.has_callers();
+            let in_use = self.client.agent().to_owned();
             tokio::select! {
                 _ = join(sleep(RENEWAL), self.first_agent.observe(&in_use)) => {}
                 Ok(()) = health.changed() => {}
@@ -137,35 +146,44 @@ impl Registration {
     /// Deregisters the service, and tells the agent why. Returns whether callers may have known
     /// about the service.
     pub(super) async fn end(&mut self, ending: Ending) -> bool {
-        let (had_callers, query) = (self.has_callers(), self.deletion_query(ending));
-        let path = path(&self.key) + &query;
-        if self.claim != Claim::Registered {
-            // Even without a key, the catalog must learn that a failure has begun or is over.
-            let tell = async {
-                if let Ok(Holder::Nobody) = self.read_if_ready().await {
-                    let _ = self.client.request(Method::DELETE, &path, "").await;
-                }
-            };
-            let _ = timeout(SIDE_REQUEST, tell).await;
-            self.claim = self.claim.withdrawn();
-            return had_callers;
+        let had_callers = self.has_callers();
+        let query = self.deletion_query(ending);
+
+        if self.claim == Claim::Registered {
+            self.deregister(&query).await;
+        } else {
+            let _ = timeout(SIDE_REQUEST, self.tell_catalog(&query)).await;
         }
+        self.claim = self.claim.withdrawn();
+        had_callers
+    }
+
+    /// Even without a key, the catalog must learn that a failure has begun or is over.
+    async fn tell_catalog(&mut self, query: &str) {
+        if let Ok(Holder::Nobody) = self.read_if_ready().await {
+            let path = path(&self.key) + query;
+            let _ = self.client.request(Method::DELETE, &path, "").await;
+        }
+    }
+
+    /// Deletes the key at the agent in use, and then at the agent that was left.
+    async fn deregister(&mut self, query: &str) {
         // The agent may have frozen since the last renewal.
         self.choose_agent().await;
         let deadline = Instant::now() + AGENT_RESTART;
-        while let Err(error) = self.delete(&query).await {
+        while let Err(error) = self.delete(query).await {
             if Instant::now() >= deadline {
                 report(&format!("cannot deregister {}: {error}", self.key));
                 break;
             }
             sleep(RETRY).await;
         }
+
         if self.claim == Claim::Registered {
+            let path = path(&self.key) + query;
             // If this fails, the key expires there after its `ttl`.
             let _ = timeout(SIDE_REQUEST, self.tell_left_behind(Method::DELETE, &path, "")).await;
         }
-        self.claim = self.claim.withdrawn();
-        had_callers
     }
 
     /// An agent of an earlier release ignores the parameters.
@@ -234,24 +252,32 @@ impl Registration {
         let can_read =
             unready.is_none() || !(self.claim == Claim::New || self.claim.is_suspended());
         let holder = if can_read { Some(self.read().await?) } else { None };
+
         if unready.is_some() {
             unready = self.why_unready().await?;
         }
+
         if self.claim.is_suspended() {
             return Ok(());
         }
-        if let Some(reason) = unready.as_ref().filter(|_| self.keeps_maintenance) {
+        if self.keeps_maintenance
+            && let Some(reason) = &unready
+        {
             return Err(ClientError::Failed(format!("the node is not ready ({reason})")));
         }
+
         // The agent would take a permanent copy of a value without an address for maintenance.
         let has_instance = matches!(holder, Some(Holder::This | Holder::Other))
             && Address::of(&self.value).is_some();
+        let is_guarded = has_instance || holder == Some(Holder::Nobody);
+
         // If the service exits or is stopped during the write, this future is dropped. The agent
         // may have applied the write by then, so `end` must delete the key.
         let before = mem::replace(&mut self.claim, Claim::Registered);
-        let written = self.write(has_instance || holder == Some(Holder::Nobody)).await;
+        let written = self.write(is_guarded).await;
         self.claim = before;
         written?;
+
         if self.claim != Claim::Registered {
             self.report_registration();
             self.claim = Claim::Registered;
@@ -269,13 +295,11 @@ impl Registration {
 
     /// Writes the key. If it `is_guarded`, the agent makes sure that no maintenance has begun.
     async fn write(&mut self, is_guarded: bool) -> Result<(), ClientError> {
-        let (path, value) = (self.renewal_path(), self.value.to_string());
+        let path = self.renewal_path();
+        let value = self.value.to_string();
         if is_guarded {
-            match self
-                .client
-                .request(Method::PUT, &format!("{path}&keep-maintenance"), &value)
-                .await
-            {
+            let guarded_path = format!("{path}&keep-maintenance");
+            match self.client.request(Method::PUT, &guarded_path, &value).await {
                 // Older agents refuse the parameter.
                 Err(ClientError::Invalid(_)) => {}
                 result => return result.map(drop),
@@ -286,11 +310,14 @@ impl Registration {
 
     fn report_registration(&self) {
         let address = Address::of(&self.value);
-        if let Some(address) = address.as_ref().filter(|_| self.has_never_registered()) {
+        if self.has_never_registered()
+            && let Some(address) = &address
+        {
             for problem in [dns_problem(&self.key), address.problem()].into_iter().flatten() {
                 report(&format!("{}: {problem}", self.key));
             }
         }
+
         let note = match address {
             Some(_) => "",
             None => "; the value has no HOST:PORT, so proxies and DNS ignore it",
@@ -316,7 +343,9 @@ impl Registration {
         let holder = Holder::of(found.as_ref(), &self.value);
         let before = self.claim;
         self.claim = before.after(holder);
-        if let Some(other) = found.filter(|_| self.claim.is_suspended() && before != self.claim) {
+
+        let is_newly_suspended = self.claim.is_suspended() && before != self.claim;
+        if is_newly_suspended && let Some(other) = found {
             report(&format!(
                 "another process has set {} to {other}; not registering until the key is deleted",
                 self.key

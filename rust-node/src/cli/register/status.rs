@@ -25,6 +25,7 @@ impl Publisher {
         let instance = self.address.as_ref().map(Address::to_string);
         let value = CheckStatus { instance, failure: failure.to_owned() }.into_value(&self.key);
         let path = format!("{}?register&ttl={ttl}", path(&self.key));
+
         self.may_exist = true;
         match client.request(Method::PUT, &path, &value.to_string()).await {
             Ok(_) => self.problem.clear(),

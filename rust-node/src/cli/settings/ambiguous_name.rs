@@ -15,6 +15,7 @@ impl Settings {
             [name] | [name, _] => name.trim_matches(['[', ']']),
             _ => return None,
         };
+
         let mut addresses = Vec::new();
         for address in (name, 0).to_socket_addrs().ok()? {
             let text = address.ip().to_string();
@@ -22,6 +23,7 @@ impl Settings {
                 addresses.push(text);
             }
         }
+
         (addresses.len() > 1).then(|| {
             format!(
                 "`{name}` has several addresses ({}), and this node advertises {chosen}, which its \

@@ -38,6 +38,7 @@ impl Settings {
             "log": self.log.as_deref().unwrap_or("info"),
             "log_format": self.log_format.as_deref().unwrap_or("text"),
         });
+
         for (name, default, _) in Parameters::TABLE {
             all[key(name)] = json!(self.parameters.get(&key(name)).unwrap_or(default));
         }
@@ -55,8 +56,8 @@ mod tests {
     #[test]
     fn every_setting_is_shown() {
         let shown = Settings::default().effective("a");
-        for flag in Settings::arguments(Command::new("")).get_arguments().filter_map(Arg::get_long)
-        {
+        let command = Settings::arguments(Command::new(""));
+        for flag in command.get_arguments().filter_map(Arg::get_long) {
             assert!(flag == "config" || shown.get(flag.replace('-', "_")).is_some(), "{flag}");
         }
     }

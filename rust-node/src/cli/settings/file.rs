@@ -26,46 +26,67 @@ impl Settings {
 fn check_keys(text: &str) -> Result<(), String> {
     // The caller reports syntax errors.
     let Ok(table) = text.parse::<toml::Table>() else { return Ok(()) };
-    let line = |key: &str| {
-        let is_at = |line: &str| {
-            let line = line.trim_start_matches([' ', '\t', '"', '[']).strip_prefix(key);
-            line.is_some_and(|rest| rest.starts_with([' ', '\t', '"', ']', '=', '.']))
-        };
-        text.lines().position(is_at).map_or(1, |at| at + 1)
-    };
     let command = Settings::arguments(Command::new(""));
     let flags: Vec<_> = command.get_arguments().filter_map(Arg::get_long).collect();
+
     for (key, value) in &table {
-        let is_known = |key: &str| flags.contains(&key.replace('_', "-").as_str());
-        if !is_known(key) || key.contains('-') || key == "config" {
-            let remedy = match (is_known(key), value.is_table()) {
-                (true, _) if key != "config" => format!("; write `{}`", key.replace('-', "_")),
-                (_, true) => "; settings need no section".to_owned(),
-                _ => String::new(),
-            };
-            return Err(format!("line {}: unknown key `{key}`{remedy}", line(key)));
+        let at_key = |why: String| format!("line {}: {why}", line_of(text, key));
+        check_name(key, value, &flags).map_err(at_key)?;
+        for (name, field) in value.as_table().into_iter().flatten() {
+            check_field(name, field)
+                .map_err(|why| format!("line {}: {why}", line_of(text, name)))?;
         }
-        for (name, value) in value.as_table().into_iter().flatten() {
-            if has_no_json(value) {
-                return Err(format!(
-                    "line {}: write `{name}` in quotes: JSON has no {value}",
-                    line(name)
-                ));
-            }
-            let json = serde_json::to_string(value).unwrap_or_default();
-            check_integers(&json).map_err(|why| format!("line {}: `{name}`: {why}", line(name)))?;
-        }
-        let is_parameter =
-            Parameters::TABLE.iter().any(|(parameter, ..)| super::key(parameter) == *key);
-        if is_parameter && value.as_integer().is_none_or(i64::is_negative) {
-            let expected = "a number of 0 or more";
-            return Err(format!("line {}: `{key}` must be {expected}, not {value}", line(key)));
-        }
-        if let Some(expected) = other_kind(key, value) {
-            // A secret may stand in place of its file.
-            let value = if key.ends_with("_file") { HIDDEN.to_owned() } else { value.to_string() };
-            return Err(format!("line {}: `{key}` must be {expected}, not {value}", line(key)));
-        }
+        check_kind(key, value).map_err(at_key)?;
+    }
+    Ok(())
+}
+
+/// The number of the first line that starts with a key, or else 1.
+fn line_of(text: &str, key: &str) -> usize {
+    let starts_with_key = |line: &str| {
+        let rest = line.trim_start_matches([' ', '\t', '"', '[']).strip_prefix(key);
+        rest.is_some_and(|rest| rest.starts_with([' ', '\t', '"', ']', '=', '.']))
+    };
+    text.lines().position(starts_with_key).map_or(1, |at| at + 1)
+}
+
+/// Fails unless a key is one of the `flags` in `snake_case`. A file cannot name another file.
+fn check_name(key: &str, value: &toml::Value, flags: &[&str]) -> Result<(), String> {
+    let is_setting = key != "config" && flags.contains(&key.replace('_', "-").as_str());
+    if is_setting && !key.contains('-') {
+        return Ok(());
+    }
+
+    let remedy = if is_setting {
+        format!("; write `{}`", key.replace('-', "_"))
+    } else if value.is_table() {
+        "; settings need no section".to_owned()
+    } else {
+        String::new()
+    };
+    Err(format!("unknown key `{key}`{remedy}"))
+}
+
+/// Fails if JSON cannot represent a field of a table, such as an entry of `[set]`.
+fn check_field(name: &str, value: &toml::Value) -> Result<(), String> {
+    if has_no_json(value) {
+        return Err(format!("write `{name}` in quotes: JSON has no {value}"));
+    }
+    let json = serde_json::to_string(value).unwrap_or_default();
+    check_integers(&json).map_err(|why| format!("`{name}`: {why}"))
+}
+
+/// Fails if a value does not have the type of its setting.
+fn check_kind(key: &str, value: &toml::Value) -> Result<(), String> {
+    let is_parameter = Parameters::TABLE.iter().any(|(parameter, ..)| super::key(parameter) == key);
+    if is_parameter && value.as_integer().is_none_or(i64::is_negative) {
+        return Err(format!("`{key}` must be a number of 0 or more, not {value}"));
+    }
+
+    if let Some(expected) = other_kind(key, value) {
+        // A secret may stand in place of its file.
+        let value = if key.ends_with("_file") { HIDDEN.to_owned() } else { value.to_string() };
+        return Err(format!("`{key}` must be {expected}, not {value}"));
     }
     Ok(())
 }
@@ -79,6 +100,7 @@ fn other_kind(key: &str, value: &toml::Value) -> Option<&'static str> {
     if takes(value) {
         return None;
     }
+
     let kinds = [
         ("".into(), "a quoted string"),
         (65_536.into(), "a number of 0 or more"),
@@ -119,7 +141,8 @@ mod tests {
         ] {
             let error = Settings::from_toml(&format!("id = 'a'\n{line}")).unwrap_err();
             let place = format!("line {}: ", 1 + line.lines().count());
-            assert!(error.starts_with(&place) && error.contains(said), "{error}");
+            assert!(error.starts_with(&place), "{error}");
+            assert!(error.contains(said), "{error}");
         }
     }
 }

@@ -62,9 +62,13 @@ fn is_usual_data(section: &[&str], key: &str) -> bool {
 
 /// Whether a key names the private key of a certificate in the same value.
 fn is_tls_key(key: &SectionKey<'_>, all: &[SectionKey<'_>]) -> bool {
-    let mut fields = all.iter().filter(|it| it.section.len() > 1 && it.section == key.section);
-    setting_name(key.key) == "key_file"
-        && fields.any(|it| it.key.to_ascii_lowercase().contains("cert"))
+    let is_in_same_value =
+        |other: &&SectionKey<'_>| other.section.len() > 1 && other.section == key.section;
+    let has_certificate = all
+        .iter()
+        .filter(is_in_same_value)
+        .any(|field| field.key.to_ascii_lowercase().contains("cert"));
+    setting_name(key.key) == "key_file" && has_certificate
 }
 
 /// Whether a line looks as if `key_file = "…"` was appended to a comment that had no line break.
@@ -72,6 +76,7 @@ fn is_tls_key(key: &SectionKey<'_>, all: &[SectionKey<'_>]) -> bool {
 fn has_appended_key_file(line: &str, is_last: bool) -> bool {
     let parts = line.split_once('#').and_then(|(_, comment)| comment.split_once("key_file"));
     let Some((before, after)) = parts else { return false };
+
     let before = if is_last { before.trim_end() } else { before };
     before.ends_with(|last: char| !last.is_whitespace() && !"#_".contains(last))
         && after.trim_start().starts_with('=')
@@ -87,11 +92,15 @@ fn commented_key_files(text: &str) -> Vec<usize> {
         let renamed = lines[at].replace("key_file", "key_file--renamed");
         parse(&[&lines[..at], &[renamed.as_str()], &lines[at + 1..]].concat()) == parse(&lines)
     };
-    (1..=lines.len())
-        .filter(|&line| {
-            has_appended_key_file(lines[line - 1], line == lines.len()) && is_comment(line - 1)
-        })
-        .collect()
+
+    let mut numbers = Vec::new();
+    for (at, line) in lines.iter().enumerate() {
+        let is_last = at + 1 == lines.len();
+        if has_appended_key_file(line, is_last) && is_comment(at) {
+            numbers.push(at + 1);
+        }
+    }
+    numbers
 }
 
 /// The keys in sections and comments that look like a setting which the file lacks.
@@ -101,18 +110,26 @@ pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
     let flags = command.get_arguments().filter_map(Arg::get_long).filter(|flag| *flag != "config");
     let mut unset: Vec<_> = flags.map(|flag| flag.replace('-', "_")).collect();
     unset.retain(|name| file.get_ref().keys().all(|key| key.get_ref() != name));
-    let found = |line: usize, key: &str, is_in_comment| Misplaced {
+
+    let misplaced = |line: usize, key: &str| Misplaced {
         place: format!("{path}: line {line}"),
         key: key.to_owned(),
-        is_in_comment,
+        is_in_comment: false,
     };
+    let mut found = Vec::new();
+
     let keys = section_keys(text, file.get_ref());
-    keys.iter()
-        .filter(|it| unset.contains(&setting_name(it.key)) && !is_usual_data(&it.section, it.key))
-        .filter(|it| !is_tls_key(it, &keys))
-        .map(|it| found(it.line, it.key, false))
-        .chain(commented_key_files(text).into_iter().map(|line| found(line, "key_file", true)))
-        .collect()
+    for key in &keys {
+        let is_unset = unset.contains(&setting_name(key.key));
+        if is_unset && !is_usual_data(&key.section, key.key) && !is_tls_key(key, &keys) {
+            found.push(misplaced(key.line, key.key));
+        }
+    }
+
+    for line in commented_key_files(text) {
+        found.push(Misplaced { is_in_comment: true, ..misplaced(line, "key_file") });
+    }
+    found
 }
 
 #[cfg(test)]
@@ -138,9 +155,12 @@ mod tests {
             let text =
                 format!("port = 1\n{section}\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2");
             let warnings: Vec<_> = with_file(Settings::default(), &text).problems().collect();
+
             let [key_file, fanout] = &warnings[..] else { panic!("{warnings:?}") };
-            assert!(key_file.contains("line 5: `key_file`") && key_file.contains("unencrypted"));
-            assert!(fanout.contains("line 6: `fanout`") && !fanout.contains("unencrypted"));
+            assert!(key_file.contains("line 5: `key_file`"));
+            assert!(key_file.contains("unencrypted"));
+            assert!(fanout.contains("line 6: `fanout`"));
+            assert!(!fanout.contains("unencrypted"));
         }
     }
 

@@ -137,6 +137,7 @@ fn key(parameter: &str) -> String {
         }
         key.push(c.to_ascii_lowercase());
     }
+
     let times = ["_interval", "_timeout", "_retention", "_skew", "_window", "_warning"];
     if times.iter().any(|end| key.ends_with(end)) {
         key.push_str("_ms");
@@ -183,8 +184,9 @@ impl Settings {
     /// Adds the parameters that were given as flags.
     pub(super) fn with_parameters(mut self, arguments: &ArgMatches) -> Self {
         for (name, ..) in Parameters::TABLE {
-            let value = arguments.get_one::<u64>(name);
-            self.parameters.extend(value.map(|value| (key(name), *value)));
+            if let Some(value) = arguments.get_one::<u64>(name) {
+                self.parameters.insert(key(name), *value);
+            }
         }
         self
     }
@@ -194,9 +196,11 @@ impl Settings {
         // Environment variables are often set but empty.
         self.id.take_if(|id| id.is_empty());
         self.advertise.take_if(|address| address.is_empty());
+
         let Some(path) = self.config.take() else {
             return Ok(self);
         };
+
         let text = crate::text::read(&path).map_err(CliError::usage)?;
         let file =
             Self::from_toml(&text).map_err(|why| CliError::usage(format!("{path}: {why}")))?;
@@ -205,24 +209,30 @@ impl Settings {
 
     /// The likely mistakes that leave the node unencrypted.
     pub(super) fn alerts(&self) -> impl Iterator<Item = String> {
-        let lost =
-            self.misplaced.iter().filter(|it| it.disables_encryption(self.key_file.is_some()));
-        lost.map(|it| it.describe(false))
+        let has_key_file = self.key_file.is_some();
+        self.misplaced
+            .iter()
+            .filter(move |misplaced| misplaced.disables_encryption(has_key_file))
+            .map(move |misplaced| misplaced.describe(has_key_file))
     }
 
     /// The other likely mistakes that do not keep the node from starting.
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         let has_key_file = self.key_file.is_some();
         // A node that starts has its id from elsewhere.
-        let is_relevant = move |it: &&Misplaced| {
-            it.key != "id" && !it.is_in_comment && !it.disables_encryption(has_key_file)
+        let is_relevant = move |misplaced: &&Misplaced| {
+            misplaced.key != "id"
+                && !misplaced.is_in_comment
+                && !misplaced.disables_encryption(has_key_file)
         };
-        let misplaced =
-            self.misplaced.iter().filter(is_relevant).map(move |it| it.describe(has_key_file));
+        let relevant = self.misplaced.iter().filter(is_relevant);
+        let misplaced = relevant.map(move |misplaced| misplaced.describe(has_key_file));
+
         let lists = self.seed.iter().filter(|seed| seed.contains(','));
         misplaced.chain(lists.map(|list| several_seeds(list)))
     }
 
+    /// Combines the flags with the settings of a file. A flag wins.
     fn over(self, file: Self) -> Self {
         // The last value of a key counts.
         let join = |mut first: Vec<_>, then| {
@@ -231,6 +241,7 @@ impl Settings {
         };
         let mut parameters = file.parameters;
         parameters.extend(self.parameters);
+
         Self {
             id: self.id.or(file.id),
             host: self.host.or(file.host),
@@ -274,6 +285,7 @@ impl Settings {
         let Some(http) = &self.http else {
             return Ok(None);
         };
+
         let format = match self.http_strict_tokens {
             Some(true) => TokenFormat::Generated,
             Some(false) | None => TokenFormat::Any,
@@ -281,11 +293,13 @@ impl Settings {
         let token = Token::read(self.http_token_file.as_deref(), VARIABLE, format, warn)
             .map_err(CliError::usage)?;
         let address = listen_address(http)?;
+
         if token.is_none() && !address.ip().is_loopback() {
             return Err(CliError::usage(format!(
                 "other hosts can connect to {address}; set a token with --http-token-file"
             )));
         }
+
         let read_only =
             Token::read(self.http_read_token_file.as_deref(), READ_VARIABLE, format, warn);
         let access =
@@ -323,7 +337,7 @@ impl Settings {
 
     /// The error for a missing setting, which names the line if the setting is only misplaced.
     fn explain_missing(&self, key: &str, otherwise: &str) -> CliError {
-        match self.misplaced.iter().find(|it| it.key == key) {
+        match self.misplaced.iter().find(|misplaced| misplaced.key == key) {
             Some(misplaced) => CliError::usage(misplaced.describe(self.key_file.is_some())),
             None => CliError::usage(otherwise),
         }
@@ -331,32 +345,51 @@ impl Settings {
 
     /// The address to listen on, and the configuration of the node.
     pub(super) fn node(&self) -> Result<(SocketAddr, Config), CliError> {
-        let missing = "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help";
-        let id = self.id.clone().ok_or_else(|| self.explain_missing("id", missing))?;
-        // A list with only one port, such as `a,b:9100`, parses as HOST:PORT, so it causes only a
-        // warning.
-        let is_list = |seed: &&String| seed.contains(',') && seed.matches(':').count() != 1;
-        if let Some(list) = self.seed.iter().find(is_list) {
-            return Err(CliError::usage(several_seeds(list)));
-        }
-        // A cloned host may get its name only after its service files have been read.
-        let id = match id.as_str() {
-            "@hostname" => gethostname::gethostname().to_string_lossy().into_owned(),
-            _ => id,
-        };
+        let id = self.node_id()?;
+        self.check_seeds()?;
         let host = self.host.as_deref().unwrap_or("127.0.0.1");
         let host = host.trim_matches(['[', ']']);
         let listen = resolve((host, self.port.unwrap_or(0)), host)?;
+
         let mut config = Config::new(id, listen);
         if let Some(advertise) = &self.advertise {
             config.address = advertised(advertise)?;
         }
         config.cluster = self.cluster.clone().unwrap_or_default();
         config.legacy = self.legacy.unwrap_or(false);
-        let metadata: Map<_, _> = self.metadata.iter().cloned().collect();
-        let metadata = Value::Object(metadata);
+        let metadata = Value::Object(self.metadata.iter().cloned().collect());
         let metadata = CanonicalJson::from_value(&metadata);
         config.metadata = metadata.map_err(|why| CliError::usage(format!("metadata: {why}")))?;
+
+        self.apply_encryption(&mut config)?;
+        self.apply_parameters(&mut config.parameters)?;
+        Ok((listen, config))
+    }
+
+    fn node_id(&self) -> Result<String, CliError> {
+        match self.id.as_deref() {
+            // A cloned host may get its name only after its service files have been read.
+            Some("@hostname") => Ok(gethostname::gethostname().to_string_lossy().into_owned()),
+            Some(id) => Ok(id.to_owned()),
+            None => {
+                let missing = "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help";
+                Err(self.explain_missing("id", missing))
+            }
+        }
+    }
+
+    /// Fails if a seed is a list of seeds.
+    fn check_seeds(&self) -> Result<(), CliError> {
+        // A list with only one port, such as `a,b:9100`, parses as HOST:PORT, so it causes only a
+        // warning.
+        let is_list = |seed: &&String| seed.contains(',') && seed.matches(':').count() != 1;
+        match self.seed.iter().find(is_list) {
+            Some(list) => Err(CliError::usage(several_seeds(list))),
+            None => Ok(()),
+        }
+    }
+
+    fn apply_encryption(&self, config: &mut Config) -> Result<(), CliError> {
         if let Some(path) = &self.key_file {
             config.keyring = Some(Keyring::from_file(path).map_err(CliError::usage)?);
         }
@@ -367,13 +400,17 @@ impl Settings {
             }
             config.plain = plain.parse().map_err(CliError::usage)?;
         }
+        Ok(())
+    }
+
+    fn apply_parameters(&self, parameters: &mut Parameters) -> Result<(), CliError> {
         for (name, value) in &self.parameters {
             let found = Parameters::TABLE.iter().find(|(parameter, ..)| key(parameter) == *name);
             let (parameter, ..) =
                 found.ok_or_else(|| CliError::usage(format!("unknown key `{name}`")))?;
-            config.parameters.set(parameter, *value).map_err(CliError::usage)?;
+            parameters.set(parameter, *value).map_err(CliError::usage)?;
         }
-        Ok((listen, config))
+        Ok(())
     }
 }
 
@@ -442,6 +479,7 @@ mod tests {
     fn a_file_has_the_names_of_the_flags() {
         let text = "id = 'a'\nadvertise = 'fd00::1'\nlegacy = true\ngossip_interval_ms = 500\n\
                     max_entries = 7\n[metadata]\nzone = 'x'";
+
         let config = parse(text).unwrap();
         assert_eq!(config.address, "[fd00::1]:0".parse().unwrap());
         assert!(config.legacy);
@@ -469,6 +507,7 @@ mod tests {
     #[test]
     fn seeds_with_commas_get_the_advice_to_repeat_the_flag() {
         assert!(parse("id = 'a'\nseed = ['a:1,b:1']").unwrap_err().contains("repeat --seed"));
+
         let settings = Settings::from_toml("id = 'a'\nseed = ['a,b:1']").unwrap();
         assert!(settings.node().is_ok());
         assert!(settings.warnings().any(|warning| warning.contains("repeat --seed")));
@@ -477,8 +516,10 @@ mod tests {
     #[test]
     fn only_an_agent_has_a_lease_by_default() {
         let lease = |text| Settings::from_toml(text).unwrap().lease().as_millis();
-        assert_eq!([lease(""), lease("http = '0'")], [0, 15_000]);
-        assert_eq!([lease("lease_ms = 700"), lease("http = '0'\nlease_ms = 0")], [700, 0]);
+        assert_eq!(lease(""), 0);
+        assert_eq!(lease("http = '0'"), 15_000);
+        assert_eq!(lease("lease_ms = 700"), 700);
+        assert_eq!(lease("http = '0'\nlease_ms = 0"), 0);
     }
 
     #[test]
@@ -486,6 +527,7 @@ mod tests {
         let flags = Settings { id: Some("flag".into()), ..Settings::default() };
         let file = Settings { id: Some("file".into()), port: Some(7), ..Settings::default() };
         let both = flags.over(file);
-        assert_eq!((both.id.as_deref(), both.port), (Some("flag"), Some(7)));
+        assert_eq!(both.id.as_deref(), Some("flag"));
+        assert_eq!(both.port, Some(7));
     }
 }
