@@ -25,6 +25,7 @@ impl Connection {
     pub(crate) async fn open(address: &str) -> io::Result<Self> {
         let mut addresses: Vec<_> = lookup_host(address).await?.collect();
         addresses.sort_by_key(SocketAddr::is_ipv6);
+
         let stream = TcpStream::connect(&addresses[..]).await?;
         let peer = stream.peer_addr()?;
         let (sender, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;

@@ -53,22 +53,28 @@ impl Client {
         path: &str,
         body: &str,
     ) -> io::Result<Response<Body>> {
-        let (agent, peer) = (self.agent(), connection.peer());
+        let agent = self.agent();
+        let peer = connection.peer();
         let first = self.host_header.as_deref().unwrap_or(without_port_80(agent));
         let was_idle = connection.has_responded();
         let result = self.send_once(connection, first, method, path, body).await;
+
         // An agent responds to a probe even if it refuses the host, and a proxy may not forward it.
         let Some(refusal) = Refusal::of(&result) else {
-            if !is_probe(path) && result.as_ref().is_ok_and(|it| it.status().is_success()) {
+            if !is_probe(path)
+                && result.as_ref().is_ok_and(|response| response.status().is_success())
+            {
                 self.history().reached.insert(agent.to_owned());
             }
             return result;
         };
+
         let is_reached = !is_probe(path) && self.history().reached.contains(agent);
         if is_reached || self.host_header.is_some() || (was_idle && refusal == Refusal::Closed) {
             return result;
         }
         let Some(fallback) = self.fallback(peer, refusal, path).await else { return result };
+
         let ip_address = peer.to_string();
         let (host, option) = match fallback {
             Fallback::IpAddress => (without_port_80(&ip_address), format!("--http {ip_address}")),
@@ -81,6 +87,7 @@ impl Client {
             self.warn_once(&problem, advice);
             return result;
         }
+
         *connection = Connection::open(&ip_address).await?;
         let advice = format!(
             "using `Host: {shown}`, which a proxy may route to another cluster; to choose that \
@@ -92,19 +99,23 @@ impl Client {
 
     /// Finds out with reads whether the server refuses the first host, and what else it may know.
     async fn fallback(&self, peer: SocketAddr, refusal: Refusal, path: &str) -> Option<Fallback> {
-        let (agent, ip_address) = (self.agent(), peer.to_string());
-        let (first, by_address) = (without_port_80(agent), without_port_80(&ip_address));
+        let agent = self.agent();
+        let ip_address = peer.to_string();
+        let first = without_port_80(agent);
+        let by_address = without_port_80(&ip_address);
         let may_be_down = matches!(refusal, Refusal::Unavailable | Refusal::OtherSite(_));
         let may_use_address = first != by_address && !may_be_down;
         if first == agent && !may_use_address {
             return None;
         }
+
         let of_reads = self.refusals_of_reads(peer, first, path).await?;
         // If the IP address works, the name with port 80 would reach the same default site.
         if first != agent && self.refusals_of_reads(peer, by_address, path).await.is_some() {
             return Some(Fallback::WithPort80);
         }
-        (may_use_address && of_reads.iter().all(|it| *it == refusal)).then_some(Fallback::IpAddress)
+        let is_refused_alike = of_reads.iter().all(|of_read| *of_read == refusal);
+        (may_use_address && is_refused_alike).then_some(Fallback::IpAddress)
     }
 
     /// Returns `None` if a read gets through, because a site may refuse only writes, or only one path.
@@ -124,7 +135,8 @@ impl Client {
     }
 
     fn warn_once(&self, problem: &str, advice: String) {
-        if self.history().advice.insert(advice.clone()) {
+        let is_new = self.history().advice.insert(advice.clone());
+        if is_new {
             report(&format!("{problem}; {advice}"));
         }
     }

@@ -25,23 +25,30 @@ impl Client {
         value: Option<&Value>,
     ) -> Result<(), ClientError> {
         let method = if value.is_some() { Method::PUT } else { Method::DELETE };
-        let (path, body) = (path(key) + query, value.map(Value::to_string).unwrap_or_default());
+        let path = path(key) + query;
+        let body = value.map(Value::to_string).unwrap_or_default();
         if !self.can_fail_over() {
             return self.request(method, &path, &body).await.map(drop);
         }
+
         let session = self.connect().await?;
         // An agent that is not ready accepts writes, but makes reads wait.
         let is_ready = self.session.insert(session).is_ready;
         let before = if is_ready { self.value_of(key).await? } else { None };
         let after = value.map(as_stored);
-        let (mut remaining, mut doubt) = (self.agents.len(), None);
+
+        let mut remaining = self.agents.len();
+        // The error of the last agent that may have applied the write.
+        let mut doubt = None;
         loop {
             remaining -= 1;
             match self.attempt(&method, &path, &body).await? {
                 Attempt::Answered(session, response) => {
                     return match self.finish(session, response).await {
                         // The unanswered request has deleted the key.
-                        Err(ClientError::UnknownKey(_)) if doubt.and(before).is_some() => Ok(()),
+                        Err(ClientError::UnknownKey(_)) if doubt.is_some() && before.is_some() => {
+                            Ok(())
+                        }
                         result => result.map(drop),
                     };
                 }
@@ -51,9 +58,10 @@ impl Client {
                 Attempt::Refused(_) => {}
                 Attempt::Unanswered(error) => doubt = Some(error),
             }
-            if let Some(error) = &doubt
-                && ![&before, &after].contains(&&self.value_of(key).await?)
-            {
+
+            let Some(error) = &doubt else { continue };
+            let current = self.value_of(key).await?;
+            if current != before && current != after {
                 return Err(ClientError::Failed(format!(
                     "{error}; that node may have applied the write, and {key} has a different \
                      value at {}; check the value with `get` before you retry",

@@ -28,11 +28,13 @@ impl Lines {
             let deadline = *self.deadline.get_or_insert(Instant::now() + self.silence);
             let frame = timeout_at(deadline, self.body.frame()).await;
             self.deadline = None;
+
             let frame = frame.map_err(|_| format!("no data for {} s", self.silence.as_secs()))?;
             let Some(frame) = frame.transpose().map_err(|why| why.to_string())? else {
                 return Ok(None);
             };
             let Some(data) = frame.data_ref() else { continue };
+
             let Some(end) = data.iter().rposition(|byte| *byte == b'\n') else {
                 self.waiting.extend_from_slice(data);
                 continue;

@@ -99,8 +99,15 @@ impl Client {
         token: Option<Token>,
         host_header: Option<String>,
     ) -> Self {
-        let (history, suspects) = Default::default();
-        Self { agents, token, host_header, history, session: None, has_settled: false, suspects }
+        Self {
+            agents,
+            token,
+            host_header,
+            history: Arc::default(),
+            session: None,
+            has_settled: false,
+            suspects: BTreeSet::new(),
+        }
     }
 
     /// The address of the agent in use.
@@ -152,7 +159,9 @@ impl Client {
     pub(crate) async fn check_ready(&mut self) -> Result<(), ClientError> {
         if !self.session.as_ref().is_some_and(|session| session.is_ready) {
             self.request(Method::GET, "/ready", "").await?;
-            self.session.iter_mut().for_each(|session| session.is_ready = true);
+            if let Some(session) = &mut self.session {
+                session.is_ready = true;
+            }
         }
         Ok(())
     }
@@ -206,8 +215,12 @@ impl Client {
         path: &str,
         body: &str,
     ) -> Result<(Session, Response<Body>), ClientError> {
-        // The agent may have closed the idle connection, so an attempt on it does not count.
-        let mut remaining = self.agents.len() + usize::from(self.session.is_some());
+        let mut remaining = self.agents.len();
+        if self.session.is_some() {
+            // The agent may have closed the idle connection, so an attempt on it does not count.
+            remaining += 1;
+        }
+
         loop {
             remaining -= 1;
             match self.attempt(method, path, body).await? {
@@ -230,11 +243,13 @@ impl Client {
         let was_idle = self.session.is_some();
         let mut session = self.connect().await?;
         let result = self.send_on(&mut session.connection, method, path, body).await;
+
         // Even a healthy agent may have closed the idle connection.
         let is_suspect = result.is_ok() || !was_idle;
         let attempt = match result {
             Ok(response) => {
-                let (status, refusal) = (response.status(), Refusal::in_response(&response));
+                let status = response.status();
+                let refusal = Refusal::in_response(&response);
                 let is_from_agent = matches!(refusal, None | Some(Refusal::ByAgent));
                 let is_final = is_from_agent || !self.can_fail_over();
                 // A caller that asks whether this agent is ready needs the response itself.
@@ -242,12 +257,14 @@ impl Client {
                     self.suspects.clear();
                     return Ok(Attempt::Answered(session, response));
                 }
+
                 let error = self.error_in(response).await;
                 let is_refused = is_from_agent || status.is_client_error();
                 if is_refused { Attempt::Refused(error) } else { Attempt::Unanswered(error) }
             }
             Err(error) => Attempt::Unanswered(self.failure(error)),
         };
+
         if is_suspect {
             self.suspects.insert(self.agent().to_owned());
         }
@@ -260,6 +277,7 @@ impl Client {
             let agent = secrets::hide(self.agent());
             return Err(ClientError::Unreachable(format!("cannot connect to {agent}: {NO_TLS}")));
         }
+
         let opened = timeout(CONNECT_TIMEOUT, Connection::open(self.agent())).await;
         opened.map_err(std::io::Error::from).flatten().map_err(|error| {
             ClientError::Unreachable(format!(
@@ -296,6 +314,7 @@ impl Client {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.current()));
         }
         let request = request.body(Body::from(body.to_owned())).map_err(std::io::Error::other)?;
+
         let response = connection.send(request).await?.map(Body::new);
         Ok(refusal::mark(response, method, path, self.agent().ends_with(":80")).await)
     }
@@ -306,19 +325,26 @@ impl Client {
         if let Some(refusal @ Refusal::OtherSite(_)) = Refusal::in_response(&response) {
             return Err(self.failure(refusal));
         }
+
         let body = timeout(RESPONSE_TIMEOUT, response.into_body().collect()).await;
         let body = body.map_err(|_| self.failure("the response is incomplete"))?;
         let body = body.map_err(|error| self.failure(error))?.to_bytes();
         if status.is_success() {
             return Ok(body);
         }
-        let error: Value = serde_json::from_slice(&body).unwrap_or_default();
+        Err(self.error_from(status, &body))
+    }
+
+    /// Converts an error status, and the JSON object that an agent sends with it.
+    fn error_from(&self, status: StatusCode, body: &[u8]) -> ClientError {
+        let error: Value = serde_json::from_slice(body).unwrap_or_default();
         let message = error["error"].as_str().map_or_else(|| status.to_string(), str::to_owned);
         let message = match error["detail"].as_str() {
             Some(detail) => format!("{message}; {detail}"),
             None => message,
         };
-        Err(match status {
+
+        match status {
             StatusCode::UNAUTHORIZED => ClientError::Unauthorized(match self.token {
                 Some(_) => {
                     "the node rejected the token; use the file from its --http-token-file".into()
@@ -331,7 +357,7 @@ impl Client {
             // The status is not enough, because any other HTTP server also responds with 404.
             _ if error["reason"] == Reason::EntryUnknown.code() => ClientError::UnknownKey(message),
             _ => ClientError::Failed(message),
-        })
+        }
     }
 
     async fn error_in(&self, response: Response<Body>) -> ClientError {

@@ -42,8 +42,8 @@ pub(super) enum Refusal {
 impl Refusal {
     /// The refusal of the host, if the result is one.
     pub(super) fn of(result: &io::Result<Response<Body>>) -> Option<Self> {
-        let refusal = result.as_ref().map_or(Some(Self::Closed), Self::in_response);
-        refusal.filter(|it| !matches!(it, Self::Failed(_)))
+        let Ok(response) = result else { return Some(Self::Closed) };
+        Self::in_response(response).filter(|refusal| !matches!(refusal, Self::Failed(_)))
     }
 
     pub(super) fn in_response(response: &Response<Body>) -> Option<Self> {
@@ -63,8 +63,10 @@ pub(super) async fn mark(
     let is_write = !method.is_safe();
     let media_type = response.headers().get(header::CONTENT_TYPE);
     let has_type =
-        |name: &str| media_type.is_some_and(|it| it.as_bytes().starts_with(name.as_bytes()));
+        |name: &str| media_type.is_some_and(|value| value.as_bytes().starts_with(name.as_bytes()));
     let other_site = Refusal::OtherSite(status);
+
+    // The head either settles the matter, or gives a refusal that the body has to confirm.
     let refusal = match status.as_u16() {
         204 if is_write => return response,
         // A proxy may respond to a probe itself, and still forward all other requests.
@@ -84,6 +86,7 @@ pub(super) async fn mark(
         502 | 504 => return marked(response, Some(Refusal::Failed(status))),
         _ => Refusal::Failed(status),
     };
+
     let (head, body) = response.into_parts();
     let limit = if status.is_success() { usize::MAX } else { MAX_ERROR };
     let body = to_bytes(body, limit).await.unwrap_or_default();

@@ -32,11 +32,16 @@ impl Client {
         }
         let left = self.agent().to_owned();
         let errors = self.race(CONNECTED, SIDE_REQUEST, SIDE_REQUEST).await;
-        let (Some(_), Some(ClientError::Failed(reason) | ClientError::Unauthorized(reason))) =
-            (&self.session, errors.get(&0))
-        else {
-            return None;
+        let has_found_agent = self.session.is_some();
+        let reason = match errors.get(&0) {
+            Some(ClientError::Failed(reason) | ClientError::Unauthorized(reason))
+                if has_found_agent =>
+            {
+                reason
+            }
+            _ => return None,
         };
+
         report(&format!("switching from the node at {left} to {}: {reason}", self.agent()));
         Some(left)
     }
@@ -58,7 +63,9 @@ impl Client {
         if let Some(session) = self.session.take() {
             return Ok(session);
         }
-        let unready = errors.iter().find(|(_, it)| !matches!(it, ClientError::Unreachable(_)));
+
+        let unready =
+            errors.iter().find(|(_, error)| !matches!(error, ClientError::Unreachable(_)));
         self.has_settled = unready.is_some();
         if let Some((position, _)) = unready {
             self.agents.rotate_left(*position);
@@ -78,35 +85,41 @@ impl Client {
         in_use: Duration,
         others: Duration,
     ) -> BTreeMap<usize, ClientError> {
-        let (mut probes, mut errors) = (JoinSet::new(), BTreeMap::new());
+        let mut probes = JoinSet::new();
+        let mut errors = BTreeMap::new();
         let mut waiting = 0..self.agents.len();
         loop {
             if let Some(position) = waiting.next() {
-                let (client, idle) = (self.only(&self.agents[position]), self.session.take());
+                let client = self.only(&self.agents[position]);
+                let idle = self.session.take();
                 let limit = if position == 0 { in_use } else { others };
                 probes.spawn(async move {
                     let result = timeout(limit, client.probe(idle, path)).await;
                     (position, result.unwrap_or_else(|_| Err(client.failure("timed out"))))
                 });
             }
+
             let finished = tokio::select! {
                 biased;
                 finished = probes.join_next() => finished,
                 () = sleep(HEAD_START), if !waiting.is_empty() => continue,
             };
-            match finished {
-                Some(Ok((position, Ok(_)))) if self.suspects.contains(&self.agents[position]) => {
-                    errors.insert(position, ClientError::Failed("the last request failed".into()))
+
+            let Some(Ok((position, result))) = finished else { return errors };
+            match result {
+                Ok(_) if self.suspects.contains(&self.agents[position]) => {
+                    errors.insert(position, ClientError::Failed("the last request failed".into()));
                 }
-                Some(Ok((position, Ok(connection)))) => {
+                Ok(connection) => {
                     self.agents.rotate_left(position);
                     self.session = Some(Session { connection, is_ready: true });
                     self.has_settled = false;
                     return errors;
                 }
-                Some(Ok((position, Err(error)))) => errors.insert(position, error),
-                Some(Err(_)) | None => return errors,
-            };
+                Err(error) => {
+                    errors.insert(position, error);
+                }
+            }
         }
     }
 
@@ -118,6 +131,7 @@ impl Client {
         {
             return self.read(response).await.map(|_| connection);
         }
+
         let mut connection = self.open().await?;
         let response = self.send_on(&mut connection, &Method::GET, path, "").await;
         self.read(response.map_err(|error| self.failure(error))?).await.map(|_| connection)
