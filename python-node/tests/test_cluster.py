@@ -140,8 +140,10 @@ class Membership(unittest.TestCase):
         cluster.add(3, seeds=[address(9)])
         cluster.run(80_000)
 
+        # Node 2 has joined through its other seed, so it reports less often than node 3.
         silent = SeedsSilent((address(9),))
-        self.assertEqual([cluster.events[address(number)].count(silent) for number in range(4)], [0, 0, 1, 2])
+        reports = [cluster.events[address(number)].count(silent) for number in range(4)]
+        self.assertEqual(reports, [0, 0, 1, 2])
 
     def test_a_restart_with_an_earlier_clock_is_reported(self) -> None:
         cluster = self.settled(5)
@@ -343,6 +345,7 @@ class Stores(unittest.TestCase):
 
         cluster.is_cut = lambda _source, _to: False
         cluster.run(60_000, lambda: stores_are_equal(cluster))
+        # A store accepts twice `max_entries` from its peers.
         self.assertEqual([len(cluster.contents(number)) for number in range(4)], [200] * 4)
 
         # A node that relayed the entries which it drops on arrival would send them forever.
@@ -362,6 +365,7 @@ class Stores(unittest.TestCase):
             store.merge(Entry(f"k{number}", {"timestamp": 1, "sourceNode": "a"}), Wall(1), [])
         self.assertLess(time.process_time() - begin, 3)
 
+        # The store keeps twice `max_entries`, and prefers the smallest paths.
         first = sorted((f"k{number}" for number in range(20_000)), key=path)[:400]
         self.assertEqual({entry.key for entry in store}, set(first))
 
@@ -377,7 +381,7 @@ class Stores(unittest.TestCase):
         cluster.write(0, "next")
         cluster.run(1_000)
         self.assertIsNotNone(cluster[1].read("next"))
-        self.assertEqual(len(cluster.contents(1)), 501)
+        self.assertEqual(len(cluster.contents(1)), 501, "the 500 newest tombstones, and one entry")
 
     def test_a_registration_is_visible_while_its_writer_is_a_live_member(self) -> None:
         cluster = Cluster(4)

@@ -112,8 +112,12 @@ class World:
         self.mono = 0
         self.clocks: Counter[int] = Counter()
         self.faults = Faults()
+
+        # The current run at each address, and all runs so far.
         self.up: dict[str, Run] = {}
         self.runs: list[Run] = []
+
+        # A heap of the scheduled actions, by their time and then by the order of scheduling.
         self._queue: list[tuple[int, int, Callable[[], None]]] = []
         self._order = itertools.count()
 
@@ -139,7 +143,8 @@ class World:
     def flush(self, run: Run) -> None:
         faults = self.faults
         random = self.random
-        for to, payload in run.machine.take_effects()[0]:
+        sent, _ = run.machine.take_effects()
+        for to, payload in sent:
             data = json.loads(inflate(run.frame(payload)))["data"]
             is_transfer = run.number == 0 and data.get("localData") and "pingId" not in data
             if (faults.drops_entries and is_transfer) or random.random() < faults.loss:
@@ -195,7 +200,7 @@ def play(seed: int) -> Outcome | None:
     random = Random(seed)
     world = World(random)
     world.run(1_200)
-    world.write(random.randrange(world.size), "old", 60, 10)
+    world.write(random.randrange(world.size), "old", count=60, size=10)
     world.run(2_500)
 
     world.faults = Faults(
@@ -214,10 +219,14 @@ def play(seed: int) -> Outcome | None:
 
     # A batch with the prefix `old` rewrites keys.
     for prefix in random.sample(("old", "new", "newer"), random.randint(1, 2)):
-        world.at(shortly_before(), partial(world.write, 0, prefix, random.choice((2, 10, 20)), 500))
+        world.at(shortly_before(), partial(world.write, 0, prefix, count=random.choice((2, 10, 20)), size=500))
+
+    # Sometimes a node crashes and restarts.
     if random.random() < 0.3:
         number = random.randrange(world.size)
         world.at(shortly_before(), partial(world.start, number, keeps_state=number == 0 or random.random() < 0.5))
+
+    # Sometimes a node's clock jumps.
     if random.random() < 0.15:
         step = {random.randrange(world.size): random.choice((-3_000, 3_000))}
         world.at(shortly_before(), partial(world.clocks.update, step))
@@ -231,6 +240,7 @@ class RandomFaults(unittest.TestCase):
         outcomes = {seed: outcome for seed in range(SCHEDULES) if (outcome := play(seed)) is not None}
         silent = {seed: outcome.unheld for seed, outcome in outcomes.items() if not outcome.has_warned}
         self.assertEqual([seed for seed, unheld in silent.items() if unheld], [])
+
         # The schedules must be neither harmless nor hopeless.
         self.assertGreater(len(silent), SCHEDULES // 10)
         self.assertGreater(sum(bool(outcome.unheld) for outcome in outcomes.values()), SCHEDULES // 10)

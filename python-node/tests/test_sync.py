@@ -42,6 +42,7 @@ class Requests(unittest.TestCase):
         """Counts the requests that a node sends when 256 prefixes are waiting."""
         sync = Sync(Parameters(), Random(1))
         sync.tick(["a"], Mono(0), Partner.OLDEST)
+        # Each response names all 16 digits in `more`, so two levels of responses leave 16 * 16 prefixes.
         for _ in range(2):
             for prefix in sync.requests(Mono(0), max_text):
                 response = Message("SYNC", "a", "a", Wall(0), Wall(0), prefix=prefix, more="0123456789abcdef")
@@ -58,6 +59,8 @@ class Responses(unittest.TestCase):
         store = Store(Parameters(), lambda _before, _after: None)
         for number in range(10, 50):
             store.put(Entry(f"k{number}", {"sourceNode": "a", "timestamp": 1}))
+
+        # All entries have the same size, so the limit admits only a digit with a single entry.
         size = len(next(iter(store)).text)
         encoded: list[int] = []
 

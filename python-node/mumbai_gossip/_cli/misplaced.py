@@ -118,7 +118,7 @@ def _is_usual_data(section: tuple[str, ...], key: str) -> bool:
 
 
 def _setting_name(key: str) -> str:
-    """The setting that a key stands for. `key_file` may have a typo, because its loss opens the node."""
+    """The setting that a key stands for. A typo in `key_file` counts too, because a node without it is unencrypted."""
     letters = re.sub("[_-]", "", key.lower())
     is_similar = len(letters) <= len("keyfile") + 1 and _shortenings(letters) & _shortenings("keyfile")
     return "key_file" if is_similar else key.replace("-", "_")

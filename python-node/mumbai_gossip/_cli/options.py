@@ -56,6 +56,8 @@ def _number(text: str) -> int:
 
 
 def _json_or_text(text: str) -> Any:
+    """Returns the value of a JSON text, or else the text itself."""
+    # The strict parser takes only objects, so the text becomes the value of a field with an empty name.
     try:
         found = parse(f'{{"":{text}}}'.encode())
     except (Rejected, UnicodeEncodeError) as why:
@@ -143,6 +145,7 @@ def with_flags(message: str) -> str:
 
 
 def _read_flag(option: Option, given: Any, before: Any) -> Any:
+    """Converts the argument of a flag. The pairs of a table are added to those that the file had `before`."""
     if option.kind is bool:
         return given == "true"
     if option.kind is list:

@@ -16,6 +16,7 @@ class Registrations:
         """`refresh` is the age in milliseconds at which a registration is written again."""
         self._node_id = node_id
         self._refresh = refresh
+        # The registrations that this run has written, by key.
         self._own: dict[str, Entry] = {}
         # The own registrations that no received entry has replaced, so that a tick looks only at the oldest.
         self._intact = ByAge()

@@ -28,6 +28,7 @@ class VisibleEntries:
 
     def entry_replaced(self, before: Entry | None, after: Entry | None) -> None:
         """Reports a change of the store, if readers can see the change."""
+        # Update the index of registrations.
         if before is not None and before.registered:
             del self._registrations[before.source_node][before.key]
             if not self._registrations[before.source_node]:
@@ -71,5 +72,6 @@ class VisibleEntries:
 
 
 def _is_shown(registration: Entry, visible_from: dict[str, Wall]) -> bool:
+    """Returns whether a registration's writer is visible, and the registration is recent enough."""
     since = visible_from.get(registration.source_node)
     return since is not None and registration.timestamp >= since

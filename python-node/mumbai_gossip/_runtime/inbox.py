@@ -123,6 +123,8 @@ class Inbox:
         self._is_member = is_member
         self._priority = priority
 
+        # Datagrams arrive in `_in_order`. A node that is behind moves them to `_unexamined`, and from
+        # there to the queues of their priority. Urgent datagrams are handled as soon as they are found.
         self._in_order: deque[_Stored] = deque()
         self._unexamined = _Turns()
         self._initial_sync = _Turns()
@@ -131,6 +133,7 @@ class Inbox:
 
         self._last_turn = Priority.DEFERRED
         self._numbers = count()
+        # The bytes in all queues, including the overhead.
         self._size = 0
         self._dropped = 0
 

@@ -32,6 +32,7 @@ class KeyFile:
         self._path = path
         self._warn = warn
         self._is_open_to_all = False
+        # The text of the keys in use, and the text that the last read found.
         self._used = self._last = self._read()
         self.keyring = Keyring(self._used, plain, path)
         self._check_comments()
@@ -57,7 +58,7 @@ class KeyFile:
         return True
 
     def _check_comments(self) -> None:
-        """Warns about a key after other text, as appending to a file without a final line feed leaves it."""
+        """Warns about a key that follows other text, as happens after appending to a file with no final line feed."""
         for number, line in enumerate(self._used.split("\n"), 1):
             if _KEY.search(_LEADING_KEY.sub("", line)):
                 self._warn(
@@ -84,7 +85,7 @@ class KeyFile:
     def _check_access(self, mode: int) -> None:
         was_open = self._is_open_to_all
         self._is_open_to_all = os.name == "posix" and mode & (stat.S_IROTH | stat.S_IWOTH) != 0
-        # No error, because secrets in containers often have this mode.
+        # This is only a warning, because secrets in containers often have this mode.
         if self._is_open_to_all and not was_open:
             self._warn(
                 f"{self._path}: every user on this host can read or write the encryption keys; "

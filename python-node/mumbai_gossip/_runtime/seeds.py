@@ -1,4 +1,4 @@
-"""The hosts to join by. Their names can get other addresses at any time."""
+"""The seed nodes through which a node joins. Their names can resolve to other addresses at any time."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ class Seeds:
 
     def __init__(self, hosts: Iterable[tuple[str, int]], family: int, warn: Callable[[str], None]) -> None:
         """`family` is that of the socket of this node. `warn` gets one line for each failure."""
+        # The addresses of each seed, or None until a lookup has succeeded.
         self._found: dict[tuple[str, int], list[str] | None] = dict.fromkeys(hosts)
         self._family = family
         self._warn = warn
@@ -22,11 +23,11 @@ class Seeds:
         self._found.setdefault((host, port))
 
     def look_up(self) -> Iterator[tuple[list[str], bool]]:
-        """Looks up each host; yields all known addresses, and whether those of each host are known.
+        """Resolves one host after another. After each, yields all known addresses, and whether every host has some.
 
-        Can block for many seconds. A host that has no address now keeps those that it had.
+        Can block for many seconds. A host that does not resolve now keeps its previous addresses.
         """
-        # A socket for IPv6 also reaches IPv4.
+        # An IPv6 socket also reaches IPv4 addresses, so it takes both families.
         family = self._family if self._family == socket.AF_INET else 0
         # IP literals first, because they need no name server.
         for host, port in sorted(self._found, key=lambda seed: _is_name(seed[0])):
@@ -76,9 +77,9 @@ def find_addresses(host: str, port: int, family: int = 0) -> list[str]:
     """All addresses of a host name or IP literal; raises OSError if there is none."""
     host = host.strip("[]")
     try:
-        # As bytes it needs no codec for international names, which takes long to load.
+        # Passing bytes avoids the codec for international names, which takes long to load.
         name = host.encode() if host.isascii() else host
         found = socket.getaddrinfo(name, port, family, socket.SOCK_DGRAM)
     except UnicodeError as why:
         raise OSError(str(why)) from why
-    return [address_of(str(info[4][0]), int(info[4][1])) for info in found]
+    return [address_of(str(address[0]), int(address[1])) for *_, address in found]

@@ -82,12 +82,14 @@ class Sockets:
             return
 
         with contextlib.suppress(OSError):
-            self._share_port(self._main, True)
+            # Both sockets allow sharing the port only while the second socket is being bound.
+            self._share_port(self._main, is_shared=True)
             try:
                 second = _open(address_of(host, self.port), shares_port=not _IS_WINDOWS)
             finally:
-                self._share_port(self._main, False)
-            self._share_port(second, False)
+                self._share_port(self._main, is_shared=False)
+            self._share_port(second, is_shared=False)
+
             self._advertised = second
             if self._selector is not None:
                 self._selector.register(second, selectors.EVENT_READ)

@@ -53,7 +53,7 @@ def _object(pairs: list[tuple[str, Any]]) -> dict[str, Any] | _Repeating:
 
 
 def _integer(token: str) -> float:
-    # Python refuses to read longer ones, and the whole text with them.
+    # Python refuses to convert very long integers, which would make the whole file unreadable.
     return int(token) if len(token) <= 64 else math.inf
 
 
@@ -124,7 +124,7 @@ def _entries(items: Iterable[tuple[str, Any]]) -> tuple[list[Entry], list[tuple[
     for key, item in items:
         try:
             entry = Entry(key, item)
-            # With as many levels around it as in a message, which others would reject as a whole.
+            # Nest the entry as deeply as a message does, because peers would reject a whole message that is too deep.
             parse(f'{{"":{{"":{{{entry.text}}}}}}}'.encode())
             if valid.setdefault(key, entry) is not entry:
                 raise Rejected("json.duplicate")
@@ -336,7 +336,7 @@ class StateFile:
         self._warn(f"{self._path} is invalid; renamed it to {self._path}.invalid and starting without it: {cause}")
 
     def _keep_copy(self, data: bytes, skipped: str) -> None:
-        """Keeps what the next write loses."""
+        """Saves a copy of the file, because the next write loses its invalid parts."""
         copy = self._path + ".invalid"
         try:
             _replace(copy, self._path + ".new", data)
@@ -364,6 +364,7 @@ class StateFile:
         if snapshot == self._written:
             return
 
+        # Entries already have their canonical text, so they are spliced in before the other fields.
         entries = ",".join([entry.text for entry in snapshot.entries])
         others = canonical({"members": snapshot.members, "updated": snapshot.updated, "version": _VERSION})
         text = f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'
