@@ -4,6 +4,7 @@ use std::process::ExitStatus;
 
 use crate::client::ClientError;
 
+/// The exit status of a command that has failed, and the line for standard error.
 #[derive(Debug)]
 pub(super) struct CliError {
     pub(super) status: u8,
@@ -28,13 +29,14 @@ impl CliError {
 
     /// Exits with the status that a shell would report for a child process.
     pub(super) fn exit_like(child: ExitStatus) -> Result<(), Self> {
+        // A shell reports a process that a signal has killed as 128 plus the signal's number.
         #[cfg(unix)]
-        let signal =
+        let killed =
             std::os::unix::process::ExitStatusExt::signal(&child).map(|signal| 128 + signal);
         #[cfg(not(unix))]
-        let signal = None;
+        let killed = None;
 
-        let code = child.code().or(signal).unwrap_or(1);
+        let code = child.code().or(killed).unwrap_or(1);
         match u8::try_from(code).unwrap_or(1) {
             0 => Ok(()),
             status => Err(Self::silent(status)),

@@ -1,4 +1,4 @@
-//! The log of the program, on standard error.
+//! The log of the process, on standard error.
 
 use std::io::{self, IsTerminal, Write};
 use std::str::FromStr;
@@ -23,10 +23,10 @@ use super::flag_names;
 
 /// The target of lines that no log level hides.
 const ALERT: &str = "alert";
-/// Lines that can wait.
+/// The number of lines that can wait to be written. Further lines are dropped.
 const CAPACITY: usize = 10_000;
-/// How long the last lines may take.
-const LAST_LINES: Duration = Duration::from_secs(1);
+/// How long a flush waits for the queued lines to be written.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The format of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,16 +47,17 @@ impl FromStr for Format {
     }
 }
 
-/// Lines for the thread that writes them: standard error can block, and the node must not.
+/// Queues lines for a writing thread, because standard error can block and the node must not.
 #[derive(Debug, Clone)]
 pub(super) struct Log {
     lines: SyncSender<Line>,
+    /// The number of dropped lines that have not been reported yet.
     missed: Arc<AtomicU64>,
 }
 
 enum Line {
     Text(Vec<u8>),
-    /// Tells that all lines before it are written.
+    /// Gets a reply once all earlier lines are written.
     Flush(SyncSender<()>),
 }
 
@@ -66,7 +67,7 @@ impl Log {
         let (lines, waiting) = sync_channel(CAPACITY);
         let log = Self { lines, missed: Arc::default() };
         let missed = Arc::clone(&log.missed);
-        thread::spawn(move || write(&waiting, &missed));
+        thread::spawn(move || write_lines(&waiting, &missed));
 
         let writer = log.clone();
         let formatter = tracing_subscriber::fmt()
@@ -85,11 +86,11 @@ impl Log {
         log
     }
 
-    /// Waits until all lines are written, but not for long.
+    /// Waits until all lines are written, for at most `FLUSH_TIMEOUT`.
     pub(super) fn flush(&self) {
         let (written, wait) = sync_channel(1);
         if self.lines.try_send(Line::Flush(written)).is_ok() {
-            let _ = wait.recv_timeout(LAST_LINES);
+            let _ = wait.recv_timeout(FLUSH_TIMEOUT);
         }
     }
 }
@@ -118,7 +119,7 @@ impl Write for Log {
     }
 }
 
-fn write(waiting: &Receiver<Line>, missed: &AtomicU64) {
+fn write_lines(waiting: &Receiver<Line>, missed: &AtomicU64) {
     while let Some(line) = next_line(waiting, missed) {
         match line {
             // Standard error may be closed.
@@ -128,7 +129,8 @@ fn write(waiting: &Receiver<Line>, missed: &AtomicU64) {
     }
 }
 
-/// Waits for a line. Dropped lines are reported once the queue is empty, and has room for that.
+/// Waits for a line. Dropped lines are reported only when the queue is empty, so that the report
+/// is not dropped too.
 fn next_line(waiting: &Receiver<Line>, missed: &AtomicU64) -> Option<Line> {
     if let Ok(line) = waiting.try_recv() {
         return Some(line);

@@ -83,6 +83,7 @@ pub(super) async fn run_quietly(script: &str, output: Option<&mut Capture>) -> i
 
 fn command(script: &str) -> Command {
     let mut command = Command::new("sh");
+    // The second "sh" becomes `$0`, so that a further argument is `$1`.
     command.args(["-c", script, "sh"]);
     command
 }

@@ -62,9 +62,8 @@ mod system {
 
         /// The requests to exit that would kill this process if it did not catch them.
         pub(in crate::cli) fn fatal() -> io::Result<Self> {
-            Self::catch(
-                [Signal::INT, Signal::TERM].into_iter().filter(|signal| !is_ignored(*signal)),
-            )
+            let requests = [Signal::INT, Signal::TERM];
+            Self::catch(requests.into_iter().filter(|signal| !is_ignored(*signal)))
         }
 
         pub(in crate::cli) fn catch(signals: impl IntoIterator<Item = Signal>) -> io::Result<Self> {

@@ -51,14 +51,14 @@ fn service_row(instance: Instance) -> [String; 8] {
     cells.map(|cell| one_line(&cell))
 }
 
-/// Pads the cells to form columns. The first row has the headings, and the column with the heading
-/// `numeric` is aligned to the right.
-fn aligned<const N: usize>(rows: &[[String; N]], numeric: &str) -> String {
+/// Pads the cells to form columns. The first row has the headings, and `right_aligned` is the
+/// heading of the only column that is aligned to the right.
+fn aligned<const N: usize>(rows: &[[String; N]], right_aligned: &str) -> String {
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0));
     let padded = |(column, text): (usize, &String)| {
         let width = widths[column];
-        if rows[0][column] == numeric {
+        if rows[0][column] == right_aligned {
             format!("{text:>width$}")
         } else {
             format!("{text:width$}")

@@ -1,4 +1,8 @@
 //! Keeps the view up to date from the event stream of whichever agent is available.
+//!
+//! A `state` event has all entries, and a `key` event has one change. An agent that has restarted
+//! may lack services that are still running, so the view drops missing keys only when it *settles*,
+//! at most `RENEWAL` after the first complete state on a connection.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -33,6 +37,7 @@ pub(super) struct Feed<'a> {
 /// One connection's stream of server-sent events.
 struct Stream {
     lines: Lines,
+    /// The name of the current event.
     event: String,
     /// The comment before the current event.
     comment: String,
@@ -41,6 +46,7 @@ struct Stream {
     /// When to stop waiting for services to register again. The wait starts over on each
     /// connection, because nothing can register while the agent is down.
     settles_at: Option<Instant>,
+    /// When the view is next compared with the agent's catalog, if the view has doubts.
     next_review: Instant,
 }
 
@@ -52,7 +58,7 @@ impl Stream {
     }
 }
 
-/// What a part of the stream told.
+/// The outcome of applying a part of the stream.
 enum Progress {
     Applied,
     /// The agent has not finished its initial sync.
@@ -136,8 +142,8 @@ impl Feed<'_> {
 
         let lost = self.client.agent().to_owned();
         self.client.fail_over();
-        problem
-            .report(format!("lost the node at {lost}: {reason}; trying {}", self.client.agent()));
+        let next = self.client.agent();
+        problem.report(format!("lost the node at {lost}: {reason}; trying {next}"));
     }
 
     fn not_ready(&self) -> String {
@@ -147,7 +153,8 @@ impl Feed<'_> {
         )
     }
 
-    /// Waits for the next lines and applies them. The error says why the stream ended.
+    /// Applies the next lines, or runs a timer that is due first. The error says why the stream
+    /// ended.
     async fn advance(&self, stream: &mut Stream) -> Result<Progress, String> {
         let settles_at = stream.settles_at;
         let has_doubts = stream.has_state && self.view.borrow().has_doubts();
@@ -191,7 +198,8 @@ impl Feed<'_> {
         progress
     }
 
-    /// Does nothing if the agent is busy, or is too old to have a catalog.
+    /// Compares the view with the agent's catalog. Does nothing if the agent is busy, or is too old
+    /// to have a catalog.
     async fn review(&self) {
         let mut client = self.client.only(self.client.agent());
         let path = format!("/services?prefix={}", encoded(self.prefix));
@@ -214,7 +222,9 @@ impl Feed<'_> {
             return Progress::Loading;
         }
 
-        let is_first = !std::mem::replace(&mut stream.has_state, true);
+        let is_first = !stream.has_state;
+        stream.has_state = true;
+
         let has_old_file = self.output.has_old_contents();
         self.view.send_modify(|view| {
             if !is_first && stream.settles_at.is_none() {
@@ -234,6 +244,7 @@ impl Feed<'_> {
         Progress::Applied
     }
 
+    /// Applies a change. If the key is gone, the comment says whether it is only hidden.
     fn apply_key(&self, comment: &str, mut data: Value) {
         let Some(key) = data["key"].as_str().map(str::to_owned) else { return };
         self.view.send_modify(|view| match data.get_mut("after") {

@@ -7,9 +7,11 @@ use minijinja::machinery::{Instruction, get_compiled_template};
 /// undeclared.
 pub(super) fn assigns(template: &Template<'_, '_>, name: &str) -> bool {
     let compiled = &get_compiled_template(template).instructions;
-    (0..).map_while(|at| compiled.get(at)).any(
-        |instruction| matches!(instruction, Instruction::StoreLocal(assigned) if *assigned == name),
-    )
+    let mut instructions = (0..).map_while(|at| compiled.get(at));
+    instructions.any(|instruction| match instruction {
+        Instruction::StoreLocal(assigned) => *assigned == name,
+        _ => false,
+    })
 }
 
 /// Whether a template passes an attribute to the `default` filter, or tests whether it is defined.
@@ -17,6 +19,7 @@ pub(super) fn has_fallback(template: &Template<'_, '_>, attribute: &str) -> bool
     use Instruction::{ApplyFilter, Emit, GetAttr, JumpIfFalse, PerformTest};
 
     let compiled = &get_compiled_template(template).instructions;
+    // Whether the attribute has been read, but has not been used yet.
     let mut is_read = false;
     for instruction in (0..).map_while(|at| compiled.get(at)) {
         match instruction {

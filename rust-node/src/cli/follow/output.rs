@@ -9,6 +9,10 @@ use crate::atomic_file::Replacement;
 
 /// The longest chain of symbolic links that Linux follows.
 const MAX_LINKS: usize = 40;
+/// The mode of a temporary file that only this user may read.
+const PRIVATE_MODE: u32 = 0o600;
+/// The mode of an output file that does not exist yet, before the umask is applied.
+const DEFAULT_MODE: u32 = 0o666;
 
 /// Where the rendered text goes.
 #[derive(Debug, Clone)]
@@ -59,12 +63,14 @@ impl fmt::Display for Output {
 /// The new contents in a temporary file, which is removed unless it is installed.
 pub(super) struct Candidate<'a> {
     text: &'a str,
+    /// The path of the temporary file.
     path: PathBuf,
     file: Replacement,
     target: PathBuf,
     method: Method,
 }
 
+/// How a candidate is installed.
 enum Method {
     Rename,
     /// The target is a device or a pipe, or its directory is not writable.
@@ -87,11 +93,12 @@ impl<'a> Candidate<'a> {
         Ok(candidate)
     }
 
+    /// Chooses the place of the temporary file, next to the output if that can be replaced.
     fn for_file(output: &Path, text: &'a str) -> io::Result<Self> {
         let old = match fs::metadata(output) {
             Ok(old) => old,
             Err(error) if error.kind() == ErrorKind::NotFound => {
-                return Self::beside(output, text, 0o666);
+                return Self::beside(output, text, DEFAULT_MODE);
             }
             Err(error) => return Err(error),
         };
@@ -102,7 +109,7 @@ impl<'a> Candidate<'a> {
             return Self::elsewhere(output, text);
         }
 
-        match Self::beside(output, text, 0o600) {
+        match Self::beside(output, text, PRIVATE_MODE) {
             Ok(candidate) => {
                 copy_access(output, &old, candidate.file.file())?;
                 Ok(candidate)
@@ -124,10 +131,10 @@ impl<'a> Candidate<'a> {
         Ok(Self { text, path, file, target, method: Method::Rename })
     }
 
-    /// Creates the file in the temporary directory, from where it cannot be renamed into place.
+    /// Creates the file in the temporary directory. The output is then overwritten in place.
     fn elsewhere(output: &Path, text: &'a str) -> io::Result<Self> {
         let path = std::env::temp_dir().join(temporary_name());
-        let file = Replacement::create(path.clone(), 0o600)?;
+        let file = Replacement::create(path.clone(), PRIVATE_MODE)?;
         Ok(Self { text, path, file, target: output.to_owned(), method: Method::Overwrite })
     }
 
@@ -135,6 +142,7 @@ impl<'a> Candidate<'a> {
         &self.path
     }
 
+    /// Makes the text the contents of the output.
     pub(super) fn install(self) -> io::Result<()> {
         if let Method::Print(mut stream) = self.method {
             return stream.write_all(self.text.as_bytes()).and_then(|()| stream.flush());
@@ -186,7 +194,9 @@ fn copy_extended_attributes(path: &Path, new: &File) -> io::Result<()> {
     use crate::terminal::report;
     use rustix::fs::{XattrFlags, fremovexattr, fsetxattr, getxattr};
     use rustix::io::Errno;
+
     const ACL: &str = "system.posix_acl_access";
+    const SELINUX_LABEL: &str = "security.selinux";
     const MAX_SIZE: usize = 1 << 16;
 
     let mut value = vec![0; MAX_SIZE];
@@ -200,9 +210,9 @@ fn copy_extended_attributes(path: &Path, new: &File) -> io::Result<()> {
         Err(_) => drop(fremovexattr(new, ACL)),
     }
 
-    if let Ok(length) = getxattr(path, "security.selinux", &mut value[..]) {
+    if let Ok(length) = getxattr(path, SELINUX_LABEL, &mut value[..]) {
         // The policy may forbid this, and then the directory's default label applies.
-        let _ = fsetxattr(new, "security.selinux", &value[..length], XattrFlags::empty());
+        let _ = fsetxattr(new, SELINUX_LABEL, &value[..length], XattrFlags::empty());
     }
     Ok(())
 }

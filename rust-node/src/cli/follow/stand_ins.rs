@@ -1,4 +1,7 @@
 //! The registrations that were hidden last. They stand in for a list without services.
+//!
+//! An agent *hides* a registration when its node is unreachable, although the service may still be
+//! running. A file that lists such services is more useful than a file that lists none.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 //! without servers. This module reports such names instead.
 //!
 //! A rendering first leaves out the services on which the template fails, and then the entries
-//! whose text would inject syntax. Each of these steps evaluates the template on trial.
+//! whose text would inject syntax. Both steps find those entries with trial evaluations.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -18,6 +18,7 @@ use super::item::Item;
 use super::variables::{ATTRIBUTES, Entry, Lookups};
 use crate::terminal::report;
 
+/// The name of the only template in the environment.
 const NAME: &str = "template";
 const VARIABLES: [&str; 3] = ["addresses", "entries", "prefix"];
 /// The number of services that may be skipped because the template fails on them.
@@ -224,11 +225,11 @@ impl Template {
             let error = format!("{error}, after reading {:?}", last.key);
             kept.retain(|item| item.key != last.key);
 
+            // A service is only to blame if the template also fails on that service alone.
             let can_skip = last.address.is_some()
                 && kept.iter().any(|item| item.address.is_some())
                 && items.len() - kept.len() <= MAX_SKIPPED
                 && self.evaluate(&[last], items).text.is_err();
-
             if !can_skip {
                 return Err(error);
             }

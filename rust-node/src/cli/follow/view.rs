@@ -20,6 +20,7 @@ use crate::services::{Instance, InstanceState};
 /// The time that services get to register again with an agent that has just started.
 pub(super) const RENEWAL: Duration = Duration::from_secs(10);
 
+/// Whether the view may be written to the file.
 #[derive(Debug, Default, Clone, Copy, PartialEq)]
 enum Freshness {
     /// No agent has sent its entries yet.
@@ -151,10 +152,12 @@ mod tests {
     use super::super::stand_ins::TOGETHER;
     use super::*;
 
+    /// An entry without an address for each letter.
     fn entries(keys: &str) -> BTreeMap<String, Value> {
         keys.chars().map(|key| (key.to_string(), Value::Null)).collect()
     }
 
+    /// The keys that the file would list, joined into one string.
     fn keys(view: &View) -> Option<String> {
         Some(view.items()?.iter().map(|item| item.key.as_str()).collect())
     }
@@ -182,6 +185,7 @@ mod tests {
         assert_eq!(keys(&view).unwrap(), "b");
     }
 
+    /// An instance for each key and state. Each has been in its state for `age` seconds.
     fn catalog(age: u64, states: &[(&str, &str)]) -> Vec<Instance> {
         let instance = |(key, state): &(&str, &str)| {
             serde_json::from_value(serde_json::json!({

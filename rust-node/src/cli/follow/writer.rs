@@ -33,6 +33,7 @@ pub(super) enum WriteError {
     Command(String),
 }
 
+/// How far the last update has got.
 #[derive(Clone, Copy, PartialEq)]
 enum Progress {
     NeverWritten,

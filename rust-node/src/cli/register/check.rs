@@ -45,6 +45,7 @@ enum OutputUse {
 struct Failure {
     /// The check as the user wrote it, which can include secrets.
     name: String,
+    /// The name that other hosts may see.
     public_name: String,
     error: io::Error,
     /// The check's output as one line. It is empty if output is discarded.
@@ -112,6 +113,7 @@ impl Checks {
         }
 
         let mut health = Health::new(self.check_rise, self.check_fall);
+        // When to report that the service is still not healthy. That is reported at most once.
         let mut slow_start = Some(Instant::now() + SLOW_START);
         let mut headers = Headers::new(&self.check_header);
         let mut pace = Pace::default();
@@ -219,7 +221,9 @@ struct Health {
     is_healthy: bool,
     /// Consecutive results that contradict `is_healthy`.
     streak: u32,
+    /// The streak that makes the service healthy.
     rise: u32,
+    /// The streak that makes the service unhealthy.
     fall: u32,
 }
 
@@ -263,9 +267,11 @@ mod tests {
     fn changing_output_is_published_every_ten_seconds_and_a_new_status_at_once() {
         let mut pace = Pace::default();
         let start = Instant::now();
-        let is_admitted = |second: &u64| {
-            let status = if *second < 25 { "status 1" } else { "status 2" };
-            pace.admits(status, &second.min(&30).to_string(), start + Duration::from_secs(*second))
+        // The status changes in second 25, and the output changes every second until second 30.
+        let is_admitted = |&second: &u64| {
+            let status = if second < 25 { "status 1" } else { "status 2" };
+            let output = second.min(30).to_string();
+            pace.admits(status, &output, start + Duration::from_secs(second))
         };
 
         assert_eq!((0..60).filter(is_admitted).collect::<Vec<_>>(), [0, 10, 20, 25, 35]);

@@ -15,10 +15,12 @@ pub(super) struct Child {
     process: tokio::process::Child,
     signals: Signals,
     stop_signal: Signal,
+    /// Kills the service if this process is killed. See `system::guard`.
     #[cfg(unix)]
     _guard: Option<tokio::process::Child>,
 }
 
+/// Why [`Child::run`] has returned.
 pub(super) enum End {
     Exited(io::Result<ExitStatus>),
     /// SIGINT or SIGTERM asked for a shutdown. The service has not been told yet.

@@ -16,6 +16,7 @@ use mumbai_gossip::State;
 /// The time that the remaining members get to notice that the first agent is back.
 const SETTLING: Duration = Duration::from_secs(5);
 
+/// Watches the first agent while a fallback is in use.
 pub(super) struct FirstAgent {
     client: Client,
     standing: Standing,
@@ -23,8 +24,11 @@ pub(super) struct FirstAgent {
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Standing {
+    /// The agent is in use, or could not take over at the last look.
     Absent,
+    /// The agent could take over at every look since this time.
     Rejoined { since: Instant },
+    /// The agent has been back for `SETTLING`.
     Settled,
 }
 

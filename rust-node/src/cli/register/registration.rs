@@ -27,6 +27,7 @@ use crate::terminal::{Problem, report};
 const RENEWAL: Duration = Duration::from_secs(1);
 /// How long deregistering waits for an agent that is restarting.
 const AGENT_RESTART: Duration = Duration::from_secs(3);
+/// The pause before contacting an agent again after a failed deletion or a closed connection.
 const RETRY: Duration = Duration::from_millis(200);
 /// The seconds for which the status of a service that has crashed stays published.
 const CRASH_STATUS_TTL: u32 = 3_600;
@@ -197,6 +198,7 @@ impl Registration {
         }
     }
 
+    /// Whether callers may know about the service, and still send it requests.
     fn has_callers(&self) -> bool {
         self.claim == Claim::Registered || self.claim.is_suspended()
     }
@@ -245,14 +247,16 @@ impl Registration {
         format!("{}?register&ttl={}", path(&self.key), self.ttl)
     }
 
+    /// Reads the key, and writes it unless it must be left to another process.
     async fn try_renew(&mut self) -> Result<(), ClientError> {
         let mut unready = self.why_unready().await?;
         // An agent that has just started delays the read until it has synced, for a few seconds at
         // most. If it is still not ready then, it may not know who has the key.
-        let can_read =
-            unready.is_none() || !(self.claim == Claim::New || self.claim.is_suspended());
+        let needs_ready_agent = self.claim == Claim::New || self.claim.is_suspended();
+        let can_read = unready.is_none() || !needs_ready_agent;
         let holder = if can_read { Some(self.read().await?) } else { None };
 
+        // The agent may have become ready during the read.
         if unready.is_some() {
             unready = self.why_unready().await?;
         }
@@ -266,7 +270,8 @@ impl Registration {
             return Err(ClientError::Failed(format!("the node is not ready ({reason})")));
         }
 
-        // The agent would take a permanent copy of a value without an address for maintenance.
+        // Without an address, the agent would mistake a permanent copy of this value for
+        // maintenance, so a guarded write would fail.
         let has_instance = matches!(holder, Some(Holder::This | Holder::Other))
             && Address::of(&self.value).is_some();
         let is_guarded = has_instance || holder == Some(Holder::Nobody);
@@ -325,6 +330,7 @@ impl Registration {
         report(&format!("registered {} as {}{note}", self.key, self.value));
     }
 
+    /// Returns the reason if the agent is not ready. Fails only if the agent is unreachable.
     async fn why_unready(&mut self) -> Result<Option<ClientError>, ClientError> {
         match self.client.check_ready().await {
             Err(error @ ClientError::Unreachable(_)) => Err(error),

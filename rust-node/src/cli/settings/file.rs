@@ -10,16 +10,19 @@ use mumbai_gossip::protocol::Parameters;
 impl Settings {
     pub(super) fn from_toml(text: &str) -> Result<Self, String> {
         check_keys(text)?;
-        toml::from_str(text).map_err(|why| {
-            let before = why.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
-            let at = before.matches('\n').count();
-            let remedy = match text.lines().nth(at) {
-                Some(line) if line.contains('\\') => r"; write a path with \ in single quotes",
-                _ => "",
-            };
-            format!("line {}: {}{remedy}", at + 1, why.message())
-        })
+        toml::from_str(text).map_err(|error| describe_error(text, &error))
     }
+}
+
+/// Adds the line number to an error of the parser, and advice if the line has a backslash.
+fn describe_error(text: &str, error: &toml::de::Error) -> String {
+    let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+    let index = before.matches('\n').count();
+    let remedy = match text.lines().nth(index) {
+        Some(line) if line.contains('\\') => r"; write a path with \ in single quotes",
+        _ => "",
+    };
+    format!("line {}: {}{remedy}", index + 1, error.message())
 }
 
 /// Reports the first key that is unknown or has an invalid value.
@@ -101,6 +104,7 @@ fn other_kind(key: &str, value: &toml::Value) -> Option<&'static str> {
         return None;
     }
 
+    // The first sample that fits decides, so the number that is too large for a port precedes 0.
     let kinds = [
         ("".into(), "a quoted string"),
         (65_536.into(), "a number of 0 or more"),
@@ -112,6 +116,7 @@ fn other_kind(key: &str, value: &toml::Value) -> Option<&'static str> {
     kinds.into_iter().find(|(sample, _)| takes(sample)).map(|(_, kind)| kind)
 }
 
+/// Whether a value contains anything that JSON cannot represent.
 fn has_no_json(value: &toml::Value) -> bool {
     match value {
         toml::Value::Datetime(_) => true,

@@ -42,7 +42,8 @@ impl Misplaced {
     }
 }
 
-/// The setting that a key stands for. `key_file` may have a typo, because its loss opens the node.
+/// The setting that a key stands for. A typo in `key_file` is recognized too, because a node that
+/// lacks this setting runs unencrypted.
 fn setting_name(key: &str) -> String {
     let letters = key.to_ascii_lowercase().replace(['_', '-'], "");
     match strsim::osa_distance(&letters, "keyfile") {
@@ -78,9 +79,10 @@ fn has_appended_key_file(line: &str, is_last: bool) -> bool {
     let Some((before, after)) = parts else { return false };
 
     let before = if is_last { before.trim_end() } else { before };
-    before.ends_with(|last: char| !last.is_whitespace() && !"#_".contains(last))
-        && after.trim_start().starts_with('=')
-        && after.trim_end().ends_with(['"', '\''])
+    let follows_text = before.ends_with(|last: char| !last.is_whitespace() && !"#_".contains(last));
+    let assigns_string =
+        after.trim_start().starts_with('=') && after.trim_end().ends_with(['"', '\'']);
+    follows_text && assigns_string
 }
 
 /// The numbers of the lines in which a comment has swallowed `key_file`.

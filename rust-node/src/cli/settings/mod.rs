@@ -301,10 +301,10 @@ impl Settings {
         }
 
         let read_only =
-            Token::read(self.http_read_token_file.as_deref(), READ_VARIABLE, format, warn);
-        let access =
-            read_only.and_then(|read_only| Access::new(token.as_ref(), read_only.as_ref()));
-        Ok(Some((address, access.map_err(CliError::usage)?)))
+            Token::read(self.http_read_token_file.as_deref(), READ_VARIABLE, format, warn)
+                .map_err(CliError::usage)?;
+        let access = Access::new(token.as_ref(), read_only.as_ref()).map_err(CliError::usage)?;
+        Ok(Some((address, access)))
     }
 
     pub(super) fn http_drain(&self) -> Option<Duration> {
@@ -418,10 +418,10 @@ fn several_seeds(list: &str) -> String {
     format!("`{list}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed")
 }
 
-/// `KEY=VALUE`.
+/// Parses `KEY=VALUE`.
 fn pair(text: &str) -> Result<(String, Value), String> {
     let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
-    // As in a configuration file.
+    // Spaces around `=` are ignored if one precedes it, as in a line of a configuration file.
     let (key, value) = match key.strip_suffix(' ') {
         Some(key) => (key.trim_end(), value.trim_start()),
         None => (key, value),
@@ -429,6 +429,7 @@ fn pair(text: &str) -> Result<(String, Value), String> {
     Ok((key.to_owned(), json_or_text(value)?))
 }
 
+/// Reads a table of the file as the pairs that the repeated flag would give.
 fn table<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<(String, Value)>, D::Error> {
     Map::deserialize(source).map(|table| table.into_iter().collect())
 }
