@@ -59,18 +59,20 @@ impl Client {
         let was_idle = connection.has_responded();
         let result = self.send_once(connection, first, method, path, body).await;
 
-        // An agent responds to a probe even if it refuses the host, and a proxy may not forward it.
         let Some(refusal) = Refusal::of(&result) else {
-            if !is_probe(path)
-                && result.as_ref().is_ok_and(|response| response.status().is_success())
-            {
+            let has_succeeded =
+                result.as_ref().is_ok_and(|response| response.status().is_success());
+            // A probe proves nothing, because an agent responds to it even if it refuses the host,
+            // and a proxy may not forward it.
+            if has_succeeded && !is_probe(path) {
                 self.history().reached.insert(agent.to_owned());
             }
             return result;
         };
 
         let is_reached = !is_probe(path) && self.history().reached.contains(agent);
-        if is_reached || self.host_header.is_some() || (was_idle && refusal == Refusal::Closed) {
+        let was_closed_while_idle = was_idle && refusal == Refusal::Closed;
+        if is_reached || self.host_header.is_some() || was_closed_while_idle {
             return result;
         }
         let Some(fallback) = self.fallback(peer, refusal, path).await else { return result };
@@ -97,24 +99,27 @@ impl Client {
         self.send_once(connection, host, method, path, body).await
     }
 
-    /// Finds out with reads whether the server refuses the first host, and what else it may know.
+    /// Chooses another host, after confirming with reads that the server refuses the first host.
     async fn fallback(&self, peer: SocketAddr, refusal: Refusal, path: &str) -> Option<Fallback> {
         let agent = self.agent();
         let ip_address = peer.to_string();
         let first = without_port_80(agent);
         let by_address = without_port_80(&ip_address);
+
+        let has_port_80 = first != agent;
         let may_be_down = matches!(refusal, Refusal::Unavailable | Refusal::OtherSite(_));
         let may_use_address = first != by_address && !may_be_down;
-        if first == agent && !may_use_address {
+        if !has_port_80 && !may_use_address {
             return None;
         }
 
-        let of_reads = self.refusals_of_reads(peer, first, path).await?;
+        let read_refusals = self.refusals_of_reads(peer, first, path).await?;
         // If the IP address works, the name with port 80 would reach the same default site.
-        if first != agent && self.refusals_of_reads(peer, by_address, path).await.is_some() {
+        if has_port_80 && self.refusals_of_reads(peer, by_address, path).await.is_some() {
             return Some(Fallback::WithPort80);
         }
-        let is_refused_alike = of_reads.iter().all(|of_read| *of_read == refusal);
+
+        let is_refused_alike = read_refusals.iter().all(|read_refusal| *read_refusal == refusal);
         (may_use_address && is_refused_alike).then_some(Fallback::IpAddress)
     }
 

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout_at};
 /// The whole lines of a response, as they arrive.
 pub(crate) struct Lines {
     body: Body,
-    /// After so long without data, the response is dead.
+    /// The time without data after which the response counts as dead.
     silence: Duration,
     /// When the current wait fails. It outlives a call that the caller has cancelled.
     deadline: Option<Instant>,
@@ -22,7 +22,7 @@ impl Lines {
         Self { body, silence, deadline: None, waiting: Vec::new() }
     }
 
-    /// The next lines, at least one. `None` at the end.
+    /// Waits for at least one whole line, and returns all whole lines. Returns `None` at the end.
     pub(crate) async fn next(&mut self) -> Result<Option<String>, String> {
         loop {
             let deadline = *self.deadline.get_or_insert(Instant::now() + self.silence);

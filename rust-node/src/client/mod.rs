@@ -209,6 +209,7 @@ impl Client {
         Err(self.error_in(response).await)
     }
 
+    /// Tries each agent in turn until one answers, and otherwise returns the last error.
     async fn send(
         &mut self,
         method: &Method,
@@ -360,11 +361,13 @@ impl Client {
         }
     }
 
+    /// Reads the error in a response. A success counts as an invalid response.
     async fn error_in(&self, response: Response<Body>) -> ClientError {
         let status = response.status();
         self.read(response).await.err().unwrap_or_else(|| self.failure(status))
     }
 
+    /// The error for an agent that has sent no valid response.
     fn failure(&self, reason: impl std::fmt::Display) -> ClientError {
         ClientError::Unreachable(format!(
             "no valid response from the node at {}: {reason}",
@@ -373,6 +376,7 @@ impl Client {
     }
 }
 
+/// Whether a request only asks whether the agent is ready.
 fn is_probe(path: &str) -> bool {
     path.starts_with("/ready")
 }

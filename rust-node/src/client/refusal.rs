@@ -93,7 +93,8 @@ pub(super) async fn mark(
     let refusal = if status.is_success() {
         // An agent responds to the write of a key with 204, and to all other requests with JSON.
         let needs_204 = is_port_80 && is_write && path.starts_with("/keys");
-        (needs_204 || serde_json::from_slice::<IgnoredAny>(&body).is_err()).then_some(refusal)
+        let is_from_agent = !needs_204 && serde_json::from_slice::<IgnoredAny>(&body).is_ok();
+        if is_from_agent { None } else { Some(refusal) }
     } else if is_error_of_agent(&body) {
         (status == StatusCode::FORBIDDEN).then_some(Refusal::ByAgent)
     } else {
@@ -109,6 +110,7 @@ fn marked(mut response: Response<Body>, refusal: Option<Refusal>) -> Response<Bo
     response
 }
 
+/// An agent's error is a JSON object that has the field `error`, and only strings as values.
 fn is_error_of_agent(body: &[u8]) -> bool {
     let fields: Map<String, Value> = serde_json::from_slice(body).unwrap_or_default();
     fields.get("error").is_some_and(Value::is_string) && fields.values().all(Value::is_string)

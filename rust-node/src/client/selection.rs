@@ -1,4 +1,8 @@
 //! Chooses the agent that a client uses.
+//!
+//! An agent is *ready* once it has finished its initial sync, and *connected* if it is also not cut
+//! off from its cluster. The agents *race*: they are probed in the order of `Client::agents`, each
+//! with a head start over the next, and the first success wins.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,6 +16,8 @@ use crate::terminal::report;
 
 /// The time for which an agent may be silent before the next agent is asked too.
 const HEAD_START: Duration = Duration::from_millis(500);
+/// The position of the agent in use in `Client::agents`.
+const IN_USE: usize = 0;
 /// Succeeds if the agent is ready and not cut off.
 pub(crate) const CONNECTED: &str = "/ready?connected";
 
@@ -30,16 +36,17 @@ impl Client {
         if !self.can_fail_over() {
             return None;
         }
+
         let left = self.agent().to_owned();
         let errors = self.race(CONNECTED, SIDE_REQUEST, SIDE_REQUEST).await;
         let has_found_agent = self.session.is_some();
-        let reason = match errors.get(&0) {
-            Some(ClientError::Failed(reason) | ClientError::Unauthorized(reason))
-                if has_found_agent =>
-            {
-                reason
-            }
-            _ => return None,
+        if !has_found_agent {
+            return None;
+        }
+        let (ClientError::Failed(reason) | ClientError::Unauthorized(reason)) =
+            errors.get(&IN_USE)?
+        else {
+            return None;
         };
 
         report(&format!("switching from the node at {left} to {}: {reason}", self.agent()));
@@ -57,33 +64,33 @@ impl Client {
         let mut errors = BTreeMap::new();
         if self.session.is_none() && self.can_fail_over() {
             // Waiting for a silent agent at every renewal would let a registration expire.
-            let others = if self.has_settled { HEAD_START } else { FAILOVER_TIMEOUT };
-            errors = self.race("/ready", FAILOVER_TIMEOUT, others).await;
+            let others_limit = if self.has_settled { HEAD_START } else { FAILOVER_TIMEOUT };
+            errors = self.race("/ready", FAILOVER_TIMEOUT, others_limit).await;
         }
         if let Some(session) = self.session.take() {
             return Ok(session);
         }
 
+        // No agent is known to be ready, so settle for the first agent that has responded at all.
         let unready =
             errors.iter().find(|(_, error)| !matches!(error, ClientError::Unreachable(_)));
         self.has_settled = unready.is_some();
         if let Some((position, _)) = unready {
             self.agents.rotate_left(*position);
-        } else if let Some(error) = errors.remove(&0) {
+        } else if let Some(error) = errors.remove(&IN_USE) {
             return Err(error);
         }
         Ok(Session { connection: self.open().await?, is_ready: false })
     }
 
     /// Asks the agents for `path` in turn, and switches to the first that responds with success.
-    /// The agent in use gets the time `in_use`, and each other agent gets `others`. If no agent
-    /// succeeds, the client has no session. Returns the errors so far, by the positions that the
-    /// agents had before the call.
+    /// If no agent succeeds, the client has no session. Returns the errors so far, by the positions
+    /// that the agents had before the call.
     async fn race(
         &mut self,
         path: &'static str,
-        in_use: Duration,
-        others: Duration,
+        in_use_limit: Duration,
+        others_limit: Duration,
     ) -> BTreeMap<usize, ClientError> {
         let mut probes = JoinSet::new();
         let mut errors = BTreeMap::new();
@@ -92,13 +99,14 @@ impl Client {
             if let Some(position) = waiting.next() {
                 let client = self.only(&self.agents[position]);
                 let idle = self.session.take();
-                let limit = if position == 0 { in_use } else { others };
+                let limit = if position == IN_USE { in_use_limit } else { others_limit };
                 probes.spawn(async move {
                     let result = timeout(limit, client.probe(idle, path)).await;
                     (position, result.unwrap_or_else(|_| Err(client.failure("timed out"))))
                 });
             }
 
+            // The next agent is probed as soon as a probe fails, or else after the head start.
             let finished = tokio::select! {
                 biased;
                 finished = probes.join_next() => finished,
@@ -134,6 +142,7 @@ impl Client {
 
         let mut connection = self.open().await?;
         let response = self.send_on(&mut connection, &Method::GET, path, "").await;
-        self.read(response.map_err(|error| self.failure(error))?).await.map(|_| connection)
+        let response = response.map_err(|error| self.failure(error))?;
+        self.read(response).await.map(|_| connection)
     }
 }
