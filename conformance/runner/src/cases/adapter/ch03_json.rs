@@ -18,7 +18,7 @@ use crate::virtual_time::{AdapterNode, Now, SentDatagram, WALL};
 const MARK: &str = "MARK";
 
 /// JSON values in which `?` stands for a character of which the grammar allows only some.
-const VALUES: [&str; 8] =
+const VALUE_TEMPLATES: [&str; 8] =
     [r#""?""#, r#""\?""#, r#""\u004?""#, "[?]", "[1?]", "[-?]", "[0.?]", "[1e?1]"];
 
 /// The decoder gets messages with one borderline character, UTF-8 sequence or escape each. It must
@@ -34,8 +34,9 @@ pub(crate) fn characters_at_limits() -> Case {
             let string = [b"\"", &content[..], b"\""].concat();
             check_text(adapter, &pong, "data/metadata/m", &string)?;
         }
+
         for character in borderline_ascii() {
-            for template in VALUES {
+            for template in VALUE_TEMPLATES {
                 let value = template.replace('?', &character.to_string());
                 check_text(adapter, &pong, "data/metadata/m", value.as_bytes())?;
             }
@@ -57,6 +58,7 @@ fn check_text(adapter: &mut dyn Adapter, message: &Value, path: &str, text: &[u8
     let message = with(message.clone(), path, json!(MARK)).to_string();
     let (before, after) = message.split_once(&json!(MARK).to_string()).unwrap_or_default();
     let datagram = [before.as_bytes(), text, after.as_bytes()].concat();
+
     let what = format!("{} at {path}", text.escape_ascii());
     check_decoding(adapter, "MGP1-JSN-008", &datagram, &what)
 }
@@ -64,23 +66,32 @@ fn check_text(adapter: &mut dyn Adapter, message: &Value, path: &str, text: &[u8
 /// All punctuation, the controls around white space, and the ends of the digits, of the letters and
 /// of the hex digits. The letters of the escapes are there too.
 fn borderline_ascii() -> impl Iterator<Item = char> {
-    let punctuation = (' '..='\x7f').filter(|it| !it.is_ascii_alphanumeric());
+    let punctuation = (' '..='\x7f').filter(|character| !character.is_ascii_alphanumeric());
     punctuation.chain('\x08'..='\x0e').chain("\0\x01\x1f019AEFGZabefgnrtuz".chars())
 }
 
 /// Each code point in its UTF-8 form and in each longer form, and damaged forms of one character.
 fn utf8_sequences() -> Vec<Vec<u8>> {
-    let mut all = Vec::new();
+    let mut sequences = Vec::new();
     for point in awkward::code_points() {
-        all.extend((2..=4).filter_map(|length| utf8_form(point, length)));
+        sequences.extend((2..=4).filter_map(|length| utf8_form(point, length)));
     }
+
+    // Bytes at the edges of the continuation range: alone, as the lead byte, and as the last byte.
     for byte in awkward::edges::<u8>(&[limits::CONTINUATION]) {
-        all.extend([vec![byte], vec![byte, 0xa9], vec![0xc3, byte], vec![0xf1, 0x80, 0x80, byte]]);
+        sequences.extend([
+            vec![byte],
+            vec![byte, 0xa9],
+            vec![0xc3, byte],
+            vec![0xf1, 0x80, 0x80, byte],
+        ]);
     }
+
+    // Sequences beyond U+10FFFF, cut off after each byte.
     for lead in [0xf4, 0xf5, 0xf8, 0xf9, 0xff] {
-        all.extend((1..=4).map(|length| [lead, 0x90, 0x80, 0x80][..length].to_vec()));
+        sequences.extend((1..=4).map(|length| [lead, 0x90, 0x80, 0x80][..length].to_vec()));
     }
-    all
+    sequences
 }
 
 /// Encodes a code point in exactly `length` bytes, if it fits, even if UTF-8 forbids that form.
@@ -90,6 +101,7 @@ fn utf8_form(point: u32, length: u32) -> Option<Vec<u8>> {
     if bits(length - 1) >= 0x80 >> length {
         return None;
     }
+
     let lead = 0xff00 >> length | bits(length - 1);
     let rest = (0..length - 1).rev().map(|place| 0x80 | bits(place) & 0x3f);
     Some([lead].into_iter().chain(rest).map(|byte| byte as u8).collect())
@@ -98,10 +110,11 @@ fn utf8_form(point: u32, length: u32) -> Option<Vec<u8>> {
 /// Each code unit alone, and each unit around the surrogates before and after a surrogate.
 fn escapes() -> Vec<Vec<u8>> {
     let units = awkward::code_points().into_iter().filter_map(|point| u16::try_from(point).ok());
+    let singles = units.map(|unit| format!("\\u{unit:04x}"));
     let pairs = awkward::edges::<u16>(&limits::SURROGATES)
         .into_iter()
         .flat_map(|unit| [format!("\\u{unit:04x}\\udc00"), format!("\\ud800\\u{unit:04x}")]);
-    units.map(|unit| format!("\\u{unit:04x}")).chain(pairs).map(String::into_bytes).collect()
+    singles.chain(pairs).map(String::into_bytes).collect()
 }
 
 /// The node starts with metadata that is too deep, and gets a PING. It may refuse to start or
@@ -117,7 +130,7 @@ pub(crate) fn invalid_metadata() -> Case {
         let sent = ping_node(adapter, json!({"m": []}))?;
         expect(RULE, "an answer to a PING").that(!sent.is_empty(), "none")?;
 
-        let is_deep = |it: &Value| awkward::depth(it) > VALUE_DEPTH.size();
+        let is_deep = |metadata: &Value| awkward::depth(metadata) > VALUE_DEPTH.size();
         for metadata in awkward::metadata().into_iter().filter(is_deep) {
             let sent = match ping_node(adapter, metadata) {
                 Err(CaseError::Adapter(error)) if error.is_refused_config() => continue,
@@ -139,6 +152,7 @@ fn ping_node(adapter: &mut dyn Adapter, metadata: Value) -> Result<Vec<SentDatag
     let peer = one_peer()[0].address;
     let now = Now { wall: WALL, mono: 0 };
     let ping = envelope("PING", "p1", peer, WALL, WALL, json!({"pingId": "a"})).to_string();
+
     let (mut node, _) = AdapterNode::create_unchecked(adapter, &config, now)?;
     let effects = node.datagram(adapter, now, peer, ping.as_bytes())?;
     node.destroy(adapter)?;

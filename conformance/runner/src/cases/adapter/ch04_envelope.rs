@@ -29,6 +29,9 @@ pub(crate) fn restarted() -> Case {
     let case = declare("MGP1-ENV-007/restarted", "a pingId that comes again after a restart");
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-ENV-007";
+        // A few dozen samples do not show every character in every place, so fewer bits vary.
+        const MIN_VARYING_BITS: f64 = 48.0;
+
         let ping_id = |gossip: &SentDatagram| gossip.message["data"]["pingId"].clone();
         // The two runs have the random seeds 1 and 2.
         let first = Vec::from_iter(watch_gossips(adapter, RULE, 1)?.iter().map(ping_id));
@@ -36,10 +39,10 @@ pub(crate) fn restarted() -> Case {
 
         let repeated = second.iter().find(|id| first.contains(id));
         expect(RULE, "other pingIds in each run").none(repeated, |id| format!("{id} in two"))?;
-        let ids = first.iter().chain(&second).filter_map(|id| id.as_str());
-        // A few dozen samples do not show every character in every place, so fewer bits vary.
-        let bits = varying_bits(&ids.collect::<Vec<_>>());
+
+        let ids: Vec<&str> = first.iter().chain(&second).filter_map(|id| id.as_str()).collect();
+        let bits = varying_bits(&ids);
         expect(RULE, "pingIds with 64 random bits")
-            .that(bits >= 48.0, format!("only {bits:.0} bits vary in 30 s"))
+            .that(bits >= MIN_VARYING_BITS, format!("only {bits:.0} bits vary in 30 s"))
     })
 }

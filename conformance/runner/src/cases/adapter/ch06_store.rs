@@ -32,21 +32,13 @@ pub(crate) fn deleted_keys() -> Case {
         }
         let mut cluster = Cluster::joined(adapter, setup)?;
 
-        for number in 0..10 * MAX_ENTRIES {
-            let writer = number % 3;
-            let key = format!("key-{number}");
-            let refusal = cluster.command(writer, "set", json!({"key": key, "value": number}))?;
-            let expected =
-                "a write to be accepted, because tombstones do not count toward maxEntries";
-            let actual = format!("refused with {}", refusal.as_deref().unwrap_or_default());
-            cluster.expect_that(refusal.is_none(), "MGP1-STO-011", expected, &actual)?;
-            cluster.delete(writer, &key)?;
-        }
+        write_and_delete_keys(&mut cluster, 10 * MAX_ENTRIES)?;
 
         for key in ["kept", "gone", "gone too"] {
             cluster.set(0, key, 1)?;
             cluster.expect_convergence("MGP1-DIS-003", key, json!(1))?;
         }
+
         cluster.separate(&[2]);
         cluster.delete(0, "gone")?;
         cluster.delete(1, "gone too")?;
@@ -61,6 +53,20 @@ pub(crate) fn deleted_keys() -> Case {
         cluster.expect_convergence("MGP1-STO-006", "gone too", Value::Null)?;
         cluster.expect_convergence("MGP1-STO-006", "kept", json!(1))
     })
+}
+
+/// Lets the three nodes take turns to write a new key and delete it. No write may be refused.
+fn write_and_delete_keys(cluster: &mut Cluster<'_>, count: usize) -> Result<(), CaseError> {
+    for number in 0..count {
+        let writer = number % 3;
+        let key = format!("key-{number}");
+        let refusal = cluster.command(writer, "set", json!({"key": key, "value": number}))?;
+        let expected = "a write to be accepted, because tombstones do not count toward maxEntries";
+        let actual = format!("refused with {}", refusal.as_deref().unwrap_or_default());
+        cluster.expect_that(refusal.is_none(), "MGP1-STO-011", expected, &actual)?;
+        cluster.delete(writer, &key)?;
+    }
+    Ok(())
 }
 
 /// Four isolated nodes each write `maxEntries` keys. When the partitions heal, all nodes must keep
@@ -89,15 +95,8 @@ pub(crate) fn full_stores() -> Case {
 
         // This wait ends early on a correct node. Other cases assert which keys remain.
         keys.sort_by_key(|key| path(key));
-        cluster.run_until(Micros::seconds(60), |cluster| {
-            for node in cluster.up() {
-                let entries = cluster.state(node)?["entries"].take();
-                if keys[..CAPACITY].iter().any(|key| entries.get(key).is_none()) {
-                    return Ok(false);
-                }
-            }
-            Ok(true)
-        })?;
+        cluster.run_until(Micros::seconds(60), |cluster| all_hold(cluster, &keys[..CAPACITY]))?;
+
         // Nodes may relay dropped entries forever, and hold them until their next tick. So stop the
         // traffic, and wait for the last datagrams and the tick after them.
         cluster.network().cut(&all, &all);
@@ -105,12 +104,24 @@ pub(crate) fn full_stores() -> Case {
 
         let mut sizes = Vec::new();
         for node in all {
-            sizes.push(cluster.state(node)?["entries"].as_object().map_or(0, serde_json::Map::len));
+            let entries = cluster.state(node)?["entries"].take();
+            sizes.push(entries.as_object().map_or(0, serde_json::Map::len));
         }
         let expected = format!("all nodes hold the same {CAPACITY} entries");
         let holds = cluster.all_equal()? && sizes.iter().all(|size| *size == CAPACITY);
         cluster.expect_that(holds, "MGP1-STO-012", &expected, &format!("{sizes:?} entries"))
     })
+}
+
+/// Returns whether every running node has an entry for each of these keys.
+fn all_hold(cluster: &mut Cluster<'_>, keys: &[String]) -> Result<bool, CaseError> {
+    for node in cluster.up() {
+        let entries = cluster.state(node)?["entries"].take();
+        if keys.iter().any(|key| entries.get(key).is_none()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// Each of three nodes in turn registers a key, which its peers must hide during a partition
@@ -126,6 +137,7 @@ pub(crate) fn registrations() -> Case {
         const NODES: usize = 4;
         let mut cluster =
             Cluster::joined(adapter, Setup::of_nodes(NODES).random_seed(7).ten_times_faster())?;
+
         for writer in 1..NODES {
             let key = format!("service-{writer}");
             cluster.register(writer, &key, "up")?;
@@ -161,6 +173,7 @@ fn wait_until_hidden(cluster: &mut Cluster<'_>, writer: usize, key: &str) -> Res
         }
         Ok(true)
     })?;
+
     let expected = "other nodes hide the registration when its writer is DEAD";
     cluster.expect_that(hidden.is_some(), "MGP1-STO-014", expected, "still visible")
 }
@@ -177,6 +190,7 @@ fn wait_until_deleted(cluster: &mut Cluster<'_>, key: &str) -> Result<(), CaseEr
         }
         Ok(true)
     })?;
+
     let expected = "the writer deletes its registration of an earlier start";
     cluster.expect_that(deleted.is_some(), "MGP1-STO-015", expected, "some node still holds it")
 }

@@ -24,6 +24,7 @@ pub(crate) fn jitter() -> Case {
         let mut gaps = Vec::from_iter(gossips.windows(2).map(|pair| pair[1].at - pair[0].at));
         gaps.sort_unstable();
         gaps.dedup();
+
         let is_random = gaps.len() > 3;
         // Each bound has a tolerance of one millisecond.
         let is_in_range = gaps.iter().all(|gap| (899..=1_101).contains(gap));
@@ -43,6 +44,7 @@ pub(crate) fn order() -> Case {
         // With shorter timeouts, the probes of MGP1-LIV-012 would reach a neglected member.
         let timeouts = [("suspectTimeout", 200_000), ("failureTimeout", 300_000)];
         let config = Map::from_iter(timeouts.map(|(name, time)| (name.to_owned(), json!(time))));
+
         run_timeline(adapter, RULE, &config, WALL, &peers, |runner| {
             runner.advance(JOINED_AT + 2 * WATCH_TIME)?;
 
@@ -51,6 +53,7 @@ pub(crate) fn order() -> Case {
             let recipients: Vec<_> = rounds.map(|sent| sent.to).collect();
             let repeats = recipients.windows(2).any(|pair| pair[0] == pair[1]);
             let changes = recipients.windows(2).any(|pair| pair[0] != pair[1]);
+
             let expected = "a random member in each round";
             runner.expect(expected).that(repeats, "two members strictly in turn")?;
             runner.expect(expected).that(changes, "always the same member")
@@ -67,15 +70,17 @@ pub(crate) fn no_amplification() -> Case {
     )
     .also(&["MGP1-DIS-005", "MGP1-DIS-007"]);
     case.through_adapter(Needs::Cluster, |adapter| {
+        const NODES: usize = 12;
         // Answers are as large as they can be.
         let metadata = json!({"about": "x".repeat(488)});
-        let setup = Setup::of_nodes(12).random_seed(6).with("metadata", metadata);
+        let setup = Setup::of_nodes(NODES).random_seed(6).with("metadata", metadata);
         let mut cluster = Cluster::joined(adapter, setup)?;
         let attacker = SocketAddr::from(([10, 9, 0, 1], 9_100));
         let mut victims = victims();
 
         // Each node hears of two ports of each host, which share the host's limit.
-        for (node, port) in (0..12).chain(0..12).zip(1_024..) {
+        let each_node_twice = (0..NODES).chain(0..NODES);
+        for (node, port) in each_node_twice.zip(1_024..) {
             for victim in &mut victims {
                 let address = SocketAddr::new(victim.host, port);
                 let data = json!({"pingId": format!("probe-{node}"), "prefix": "", "digests": {}});

@@ -32,9 +32,10 @@ pub(crate) fn newcomer() -> Case {
         })?;
 
         let expected = format!("synchronized within {within}, with all entries");
-        let actual = done.map_or("not reported".to_owned(), |time| {
-            format!("reported after {time}, and entries differ")
-        });
+        let actual = match done {
+            Some(time) => format!("reported after {time}, and entries differ"),
+            None => "not reported".to_owned(),
+        };
         let holds = done.is_some() && cluster.all_equal()?;
         cluster.expect_that(holds, "MGP1-SYN-007", &expected, &actual)
     })

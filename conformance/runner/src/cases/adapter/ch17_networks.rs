@@ -46,6 +46,7 @@ fn same_run_everywhere(case: Declaration, settings: Map<String, Value>) -> Case 
         let peers = one_peer();
         let member = peers[0].address;
         let stranger = SocketAddr::from(([127, 0, 0, 1], 9050));
+
         run_timeline(adapter, "MGP1-NET-001", &settings, WALL, &peers, |runner| {
             for at in [1_000, 12_000] {
                 let write = json!({"key": "k", "value": at});
@@ -70,6 +71,7 @@ fn check_same_run(runner: &TimelineRunner<'_>) -> Result<(), CaseError> {
             .expect("a `run` of 11 to 36 node id characters in every message")
             .showing(sent)
             .some(sent.extensions.run.as_deref(), format!("{message} without a valid one"))?;
+
         let first = first.unwrap_or(run);
         runner
             .expect(format!("the `run` {first:?} of its first message"))
@@ -91,16 +93,17 @@ fn random_runs(seed: Seed) -> Case {
         // So few samples do not show every character in every place. With 64 random bits, 57 to 64
         // bits vary, depending on the alphabet.
         const MIN_VARYING_BITS: f64 = 54.0;
+
         let mut runs = BTreeSet::new();
         for start in 0..STARTS {
             let settings = config(json!({"randomSeed": seed.number(&format!("run {start}"))}));
             run_timeline(adapter, RULE, &settings, WALL, &one_peer(), |runner| {
                 runner.advance(500)?;
+
                 let run = runner.sent.first().and_then(|sent| sent.extensions.run.clone());
                 let run = runner.expect("a first message with a valid `run`").some(run, "none")?;
-                runner
-                    .expect("a new `run` at each start")
-                    .that(runs.insert(run.clone()), format!("{run:?} twice"))
+                let is_new = runs.insert(run.clone());
+                runner.expect("a new `run` at each start").that(is_new, format!("{run:?} twice"))
             })?;
         }
 
@@ -165,6 +168,7 @@ fn check_large_store(
     // A node with the profile `leases` then adds `leases` to its messages.
     peers[0].lease = json!(60_000);
     let member = peers[0].address;
+
     run_timeline(adapter, "MGP1-NET-005", settings, WALL, &peers, |runner| {
         for batch in 0..24 {
             runner.play(json!({"at": 1_000 + 400 * batch}))?;
@@ -176,6 +180,7 @@ fn check_large_store(
                 let write = if index == 0 { registration } else { entry };
                 entries.insert(format!("key-{batch}-{index}"), write(value, WALL, "p1"));
             }
+
             runner.receive_now(member, "GOSSIP", json!({"localData": entries}))?;
             runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
             let hex_digit = format!("{:x}", batch % 16);
@@ -201,8 +206,10 @@ fn many_members(seed: Seed) -> Case {
             let host = Ipv6Addr::from_bits((0x2001_0db8 << 96) | (random.random::<u128>() >> 32));
             peer.address = (host, 9100).into();
         }
+
         let first_member = peers[0].address;
         let settings = config(json!({"host": "2001:db8::1", "seeds": [first_member]}));
+
         run_timeline(adapter, "MGP1-NET-005", &settings, WALL, &peers, |runner| {
             for peer in &peers {
                 runner.receive_now(peer.address, "GOSSIP", json!({}))?;
@@ -219,7 +226,9 @@ fn many_members(seed: Seed) -> Case {
 /// datagram.
 fn check_sent_sizes(sent: &[SentDatagram], limit: usize) -> Result<(), CaseError> {
     let size = |sent: &SentDatagram| sent.bytes.len();
-    if sent.iter().any(|sent| sent.message.to_string().len() > limit * 3 / 4) {
+    let has_filled_a_datagram =
+        sent.iter().any(|sent| sent.message.to_string().len() > limit * 3 / 4);
+    if has_filled_a_datagram {
         return check_largest(sent, size, limit);
     }
     check_sizes(sent, size, limit)

@@ -62,11 +62,14 @@ fn check_leases(
         writer.lease = json!(LEASE);
     }
     let member = writers[0].address;
+
     run_timeline(adapter, RULE, settings, WALL, &writers, |runner| {
         runner.play(json!({"at": 1_000}))?;
-        let entries =
-            writers.iter().map(|it| (it.id.clone(), registration(json!(1), WALL, &it.id)));
-        runner.receive_now(member, "GOSSIP", json!({"localData": entries.collect::<Value>()}))?;
+        let mut entries = Map::new();
+        for writer in &writers {
+            entries.insert(writer.id.clone(), registration(json!(1), WALL, &writer.id));
+        }
+        runner.receive_now(member, "GOSSIP", json!({"localData": entries}))?;
         // A broadcast needs no `leases`, so it must be over before the datagrams are checked.
         runner.play(json!({"at": 1_500, "expect": {}}))?;
 
@@ -95,6 +98,7 @@ fn check_items(runner: &mut TimelineRunner<'_>, what: &str) -> Result<(), CaseEr
             runner.expect(expected).showing(&sent).that(item == Some(&wanted), actual)?;
         }
     }
+
     runner
         .expect(format!("{what} that has a registration and `leases`"))
         .that(has_registrations, "none")
@@ -116,6 +120,7 @@ fn check_single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseE
     const LATE: u64 = 1 << 52;
     const NETWORK: &str = "2001:db8:1111:2222:3333:4444:5555";
     const MAX_ENTRY_SIZE: usize = 640;
+
     let id = path("writer");
     let cluster = &path("cluster")[..32];
     let address = format!("[{NETWORK}:7777]:9001");
@@ -123,12 +128,14 @@ fn check_single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseE
         "nodeId": path("node"), "cluster": cluster, "host": format!("{NETWORK}:6666"),
         "maxPacketSize": 1_150, "seeds": [address],
     }));
+
     let empty_entry =
         format!(r#""k":{{"registered":true,"sourceNode":"{id}","timestamp":{LATE},"value":""}}"#);
     let value = noise(&mut seed.rng("single entry"), MAX_ENTRY_SIZE - empty_entry.len());
     let gossip = json!({"localData": {"k": registration(json!(value), LATE, &id)}});
     let answer = json!({"pingId": {"$pingId": [address, 1]}, "heartbeats": {}});
     let request = json!({"prefix": path("k")[..63], "digests": {}});
+
     let check = |runner: &mut TimelineRunner<'_>| {
         for (kind, data) in [("PONG", &answer), ("GOSSIP", &gossip), ("SYNC", &request)] {
             let message = json!({

@@ -38,6 +38,7 @@ pub(crate) fn no_eviction() -> Case {
 
         cluster.set(0, "key", 1)?;
         cluster.expect_convergence("MGP1-DIS-003", "key", json!(1))?;
+
         let wrong_death = cluster.wrong_deaths.first();
         let expected = "no live member DEAD at any time";
         let actual = wrong_death.map(|report| report.event.to_string()).unwrap_or_default();
@@ -49,6 +50,7 @@ fn check_no_forged_members(cluster: &Cluster<'_>) -> Result<(), CaseError> {
     let real: BTreeSet<SocketAddr> = cluster.nodes().iter().map(|node| node.address).collect();
     let listed = cluster.nodes().iter().flat_map(|node| node.members.keys());
     let forged: BTreeSet<_> = listed.filter(|address| !real.contains(address)).collect();
+
     let expected = "only members that have answered a probe";
     let actual = format!("the members {forged:?}");
     cluster.expect_that(forged.is_empty(), "MGP1-LIV-003", expected, &actual)
@@ -57,9 +59,10 @@ fn check_no_forged_members(cluster: &Cluster<'_>) -> Result<(), CaseError> {
 /// Checks that each node before the node `dead` lists that node as DEAD, or not at all.
 fn check_detected_as_dead(cluster: &Cluster<'_>, dead: usize) -> Result<(), CaseError> {
     let address = cluster.nodes()[dead].address;
-    let unaware = cluster.nodes()[..dead]
-        .iter()
-        .find(|node| node.members.get(&address).is_some_and(|state| state != "DEAD"));
+    let is_unaware = |state: &String| state != "DEAD";
+    let survivors = &cluster.nodes()[..dead];
+    let unaware = survivors.iter().find(|node| node.members.get(&address).is_some_and(is_unaware));
+
     let actual = unaware.map(|node| format!("{} does not", node.id)).unwrap_or_default();
     cluster.expect_that(unaware.is_none(), "MGP1-LIV-009", "all call the killed node DEAD", &actual)
 }
@@ -93,13 +96,15 @@ pub(crate) fn no_impersonation() -> Case {
         let second = cluster.join(Some(&id), -HOUR)?;
         let second_address = cluster.nodes()[second].address.to_string();
 
-        let both = cluster.run_until(Micros::seconds(5), |cluster| {
+        let reported_after = cluster.run_until(Micros::seconds(5), |cluster| {
             Ok(has_reported_conflict(cluster, first, &second_address)
                 && has_reported_conflict(cluster, second, &first_address))
         })?;
         let expected = "both report the address of the other one within 5 s";
-        cluster.expect_that(both.is_some(), "MGP1-LIV-021", expected, "one of them does not")?;
+        let both_report = reported_after.is_some();
+        cluster.expect_that(both_report, "MGP1-LIV-021", expected, "one of them does not")?;
         cluster.expect_all_alive("after a second process has come")?;
+
         cluster.set(0, "key", 1)?;
         cluster.expect_convergence("MGP1-DIS-003", "key", json!(1))?;
         cluster.run_for(cluster.detection_time())?;

@@ -14,6 +14,13 @@ use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
 const PAUSE_START: u64 = 1_000;
 const PAUSE_END: u64 = 21_000;
 
+/// The datagram that ends the pause.
+struct FirstDatagram {
+    from: SocketAddr,
+    kind: &'static str,
+    data: Value,
+}
+
 /// The node is paused for 20 s, and gets a datagram before its next tick. It must not count the
 /// pause toward its members' timeouts. Each datagram is tried on a new node.
 pub(crate) fn cases() -> Vec<Case> {
@@ -25,12 +32,14 @@ pub(crate) fn cases() -> Vec<Case> {
         let peers = numbered_peers(3);
         let [member, healthy, unverified] = [0, 1, 2].map(|index| peers[index].address);
         let stranger = SocketAddr::from(([127, 0, 0, 1], 9_050));
+        let entries = json!({"k": entry(json!(1), WALL, "p1")});
         let datagrams = [
-            (member, "PING", json!({"pingId": "a"})),
-            (member, "GOSSIP", json!({"localData": {"k": entry(json!(1), WALL, "p1")}})),
-            (stranger, "PING", json!({"pingId": "a"})),
-            (member, "PONG", json!({"pingId": "unsolicited"})),
+            FirstDatagram { from: member, kind: "PING", data: json!({"pingId": "a"}) },
+            FirstDatagram { from: member, kind: "GOSSIP", data: json!({"localData": entries}) },
+            FirstDatagram { from: stranger, kind: "PING", data: json!({"pingId": "a"}) },
+            FirstDatagram { from: member, kind: "PONG", data: json!({"pingId": "unsolicited"}) },
         ];
+
         for datagram in datagrams {
             run_timeline(adapter, "MGP1-LIV-013", &Map::new(), WALL, &peers, |runner| {
                 check_pause(runner, [healthy, unverified], datagram)
@@ -45,17 +54,23 @@ pub(crate) fn cases() -> Vec<Case> {
 fn check_pause(
     runner: &mut TimelineRunner<'_>,
     [healthy, unverified]: [SocketAddr; 2],
-    (from, kind, data): (SocketAddr, &str, Value),
+    datagram: FirstDatagram,
 ) -> Result<(), CaseError> {
-    let alive = json!({healthy.to_string(): {"state": "ALIVE"}, unverified.to_string(): {"state": "ALIVE"}});
+    let alive = json!({
+        healthy.to_string(): {"state": "ALIVE"},
+        unverified.to_string(): {"state": "ALIVE"},
+    });
     runner.play(json!({
-        "at": PAUSE_START, "silence": ["p2", "p3"], "requirement": "MGP1-LIV-003", "expect": {"members": alive},
+        "at": PAUSE_START,
+        "silence": ["p2", "p3"],
+        "requirement": "MGP1-LIV-003",
+        "expect": {"members": alive},
     }))?;
     runner.receive_now(healthy, "GOSSIP", json!({}))?;
     runner.receive_now(unverified, "MEMBERSHIP", json!({}))?;
 
     runner.pause_until(PAUSE_END);
-    runner.receive_now(from, kind, data)?;
+    runner.receive_now(datagram.from, datagram.kind, datagram.data)?;
     runner.play(json!({"at": PAUSE_END, "paused": true}))?;
 
     let changes =

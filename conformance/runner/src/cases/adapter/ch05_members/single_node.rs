@@ -29,6 +29,7 @@ pub(crate) fn first_member() -> Case {
 
             let probe = runner.sent.iter().find(|sent| sent.is_probe());
             expect("MGP1-LIV-014", "a probe to the seed").some(probe, "none")?;
+
             let members = runner.ask("state", json!({}))?["members"].take();
             let is_member = members.get(peers[0].address.to_string()).is_some();
             let expected = "a seed that has answered a probe to be a member";
@@ -64,6 +65,7 @@ pub(crate) fn time_in_transit() -> Case {
                 .expect("no heartbeat for which the probe has an equal number")
                 .none(repeated, |repeated| format!("{other}: {repeated}; the probe had {age}"))
         });
+
         match result {
             // Other cases report any other fault, which need not spoil the clusters.
             Err(CaseError::Violated(violation)) if violation.requirement != RULE => {
@@ -86,6 +88,7 @@ fn exchange_heartbeats(
     let timestamp = runner.now().wall - transit;
     let message = json!({"type": "GOSSIP", "timestamp": timestamp, "data": data});
     runner.play(json!({"at": 2_000, "receive": {"from": from, "message": message}}))?;
+
     let answer = runner.sent.iter().rfind(|sent| sent.kind() == "PONG");
     Ok(answer.map_or(Value::Null, |pong| pong.message["data"]["heartbeats"].clone()))
 }
@@ -126,6 +129,7 @@ pub(crate) fn metadata() -> Case {
             let config = config(json!({"metadata": {"m": text}}));
             run_timeline(adapter, RULE, &config, WALL, &one_peer(), |_| Ok(()))
         };
+
         start(adapter, "x".repeat(LONGEST))?;
 
         for text in ["x".repeat(LONGEST + 1), "é".repeat(LONGEST / "é".len() + 1)] {

@@ -50,6 +50,7 @@ impl<'a> BusyCluster<'a> {
         let expected = format!("no member SUSPECT while {during}");
         let actual = format!("{} times", cluster.suspicions);
         cluster.expect_that(cluster.suspicions == 0, requirement, &expected, &actual)?;
+
         cluster.run_until(Micros::seconds(30), Cluster::all_equal)?;
         let mut gaps = Vec::new();
         for node in 0..NODES {
@@ -126,8 +127,8 @@ fn replace_keys() -> Case {
     })
 }
 
-/// A sealed cluster gets forged plaintext datagrams. Its nodes must accept none of them, send nothing
-/// in reply, and keep their members and entries.
+/// A sealed cluster gets forged plaintext datagrams. Its nodes must accept none of them, send
+/// nothing in reply, and keep their members and entries.
 fn attack_without_key() -> Case {
     let case = declare(
         "MGP1-SEA-003/attacks-change-nothing",
@@ -143,29 +144,31 @@ fn attack_without_key() -> Case {
             // A node may run its timers when a datagram arrives, so let it run them first.
             cluster.deliver(([10, 9, 9, 9], 9_100).into(), node, b"{}")?;
             cluster.run_for(Micros::ZERO)?;
+
             let (from, bytes) = forgery(&cluster, random.below(FORGERIES), node, &mut random);
             let reaction = cluster.reaction_to(from, node, &bytes)?;
             let expected = format!("no effect of {} from {from}", String::from_utf8_lossy(&bytes));
-            cluster.expect_that(
-                reaction.is_none(),
-                RULE,
-                &expected,
-                &reaction.unwrap_or_default(),
-            )?;
+            let has_no_effect = reaction.is_none();
+            cluster.expect_that(has_no_effect, RULE, &expected, &reaction.unwrap_or_default())?;
+
             cluster.run_for(ATTACK_PAUSE)?;
         }
 
         let leaked = &cluster.bytes_to_others;
         let expected = "no bytes to hosts that only plain datagrams come from or name";
         cluster.expect_that(leaked.is_empty(), RULE, expected, &format!("{leaked:?}"))?;
+
         let changes = cluster.suspicions + cluster.wrong_deaths.len();
         let expected = "no member SUSPECT or DEAD during the attack";
         cluster.expect_that(changes == 0, RULE, expected, &format!("{changes} times"))?;
-        (0..NODES).try_for_each(|node| {
+
+        for node in 0..NODES {
             let state = cluster.state(node)?;
             let members = state["members"].as_object().map_or(0, |members| members.len());
             let is_unchanged = members == NODES - 1 && state["entries"]["key"].is_null();
-            cluster.expect_that(is_unchanged, RULE, "no forged member or entry", &state.to_string())
-        })
+            let expected = "no forged member or entry";
+            cluster.expect_that(is_unchanged, RULE, expected, &state.to_string())?;
+        }
+        Ok(())
     })
 }

@@ -28,7 +28,8 @@ pub(crate) fn key_files_at_limits() -> Case {
     case.through_adapter(Needs::Codec, |adapter| {
         for text in &settings::key_files() {
             let is_valid = Keyring::read(text).is_some();
-            check_key_file(if is_valid { "MGP1-SEA-011" } else { "MGP1-SEA-012" }, text, adapter)?;
+            let requirement = if is_valid { "MGP1-SEA-011" } else { "MGP1-SEA-012" };
+            check_key_file(requirement, text, adapter)?;
         }
         Ok(())
     })
@@ -47,6 +48,7 @@ pub(crate) fn longest_window() -> Case {
         let retention = WINDOWS_PER_RETENTION.most.unsigned_abs() * LONGEST;
         let peer = one_peer()[0].address;
         let now = Now { wall: WALL, mono: 0 };
+
         for window in [LONGEST - 1, LONGEST] {
             let config = json!({
                 "nodeId": "iut", "host": "127.0.0.1", "port": 9_000, "randomSeed": 1,
@@ -82,25 +84,7 @@ pub(crate) fn each_byte() -> Case {
     let case = declare("MGP1-SEA-007/each-byte", "does not check some byte of a seal");
     case.through_adapter(Needs::Codec, |adapter| {
         let key = sealed::own_key(0);
-        let ping = ping_text();
-        let valid = key.seal(&ping, WALL);
-        let mut datagrams = Vec::new();
-        let header = 0..SALT.end;
-        let tag = header.end + ping.len()..valid.len();
-        for place in header.chain(tag) {
-            let mut changed = valid.clone();
-            changed[place] ^= 1;
-            if SALT.contains(&place) {
-                let salt = std::array::from_fn(|index| changed[SALT.start + index]);
-                let resealed = key.seal_with_salt(&ping, WALL, salt);
-                datagrams.push((format!("a salt with another byte {place}"), resealed));
-            }
-            datagrams.push((format!("a change of byte {place}"), changed));
-        }
-        for size in limits::SEALED.sizes() {
-            let frame = &b"{}"[..size - sealed::OVERHEAD];
-            datagrams.push((format!("{size} bytes"), key.seal(frame, WALL)));
-        }
+        let datagrams = damaged_datagrams(&key);
 
         let keyring = Keyring { keys: vec![key], plain: Plain::Refuse, window: 0 };
         for (what, datagram) in datagrams {
@@ -114,4 +98,30 @@ pub(crate) fn each_byte() -> Case {
         }
         Ok(())
     })
+}
+
+/// Returns the datagrams of [`each_byte`], each after its description.
+fn damaged_datagrams(key: &sealed::Key) -> Vec<(String, Vec<u8>)> {
+    let ping = ping_text();
+    let valid = key.seal(&ping, WALL);
+    let header = 0..SALT.end;
+    let tag = header.end + ping.len()..valid.len();
+
+    let mut datagrams = Vec::new();
+    for place in header.chain(tag) {
+        let mut changed = valid.clone();
+        changed[place] ^= 1;
+        if SALT.contains(&place) {
+            let salt = std::array::from_fn(|index| changed[SALT.start + index]);
+            let resealed = key.seal_with_salt(&ping, WALL, salt);
+            datagrams.push((format!("a salt with another byte {place}"), resealed));
+        }
+        datagrams.push((format!("a change of byte {place}"), changed));
+    }
+
+    for size in limits::SEALED.sizes() {
+        let frame = &b"{}"[..size - sealed::OVERHEAD];
+        datagrams.push((format!("{size} bytes"), key.seal(frame, WALL)));
+    }
+    datagrams
 }

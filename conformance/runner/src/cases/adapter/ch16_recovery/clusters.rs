@@ -14,16 +14,19 @@ const TWO_DAYS: i64 = 2 * 86_400_000;
 /// The node that writes the key in `MGP1-REC-012/values`.
 const WRITER: usize = 3;
 
-/// A case that replays files of `scenarios/recovery`, in which a node that violates the case's
-/// requirement also violates this invariant.
+/// Declares a case that replays files of `scenarios/recovery`. In these files, a node that violates
+/// the case's requirement also violates `$invariant`.
 macro_rules! scenarios {
     ($id:literal, $fault:literal, $invariant:expr, $($file:literal),+) => {{
         let case = declare($id, $fault);
         // Writes survive their writer only through the optional operation `stop`.
         let case = if $invariant == Invariant::Survival { case.may_skip() } else { case };
         case.through_adapter(Needs::Cluster, |adapter| {
-            let files = [$(($file, include_str!(concat!("../../../../../scenarios/recovery/", $file, ".toml")))),+];
-            files.into_iter().try_for_each(|file| replay(adapter, $id, $invariant, file))
+            $(
+                let text = include_str!(concat!("../../../../../scenarios/recovery/", $file, ".toml"));
+                replay(adapter, $id, $invariant, $file, text)?;
+            )+
+            Ok(())
         })
     }};
 }
@@ -107,13 +110,15 @@ fn replay(
     adapter: &mut dyn Adapter,
     case: &str,
     invariant: Invariant,
-    (name, text): (&str, &str),
+    name: &str,
+    text: &str,
 ) -> Result<(), CaseError> {
     let scenario: Scenario = toml::from_str(text).map_err(|error| {
         CaseError::Invalid(format!("conformance/scenarios/recovery/{name}.toml: {error}"))
     })?;
     let result = scenario.run(adapter)?;
     let tested = RequirementId::new(case.split('/').next().unwrap_or(case));
+
     if let Some(mut violation) = result.violation() {
         if violation.requirement == "MGP1-REC-002" && !tested.requirement().keyword.is_absolute() {
             // The checker blames MGP1-REC-002 for any write that a stopping node takes with it.
@@ -122,10 +127,12 @@ fn replay(
         }
         return Err(violation.into());
     }
+
     if result.coverage.checked(invariant) == 0 {
         let reason = format!("every check of the invariant `{}` was exempted", invariant.name());
         return Err(CaseError::Skipped(reason));
     }
+
     let failed = result.failed.iter().find(|check| check.invariant == invariant);
     expect(&tested, invariant.statement()).none(failed, |check| &check.actual)
 }
@@ -140,6 +147,7 @@ fn own_writes_arrive() -> Case {
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::of_nodes(3).random_seed(1))?;
         cluster.run_for(Micros::seconds(2))?;
+
         for writer in 0..3 {
             let written = format!("written-{writer}");
             let deleted = format!("deleted-{writer}");
@@ -173,6 +181,7 @@ fn wait_for_tombstones(cluster: &mut Cluster<'_>, deleted: &str) -> Result<(), C
         }
         cluster.run_for(Micros::seconds(1))?;
     }
+
     let expected = format!("a tombstone for {deleted:?} at all nodes within 30 s");
     let actual = format!("none at {}", lacking.join(", "));
     cluster.expect_that(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)
@@ -212,11 +221,13 @@ fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     cluster.run_until(Micros::seconds(60), |cluster| {
         Ok(cluster.reports_of(0, "clockSkew").next().is_some())
     })?;
+
     cluster.step_clock(0, TWO_DAYS);
     cluster.set(WRITER, "key", "old")?;
     cluster.run_for(Micros::seconds(1))?;
     step_clocks(cluster, &[0], -TWO_DAYS)?;
     cluster.run_for(Micros::seconds(12))?;
+
     // Once the writer's clock is right, node 0 may adopt "old" before the writer rewrites "new".
     cluster.separate(&[0]);
     cluster.set(WRITER, "key", "new")?;
@@ -232,10 +243,12 @@ fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
 fn clocks_are_slow(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     cluster.set(WRITER, "key", "old")?;
     cluster.run_for(Micros::seconds(1))?;
+
     cluster.separate(&[2]);
     cluster.set(WRITER, "key", "new")?;
     cluster.run_for(Micros::seconds(1))?;
     cluster.kill(WRITER)?;
+
     step_clocks(cluster, &[0, 1], -TWO_DAYS)?;
     cluster.run_for(Micros::seconds(20))?;
     cluster.rejoin(&[2]);

@@ -67,6 +67,7 @@ fn wait_for_rebroadcast(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Res
             }
         }
         runner.sent.clear();
+
         let actual = format!("{} of them", keys.len() - missing.len());
         runner.expect(&expected).that(missing.is_empty(), actual)
     })
@@ -107,6 +108,7 @@ fn check_leaves_after_rounds(
                 runner.receive_now(probe.to, "PONG", data)?;
             }
         }
+
         runner.play(json!({"at": runner.now().mono + 300, "expect": {"unsent": false}}))
     })
 }
@@ -117,13 +119,16 @@ fn check_leaves_after_rounds(
 fn wait_for_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, CaseError> {
     /// How long after the last datagram of a broadcast a probe still follows it directly.
     const DIRECTLY: u64 = 50;
+
     let deadline = runner.now().mono + 2_000;
     while runner.now().mono < deadline {
         runner.play(json!({"at": runner.now().mono + 2 * DIRECTLY}))?;
+
         let is_broadcast = |sent: &SentDatagram| sent.kind() == "GOSSIP" && !sent.is_probe();
         let Some(last) = runner.sent.iter().rposition(is_broadcast) else { continue };
         let end = runner.sent[last].at + DIRECTLY;
         runner.advance(end)?;
+
         let mut probes = runner.sent.split_off(last);
         runner.sent.clear();
         probes.retain(|sent| sent.is_probe() && sent.at <= end);
@@ -131,6 +136,7 @@ fn wait_for_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, 
             return Ok(probes);
         }
     }
+
     let expected = "a broadcast of its writes, directly followed by a GOSSIP with a `pingId`";
     Err(runner.failed(expected, "none for two seconds"))
 }
@@ -146,6 +152,7 @@ fn write_and_stop(
     for key in &keys {
         runner.command("set", json!({"key": key, "value": 1}))?;
     }
+
     runner.play(json!({"at": STOP, "silence": members, "expect": {}}))?;
     runner.stop()?;
     Ok(keys)

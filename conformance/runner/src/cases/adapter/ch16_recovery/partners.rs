@@ -23,6 +23,7 @@ pub(crate) fn cases() -> Vec<Case> {
     };
     let fast_clock = json!({"clock": TWO_DAYS, "sync": {}});
     let skipped = json!({"k": entry(json!(1), WALL + TWO_DAYS, "w")});
+
     vec![
         case(
             "MGP1-REC-013/future-dated-responses",
@@ -55,11 +56,13 @@ fn check_alternates(adapter: &mut dyn Adapter, from: u64, skew: &Value) -> Resul
     }
     let change: Value = peers.iter().map(|peer| (peer.address.to_string(), skew.clone())).collect();
     let settings = config(json!({"syncInterval": 2_000}));
+
     run_timeline(adapter, "MGP1-REC-013", &settings, WALL, &peers, |runner| {
         runner.play(json!({"at": from, "change": change}))?;
         // By then, both members have answered a probe since they changed.
         runner.play(json!({"at": from + 8_000, "expect": {}}))?;
-        if from == FROM_THE_START && skew["clock"].is_null() {
+        let has_only_skewed_entries = from == FROM_THE_START && skew["clock"].is_null();
+        if has_only_skewed_entries {
             // Otherwise the exchanges are complete for this node, and MGP1-REC-013 does not apply.
             let incomplete = json!({"synchronized": false});
             runner
@@ -70,6 +73,7 @@ fn check_alternates(adapter: &mut dyn Adapter, from: u64, skew: &Value) -> Resul
         let requests: Vec<_> = runner.sent.iter().filter(|sent| sent.starts_exchange()).collect();
         expect("MGP1-SYN-001", "an exchange every 2 s")
             .that(requests.len() >= MIN_EXCHANGES, format!("{} in 32 s", requests.len()))?;
+
         let repeated = requests.windows(2).find(|pair| pair[0].to == pair[1].to).map(Vec::from);
         runner
             .expect("the other member as the partner after an exchange that was not complete")

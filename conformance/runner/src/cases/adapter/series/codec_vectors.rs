@@ -17,15 +17,22 @@ use crate::verdict::CaseError;
 /// Accepted datagrams come before rejected ones, because some parsers cache names.
 pub(crate) fn cases() -> Vec<Case> {
     let mut cases = Vec::from_iter(plain_messages());
+
     let (accepted, rejected): (Vec<_>, Vec<_>) =
         vectors::<Decode>().partition(|vector| vector.data.expect["verdict"] == "accepted");
-    cases.extend(accepted.into_iter().chain(rejected).map(|it| case(it, check_decode_vector)));
-    cases.extend(vectors::<Legacy>().map(|it| case(it, check_legacy_vector)));
+    for vector in accepted.into_iter().chain(rejected) {
+        cases.push(case(vector, check_decode_vector));
+    }
+    for vector in vectors::<Legacy>() {
+        cases.push(case(vector, check_legacy_vector));
+    }
+
     for vector in vectors::<Encode>() {
         // Compression is a SHOULD, so a node without it must be able to conform.
         let is_optional = vector.data.expect["frame"] == "zlib";
         cases.push(Case { is_optional, ..case(vector, check_encode_vector) });
     }
+
     for vector in vectors::<KeyFileVector>() {
         cases.push(case(vector, |rule, file, adapter| check_key_file(rule, &file.keys, adapter)));
     }
@@ -45,6 +52,7 @@ fn plain_messages() -> impl Iterator<Item = Case> {
     messages.into_iter().map(|(kind, data)| {
         let datagram = message_from_peer(kind, data).to_string().into_bytes();
         let expect = oracle::decode(&datagram).to_value();
+
         let vector = Decode { datagram, expect, ..Decode::default() };
         let rule = "MGP1-MSG-001".to_owned();
         let id = format!("{rule}/plain-{}", kind.to_lowercase());
@@ -86,21 +94,32 @@ fn check_decoder(
     if wanted["verdict"] == "rejected" && vector.or_reasons.iter().any(|other| other == reason) {
         wanted["reason"] = json!(reason);
     }
+    let rule = rule_to_blame(rule, vector, reason);
+    let must_accept = wanted["verdict"] == "accepted";
+
+    if must_accept {
+        expect(rule, "accepted")
+            .that(response["verdict"] != "rejected", format!("rejected with {reason}"))?;
+    }
+    expect_no_mismatch(rule, difference(&wanted, &response, "answer").map(|found| found.lines()))?;
+    if !must_accept {
+        decoder.check_accepts_a_ping(adapter)?;
+    }
+    Ok(())
+}
+
+/// Returns the requirement that a wrong response violates. `reason` is the decoder's reason to
+/// reject the datagram, and is empty if it has given none.
+fn rule_to_blame<'a>(rule: &'a str, vector: &Decode, reason: &str) -> &'a str {
     let is_json = vector.keys.is_none() && vector.datagram.first() == Some(&b'{');
-    let rule = match reason {
+    match reason {
         // The node has not recognized the frame, so it never reached the rule of the vector.
         "frame.unknown" if is_json => "MGP1-FRM-006",
         "" => rule,
         // The node has rejected the whole datagram instead of skipping one item.
         _ if vector.expect["skipped"][0].is_object() => "MGP1-MSG-002",
         _ => rule,
-    };
-    if wanted["verdict"] == "accepted" {
-        expect(rule, "accepted")
-            .that(response["verdict"] != "rejected", format!("rejected with {reason}"))?;
     }
-    expect_no_mismatch(rule, difference(&wanted, &response, "answer").map(|found| found.lines()))?;
-    if wanted["verdict"] == "accepted" { Ok(()) } else { decoder.check_accepts_a_ping(adapter) }
 }
 
 /// The encoder gets the vector's message. It must refuse the message if the vector says so, and
@@ -119,8 +138,8 @@ fn check_encode_vector(rule: &str, vector: &Encode, adapter: &mut dyn Adapter) -
     if vector.expect["refused"] == true {
         let length = datagram.map(|datagram| datagram.len());
         let is_too_long = length > Some(Sender::default().max_packet_size);
-        expect(if is_too_long { "MGP1-FRM-002" } else { rule }, "refused")
-            .none(length, |length| format!("a datagram of {length} bytes"))?;
+        let rule = if is_too_long { "MGP1-FRM-002" } else { rule };
+        expect(rule, "refused").none(length, |length| format!("a datagram of {length} bytes"))?;
         return check_encodes_a_ping(vector, adapter);
     }
 
@@ -138,8 +157,10 @@ fn check_encode_vector(rule: &str, vector: &Encode, adapter: &mut dyn Adapter) -
     let decoded = oracle::check_datagram(&datagram, &sender(vector), seal_times)?;
     let found = difference(&vector.message, &decoded.message, "message");
     expect_no_mismatch(rule, found.map(|found| found.lines()))?;
+
     let frame = decoded.frame.name();
-    expect(if wanted == "zlib" { "MGP1-FRM-003" } else { rule }, format!("frame {wanted}"))
+    let rule = if wanted == "zlib" { "MGP1-FRM-003" } else { rule };
+    expect(rule, format!("frame {wanted}"))
         .that(wanted == "any" || wanted == frame, format!("frame {frame}"))
 }
 
@@ -148,6 +169,7 @@ fn check_encodes_a_ping(vector: &Encode, adapter: &mut dyn Adapter) -> CodecResu
     let message = oracle::decode(ping().to_string().as_bytes()).to_value()["message"].take();
     let request = json!({"op": "encode", "message": message});
     let response = adapter.request(with_keys(request, vector.keys.as_deref(), vector.wall))?;
+
     let sender = Sender { cluster: String::new(), ..sender(vector) };
     if let Some(datagram) = encoded_datagram(&response)
         && let Ok(decoded) = oracle::check_datagram(&datagram, &sender, None)
@@ -155,6 +177,7 @@ fn check_encodes_a_ping(vector: &Encode, adapter: &mut dyn Adapter) -> CodecResu
     {
         return Ok(());
     }
+
     Err(CaseError::inconclusive(
         "the encoder refuses a valid PING too",
         "get the other encode cases to pass first",

@@ -28,7 +28,7 @@ use crate::virtual_time::{WALL, run_timeline};
 
 /// The number of messages that a case draws.
 const MESSAGES: u32 = 150;
-/// Stores of the cases about merging and hashing, with 20 and 30 entries each on average.
+/// The number of stores that a case about merging or hashing draws.
 const STORES: u32 = 10;
 /// Bytes that an encoder may use for fields that are not part of the meaning, such as `run`.
 const ROOM_FOR_OTHER_FIELDS: usize = 200;
@@ -49,7 +49,11 @@ fn decoding(seed: Seed) -> Case {
 
 fn check_decoded(adapter: &mut dyn Adapter, (message, level): (Value, Option<u32>)) -> CodecResult {
     let text = message.to_string().into_bytes();
-    let datagram = level.map_or(text.clone(), |level| frame::deflate(&text, level));
+    let datagram = match level {
+        Some(level) => frame::deflate(&text, level),
+        None => text,
+    };
+
     let response = Decoder::default().decode(adapter, &datagram)?;
     let found = difference(&oracle::decode(&datagram).to_value(), &response, "answer");
     check_match("MGP1-JSN-008", &message, found.map(|found| found.lines()))
@@ -73,11 +77,7 @@ fn damaged_texts() -> impl Strategy<Value = Vec<u8>> {
         if let Some((place, byte)) = damage {
             // The first byte stays, because it identifies the frame.
             let place = 1 + place.index(text.len() - 1);
-            // Chapter 3 promises that forms such as `1.0`, `1e3` and `-0` are never tested where an
-            // integer is required.
-            if matches!(byte, b'.' | b'e') && text[place - 1].is_ascii_digit()
-                || byte == b'-' && text.get(place + 1) == Some(&b'0')
-            {
+            if makes_untested_number(&text, place, byte) {
                 return None;
             }
             text[place] = byte;
@@ -86,10 +86,21 @@ fn damaged_texts() -> impl Strategy<Value = Vec<u8>> {
     })
 }
 
+/// Returns whether this byte at this place could make a number such as `1.0`, `1e3` or `-0`.
+/// Chapter 3 promises that these forms are never tested where an integer is required.
+fn makes_untested_number(text: &[u8], place: usize, byte: u8) -> bool {
+    match byte {
+        b'.' | b'e' => text[place - 1].is_ascii_digit(),
+        b'-' => text.get(place + 1) == Some(&b'0'),
+        _ => false,
+    }
+}
+
 /// Several reasons to reject a damaged text can be right, so only verdict and meaning count.
 fn check_damaged(adapter: &mut dyn Adapter, text: Vec<u8>) -> CodecResult {
     let expected = oracle::decode(&text).to_value();
     let response = Decoder::default().decode(adapter, &text)?;
+
     let is_equal = expected["verdict"] == response["verdict"]
         && json_equal(&expected["message"], &response["message"]);
     let text = json!(String::from_utf8_lossy(&text));
@@ -121,11 +132,13 @@ fn check_encoded(adapter: &mut dyn Adapter, meaning: Value) -> CodecResult {
     if may_not_fit && !response["refused"].is_null() {
         return Ok(());
     }
+
     let in_message = |actual: &str| format!("{actual}, in {}", short(&meaning));
     let datagram =
         expect("MGP1-JSN-009", "a datagram").some(datagram, in_message(&response.to_string()))?;
     let decoded = oracle::check_datagram(&datagram, &sender, None)
         .map_err(|violation| CaseError::from(violation).map_actual(in_message))?;
+
     let found = difference(&meaning, &decoded.message, "message");
     check_match("MGP1-JSN-014", &meaning, found.map(|found| found.lines()))
 }
@@ -133,10 +146,12 @@ fn check_encoded(adapter: &mut dyn Adapter, meaning: Value) -> CodecResult {
 /// How many bytes a value takes if its encoder escapes every character except ASCII letters and
 /// digits, writes each fraction with all 64 characters, and puts a space after each separator.
 fn longest_text(value: &Value) -> usize {
-    let char_size =
-        |it: char| if it.is_ascii_alphanumeric() { 1 } else { r"\u0000".len() * it.len_utf16() };
+    let char_size = |letter: char| {
+        if letter.is_ascii_alphanumeric() { 1 } else { r"\u0000".len() * letter.len_utf16() }
+    };
     let quoted = |text: &str| "\"\"".len() + text.chars().map(char_size).sum::<usize>();
     let item_size = |item: &Value| longest_text(item) + ", ".len();
+
     match value {
         Value::Null | Value::Bool(_) => "false".len(),
         Value::Number(number) if number.is_f64() => 64,
@@ -144,7 +159,8 @@ fn longest_text(value: &Value) -> usize {
         Value::String(text) => quoted(text),
         Value::Array(items) => "[]".len() + items.iter().map(item_size).sum::<usize>(),
         Value::Object(fields) => {
-            let sizes = fields.iter().map(|(name, it)| quoted(name) + ": ".len() + item_size(it));
+            let sizes =
+                fields.iter().map(|(name, item)| quoted(name) + ": ".len() + item_size(item));
             "{}".len() + sizes.sum::<usize>()
         }
     }
@@ -163,9 +179,9 @@ fn merging(seed: Seed) -> Case {
 fn check_merged(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> CodecResult {
     let mut kept: BTreeMap<&String, Entry> = BTreeMap::new();
     for (key, value) in &writes {
-        if let Ok(entry) = Entry::check(key, value)
-            && kept.get(key).is_none_or(|held| entry.order(held, key).is_gt())
-        {
+        let Ok(entry) = Entry::check(key, value) else { continue };
+        let wins = kept.get(key).is_none_or(|held| entry.order(held, key).is_gt());
+        if wins {
             kept.insert(key, entry);
         }
     }
@@ -177,8 +193,10 @@ fn check_merged(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> Code
         }
 
         let entries = runner.ask("state", json!({}))?["entries"].take();
-        let found = difference(&Value::Object(wanted), &entries, "entries").map(|it| it.lines());
+        let found =
+            difference(&Value::Object(wanted), &entries, "entries").map(|found| found.lines());
         expect_no_mismatch("MGP1-STO-006", found)?;
+
         let wanted = prefix_digest("", kept.iter().map(|(key, entry)| (key.as_str(), entry)));
         let Some(actual) = read_digest(runner, "")? else { return Ok(()) };
         expect("MGP1-SYN-003", format!("the digest {} of the merged entries", json!(wanted)))
@@ -221,7 +239,11 @@ fn entries() -> impl Strategy<Value = Value> {
     (values(), 0..20_u64, 0..5).prop_map(|(value, age, kind)| match kind {
         0 => message::entry(value, WALL - age, "p1"),
         1 => message::tombstone(WALL - age, "p1"),
-        _ => message::with(message::entry(value, WALL - age, "p1"), "registered", json!(kind == 2)),
+        _ => {
+            let is_registered = kind == 2;
+            let entry = message::entry(value, WALL - age, "p1");
+            message::with(entry, "registered", json!(is_registered))
+        }
     })
 }
 
@@ -242,12 +264,14 @@ fn check_random_inputs<I: Strategy>(
     };
     let adapter = RefCell::new(adapter);
     let verdict = RefCell::new(Ok(()));
+
     let result = TestRunner::new(config).run(&inputs, |input| {
         let mut verdict = verdict.borrow_mut();
         // Nothing more can be asked of an adapter that failed.
         if matches!(*verdict, Err(CaseError::Adapter(_) | CaseError::Suite(_))) {
             return Ok(());
         }
+
         match check(*adapter.borrow_mut(), input) {
             Err(failure @ CaseError::Violated(_)) => {
                 *verdict = Err(failure);
@@ -258,6 +282,7 @@ fn check_random_inputs<I: Strategy>(
         }
         Ok(())
     });
+
     match result {
         // Run the smallest input again, so that its datagram is the last one in the report.
         Err(TestError::Fail(_, smallest)) => drop(check(adapter.into_inner(), smallest)),

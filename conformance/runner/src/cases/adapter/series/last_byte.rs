@@ -34,6 +34,7 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     let sealed = json!({"maxPacketSize": smallest, "keys": sealed::key_line(0)});
     let largest = json!({"maxPacketSize": PACKET_SIZE.most});
     let text_fault = "sends a text that is a few bytes too long";
+
     vec![
         case(declare("MGP1-FRM-002/last-byte", fault), seed, plain),
         case(declare("MGP1-FRM-002/last-byte-sealed", fault).needs_profile("sealed"), seed, sealed),
@@ -51,11 +52,15 @@ fn case(declaration: Declaration, seed: Seed, settings: Value) -> Case {
     };
     let settings = config(settings);
     let text = noise(&mut seed.rng("packing"), TEXT.size());
+
     declaration.through_adapter(Needs::Core, move |adapter| {
         uncompressed_if_possible(&settings, |settings| {
             let packing = Packing { rule, limit, settings: settings.clone(), text: text.clone() };
             packing.check_largest_entries(adapter)?;
-            if limit < TEXT.size() { packing.check_heartbeats(adapter) } else { Ok(()) }
+            if limit < TEXT.size() {
+                packing.check_heartbeats(adapter)?;
+            }
+            Ok(())
         })
     })
 }
@@ -76,19 +81,23 @@ impl Packing {
         let room = self.limit.min(TEXT.size());
         let count = room.div_ceil(LONGEST_VALUE);
         let holds_all = |sent: &SentDatagram| {
-            sent.message["data"]["localData"].as_object().is_some_and(|it| it.len() == count)
+            sent.message["data"]["localData"]
+                .as_object()
+                .is_some_and(|entries| entries.len() == count)
         };
+
         // The searches begin with the same lengths, so they share their results.
         let mut sent_by_length = BTreeMap::new();
         for kind in MESSAGE_TYPES {
-            let (mut fits, mut too_long) = (0, room);
+            let mut fits = 0;
+            let mut too_long = room;
             while too_long - fits > 1 {
                 let length = fits.midpoint(too_long);
                 let sent = match sent_by_length.entry(length) {
                     Entry::Occupied(known) => known.into_mut(),
                     Entry::Vacant(new) => new.insert(self.offer_entries(adapter, count, length)?),
                 };
-                if sent.iter().any(|it| it.kind() == kind && holds_all(it)) {
+                if sent.iter().any(|message| message.kind() == kind && holds_all(message)) {
                     fits = length;
                 } else {
                     too_long = length;
@@ -111,10 +120,13 @@ impl Packing {
         for peer in &mut peers {
             peer.lease = json!(60_000);
         }
+
         // A SYNC response has all entries below a digit or none, so two digits are enough.
         let keys = (0..).map(|number| format!("k{number}")).filter(|key| path(key).as_str() < "2");
         let entries = keys.take(count).enumerate().map(|(number, key)| {
-            let value = json!(self.text[number * length / count..(number + 1) * length / count]);
+            let start = number * length / count;
+            let end = (number + 1) * length / count;
+            let value = json!(self.text[start..end]);
             match peers.get(number) {
                 Some(writer) => (key, registration(value, WALL, &writer.id)),
                 None => (key, entry(value, WALL, "p1")),

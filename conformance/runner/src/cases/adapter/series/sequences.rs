@@ -37,7 +37,11 @@ fn check_batch(adapter: &mut dyn Adapter, batch: Batch) -> Result<(), CaseError>
 
     let mut findings = Vec::from_iter(tally.failed.into_values());
     // The most serious finding comes first.
-    findings.sort_by_key(|(it, _)| (!it.finding.check.can_fail(), !it.finding.check.is_absolute()));
+    findings.sort_by_key(|(found, _)| {
+        let check = found.finding.check;
+        (!check.can_fail(), !check.is_absolute())
+    });
+
     for (mut found, sequences) in findings {
         let check = found.finding.check;
         // An exit that does not repeat can have an outside cause, such as a lack of memory.
@@ -46,6 +50,7 @@ fn check_batch(adapter: &mut dyn Adapter, batch: Batch) -> Result<(), CaseError>
             record_error(&mut report, &found.sequence, &why);
             continue;
         }
+
         let attempts = if report.findings.is_empty() { MAX_ATTEMPTS } else { FURTHER_ATTEMPTS };
         let shrinking = subject.shrink_in_place(&mut found, attempts);
         report.findings.push(model_finding(&found, sequences, shrinking.err()));
@@ -53,6 +58,7 @@ fn check_batch(adapter: &mut dyn Adapter, batch: Batch) -> Result<(), CaseError>
 
     let problem = most_serious_problem(&report);
     checks::of_model(tally.requirements, report);
+
     if let Some(problem) = problem {
         return Err(problem);
     }
@@ -63,6 +69,8 @@ fn check_batch(adapter: &mut dyn Adapter, batch: Batch) -> Result<(), CaseError>
     expect("MGP1-ERR-004", "a node that handles every input").that(true, "")
 }
 
+/// In order of severity: a failure, an error of the suite, an undecided failure, a warning, and a
+/// limit that kept a sequence from being checked.
 fn most_serious_problem(report: &ModelReport) -> Option<CaseError> {
     let worst = report.findings.first().map(|finding| &finding.violation);
     if let Some(violation) = worst
@@ -99,12 +107,13 @@ fn run_sequences(
         let Trial { played, end } = subject.trial(&sequence, Detail::Actions);
         if matches!(end, End::Failed(_))
             && let Some(new) =
-                played.findings.iter().find(|it| !tally.failed.contains_key(&it.check))
+                played.findings.iter().find(|finding| !tally.failed.contains_key(&finding.check))
         {
             let found = Counterexample::new(new, &sequence, &played);
             report.undecided = Some(found.violation());
             report.error_file = Some(found.sequence.text());
         }
+
         match end {
             End::Failed(error) if is_out_of_time(&error) => {
                 let why = "the generated sequences did not finish in time; raise --case-timeout";
@@ -136,11 +145,16 @@ fn model_finding(
 ) -> ModelFinding {
     let check = found.finding.check;
     let mut violation = found.violation();
-    violation.steps.extend(obstacle.map(|error| match is_out_of_time(&error) {
-        true => "the sequence is not fully shrunk; raise --case-timeout".to_owned(),
-        false => format!("the sequence is not fully shrunk: {error}"),
-    }));
+    if let Some(error) = obstacle {
+        let note = if is_out_of_time(&error) {
+            "the sequence is not fully shrunk; raise --case-timeout".to_owned()
+        } else {
+            format!("the sequence is not fully shrunk: {error}")
+        };
+        violation.steps.push(note);
+    }
     violation.steps.push(REPLAY_HINT.to_owned());
+
     let file = found.sequence.text();
     let is_crash = check.is_about_exit();
     ModelFinding { check, violation, sequences, file, is_crash, known_failure: None }

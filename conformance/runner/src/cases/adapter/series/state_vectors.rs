@@ -24,22 +24,26 @@ pub(crate) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
             check_merge(rule, vector, seed, adapter)
         }));
     }
-    for vector in vectors::<WaitingTimeline>() {
-        let to_check = checked_by_steps(&vector);
-        let is_conditional = needs_optional_feature(&vector.data.timeline);
-        let has_keys = vector.data.timeline.config.contains_key("keys");
-        let case =
-            vector_case_checking(to_check, Needs::Core, vector, move |rule, vector, adapter| {
-                check_timeline(rule, vector, seed, repetitions, adapter)
-            });
-        let profiles = Vec::from_iter(has_keys.then_some("sealed"));
-        cases.push(Case { is_conditional, profiles, ..case });
-    }
+    cases.extend(
+        vectors::<WaitingTimeline>().map(|vector| timeline_case(vector, seed, repetitions)),
+    );
     for vector in vectors::<Digest>() {
         let case = vector_case(Needs::Core, vector, check_digests);
         cases.push(Case { is_conditional: true, ..case });
     }
     cases
+}
+
+fn timeline_case(vector: Vector<WaitingTimeline>, seed: Seed, repetitions: usize) -> Case {
+    let to_check = checked_by_steps(&vector);
+    let is_conditional = needs_optional_feature(&vector.data.timeline);
+    let has_keys = vector.data.timeline.config.contains_key("keys");
+    let profiles = if has_keys { vec!["sealed"] } else { Vec::new() };
+
+    let case = vector_case_checking(to_check, Needs::Core, vector, move |rule, vector, adapter| {
+        check_timeline(rule, vector, seed, repetitions, adapter)
+    });
+    Case { is_conditional, profiles, ..case }
 }
 
 /// A peer sends the vector's entries, and then sends them all again. Whatever their order, the node
@@ -51,17 +55,18 @@ fn check_merge(
     adapter: &mut dyn Adapter,
 ) -> Result<(), CaseError> {
     for order in orders(vector.local_data.len(), seed) {
-        run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
-            for _ in 0..2 {
-                for &index in &order {
-                    send_entries(runner, &vector.local_data[index])?;
+        let result =
+            run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
+                for _ in 0..2 {
+                    for &index in &order {
+                        send_entries(runner, &vector.local_data[index])?;
+                    }
+                    // A node may apply the limits of its store in its next tick.
+                    runner.check_within(runner.tolerance(), &vector.expect)?;
                 }
-                // A node may apply the limits of its store in its next tick.
-                runner.check_within(runner.tolerance(), &vector.expect)?;
-            }
-            Ok(())
-        })
-        .map_err(|error| {
+                Ok(())
+            });
+        result.map_err(|error| {
             error.map_actual(|actual| format!("{actual} (messages in the order {order:?})"))
         })?;
     }
@@ -78,6 +83,7 @@ fn orders(count: usize, seed: Seed) -> Vec<Vec<usize>> {
         order.shuffle(&mut rng);
         orders.push(order);
     }
+
     orders.sort();
     orders.dedup();
     orders
@@ -134,6 +140,7 @@ fn check_digests(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Resu
         }
         Ok(())
     });
+
     if !is_offered {
         return Err(CaseError::Skipped("its adapter does not offer digest".to_owned()));
     }

@@ -46,8 +46,11 @@ impl<'a> Decoder<'a> {
     /// Makes sure that a rejection is meaningful, because a decoder could reject everything.
     pub(crate) fn check_accepts_a_ping(self, adapter: &mut dyn Adapter) -> CodecResult {
         let ping = ping().to_string().into_bytes();
-        let keyring = self.keys.and_then(Keyring::read);
-        let datagram = keyring.map_or(ping.clone(), |it| it.keys[0].seal(&ping, self.wall));
+        let datagram = match self.keys.and_then(Keyring::read) {
+            Some(keyring) => keyring.keys[0].seal(&ping, self.wall),
+            None => ping.clone(),
+        };
+
         if self.decode(adapter, &datagram)? == oracle::decode(&ping).to_value() {
             return Ok(());
         }
@@ -117,7 +120,7 @@ pub(crate) fn check_response(rule: &str, wanted: &Decoded, got: &Value, what: &s
 
 /// Reports any difference between the oracle's result and the adapter's as a violation of `rule`.
 pub(crate) fn check_equal(rule: &str, wanted: &Decoded, got: &Value, what: &str) -> CodecResult {
-    let found = difference(&wanted.to_value(), got, "answer").map(|it| it.lines());
+    let found = difference(&wanted.to_value(), got, "answer").map(|found| found.lines());
     let found = found.map(|(expected, actual)| (format!("{expected}, for {what}"), actual));
     expect_no_mismatch(rule, found)
 }

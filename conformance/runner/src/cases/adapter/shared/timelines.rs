@@ -27,6 +27,7 @@ pub(crate) fn watch_gossips(
         runner.advance(JOINED_AT + WATCH_TIME)?;
         gossips.clone_from(&runner.sent);
         gossips.retain(|sent| sent.at > JOINED_AT && sent.kind() == "GOSSIP");
+
         let expected = "a probe in each round";
         runner.expect(expected).that(gossips.len() >= 20, format!("{} in 30 s", gossips.len()))
     })?;
