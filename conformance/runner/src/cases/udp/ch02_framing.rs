@@ -7,6 +7,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::oracle::{self, Sender};
 use crate::spec::message::{entry, wall_ms};
+use crate::udp::{UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 /// A member writes a long, repetitive value, which the node should compress when it sends it back.
@@ -34,22 +35,28 @@ pub(crate) fn compresses() -> Case {
         let response = expect("MGP1-SYN-003", "the entry in the response to a SYNC request")
             .some(response, "no entry")?;
 
-        // These 40 entries would fit into one compressed datagram, but their text exceeds 16,384
-        // bytes. The traffic checker reports a node that sends them together.
-        for half in 0..2 {
-            let long_entry =
-                |index: usize| entry(json!("x".repeat(500 + index)), wall_ms(), "compresses");
-            let entries = (0..20).map(|index| (format!("long-{half}-{index}"), long_entry(index)));
-            harness.in_any_order(|| peer.send_entries(entries.collect()));
-        }
-        // The entries may no longer be recent once they have settled.
-        harness.in_any_order(|| peer.probe_and_wait("GOSSIP", json!({})))?;
-        peer.probe_and_wait("GOSSIP", json!({}))?;
+        offer_too_much_text(harness, &peer)?;
 
         let advice = oracle::check_datagram(&response.bytes, &Sender::default(), None)?.advice;
-        let (expected, actual) = advice.map(|it| (it.expected, it.actual)).unzip();
+        let (expected, actual) = advice.map(|advice| (advice.expected, advice.actual)).unzip();
         expect("MGP1-FRM-003", expected.unwrap_or_default())
             .showing(&response)
             .none(actual, |actual| actual)
     })
+}
+
+/// Sends 40 entries that would fit into one compressed datagram, although their text exceeds 16,384
+/// bytes, and asks for them. The traffic checker reports a node that sends them together.
+fn offer_too_much_text(harness: &UdpHarness<'_>, peer: &UdpPeer) -> Result<(), CaseError> {
+    for half in 0..2 {
+        let long_entry =
+            |index: usize| entry(json!("x".repeat(500 + index)), wall_ms(), "compresses");
+        let entries = (0..20).map(|index| (format!("long-{half}-{index}"), long_entry(index)));
+        harness.in_any_order(|| peer.send_entries(entries.collect()));
+    }
+
+    // The entries may no longer be recent once they have settled.
+    harness.in_any_order(|| peer.probe_and_wait("GOSSIP", json!({})))?;
+    peer.probe_and_wait("GOSSIP", json!({}))?;
+    Ok(())
 }

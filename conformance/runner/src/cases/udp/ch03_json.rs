@@ -29,6 +29,7 @@ pub(crate) fn invalid_options() -> Case {
         if options.is_empty() {
             return Err(CaseError::Skipped("the command has no {set}".to_owned()));
         }
+
         // An exit counts as a refusal only if the node starts with valid settings.
         harness.shared_node()?;
 

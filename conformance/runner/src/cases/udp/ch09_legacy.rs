@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::cases::udp::shared::entries::expected_entry;
 use crate::cases::{Case, OVER_UDP, declare};
-use crate::checks::expect;
+use crate::checks::{Expectation, expect};
 use crate::implementation::NodeSettings;
-use crate::oracle::decode_legacy;
+use crate::oracle::{Decoded, decode_legacy};
 use crate::spec::fixtures::{self, Legacy, Vector};
 use crate::udp::{UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
@@ -65,6 +65,7 @@ fn check_vector(
     if message["protocolVersion"] == 1 {
         return Ok(());
     }
+
     let entries = message["data"]["localData"].as_object().cloned().unwrap_or_default();
     let before =
         entries.keys().map(|key| member.fetch_entry(key)).collect::<Result<Vec<_>, _>>()?;
@@ -73,42 +74,79 @@ fn check_vector(
     old.send_raw(&input.datagram);
     member.ping_and_wait()?;
 
-    let expect = |requirement: &str, expected: &str| {
-        let expected = format!("{expected} (vector {}: a node that {})", vector.id, vector.fault);
-        expect(requirement, expected).showing(&old)
-    };
-    expect("MGP1-LEG-006", "no heartbeat of a node of version 0")
-        .that(!member.ask_if_alive(&old)?, "a heartbeat")?;
-    let is_ping = message["type"] == "PING";
-    if is_ping {
-        expect("MGP1-LEG-005", "an answer to a PING of version 0")
-            .some(old.wait_for(|_| true), "no answer")?;
-        let is_version_0 = old.all_received()[0].get("protocolVersion") != 1;
-        expect("MGP1-LEG-001", "a PING of version 0 to be treated as such")
-            .that(is_version_0, "a message of version 1 in return")?;
-    }
-    let count = old.received_count();
-    let requirement =
-        if decoded.message().is_some() { "MGP1-LEG-006" } else { &vector.requirements[0] };
-    expect(requirement, "nothing but one answer to a valid PING of version 0")
-        .that(count <= usize::from(is_ping), format!("{count} datagrams"))?;
+    let sent = SentVector { vector, old, member };
+    sent.expect("MGP1-LEG-006", "no heartbeat of a node of version 0")
+        .that(!member.ask_if_alive(&sent.old)?, "a heartbeat")?;
+    sent.check_replies(&decoded)?;
+    sent.check_entries_are_stored(&entries, before)?;
+    sent.check_invalid_entries_are_skipped()
+}
 
-    for ((key, entry), before) in entries.iter().zip(before) {
-        let wanted = expected_entry(key, before, entry);
-        let is_right = |held: &Option<Value>| *held == wanted || is_own_write(&json!(held), entry);
-        let held = member.poll_until(|| member.fetch_entry(key), is_right)?;
-        expect("MGP1-LEG-003", &format!("for the key {key:?} the entry {}", json!(wanted)))
-            .that(is_right(&held), json!(held).to_string())?;
+/// A vector whose datagram the node has received.
+struct SentVector<'a> {
+    vector: &'a Vector<Legacy>,
+    /// The peer that has sent the datagram.
+    old: UdpPeer,
+    /// The member that reads the node's state.
+    member: &'a UdpPeer,
+}
+
+impl SentVector<'_> {
+    /// Begins an assertion whose report names the vector.
+    fn expect(&self, requirement: &str, expected: &str) -> Expectation<'_> {
+        let Vector { id, fault, .. } = self.vector;
+        let expected = format!("{expected} (vector {id}: a node that {fault})");
+        expect(requirement, expected).showing(&self.old)
     }
 
-    // No vector has a valid entry for a key that another vector skips.
-    let skipped = input.expect["skipped"].as_array().into_iter().flatten();
-    for key in skipped.filter_map(|item| item["name"].as_str()) {
-        let converted = member.fetch_entry(key)?.filter(|held| held["sourceNode"] == "v0");
-        expect("MGP1-LEG-003", &format!("the invalid entry {key:?} to be skipped"))
-            .none(converted, |held| held.to_string())?;
+    /// Checks that a valid PING gets one version 0 answer, and that anything else gets no reply.
+    fn check_replies(&self, decoded: &Decoded) -> Result<(), CaseError> {
+        let is_ping = decoded.message().is_some_and(|message| message["type"] == "PING");
+        if is_ping {
+            self.expect("MGP1-LEG-005", "an answer to a PING of version 0")
+                .some(self.old.wait_for(|_| true), "no answer")?;
+            let is_version_0 = self.old.all_received()[0].get("protocolVersion") != 1;
+            self.expect("MGP1-LEG-001", "a PING of version 0 to be treated as such")
+                .that(is_version_0, "a message of version 1 in return")?;
+        }
+
+        let count = self.old.received_count();
+        let max_replies = if is_ping { 1 } else { 0 };
+        let requirement =
+            if decoded.message().is_some() { "MGP1-LEG-006" } else { &self.vector.requirements[0] };
+        self.expect(requirement, "nothing but one answer to a valid PING of version 0")
+            .that(count <= max_replies, format!("{count} datagrams"))
     }
-    Ok(())
+
+    /// `before` has what the node held for each key of `entries` before it got the datagram.
+    fn check_entries_are_stored(
+        &self,
+        entries: &Map<String, Value>,
+        before: Vec<Option<Value>>,
+    ) -> Result<(), CaseError> {
+        for ((key, entry), before) in entries.iter().zip(before) {
+            let wanted = expected_entry(key, before, entry);
+            let is_right =
+                |held: &Option<Value>| *held == wanted || is_own_write(&json!(held), entry);
+            let held = self.member.poll_until(|| self.member.fetch_entry(key), is_right)?;
+            let expected = format!("for the key {key:?} the entry {}", json!(wanted));
+            self.expect("MGP1-LEG-003", &expected)
+                .that(is_right(&held), json!(held).to_string())?;
+        }
+        Ok(())
+    }
+
+    fn check_invalid_entries_are_skipped(&self) -> Result<(), CaseError> {
+        let Legacy(input) = &self.vector.data;
+        // No vector has a valid entry for a key that another vector skips.
+        let skipped = input.expect["skipped"].as_array().into_iter().flatten();
+        for key in skipped.filter_map(|item| item["name"].as_str()) {
+            let converted = self.member.fetch_entry(key)?.filter(|held| held["sourceNode"] == "v0");
+            self.expect("MGP1-LEG-003", &format!("the invalid entry {key:?} to be skipped"))
+                .none(converted, |held| held.to_string())?;
+        }
+        Ok(())
+    }
 }
 
 /// The vectors have everyday keys such as `load`, which a node program may write too.
@@ -132,16 +170,18 @@ fn no_member_from_invalid_messages() -> Case {
         let vectors = fixtures::all::<Legacy>();
         let datagrams = vectors.iter().map(|Vector { data: Legacy(input), .. }| &input.datagram);
         let invalid: Vec<_> =
-            datagrams.filter(|it| decode_legacy(it).message().is_none()).collect();
+            datagrams.filter(|datagram| decode_legacy(datagram).message().is_none()).collect();
+
         let old = harness.silent_peer("old", node.address)?;
         let peer = harness.peer("peer", node.address)?;
 
         let has_joined = harness.wait_until(|| {
             // A member that stayed silent would become DEAD and make room for the peer.
-            harness.in_any_order(|| invalid.iter().for_each(|it| old.send_raw(it)));
+            harness.in_any_order(|| invalid.iter().for_each(|datagram| old.send_raw(datagram)));
             std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
             peer.ask_if_member()
         })?;
+
         let expected = "room for a member with maxMembers 1 after only invalid version 0 messages";
         expect("MGP1-LEG-002", expected).showing(&old).that(has_joined, "a peer cannot join")
     })

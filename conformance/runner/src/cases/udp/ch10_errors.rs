@@ -87,6 +87,7 @@ fn check_other_datagrams_arrive(
         member.send_message(&with(ping, "address", json!(address.to_string())));
         member.wait_for_answer(&id)?;
     }
+
     // By then, MGP1-DIS-005 lets the node probe all candidates in the same step.
     harness.sleep_ms(node.timing.gossip_interval);
 
@@ -99,6 +100,7 @@ fn check_other_datagrams_arrive(
     let later_host = candidates[1].address().ip();
     let neighbor = harness.peer_on(later_host, "neighbor", node.address)?;
     harness.join(&neighbor)?;
+
     let named = candidates.iter().map(UdpPeer::address).chain(unreachable.iter().copied());
     let named = heartbeats(&Vec::from_iter(named));
     member.configure(|behaviour| behaviour.heartbeats = named.clone());
@@ -125,7 +127,8 @@ fn check_keeps_working(harness: &UdpHarness<'_>, node: &Node) -> Result<(), Case
 
     let key = format!("duty-{}", writer.address().port());
     writer.send_entries(json!({&key: entry(json!(1), wall_ms(), "writer")}));
-    let broadcast = reader.wait_since(seen, |it| it.is_broadcast() && it.entry(&key).is_some());
+    let broadcast =
+        reader.wait_since(seen, |message| message.is_broadcast() && message.entry(&key).is_some());
     expect("MGP1-DIS-003", "a broadcast of a new entry").some(broadcast, "none")?;
 
     writer.stop_answering();
@@ -164,6 +167,7 @@ fn blame_send_errors(
         }
         Err(error) => return Err(error),
     };
+
     let [one, other] = UNREACHABLE;
     let expected = format!("a node that keeps working although it cannot send to {one} or {other}");
     expect("MGP1-ERR-004", expected)
@@ -175,11 +179,10 @@ pub(crate) fn parts() -> Vec<Case> {
     let batches = |harness: &UdpHarness<'_>| {
         let node = harness.shared_node()?;
         let without_errors = || check_other_datagrams_arrive(harness, &node, &[]);
-        blame_send_errors(
-            check_other_datagrams_arrive(harness, &node, &UNREACHABLE),
-            without_errors,
-        )
+        let result = check_other_datagrams_arrive(harness, &node, &UNREACHABLE);
+        blame_send_errors(result, without_errors)
     };
+
     vec![
         declare(DUTIES, "")
             .over_udp(|harness| check_keeps_working(harness, &*harness.shared_node()?)),

@@ -39,21 +39,15 @@ pub(crate) fn stream_of_entries() -> Case {
         member.start_responding_to_sync();
         harness.join(&member)?;
         wait_for_gossip(&member)?;
+
         // A node that ignores entries would pass without any work.
         let first = json!({"first": entry(json!(1), wall_ms(), "stream")});
         send_until_stored(&member, "first", || member.send_entries(first.clone()))?;
 
-        let began = Instant::now();
-        for number in (0..).take_while(|_| began.elapsed() < STREAM_TIME) {
-            member.send_entries(new_entries(number));
-            if number % GOSSIPS_PER_PING == 0 {
-                member.send("PING", json!({"pingId": format!("stream-{number}")}));
-            }
-            member.take_received();
-            std::thread::sleep((PAUSE * number).saturating_sub(began.elapsed()));
-        }
+        send_stream(&member);
 
-        // A race rarely repeats, so a stall during the long waits below must not discard its report.
+        // A race rarely repeats, so a stall during the long waits below must not discard its
+        // report.
         harness.ignore_stalls();
         // Timers alone send only PINGs, because the member is soon DEAD.
         let is_answered = wait_for_recovery(harness, &node, &member, &["PING"], || {
@@ -74,8 +68,22 @@ pub(crate) fn stream_of_entries() -> Case {
     })
 }
 
-/// Returns whether the node recovers. If not, it counts as hung unless it is still working, which any
-/// late message shows, except for the `idle_types` that a node sends even with one deadlocked thread.
+/// Sends GOSSIPs with new entries for [`STREAM_TIME`], and discards what the node sends back.
+fn send_stream(member: &UdpPeer) {
+    let began = Instant::now();
+    for number in (0..).take_while(|_| began.elapsed() < STREAM_TIME) {
+        member.send_entries(new_entries(number));
+        if number % GOSSIPS_PER_PING == 0 {
+            member.send("PING", json!({"pingId": format!("stream-{number}")}));
+        }
+        member.take_received();
+        std::thread::sleep((PAUSE * number).saturating_sub(began.elapsed()));
+    }
+}
+
+/// Returns whether the node recovers. If not, it counts as hung unless it is still working. Any
+/// late message shows that, except for the `idle_types`, which a node sends even with one
+/// deadlocked thread.
 fn wait_for_recovery(
     harness: &UdpHarness<'_>,
     node: &Node,
@@ -83,14 +91,17 @@ fn wait_for_recovery(
     idle_types: &[&str],
     check: impl Fn() -> bool,
 ) -> Result<bool, CaseError> {
-    let (late, mut has_recovered) = (wall_ms() + SETTLING_TIME, false);
+    let late = wall_ms() + SETTLING_TIME;
+    let mut has_recovered = false;
     harness.wait_longer(RECOVERY_TIME, || {
         has_recovered = check();
         Ok(has_recovered || !node.process().is_running())
     })?;
+
     if !has_recovered {
-        let is_work =
-            |it: &ReceivedDatagram| it.sent_at() > late && !idle_types.contains(&it.kind());
+        let is_work = |message: &ReceivedDatagram| {
+            message.sent_at() > late && !idle_types.contains(&message.kind())
+        };
         harness.set_hung(!member.all_received().iter().any(is_work));
     }
     Ok(has_recovered)

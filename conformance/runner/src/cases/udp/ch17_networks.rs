@@ -39,10 +39,12 @@ fn every_message() -> Case {
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let member = harness.join_member("run", &node)?;
+
         let (key, entries) = new_entry(&member, "run");
         send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
         member.ping_and_wait()?;
         member.wait_for(|message| message.is_gossip_probe());
+
         check_same_run(&member.all_received()).map(drop)
     })
 }
@@ -62,6 +64,7 @@ fn each_start() -> Case {
         let member = harness.join_member("run", &node)?;
         let (key, entries) = new_entry(&member, "run");
         send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
+
         harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
         node.process().terminate(harness.timeout());
         member.wait_within(0, harness.timeout() / 4, |message| message.kind() == "MEMBERSHIP");
@@ -83,6 +86,7 @@ fn check_same_run(messages: &[ReceivedDatagram]) -> Result<String, CaseError> {
         let expected = "a `run` of 11 to 36 node id characters in every message";
         let actual = format!("a {} without a valid one", message.kind());
         let run = expect("MGP1-NET-001", expected).showing(message).some(run, actual)?;
+
         let first = *first.get_or_insert(run);
         let expected = format!("the `run` {first:?} of its earlier messages");
         expect("MGP1-NET-001", expected)
@@ -182,6 +186,7 @@ fn check_ignored(member: &UdpPeer, nat: &UdpPeer, kind: &str, what: &str) -> Res
     let (key, entries) = new_entry(nat, kind);
     let ping_id = if kind == "PONG" { Some("never-sent") } else { None };
     nat.send(kind, json!({"pingId": ping_id, "localData": entries}));
+
     let is_ignored = member.fetch_entry(&key)?.is_none();
     let expected = format!("the entries of {what} from another source address to be ignored");
     expect("MGP1-NET-002", expected).that(is_ignored, "the node stored them")
@@ -233,7 +238,8 @@ fn check_pong_destination(
     kind: &str,
 ) -> Result<bool, CaseError> {
     let id = nat.send_probe(kind, json!({}));
-    let is_answer = |it: &ReceivedDatagram| it.kind() == "PONG" && it.get("data/pingId") == &*id;
+    let is_answer =
+        |reply: &ReceivedDatagram| reply.kind() == "PONG" && reply.get("data/pingId") == &*id;
     let answer_at = |peer: &UdpPeer| peer.all_received().into_iter().find(is_answer);
     harness.wait_until(|| Ok(answer_at(nat).is_some() || answer_at(member).is_some()))?;
     let at_source = answer_at(nat);
@@ -241,10 +247,12 @@ fn check_pong_destination(
 
     expect("MGP1-LIV-001", format!("a PONG for a {kind}"))
         .that(at_source.is_some() || at_address.is_some(), "no answer")?;
+
     let is_large_at_source = at_source.as_ref().is_some_and(is_large);
     expect("MGP1-NET-003", "a PONG with heartbeats to go to the member's address")
         .showing(&at_source)
         .that(!is_large_at_source, "it went to the source address of the probe")?;
+
     let is_small_at_address = at_address.as_ref().is_some_and(|answer| !is_large(answer));
     expect("MGP1-NET-003", format!("the PONG for a {kind} to go to the probe's source address"))
         .showing(&at_address)
@@ -255,7 +263,7 @@ fn check_pong_destination(
 /// An answer that has entries may omit empty `heartbeats`.
 fn is_large(answer: &ReceivedDatagram) -> bool {
     let entries = answer.get("data/localData").as_object();
-    !answer.get("data/heartbeats").is_null() || entries.is_some_and(|it| !it.is_empty())
+    !answer.get("data/heartbeats").is_null() || entries.is_some_and(|entries| !entries.is_empty())
 }
 
 /// A member stops answering, but keeps sending through NAT. Its heartbeat must keep aging. A
@@ -269,6 +277,7 @@ fn heartbeat_keeps_aging() -> Case {
         let node = harness.start_node(NodeSettings::patient())?;
         let watcher = harness.join_member("watcher", &node)?;
         let [member, nat] = with_nat(harness, &node, json!(RUN))?;
+
         // A node that ignores all messages through NAT would pass.
         let (key, entries) = new_entry(&nat, "aging");
         let is_proved = harness.wait_until(|| {
@@ -294,9 +303,10 @@ fn heartbeat_keeps_aging() -> Case {
             let age_of_messages = answer.sent_at().saturating_sub(sent) / 100;
             Ok(age.is_some_and(|age| age > age_of_messages + 2))
         })?;
+
         let expected = "the heartbeat of a member to age while it only sends through NAT";
-        expect("MGP1-NET-004", expected)
-            .that(has_aged, age.map_or("none".to_owned(), |age| format!("it stays at {age}")))
+        let actual = age.map_or("none".to_owned(), |age| format!("it stays at {age}"));
+        expect("MGP1-NET-004", expected).that(has_aged, actual)
     })
 }
 
@@ -304,6 +314,7 @@ fn heartbeat_keeps_aging() -> Case {
 fn with_nat(harness: &UdpHarness<'_>, node: &Node, run: Value) -> Result<[UdpPeer; 2], CaseError> {
     let member = harness.peer("behind-nat", node.address)?;
     member.configure(|behaviour| behaviour.run = run);
+
     let nat = harness.peer("nat", node.address)?;
     let original = member.behaviour();
     nat.configure(|behaviour| *behaviour = original);
@@ -344,12 +355,13 @@ fn check_full_datagrams(
     let mut random = seed.rng("full datagrams");
 
     for batch in 0..24 {
-        let entries = (0..12).map(|index| {
+        let mut entries = json!({});
+        for index in 0..12 {
             let length = random.random_range(20..60 + 15 * batch);
             let value = json!(noise(&mut random, length));
-            (format!("key-{batch}-{index}"), entry(value, wall_ms(), "member"))
-        });
-        let entries: Value = entries.collect();
+            entries[format!("key-{batch}-{index}")] = entry(value, wall_ms(), "member");
+        }
+
         let first_key = format!("key-{batch}-0");
         send_until_stored(&member, &first_key, || member.send_entries(entries.clone()))?;
         member.probe_and_wait("GOSSIP", json!({}))?;
@@ -357,5 +369,6 @@ fn check_full_datagrams(
             member.fetch_sync_response(|| member.send_sync_request(&prefix, &json!({})))?;
         }
     }
+
     check_sizes(&member.all_received(), |message| message.bytes.len(), SAFE_SIZE)
 }

@@ -46,32 +46,42 @@ fn live_writer() -> Case {
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
-        let Agent { peer, id, .. } = &agent;
-        check_named_in_response(peer, &agent)?;
+        check_named_in_response(&agent.peer, &agent)?;
 
-        // With keys, recent entries travel in a GOSSIP that looks like a broadcast (MGP1-SEA-002).
-        let item = |message: &ReceivedDatagram| message.extensions.leases.get(id).copied();
-        let carries = |kind: &str, message: &ReceivedDatagram| {
-            let has_ping_id = !message.get("data/pingId").is_null();
-            let is_sealed_follow_up = peer.has_keys() && message.kind() == "GOSSIP";
-            message.entry(id).is_some()
-                && (message.kind() == kind && has_ping_id
-                    || is_sealed_follow_up && item(message).is_some())
-        };
         for (kind, place) in [("PONG", "an answer"), ("GOSSIP", "a probe")] {
-            let mut found = None;
-            harness.wait_until(|| {
-                // Renewing the registration keeps it recent.
-                peer.send_entries(json!({id: registration(json!(1), wall_ms(), id)}));
-                peer.fetch_heartbeats()?;
-                found =
-                    peer.wait_within(0, harness.timeout() / 40, |message| carries(kind, message));
-                Ok(found.is_some())
-            })?;
-            check_named(found.as_ref().and_then(item), &agent, place)?;
+            let item = wait_for_item_in(harness, &agent, kind)?;
+            check_named(item, &agent, place)?;
         }
         Ok(())
     })
+}
+
+/// Waits for a message of this type that brings the agent its own registration. Returns the agent's
+/// item in that message.
+fn wait_for_item_in(
+    harness: &UdpHarness<'_>,
+    agent: &Agent,
+    kind: &str,
+) -> Result<Option<LeaseItem>, CaseError> {
+    let Agent { peer, id, .. } = agent;
+    let item = |message: &ReceivedDatagram| message.extensions.leases.get(id).copied();
+    let carries_registration = |message: &ReceivedDatagram| {
+        let is_of_kind = message.kind() == kind && !message.get("data/pingId").is_null();
+        // With keys, recent entries travel in a GOSSIP that looks like a broadcast (MGP1-SEA-002).
+        let is_sealed_follow_up =
+            peer.has_keys() && message.kind() == "GOSSIP" && item(message).is_some();
+        message.entry(id).is_some() && (is_of_kind || is_sealed_follow_up)
+    };
+
+    let mut found = None;
+    harness.wait_until(|| {
+        // Renewing the registration keeps it recent.
+        peer.send_entries(json!({id: registration(json!(1), wall_ms(), id)}));
+        peer.fetch_heartbeats()?;
+        found = peer.wait_within(0, harness.timeout() / 40, carries_registration);
+        Ok(found.is_some())
+    })?;
+    Ok(found.as_ref().and_then(item))
 }
 
 /// Two agents leave, one with a long lease and one with a short lease. The long lease must keep
@@ -100,7 +110,8 @@ fn countdown() -> Case {
         let delay = Duration::from_millis(timing.verify_timeout + removed);
         let has_counted_down = harness.wait_longer(delay, || {
             harness.sleep_ms(timing.gossip_interval / 4);
-            Ok(check_still_running(&reader, &long, left)? + removed <= HOUR)
+            let remaining = check_still_running(&reader, &long, left)?;
+            Ok(remaining + removed <= HOUR)
         })?;
         let expected = "the remaining time of a running lease in `leases`";
         expect("MGP1-LEA-004", expected)
@@ -110,6 +121,7 @@ fn countdown() -> Case {
         let expected = format!("a lease of {short_lease} ms to expire");
         expect("MGP1-LEA-001", expected)
             .that(has_expired, describe_item(fetch_item(&reader, &short)?))?;
+
         if timing.dead_retention > timing.failure_timeout {
             // The node has not removed the DEAD member yet, so that part of the lease is unchecked.
             return Err(harness.skip_for_default_of("dead_retention_ms"));
@@ -126,6 +138,7 @@ fn check_still_running(reader: &UdpPeer, agent: &Agent, left: u64) -> Result<u64
     let expected = format!("a running lease with its member's cutoff {}", agent.started);
     expect("MGP1-LEA-001", expected)
         .that(item.is_none_or(|item| item.cutoff == agent.started), describe_item(item))?;
+
     let running = item.filter(|item| item.time + elapsed + TOLERANCE >= HOUR);
     let expected = format!("a lease of {HOUR} ms to keep running after its member left");
     let running = expect("MGP1-LEA-001", expected)
@@ -164,6 +177,7 @@ fn last_answer() -> Case {
                     .that(!is_rejected, "its sender is still not verified")?;
             }
             restarted?;
+
             let time = wanted.unwrap_or(0);
             let expected = format!("a lease of {time} ms after an answer whose `lease` is {lease}");
             check_item(&reader, &agent, |item| {
@@ -186,6 +200,7 @@ fn cutoff_after_restart() -> Case {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         check_named_in_response(&reader, &agent)?;
+
         let leave_and_wait_until = |is_done: fn(Option<LeaseItem>) -> bool| {
             agent.leave();
             let delay = Duration::from_millis(node.timing.verify_timeout);
@@ -195,6 +210,7 @@ fn cutoff_after_restart() -> Case {
             expect("MGP1-LEA-001", expected)
                 .that(is_done, describe_item(fetch_item(&reader, &agent)?))
         };
+
         let check_restart_carries_over = |when: &str| {
             agent.restart(harness, json!(HOUR))?;
             let item = fetch_item(&reader, &agent)?;
@@ -210,9 +226,11 @@ fn cutoff_after_restart() -> Case {
 
         agent.restart(harness, json!(node.timing.gossip_interval))?;
         leave_and_wait_until(|item| item.is_none())?;
+
         // The node stops naming a lease at once, but may end it only in its next tick.
         harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
         let updated = agent.restart(harness, json!(HOUR))?;
+
         // A second restart must not bring back what is hidden.
         for _ in 0..2 {
             let expected =
@@ -246,8 +264,10 @@ fn new_address() -> Case {
             behaviour.lease = json!(2 * HOUR);
         });
         harness.join(&moved)?;
+
         let check = |when: &str| {
-            let has_longest = |item: &Option<LeaseItem>| item.is_some_and(|it| it.time == 2 * HOUR);
+            let has_longest =
+                |item: &Option<LeaseItem>| item.is_some_and(|item| item.time == 2 * HOUR);
             let item = reader.poll_until(|| fetch_item(&reader, &agent), has_longest)?;
             expect("MGP1-LEA-004", format!("the longest lease of the writer's id {when}"))
                 .that(has_longest(&item), describe_item(item))?;
@@ -285,6 +305,7 @@ fn own_lease() -> Case {
         let is_gone = is_deleted(&member)?;
         let expected = "a node to keep the registrations of its previous run during its lease";
         expect("MGP1-LEA-003", expected).that(!is_gone, "a tombstone")?;
+
         let item = fetch_item_for(&member, "previous", "iut")?;
         let expected = "an item with the cutoff 0 for the node itself while it keeps them";
         let is_right = item.is_some_and(|item| item.cutoff == 0 && item.time <= HOUR);
@@ -303,12 +324,14 @@ fn restarted_node(harness: &UdpHarness<'_>, lease: u64) -> Result<(Arc<Node>, Ud
     let settings = NodeSettings { lease_ms: Some(lease), ..NodeSettings::patient() };
     let node = harness.start_node(settings)?;
     let member = harness.join_member("member", &node)?;
+
     for kind in ["PING", "GOSSIP"] {
         let announced = member.probe_and_wait(kind, json!({}))?.extensions.lease;
         let expected = format!("the configured `lease` {lease} in the answer to a {kind}");
         expect("MGP1-LEA-001", expected)
             .that(announced == lease, format!("a lease of {announced} ms"))?;
     }
+
     let entries = json!({"previous": registration(json!(1), wall_ms() - HOUR, "iut")});
     send_until_stored(&member, "previous", || member.send_entries(entries.clone()))?;
     Ok((node, member))
@@ -331,6 +354,7 @@ fn new_node() -> Case {
         if !harness.claims("anti-entropy") {
             return Ok(());
         }
+
         seed.start_responding_to_sync();
         let delay = Duration::from_millis(node.timing.sync_interval);
         let has_stopped = harness.wait_longer(delay, || {
@@ -360,6 +384,7 @@ impl Agent {
             behaviour.lease = lease;
         });
         harness.join(&peer)?;
+
         let entries = json!({&id: registration(json!(1), started, &id)});
         send_until_stored(&peer, &id, || peer.send_entries(entries.clone()))?;
         Ok(Self { peer, id, started })
@@ -379,7 +404,8 @@ impl Agent {
             behaviour.lease = lease;
             behaviour.answers = true;
         });
-        harness.join(&self.peer).map(|()| updated)
+        harness.join(&self.peer)?;
+        Ok(updated)
     }
 }
 
@@ -393,7 +419,8 @@ fn check_item(
     agent: &Agent,
     check: impl Fn(Option<LeaseItem>) -> Result<(), CaseError>,
 ) -> Result<(), CaseError> {
-    check(reader.poll_until(|| fetch_item(reader, agent), |item| check(*item).is_ok())?)
+    let item = reader.poll_until(|| fetch_item(reader, agent), |item| check(*item).is_ok())?;
+    check(item)
 }
 
 fn check_named_in_response(reader: &UdpPeer, agent: &Agent) -> Result<(), CaseError> {
@@ -405,7 +432,8 @@ fn check_named(item: Option<LeaseItem>, agent: &Agent, place: &str) -> Result<()
     let wanted = LeaseItem { time: HOUR, cutoff: agent.started };
     // Only the cutoff is wrong if the node shows registrations from before the agent's start.
     let is_too_early = item.is_some_and(|item| item.time == HOUR && item.cutoff < agent.started);
+    let requirement = if is_too_early { "MGP1-LEA-002" } else { "MGP1-LEA-004" };
+
     let expected = format!("the item {wanted} for a live writer in the `leases` of {place}");
-    expect(if is_too_early { "MGP1-LEA-002" } else { "MGP1-LEA-004" }, expected)
-        .that(item == Some(wanted), describe_item(item))
+    expect(requirement, expected).that(item == Some(wanted), describe_item(item))
 }

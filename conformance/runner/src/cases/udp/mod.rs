@@ -79,6 +79,7 @@ pub(super) fn cases(seed: Seed, busy_steps: u32) -> Vec<Case> {
             ch02_framing::compresses(),
         ],
         ch05_members::joining::cases(),
+        ch05_members::leaving::cases(),
         vec![ch07_dissemination::flood::flood(), ch05_members::probes::forged_datagrams()],
         ch08_sync::whole_stores::cases(seed),
         ch06_store::entries::cases(),

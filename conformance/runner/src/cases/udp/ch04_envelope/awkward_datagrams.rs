@@ -25,6 +25,15 @@ struct SentCell<'a> {
     datagram: Option<LoggedDatagram>,
 }
 
+/// A request for the entry that a cell has tried to write.
+struct EntryRequest<'a> {
+    sent: &'a SentCell<'a>,
+    key: &'a str,
+    /// The entry that the node must hold, or null.
+    wanted: Value,
+    prefix: String,
+}
+
 /// A member sends one message for each awkward value in each field. A correct node replies to the
 /// valid probes and requests only, and stores exactly the valid entries.
 pub(crate) fn cases() -> Vec<Case> {
@@ -72,9 +81,11 @@ fn send_and_check_replies<'a>(
             peer.send_frame(&cell.datagram);
             wait_for_reply()
         };
+        let has_reply = wait_for_reply() || (0..REPEATS).any(resend_and_wait);
+
         expect(cell.requirement(), format!("a reply to {}", cell.description))
             .showing(datagram)
-            .that(wait_for_reply() || (0..REPEATS).any(resend_and_wait), "none")?;
+            .that(has_reply, "none")?;
     }
     Ok(sent)
 }
@@ -82,7 +93,8 @@ fn send_and_check_replies<'a>(
 fn check_rejected_cells_got_no_reply(peer: &UdpPeer, sent: &[SentCell]) -> Result<(), CaseError> {
     let received = peer.all_received();
     let replies = BTreeSet::from_iter(received.iter().filter_map(reply_id));
-    for SentCell { cell, datagram } in sent.iter().filter(|it| accepted(it.cell).is_none()) {
+
+    for SentCell { cell, datagram } in sent.iter().filter(|sent| accepted(sent.cell).is_none()) {
         let is_answered = request_id(&cell.message).is_some_and(|id| replies.contains(&id));
         let is_of_other_cluster = cell.meaning.message().is_some();
         let requirement = if is_of_other_cluster { "MGP1-ENV-004" } else { cell.requirement() };
@@ -97,25 +109,29 @@ fn check_rejected_cells_got_no_reply(peer: &UdpPeer, sent: &[SentCell]) -> Resul
 fn check_entries(peer: &UdpPeer, batch: &[SentCell]) -> Result<(), CaseError> {
     let seen = peer.received_count();
     let mut requests = Vec::new();
-    for SentCell { cell, datagram } in batch.iter().filter(|it| it.cell.message["type"] == "GOSSIP")
-    {
+    for sent in batch.iter().filter(|sent| sent.cell.message["type"] == "GOSSIP") {
+        let cell = sent.cell;
         // An awkward value in place of `localData` can have a key that another cell writes.
         let entries = cell.message["data"]["localData"].as_object().into_iter().flatten();
         for (key, entry) in entries.filter(|(_, entry)| entry.is_object()) {
             let wanted = accepted(cell).and_then(|_| expected_entry(key, None, entry));
-            requests.push((cell, datagram, key, json!(wanted), peer.send_entry_request(key)));
+            let prefix = peer.send_entry_request(key);
+            requests.push(EntryRequest { sent, key, wanted: json!(wanted), prefix });
         }
     }
 
-    for (cell, datagram, key, wanted, prefix) in requests {
+    for EntryRequest { sent, key, wanted, prefix } in requests {
+        let SentCell { cell, datagram } = sent;
         let is_wanted = |held: &Option<Value>| json_equal(&json!(held), &wanted);
         let held = match peer.wait_for_entry(key, &prefix, seen) {
             Ok(held) if is_wanted(&held) => held,
             _ => peer.poll_until(|| peer.fetch_entry(key), is_wanted)?,
         };
+
         // Only a node, and not a decoder, can tell that a valid entry is too far in the future.
-        let is_future = wanted.is_null()
-            && accepted(cell).is_some_and(|it| it["data"]["localData"].get(key).is_some());
+        let is_decoded =
+            accepted(cell).is_some_and(|message| message["data"]["localData"].get(key).is_some());
+        let is_future = wanted.is_null() && is_decoded;
         let requirement = if is_future { "MGP1-STO-007" } else { cell.requirement() };
         expect(requirement, format!("{wanted} for the key {key:?} after {}", cell.description))
             .showing(datagram)
@@ -126,7 +142,7 @@ fn check_entries(peer: &UdpPeer, batch: &[SentCell]) -> Result<(), CaseError> {
 
 /// Returns the meaning of a cell that a node without a cluster name accepts.
 fn accepted(cell: &Cell) -> Option<&Value> {
-    cell.meaning.message().filter(|it| it["cluster"] == "")
+    cell.meaning.message().filter(|message| message["cluster"] == "")
 }
 
 /// Returns the name and the value of the field that a reply repeats.

@@ -29,6 +29,7 @@ fn clusters() -> Case {
         let started = wall_ms();
         let node = harness.start_node(NodeSettings { cluster, ..NodeSettings::default() })?;
         let peer = harness.join_member("peer", &node)?;
+
         let updated = peer.fetch_heartbeats()?.get("updated").as_u64().unwrap_or_default();
         let expected = format!("the wall clock at its start as `updated`, about {started}");
         expect("MGP1-ENV-001", expected)
@@ -50,7 +51,9 @@ fn own_address() -> Case {
         let node = harness.shared_node()?;
         let own = node.settings().advertise.unwrap_or(node.address);
         let peer = harness.peer("mirror", node.address)?;
+
         let is_accepted = is_ping_answered_with(&peer, "address", json!(own.to_string()))?;
+
         let expected = "no answer to a PING whose `address` is that of the node itself";
         expect("MGP1-ENV-006", expected).that(!is_accepted, "a PONG")
     })
@@ -71,7 +74,8 @@ pub(crate) fn each_start() -> Case {
         let second = wait_for_first_probes(second_seed)?;
 
         let id = |probe: &ReceivedDatagram| probe.get("data/pingId").to_string();
-        let repeated = second.iter().find(|probe| first.iter().any(|it| id(it) == id(probe)));
+        let repeated =
+            second.iter().find(|probe| first.iter().any(|earlier| id(earlier) == id(probe)));
         expect("MGP1-ENV-007", "other `pingId`s after each start")
             .showing(&repeated)
             .none(repeated, |probe| format!("{} from two processes", id(probe)))
@@ -89,6 +93,7 @@ fn start_with_silent_seed(harness: &UdpHarness<'_>) -> Result<UdpPeer, CaseError
 fn wait_for_first_probes(seed: UdpPeer) -> Result<Vec<ReceivedDatagram>, CaseError> {
     let third = seed.wait_since(2, ReceivedDatagram::is_probe);
     expect("MGP1-LIV-014", "repeated probes to a silent seed").some(third, "fewer than three")?;
+
     // The probes to a member may get their ids elsewhere.
     seed.start_answering();
     wait_for_gossip(&seed)?;

@@ -31,6 +31,7 @@ pub(crate) fn invalid_envelope() -> Case {
             ("cluster", NodeSettings { cluster: too_long(limits::CLUSTER), ..usual() }),
             ("advertise", NodeSettings { advertise: Some(nowhere.into()), ..usual() }),
         ];
+
         // An exit counts as a refusal only if the node starts with valid settings.
         harness.shared_node()?;
 
@@ -68,13 +69,16 @@ fn check_first_probe(
         Err(NotLaunched::Failed(why)) => return Err(CaseError::Suite(why)),
     };
 
-    let rejection = length.and_then(|length| {
-        let probe = sealed::readable(&buffer[..length]);
-        let Decoded::Rejected { reason } = oracle::decode(&probe) else { return None };
-        Some(format!("rejected with {reason}: {}", oracle::beginning(&probe)))
-    });
+    let rejection = length.and_then(|length| describe_rejection(&buffer[..length]));
     let expected = format!("an exit or only valid datagrams if {{{placeholder}}} is invalid");
-    expect("MGP1-ENV-001", expected).none(rejection, |it| it)
+    expect("MGP1-ENV-001", expected).none(rejection, |why| why)
+}
+
+/// Returns why a receiver rejects this datagram, if it does.
+fn describe_rejection(datagram: &[u8]) -> Option<String> {
+    let probe = sealed::readable(datagram);
+    let Decoded::Rejected { reason } = oracle::decode(&probe) else { return None };
+    Some(format!("rejected with {reason}: {}", oracle::beginning(&probe)))
 }
 
 /// Starts a node, but waits only briefly for its first answer once it `has_probed` its seed. A node
@@ -91,12 +95,16 @@ fn start_until(
             shortage::note(&error);
             CaseError::Suite(format!("no thread to start a node: {error}"))
         })?;
+
         while !start.is_finished() && !has_probed() {
             thread::sleep(Duration::from_millis(10));
         }
+
         // The node may still exit, or crash on the launcher's PING.
         harness.wait_briefly(|| start.is_finished());
         is_canceled.store(true, Ordering::Relaxed);
-        Ok(start.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)).map(drop))
+
+        let started = start.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        Ok(started.map(drop))
     })
 }

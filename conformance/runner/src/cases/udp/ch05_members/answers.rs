@@ -38,7 +38,7 @@ pub(crate) fn recent_entries(seed: Seed) -> Case {
             recent.check_is_repeated("SYNC", "a synced entry", entry(json!(1), now, "w"))?;
         }
 
-        let empty = Entry::read(&entry(json!(""), now, "w")).map(|it| it.canonical("a"));
+        let empty = Entry::read(&entry(json!(""), now, "w")).map(|entry| entry.canonical("a"));
         let room = MAX_ENTRY_SIZE - empty.unwrap_or_default().len();
         let mut largest_entry = || entry(json!(dense_noise(&mut random, room)), now, "w");
         recent.check_small_entry_is_sent(largest_entry(), largest_entry())
@@ -57,6 +57,7 @@ impl RecentEntries<'_> {
     fn check_is_repeated(&self, kind: &str, key: &str, entry: Value) -> Result<(), CaseError> {
         self.wait_until_nothing_is_recent()?;
         let member = &self.member;
+
         let mut data = json!({"localData": {key: entry}});
         if kind == "SYNC" {
             data["prefix"] = json!("");
@@ -68,8 +69,9 @@ impl RecentEntries<'_> {
         })?;
 
         let answer = member.fetch_heartbeats()?;
-        let probe = member.wait_for_next(|it| it.is_gossip_probe());
+        let probe = member.wait_for_next(|message| message.is_gossip_probe());
         let probe = expect("MGP1-DIS-001", "a GOSSIP every gossipInterval").some(probe, "none")?;
+
         for (requirement, message) in [("MGP1-LIV-002", &answer), ("MGP1-DIS-002", &probe)] {
             let has_entry = self.wait_for_any_entry(message, sent, &[key])?;
             expect(requirement, format!("{key} that is recent in the next {}", message.kind()))
@@ -84,6 +86,7 @@ impl RecentEntries<'_> {
     fn check_small_entry_is_sent(&self, first: Value, last: Value) -> Result<(), CaseError> {
         self.wait_until_nothing_is_recent()?;
         let member = &self.member;
+
         let sent = wall_ms();
         let small = entry(json!(1), first["timestamp"].as_u64().unwrap_or(sent), "w");
         for (key, entry) in [("a", first), ("b", small), ("c", last)] {
@@ -94,6 +97,7 @@ impl RecentEntries<'_> {
         // The node may choose any recent entry, including one that it has written itself.
         let has_own = member.own_activity().entries.keys().any(|key| answer.entry(key).is_some());
         let has_entry = has_own || self.wait_for_any_entry(&answer, sent, &["b", "a", "c"])?;
+
         expect("MGP1-LIV-002", "at least one recent entry in an answer that has room for \"b\"")
             .showing(&answer)
             .that(has_entry, format!("an answer of {} bytes without entries", answer.bytes.len()))
@@ -149,11 +153,13 @@ pub(crate) fn no_longer_recent() -> Case {
         let key = format!("recent-{}", member.address().port());
         let entries = json!({&key: entry(json!(1), wall_ms(), "recent")});
         send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
+
         let limit = 3 * node.timing.gossip_interval;
         harness.pacer(&node)?.wait(limit * 3 / 2)?;
 
         harness.join(&member)?;
         let is_repeated = member.wait_for_entry_with(&member.fetch_heartbeats()?, &key);
+
         let expected = format!("only the entries of the last {limit} ms in an answer");
         expect("MGP1-LIV-002", expected)
             .that(!is_repeated, format!("an entry that is more than {} ms old", limit * 3 / 2))
@@ -170,6 +176,7 @@ pub(crate) fn metadata() -> Case {
     case.over_udp(|harness| {
         let text = |size: usize| "é".repeat(size / 2) + &"x".repeat(size % 2);
         let node = start_with_largest_metadata(harness, &NodeSettings::default(), text)?;
+
         // The traffic checker compares the metadata in each answer.
         harness.silent_peer("stranger", node.address)?.ping_and_wait()?;
         harness.join_member("member", &node)?.fetch_heartbeats()?;

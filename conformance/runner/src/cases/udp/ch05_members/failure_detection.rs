@@ -34,6 +34,7 @@ fn signs_of_life() -> Case {
         let node = harness.uncrowded_node()?;
         let signs = Signs::join(harness, &node)?;
         signs.watcher.wait_until_handled();
+
         harness.in_any_order(|| signs.check_valid_signs_count(node.timing))?;
         signs.check_invalid_signs_do_not_count()?;
         // This member answers, so it would return from DEAD between two reads.
@@ -77,9 +78,10 @@ impl Signs {
             misnamed: harness.join_member("misnamed", node)?,
             present: harness.join_member("present", node)?,
         };
-        for peer in
-            [&signs.replayed, &signs.rumored, &signs.misnamed, &signs.sender, &signs.vouched_for]
-        {
+
+        let falling_silent =
+            [&signs.replayed, &signs.rumored, &signs.misnamed, &signs.sender, &signs.vouched_for];
+        for peer in falling_silent {
             harness.join(peer)?;
             peer.stop_answering();
         }
@@ -91,40 +93,40 @@ impl Signs {
         let hour_ago = json!(wall_ms().saturating_sub(HOUR));
         let outdated = with(self.present.build_message("GOSSIP", json!({})), "timestamp", hour_ago);
         let copy = self.replayed.build_message("GOSSIP", json!({})).to_string();
-        let [valid, invalid, rumored] =
-            [&self.vouched_for, &self.misnamed, &self.rumored].map(|it| it.address().to_string());
+        let [valid, invalid, rumored] = [&self.vouched_for, &self.misnamed, &self.rumored]
+            .map(|peer| peer.address().to_string());
+
         let started = wall_ms();
-        let mut misses_in_a_row = [0; 3];
         let end = started + latest_time(times.failure_timeout, times.gossip_interval);
         let would_be_suspect = started + times.suspect_timeout + times.gossip_interval;
+        let mut watched = [
+            Watched::new(&self.vouched_for, "that only has heartbeats from another member"),
+            Watched::new(
+                &self.sender,
+                "that only sends GOSSIPs, with a clock that is an hour behind,",
+            ),
+            Watched::new(
+                &self.present,
+                "that answers probes, and also sends a GOSSIP from an hour ago,",
+            ),
+        ];
         // A busy machine yields few answers, so the loop also runs until it has enough late ones.
         let mut answers_left = 8;
+
         while wall_ms() < end || answers_left > 0 {
             self.watcher.send("GOSSIP", json!({"heartbeats": {&valid: 1, &invalid: 0}}));
             self.present.send_message(&outdated);
             self.sender.send("GOSSIP", json!({}));
             self.replayed.send_frame(copy.as_bytes());
             self.stranger.send("GOSSIP", json!({"heartbeats": {&rumored: 1}}));
+
             let answer = self.watcher.fetch_heartbeats()?;
             if answers_left > 0 && wall_ms() > would_be_suspect {
                 answers_left -= 1;
             }
 
-            let signs = [
-                (&self.vouched_for, "that only has heartbeats from another member"),
-                (&self.sender, "that only sends GOSSIPs, with a clock that is an hour behind,"),
-                (&self.present, "that answers probes, and also sends a GOSSIP from an hour ago,"),
-            ];
-            for ((peer, sign), misses) in signs.into_iter().zip(&mut misses_in_a_row) {
-                // After a delayed sign of life, a member is ALIVE again only at the next tick.
-                let age = answer.heartbeat(peer.address());
-                let is_alive = age.is_some_and(|tenths| tenths <= times.failure_timeout / 100 + 1);
-                *misses = if is_alive { 0 } else { *misses + 1 };
-                let expected = format!("a member {sign} to stay ALIVE");
-                let after = answer.sent_at().saturating_sub(started);
-                expect("MGP1-LIV-011", expected)
-                    .showing(&answer)
-                    .that(*misses <= 4, format!("no recent heartbeat of it after {after} ms"))?;
+            for member in &mut watched {
+                member.check_is_alive(&answer, started, times)?;
             }
             std::thread::sleep(Duration::from_millis(times.gossip_interval / 4));
         }
@@ -146,6 +148,41 @@ impl Signs {
     }
 }
 
+/// A member that must stay ALIVE.
+struct Watched<'a> {
+    peer: &'a UdpPeer,
+    /// Describes the member's signs of life.
+    sign: &'static str,
+    /// How many of the latest answers had no recent heartbeat of the member.
+    misses_in_a_row: u32,
+}
+
+impl<'a> Watched<'a> {
+    /// After a delayed sign of life, a member is ALIVE again only at the next tick.
+    const MAX_MISSES: u32 = 4;
+
+    fn new(peer: &'a UdpPeer, sign: &'static str) -> Self {
+        Self { peer, sign, misses_in_a_row: 0 }
+    }
+
+    fn check_is_alive(
+        &mut self,
+        answer: &ReceivedDatagram,
+        started: u64,
+        times: Timing,
+    ) -> Result<(), CaseError> {
+        let age = answer.heartbeat(self.peer.address());
+        let is_alive = age.is_some_and(|tenths| tenths <= times.failure_timeout / 100 + 1);
+        self.misses_in_a_row = if is_alive { 0 } else { self.misses_in_a_row + 1 };
+
+        let after = answer.sent_at().saturating_sub(started);
+        let actual = format!("no recent heartbeat of it after {after} ms");
+        expect("MGP1-LIV-011", format!("a member {} to stay ALIVE", self.sign))
+            .showing(answer)
+            .that(self.misses_in_a_row <= Self::MAX_MISSES, actual)
+    }
+}
+
 /// Members announce that they leave or have restarted, and the node must probe them. A member that
 /// answers must stay ALIVE. A silent member must be DEAD after `verifyTimeout`, and no sooner.
 fn leave_and_restart() -> Case {
@@ -159,6 +196,7 @@ fn leave_and_restart() -> Case {
         check_probe_types(harness)?;
         let node = harness.uncrowded_node()?;
         let watcher = harness.join_member("watcher", &node)?;
+
         for departure in [Departure::Leave, Departure::Restart] {
             let present = check_member_is_probed(harness, &node, departure)?;
             // This takes until the `verifyTimeout` of `present` would have expired too.
@@ -203,9 +241,11 @@ fn check_member_is_probed(
     departure: Departure,
 ) -> Result<UdpPeer, CaseError> {
     let present = harness.join_member("present", node)?;
+
     let event = departure.name();
     let seen = present.received_count();
     departure.announce(&present);
+
     let probe = present.wait_since(seen, ReceivedDatagram::is_probe);
     expect("MGP1-LIV-010", format!("a probe to a member after {event}"))
         .showing(&present)
@@ -232,6 +272,7 @@ fn check_silent_member_dies(
     let sent = wall_ms();
     departure.announce(&gone);
     let announcement = gone.last_sent();
+
     // Only an answer verifies the member again, so its PINGs and these heartbeats must not.
     let first_ping = || gone.probes_since(seen).into_iter().find(|probe| probe.kind() == "PING");
     harness.wait_until(|| {
@@ -253,6 +294,7 @@ fn check_silent_member_dies(
         .showing(&announcement)
         .showing(&ping)
         .that(!dead_after.is_some_and(is_early), &actual)?;
+
     let latest = latest_time(limit, interval) + delay_by_pauses(&gone, sent, 0, interval);
     expect("MGP1-LIV-010", format!("DEAD if it does not answer within {limit} ms after {event}"))
         .showing(&announcement)
@@ -268,7 +310,9 @@ fn same_id() -> Case {
         let watcher = harness.join_member("watcher", &node)?;
         // The last member has the id of the node itself.
         let twins = harness.join_members(&["twin", "twin", "iut"], &node)?;
+
         harness.sleep_ms(node.timing.failure_timeout + node.timing.gossip_interval);
+
         let after = "another address has answered with its id";
         check_stayed_alive(harness, "MGP1-LIV-011", &watcher, &twins, after)
     }))
@@ -285,26 +329,23 @@ fn paused_process() -> Case {
         let node = harness.start_node(NodeSettings::default())?;
         let members = [harness.join_member("one", &node)?, harness.join_member("other", &node)?];
         let [one, other] = &members;
+
         // This member has some of its `verifyTimeout` left when the node is paused.
-        let unverified = harness.join_member("unverified", &node)?;
-        unverified.stop_answering();
-        unverified.wait_until_handled();
-        let seen = unverified.received_count();
-        unverified.send("MEMBERSHIP", json!({}));
-        unverified.wait_until_handled();
-        unverified.wait_since(seen, ReceivedDatagram::is_probe);
+        let unverified = join_and_leave(harness, &node)?;
 
         if !node.process().stop() {
-            let reason = match cfg!(unix) {
-                true => "SIGSTOP does not reach the node behind a client such as `docker run`",
-                false => "this system cannot pause a process",
+            let reason = if cfg!(unix) {
+                "SIGSTOP does not reach the node behind a client such as `docker run`"
+            } else {
+                "this system cannot pause a process"
             };
             return Err(CaseError::Skipped(reason.to_owned()));
         }
+
         harness.sleep_ms(2 * node.timing.failure_timeout);
         let seen_by_one = one.received_count();
         let seen_by_other = other.received_count();
-        let seen = unverified.received_count();
+        let seen_by_unverified = unverified.received_count();
         node.process().go_on();
 
         let is_ping = |probe: &ReceivedDatagram| probe.kind() == "PING";
@@ -318,8 +359,22 @@ fn paused_process() -> Case {
                 if is_dead { "a PING, as to a DEAD member" } else { "no heartbeat of one" };
             expect("MGP1-LIV-013", expected).that(!is_dead && is_alive, actual)?;
         }
+
         let expected = "a GOSSIP to a member that left just before the pause";
-        let got_gossip = !unverified.probes_since(seen).iter().all(is_ping);
+        let got_gossip = !unverified.probes_since(seen_by_unverified).iter().all(is_ping);
         expect("MGP1-LIV-013", expected).that(got_gossip, "none, as to a DEAD member")
     }))
+}
+
+/// Returns a member that has sent a MEMBERSHIP message, and does not answer the probe for it.
+fn join_and_leave(harness: &UdpHarness<'_>, node: &Node) -> Result<UdpPeer, CaseError> {
+    let unverified = harness.join_member("unverified", node)?;
+    unverified.stop_answering();
+    unverified.wait_until_handled();
+
+    let seen = unverified.received_count();
+    unverified.send("MEMBERSHIP", json!({}));
+    unverified.wait_until_handled();
+    unverified.wait_since(seen, ReceivedDatagram::is_probe);
+    Ok(unverified)
 }

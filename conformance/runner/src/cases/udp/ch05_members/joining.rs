@@ -1,28 +1,25 @@
-//! Chapter 5, "Joining and rejoining" and "Leaving".
+//! Chapter 5, "Joining and rejoining": the probes to seeds, former members and new addresses.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::cases::udp::shared::timing::{
-    LEAVE_TIMEOUT, delay_by_pauses, has_joining_rate, latest_time, median_gap,
+    delay_by_pauses, has_joining_rate, latest_time, median_gap,
 };
 use crate::cases::{Case, declare};
 use crate::checks::expect;
-use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::wall_ms;
-use crate::spec::requirements::RequirementId;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
-use crate::verdict::{CaseError, Violation};
+use crate::verdict::CaseError;
 
 /// How many new addresses a node probes at a time (MGP1-LIV-015), and how many an answer names.
 const AT_A_TIME: usize = 32;
 const NAMED: usize = AT_A_TIME + 1;
 
 pub(crate) fn cases() -> Vec<Case> {
-    vec![silent_seeds(), no_members_left(), candidates(), sigterm(), sigint(), before_joining()]
+    vec![silent_seeds(), no_members_left(), candidates()]
 }
 
 /// One seed is silent, and one answers without `heartbeats`. The node must probe both every half
@@ -47,6 +44,7 @@ fn silent_seeds() -> Case {
             harness.wait_until(|| Ok(seed.all_probes().len() >= PROBES))?;
             let probes = seed.all_probes();
             let gap = median_gap(&probes).unwrap_or_default();
+
             let expected = format!(
                 "a probe to each seed every {} ms until an answer has `heartbeats`",
                 times.gossip_interval / 2
@@ -62,6 +60,7 @@ fn silent_seeds() -> Case {
         if !harness.claims("membership") {
             return Ok(());
         }
+
         incomplete.wait_for_next(ReceivedDatagram::is_probe);
         check_seed_is_reconnected(harness, &silent, times)
     })
@@ -86,10 +85,12 @@ fn check_seed_is_reconnected(
             .showing(seed)
             .that(count >= 2 && !is_too_often, format!("{count} in {time} ms"))
     };
+
     let probes = wait_for_probes();
     // The count can include one late probe from before the answer.
     let is_too_often = probes.len() > 4;
-    if !(is_too_often && has_joining_rate(&probes, times)) {
+    let is_still_joining = is_too_often && has_joining_rate(&probes, times);
+    if !is_still_joining {
         let which = "that is not a member, once another seed has answered";
         return check(probes.len(), is_too_often, which);
     }
@@ -98,12 +99,14 @@ fn check_seed_is_reconnected(
     let seen = seed.received_count();
     seed.start_answering();
     harness.join(seed)?;
-    seed.wait_since(seen, |it| it.is_gossip_probe());
+    seed.wait_since(seen, |probe| probe.is_gossip_probe());
     seed.stop_answering();
     harness.sleep_ms(latest_time(times.failure_timeout, times.gossip_interval));
+
     // A DEAD seed is also the random DEAD address, and MGP1-REC-008 can shorten the interval.
     let count = wait_for_probes().len();
-    check(count, count as u64 > time / times.gossip_interval, "that has answered and is now DEAD")
+    let is_too_often = count as u64 > time / times.gossip_interval;
+    check(count, is_too_often, "that has answered and is now DEAD")
 }
 
 /// The node's seed and its only other member fall silent. Even after the node has removed them, it
@@ -131,6 +134,7 @@ fn no_members_left() -> Case {
         seed.stop_answering();
         member.stop_answering();
         let silent_at = wall_ms();
+
         let times = node.timing;
         let interval = times.gossip_interval;
         // Without {dead_retention_ms}, the member stays DEAD for longer than this case waits.
@@ -145,6 +149,7 @@ fn no_members_left() -> Case {
         let if_forgotten = if is_removed { "MGP1-LIV-016" } else { "MGP1-LIV-018" };
         isolation.check_is_probed(&member, "a former member", if_forgotten)?;
         isolation.check_probe_rate(&seed)?;
+
         if !is_removed {
             return Err(harness.skip_for_default_of("dead_retention_ms"));
         }
@@ -171,11 +176,14 @@ impl Isolation {
                 .showing(peer)
                 .that(is_probed, format!("{count} after all members were DEAD"))
         };
+
         let is_probed = self.wait_for_probe(peer, 0);
         // A node that only forgets the address has at least probed it while the member was DEAD.
-        let is_ping = |it: &ReceivedDatagram| it.kind() == "PING" && it.sent_at() > self.silent_at;
+        let is_ping =
+            |probe: &ReceivedDatagram| probe.kind() == "PING" && probe.sent_at() > self.silent_at;
         check("MGP1-LIV-017", is_probed || peer.all_probes().iter().any(is_ping), 0)?;
         check(if_none, is_probed, 0)?;
+
         for count in 1..3 {
             check("MGP1-LIV-018", self.wait_for_probe(peer, peer.received_count()), count)?;
         }
@@ -185,7 +193,10 @@ impl Isolation {
     fn wait_for_probe(&self, peer: &UdpPeer, seen: usize) -> bool {
         let deadline = self.removed_at + 8 * self.interval;
         let time = Duration::from_millis(deadline.saturating_sub(wall_ms())).max(self.timeout);
-        peer.wait_within(seen, time, |it| it.is_probe() && it.sent_at() > self.removed_at).is_some()
+        let is_late_probe = |received: &ReceivedDatagram| {
+            received.is_probe() && received.sent_at() > self.removed_at
+        };
+        peer.wait_within(seen, time, is_late_probe).is_some()
     }
 
     fn check_probe_rate(&self, seed: &UdpPeer) -> Result<(), CaseError> {
@@ -193,6 +204,7 @@ impl Isolation {
         let mut probes = seed.all_probes();
         probes.retain(|probe| probe.sent_at() > removed_at);
         let gap = median_gap(&probes).unwrap_or_default();
+
         let expected = format!("a PING to its seed every {interval} ms while no member answers");
         expect("MGP1-LIV-018", expected)
             .showing(&probes)
@@ -225,10 +237,8 @@ fn candidates() -> Case {
         heartbeats[node.address.to_string()] = json!(1);
         let misnamed = harness.silent_peer("misnamed", node.address)?;
         heartbeats[format!("127.0.0.1:0{}", misnamed.address().port())] = json!(1);
-        member.configure(|behaviour| behaviour.heartbeats = heartbeats);
-        let gossip = member.wait_for_next(ReceivedDatagram::is_probe);
-        expect("MGP1-DIS-001", "a GOSSIP to each member now and then").some(gossip, "no GOSSIP")?;
-        member.configure(|behaviour| behaviour.heartbeats = json!({}));
+
+        answer_once_with(&member, heartbeats)?;
         // By this answer, the node has handled every answer that names the candidates.
         let started = member.ping_and_wait()?.sent_at();
         // The answers to these PINGs show whether the node was paused.
@@ -239,19 +249,31 @@ fn candidates() -> Case {
 
         let paused = delay_by_pauses(&member, started, 0, interval);
         check_candidates_are_probed(&named, started, paused, node.timing)?;
+
         let expected = "no PING to 127.0.0.1:0…, which is not an address in its only valid form";
         expect("MGP1-MSG-003", expected)
             .showing(&misnamed)
             .that(misnamed.all_probes().is_empty(), "a PING")?;
+
         let count = in_gossip.all_probes().len();
         let expected =
             "at most one PING to an address that is only in the heartbeats of one GOSSIP";
         expect("MGP1-LIV-015", expected)
             .showing(&in_gossip)
             .that(count <= 1, format!("{count} PINGs"))?;
+
         let is_unlisted = member.fetch_heartbeats()?.heartbeat(node.address).is_none();
         expect("MGP1-LIV-003", "no heartbeat of the node itself").that(is_unlisted, "a heartbeat")
     }))
+}
+
+/// Lets the member answer the node's next probe with these heartbeats, and later ones without any.
+fn answer_once_with(member: &UdpPeer, heartbeats: Value) -> Result<(), CaseError> {
+    member.configure(|behaviour| behaviour.heartbeats = heartbeats);
+    let gossip = member.wait_for_next(ReceivedDatagram::is_probe);
+    expect("MGP1-DIS-001", "a GOSSIP to each member now and then").some(gossip, "no GOSSIP")?;
+    member.configure(|behaviour| behaviour.heartbeats = json!({}));
+    Ok(())
 }
 
 /// Checks the probes to the addresses that an answer named at the time `started`.
@@ -266,6 +288,7 @@ fn check_candidates_are_probed(
         .iter()
         .map(|peer| peer.all_probes().iter().map(ReceivedDatagram::sent_at).collect())
         .collect();
+
     // A busy node misses some probes, so a quarter of the required number is enough.
     let least = usize::try_from(limit / interval / 2).unwrap_or_default();
     let probed = probe_times.iter().filter(|times| times.len() >= least).count();
@@ -293,132 +316,4 @@ fn check_candidates_are_probed(
     let expected = format!("no PING to an address that has not answered for {limit} ms");
     expect("MGP1-LIV-015", expected)
         .that(last <= latest_time(limit, interval) + paused, format!("one after {last} ms"))
-}
-
-fn sigterm() -> Case {
-    let case = declare(
-        "MGP1-LIV-019/sigterm",
-        "leaves without telling its members, or sends more afterwards",
-    )
-    .also(&["MGP1-LIV-020"]);
-    case.over_udp(|harness| check_leaves(harness, "SIGTERM"))
-}
-
-fn sigint() -> Case {
-    let case = declare("MGP1-LIV-020/sigint", "does not leave on SIGINT").also(&["MGP1-LIV-019"]);
-    case.over_udp(|harness| check_leaves(harness, "SIGINT"))
-}
-
-/// Sends the signal to a node with an ALIVE and a SUSPECT member. A correct node sends each member
-/// a MEMBERSHIP message and nothing afterward, and exits with status 0.
-fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
-    if cfg!(not(unix)) {
-        return Err(CaseError::Skipped(format!("this system has no {signal}")));
-    }
-    let node = harness.start_node(NodeSettings::default())?;
-    let alive = harness.join_member("alive", &node)?;
-    let earliest_death = wall_ms() + node.timing.failure_timeout;
-    let suspect = harness.join_member("suspect", &node)?;
-    suspect.stop_answering();
-    harness.wait_until(|| alive.ask_if_alive(&suspect).map(|is_alive| !is_alive))?;
-
-    // A node that has only just joined may wait before it leaves, even if it has written nothing.
-    let deadline = Duration::from_millis(LEAVE_TIMEOUT) + harness.timeout();
-    let status = harness.in_any_order(|| {
-        while_pinging(&alive, || match signal {
-            "SIGINT" => node.process().interrupt(deadline),
-            _ => node.process().terminate(deadline),
-        })
-    });
-    // `go run` ignores SIGINT, and SIGTERM ends it without the node.
-    let has_exited = status.is_some() || node.process().terminate(deadline).is_some();
-    if has_exited && still_answers(node.address) {
-        return Err(CaseError::Suite(format!("{signal} does not reach the node: {NO_SIGNAL}")));
-    }
-
-    let status = expect("MGP1-LIV-020", format!("exit status 0 after {signal}"))
-        .some(status, "it still runs")?;
-    let is_leave = |received: &ReceivedDatagram| received.kind() == "MEMBERSHIP";
-    let mut left_at = None;
-    for (peer, state) in [(&alive, "an ALIVE"), (&suspect, "a SUSPECT")] {
-        // The process has exited, so its message has already been sent.
-        let leave = peer.wait_within(0, harness.timeout() / 4, is_leave);
-        // On a busy machine, the SUSPECT member can be DEAD by the time the node leaves.
-        let may_be_dead = left_at.is_some_and(|time| time >= earliest_death);
-        if left_at.is_none() && leave.is_none() {
-            check_signal_was_handled(signal, status)?;
-        }
-        let expected = format!("a MEMBERSHIP message to {state} member after {signal}");
-        expect("MGP1-LIV-019", expected).that(leave.is_some() || may_be_dead, "none")?;
-        left_at = leave.map(|leave| leave.sent_at());
-        let received = peer.all_received();
-        let next = received.iter().skip_while(|message| !is_leave(message)).nth(1);
-        let expected = "no datagram after the MEMBERSHIP message";
-        expect("MGP1-LIV-019", expected)
-            .showing(&next)
-            .none(next, |next| format!("a {}", next.kind()))?;
-    }
-    let expected = format!("exit status 0 after {signal}");
-    expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
-}
-
-/// Runs `action` while the peer sends PINGs. A node that is about to exit has no reason of its own
-/// to send anything after its MEMBERSHIP message, so the PINGs give it one.
-fn while_pinging<T>(peer: &UdpPeer, action: impl FnOnce() -> T) -> T {
-    const MAX_PINGS: usize = 2_000;
-    // A few unanswered PINGs keep the node busy without overflowing a socket buffer.
-    const UNANSWERED: usize = 8;
-    let is_done = AtomicBool::new(false);
-    let seen = peer.received_count();
-    std::thread::scope(|scope| {
-        scope.spawn(|| {
-            for count in (0..MAX_PINGS).take_while(|_| !is_done.load(Ordering::Relaxed)) {
-                peer.send_probe("PING", json!({}));
-                if let Some(answered) = count.checked_sub(UNANSWERED) {
-                    peer.wait_within(seen + answered, Duration::from_millis(20), |_| true);
-                }
-            }
-        });
-        peer.wait_since(seen + UNANSWERED, |_| true);
-        let result = action();
-        is_done.store(true, Ordering::Relaxed);
-        result
-    })
-}
-
-/// A node that the signal kills has no chance to send its MEMBERSHIP message.
-fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> {
-    // As in a shell, death by a signal is the status 128 plus the signal's number.
-    let signal_number = if signal == "SIGINT" { 2 } else { 15 };
-    if status != 128 + signal_number {
-        return Ok(());
-    }
-    let expected = format!("a node that handles {signal}, leaves and exits with status 0");
-    let killed = Violation::new("MGP1-LIV-020", expected, format!("{signal} killed the process"));
-    Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-019")), ..killed }.into())
-}
-
-/// Sends SIGTERM to a node whose only seed is silent. The node must still exit with status 0.
-fn before_joining() -> Case {
-    let case = declare("MGP1-LIV-020/before-joining", "does not exit while no seed has answered");
-    case.may_skip().over_udp(|harness| {
-        if cfg!(not(unix)) {
-            return Err(CaseError::Skipped("this system has no SIGTERM".to_owned()));
-        }
-        let listen = harness.free_address()?;
-        let seed = harness.silent_peer("seed", listen)?;
-        // A node may wait for a member to take this entry, but not for long (MGP1-REC-002).
-        let set =
-            if harness.has_placeholder("set") { vec![("k".to_owned(), json!(1))] } else { vec![] };
-        let seeds = vec![seed.address()];
-        let node = harness.start_node(NodeSettings { listen, seeds, set, ..Default::default() })?;
-        // A program may install its signal handlers only after it has opened its socket.
-        harness.pacer(&node)?.wait(10 * node.timing.gossip_interval)?;
-
-        let status = node.process().terminate(Duration::from_millis(3 * LEAVE_TIMEOUT));
-        expect("MGP1-LIV-020", "exit status 0 after SIGTERM, even without a member").that(
-            status == Some(0),
-            status.map_or("it is still running".to_owned(), |status| format!("status {status}")),
-        )
-    })
 }

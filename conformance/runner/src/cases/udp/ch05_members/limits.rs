@@ -32,6 +32,7 @@ pub(crate) fn full_lists() -> Case {
             ..Default::default()
         })?;
         let mut members = harness.join_members(&["member"; MAX_MEMBERS], &node)?;
+
         check_no_further_member_joins(harness, &node)?;
         check_candidates_are_limited(harness, &node, &members[0])?;
 
@@ -40,6 +41,7 @@ pub(crate) fn full_lists() -> Case {
         if times.dead_retention > interval {
             return Err(harness.skip_for_default_of("dead_retention_ms"));
         }
+
         let silence_until_removed = |members: &[UdpPeer]| {
             members.iter().for_each(UdpPeer::stop_answering);
             harness.sleep_ms(times.failure_timeout + times.dead_retention + 2 * interval);
@@ -80,7 +82,8 @@ fn check_candidates_are_limited(
 ) -> Result<(), CaseError> {
     let candidates = (0..4 * MAX_MEMBERS).map(|_| harness.silent_peer("candidate", node.address));
     let candidates = candidates.collect::<Result<Vec<_>, _>>()?;
-    let heartbeats = candidates.iter().map(|it| (it.address().to_string(), json!(1))).collect();
+
+    let heartbeats = candidates.iter().map(|peer| (peer.address().to_string(), json!(1))).collect();
     member.configure(|behaviour| behaviour.heartbeats = heartbeats);
     member.wait_for_next(ReceivedDatagram::is_probe);
     member.configure(|behaviour| behaviour.heartbeats = json!({}));
@@ -91,6 +94,7 @@ fn check_candidates_are_limited(
     harness.sleep_until(handled_at + node.timing.failure_timeout);
     let last_probes = candidates.iter().filter_map(|peer| peer.all_probes().pop());
     let probes: Vec<_> = last_probes.filter(|probe| probe.sent_at() > handled_at).collect();
+
     expect("MGP1-LIV-007", format!("probes to at most {MAX_MEMBERS} new addresses (maxMembers)"))
         .showing(&probes)
         .that(probes.len() <= MAX_MEMBERS, format!("probes to {}", probes.len()))

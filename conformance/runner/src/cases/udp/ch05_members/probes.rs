@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::cases::udp::shared::entries::send_until_stored;
-use crate::cases::udp::shared::forgery::{AttackedNode, datagram};
+use crate::cases::udp::shared::forgery::{AttackedNode, Forgery, datagram};
 use crate::cases::udp::shared::options::slow_settings;
 use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
@@ -53,18 +53,22 @@ fn check_answer_has_recent_entry(
     writer: &UdpPeer,
 ) -> Result<(), CaseError> {
     let interval = node.timing.gossip_interval;
-    // A new process, such as a JVM, can take so long over its first entry that the entry is no longer recent.
+    // A new process, such as a JVM, can take so long over its first entry that the entry is no
+    // longer recent.
     for key in ["answered", "answered-2", "answered-3"] {
-        // With keys, entries follow the answers to a member only once per half interval (chapter 15).
+        // With keys, entries follow the answers to a member only once per half interval
+        // (chapter 15).
         harness.sleep_ms(interval);
         let mut written = 0;
         send_until_stored(writer, key, || {
             written = wall_ms();
             writer.send_entries(json!({key: entry(json!(1), written, "other")}));
         })?;
+
         let answer = member.probe_and_wait("GOSSIP", json!({}))?;
         let has_entry = member.wait_for_entry_with(&answer, key);
-        if has_entry || answer.sent_at() <= written + 2 * interval {
+        let is_still_recent = answer.sent_at() <= written + 2 * interval;
+        if has_entry || is_still_recent {
             let expected = "an entry that the node has just received in its answer to a GOSSIP";
             return expect("MGP1-LIV-002", expected)
                 .that(has_entry, answer.get("data").to_string());
@@ -90,6 +94,7 @@ fn check_answer_has_newer_heartbeats(
             data = answer.get("data").clone();
             Ok(answer.heartbeat(other.address()).is_some() == is_wanted)
         })?;
+
         let wanted = if is_wanted { "a" } else { "no" };
         let expected = format!(
             "{wanted} heartbeat of the member {address} in the answer to a GOSSIP with the \
@@ -149,6 +154,7 @@ fn unsolicited_answers() -> Case {
         harness.sleep_until(ping.sent_at() + limit + node.timing.gossip_interval);
         let late = format!("a PONG more than {limit} ms (failureTimeout) after the probe");
         check_pong_is_rejected(&probed, ping_id, &late)?;
+
         let is_ignored = member.fetch_entry("unsolicited")?.is_none();
         expect("MGP1-ERR-002", "the entries of rejected PONGs to be ignored")
             .that(is_ignored, "an entry")
@@ -176,6 +182,7 @@ fn unverified_senders() -> Case {
         let node = harness.shared_node_with("slow", slow_settings())?;
         let member = harness.join_member("member", &node)?;
         let entries = json!({"unverified": entry(json!(1), wall_ms(), "sender")});
+
         for (kind, data) in [
             ("PING", json!({"pingId": "p"})),
             ("GOSSIP", json!({"localData": entries})),
@@ -195,9 +202,10 @@ fn unverified_senders() -> Case {
             expect("MGP1-LIV-005", expected)
                 .that(delay.is_some_and(|delay| delay <= limit), actual)?;
         }
+
         let expected = "the entries of a sender that has not answered a probe to be ignored";
-        expect("MGP1-LIV-006", expected)
-            .none(member.fetch_entry("unverified")?, |entry| format!("the node holds {entry}"))
+        let held = member.fetch_entry("unverified")?;
+        expect("MGP1-LIV-006", expected).none(held, |entry| format!("the node holds {entry}"))
     })
 }
 
@@ -213,20 +221,21 @@ pub(crate) fn forged_datagrams() -> Case {
     .at_level(Level::Flood);
     case.over_udp(excused_if_members_get_pings(|harness| {
         let attacked = AttackedNode::new(harness, harness.uncrowded_node()?)?;
-        for (sender, what, message) in attacked.forged() {
+        for Forgery { sender, what, message } in attacked.forged() {
             let seen = attacked.victims.each_ref().map(UdpPeer::received_count);
             sender.send_frame(&datagram(&message));
+
             for (victim, seen) in attacked.victims.iter().zip(seen) {
                 if !attacked.watcher.ask_if_alive(victim)? {
                     // The next probe shows whether it is DEAD.
                     victim.wait_since(seen, ReceivedDatagram::is_probe);
                 }
             }
+
             let named = &message["address"];
             let source = sender.address();
-            attacked.check_no_victim_was_pinged(&format!(
-                "{what} with the address {named} from {source}"
-            ))?;
+            let forgery = format!("{what} with the address {named} from {source}");
+            attacked.check_no_victim_was_pinged(&forgery)?;
         }
 
         // Wait until an unverified or silent member would be DEAD.

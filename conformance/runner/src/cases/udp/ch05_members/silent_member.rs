@@ -37,6 +37,7 @@ fn silent_member() -> Case {
     ]);
     case.over_udp(excused_if_members_get_pings(|harness| {
         let silence = Silence::observe(harness)?;
+
         let check_all = || {
             silence.check_heartbeats_age()?;
             let suspect_at = silence.check_becomes_suspect()?;
@@ -84,6 +85,7 @@ impl Silence {
         let watcher = harness.join_member("watcher", &node)?;
         let lost = harness.join_member("lost", &node)?;
         let late = harness.join_member("late", &node)?;
+
         harness.join(&lost)?;
         lost.stop_answering();
         late.stop_answering();
@@ -96,6 +98,7 @@ impl Silence {
             json!({"heartbeats": {lost.address().to_string(): times.suspect_timeout * 3 / 4}});
         let send_probe =
             |peer: &UdpPeer, data| harness.in_any_order(|| peer.send_probe("GOSSIP", data));
+
         let mut late_probe = None;
         while wall_ms() < start + latest_time(times.failure_timeout, interval) + interval {
             send_probe(&watcher, old.clone());
@@ -109,13 +112,16 @@ impl Silence {
         let mut answers = watcher.received_since(seen_by_watcher);
         answers.retain(|answer| answer.kind() == "PONG" && is_for_a_member(answer));
         let was_steady = sorted_gaps(&answers).last().is_some_and(|gap| *gap <= interval / 2);
+
         let has_heartbeat = |answer: &ReceivedDatagram| answer.heartbeat(lost.address()).is_some();
         // A member that was SUSPECT just before the start is ALIVE again only at the next tick.
         answers.retain(|answer| has_heartbeat(answer) || answer.sent_at() >= start + interval / 2);
         let (while_alive, afterward) = answers.into_iter().partition(has_heartbeat);
+
         let (gossips, pings) =
-            lost.probes_since(seen_by_lost).into_iter().partition(|it| it.kind() == "GOSSIP");
+            lost.probes_since(seen_by_lost).into_iter().partition(|probe| probe.kind() == "GOSSIP");
         let late_answer = late_probe.and_then(|id| late.wait_for_answer(&id).ok());
+
         Ok(Self {
             times,
             watcher,
@@ -153,10 +159,11 @@ impl Silence {
             let tenths = answer.sent_at().saturating_sub(self.earliest) / 100;
             answer.heartbeat(self.lost.address()) > Some(tenths + 2)
         });
+
         expect("MGP1-LIV-002", "the tenths of a second since the last sign of life of a member")
             .showing(&too_old)
-            .none(too_old, |it| {
-                format!("{} after {} ms", it.get("data/heartbeats"), self.elapsed(too_old))
+            .none(too_old, |answer| {
+                format!("{} after {} ms", answer.get("data/heartbeats"), self.elapsed(too_old))
             })
     }
 
@@ -165,10 +172,11 @@ impl Silence {
         let limit = self.times.suspect_timeout;
         let last = self.while_alive.last();
         let elapsed = self.elapsed(last);
+        let is_in_time = self.is_in_time(elapsed, limit)?;
         let expected = format!("no heartbeat of a member that has been silent for {limit} ms");
         expect("MGP1-LIV-008", expected)
             .showing(&last)
-            .that(self.is_in_time(elapsed, limit)?, format!("a heartbeat after {elapsed} ms"))?;
+            .that(is_in_time, format!("a heartbeat after {elapsed} ms"))?;
 
         let first = self.afterward.first().ok_or_else(too_busy)?;
         let elapsed = self.elapsed(Some(first));
@@ -177,19 +185,24 @@ impl Silence {
         expect("MGP1-LIV-011", expected)
             .showing(first)
             .that(!is_early, format!("no heartbeat after {elapsed} ms"))?;
+
         // An answer about a member that is already DEAD says nothing about the state SUSPECT.
-        if elapsed > self.times.failure_timeout { Err(too_busy()) } else { Ok(first.sent_at()) }
+        if elapsed > self.times.failure_timeout {
+            return Err(too_busy());
+        }
+        Ok(first.sent_at())
     }
 
     fn check_becomes_dead(&self) -> Result<(), CaseError> {
         let Timing { gossip_interval, suspect_timeout, failure_timeout, .. } = self.times;
         let expected = format!("DEAD after {failure_timeout} ms of silence (failureTimeout)");
+
         let gossip = self.gossips.last();
         let elapsed = self.elapsed(gossip);
-        expect("MGP1-LIV-009", &expected).showing(&gossip).that(
-            self.is_in_time(elapsed, failure_timeout)?,
-            format!("a GOSSIP to it after {elapsed} ms"),
-        )?;
+        let is_in_time = self.is_in_time(elapsed, failure_timeout)?;
+        expect("MGP1-LIV-009", &expected)
+            .showing(&gossip)
+            .that(is_in_time, format!("a GOSSIP to it after {elapsed} ms"))?;
 
         let answer = self.late_answer.as_ref().ok_or_else(too_busy)?;
         let elapsed = self.elapsed(Some(answer));
@@ -212,6 +225,7 @@ impl Silence {
         let count =
             self.gossips.iter().filter(|gossip| gossip.sent_at() > suspect_at).count() as u64;
         let while_suspect = limit.saturating_sub(suspect_at.saturating_sub(self.earliest));
+
         // A node whose probes stop exactly at `suspectTimeout` marks the member DEAD too early,
         // which the second assertion reports.
         let stops_at_suspect =
@@ -239,6 +253,7 @@ impl Silence {
         expect("MGP1-LIV-024", "no PING to a DEAD member because of an old heartbeat")
             .showing(pings)
             .that(pings.len() <= 2, format!("{} in {} ms", pings.len(), 3 * interval))?;
+
         for _ in 0..3 {
             let seen = lost.received_count();
             let started = wall_ms();
@@ -248,11 +263,14 @@ impl Silence {
                 let quarter = Duration::from_millis(interval / 4);
                 Ok(lost.wait_within(seen, quarter, ReceivedDatagram::is_probe).is_some())
             })?;
+
             let due = started + 2 * interval + delay_by_pauses(watcher, started, 0, interval);
-            let is_probed = lost.probes_since(seen).first().is_some_and(|it| it.sent_at() <= due);
+            let first_probe_at = lost.probes_since(seen).first().map(ReceivedDatagram::sent_at);
+            let is_probed = first_probe_at.is_some_and(|sent_at| sent_at <= due);
             let expected = "a PING to a DEAD member after another sent a new heartbeat of it";
             expect("MGP1-LIV-024", expected)
                 .that(is_probed, format!("no PING for {} ms", 2 * interval))?;
+
             harness.sleep_until(started + 3 * interval);
         }
         Ok(())
@@ -262,6 +280,7 @@ impl Silence {
         let Self { watcher, lost, .. } = self;
         let expected = "a member to stay DEAD until it answers, whatever others send about it";
         expect("MGP1-LIV-003", expected).that(!watcher.ask_if_alive(lost)?, "a heartbeat of it")?;
+
         lost.start_answering();
         harness.join(lost)?;
         let is_alive = harness.wait_until(|| watcher.ask_if_alive(lost))?;
@@ -314,8 +333,8 @@ fn too_busy() -> CaseError {
 /// Six members announce that they leave, and six fall silent. The node must probe each of them
 /// every half interval, the silent members once they are SUSPECT.
 ///
-/// A periodic GOSSIP between two slow probes makes them look fast, but at most
-/// three fall into a measurement, so more than three members of each group must get fast probes.
+/// A periodic GOSSIP between two slow probes makes them look fast, but at most three fall into a
+/// measurement, so more than three members of each group must get fast probes.
 fn probe_rate() -> Case {
     let case = declare(
         "MGP1-LIV-012/probe-rate",
@@ -328,42 +347,67 @@ fn probe_rate() -> Case {
         let silent = harness.join_members(&["s1", "s2", "s3", "s4", "s5", "s6"], &node)?;
         let leaving = harness.join_members(&["u1", "u2", "u3", "u4", "u5", "u6"], &node)?;
 
-        let mut groups = Vec::new();
-        for (state, peers, last_message, probes_due_after) in [
-            ("unverified", &leaving, "MEMBERSHIP", 0),
-            ("silent", &silent, "GOSSIP", times.suspect_timeout),
-        ] {
-            let mut starts = Vec::new();
-            for peer in peers {
-                harness.join(peer)?;
-                peer.stop_answering();
-                peer.send(last_message, json!({}));
-                starts.push(peer.ping_and_wait()?.sent_at() + probes_due_after);
-            }
-            groups.push((state, peers, starts));
-        }
+        let leaving = SilentGroup::fall_silent(harness, "unverified", &leaving, "MEMBERSHIP", 0)?;
+        let silent =
+            SilentGroup::fall_silent(harness, "silent", &silent, "GOSSIP", times.suspect_timeout)?;
+
         let duration = interval * 5 / 2;
         harness.pacer(&node)?.wait(times.suspect_timeout + duration)?;
 
-        for (state, peers, starts) in groups {
-            // Each probe may be a quarter interval late.
-            let limit = interval * 7 / 8;
-            let mut fast = 0;
-            for (peer, start) in peers.iter().zip(starts) {
-                let mut probes = peer.all_probes();
-                // The probe of MGP1-LIV-005 comes before the start or right after it.
-                let window = start + 3..start + duration;
-                probes.retain(|it| it.kind() == "GOSSIP" && window.contains(&it.sent_at()));
-                if sorted_gaps(&probes).iter().any(|gap| *gap < limit) {
-                    fast += 1;
-                }
-            }
-            let expected = format!("a probe every {} ms to each {state} member", interval / 2);
-            let actual = format!("only {fast} of 6 members got two probes within {limit} ms");
-            expect("MGP1-LIV-012", expected).showing(&peers[0]).that(fast > 3, actual)?;
-        }
-        Ok(())
+        leaving.check_probe_rate(interval, duration)?;
+        silent.check_probe_rate(interval, duration)
     }))
+}
+
+/// Members that have stopped answering, and that the node must probe for the same reason.
+struct SilentGroup<'a> {
+    /// What the report calls these members.
+    state: &'static str,
+    peers: &'a [UdpPeer],
+    /// For each peer, the time from which its probes are due.
+    starts: Vec<u64>,
+}
+
+impl<'a> SilentGroup<'a> {
+    /// Lets each peer stop answering and send a message of the type `last_message`.
+    fn fall_silent(
+        harness: &UdpHarness<'_>,
+        state: &'static str,
+        peers: &'a [UdpPeer],
+        last_message: &str,
+        probes_due_after: u64,
+    ) -> Result<Self, CaseError> {
+        let mut starts = Vec::new();
+        for peer in peers {
+            harness.join(peer)?;
+            peer.stop_answering();
+            peer.send(last_message, json!({}));
+            starts.push(peer.ping_and_wait()?.sent_at() + probes_due_after);
+        }
+        Ok(Self { state, peers, starts })
+    }
+
+    /// Checks the GOSSIPs that each peer got in the `duration` after its start.
+    fn check_probe_rate(self, interval: u64, duration: u64) -> Result<(), CaseError> {
+        let Self { state, peers, starts } = self;
+        // Each probe may be a quarter interval late.
+        let limit = interval * 7 / 8;
+
+        let mut fast = 0;
+        for (peer, start) in peers.iter().zip(starts) {
+            let mut probes = peer.all_probes();
+            // The probe of MGP1-LIV-005 comes before the start or right after it.
+            let window = start + 3..start + duration;
+            probes.retain(|probe| probe.kind() == "GOSSIP" && window.contains(&probe.sent_at()));
+            if sorted_gaps(&probes).iter().any(|gap| *gap < limit) {
+                fast += 1;
+            }
+        }
+
+        let expected = format!("a probe every {} ms to each {state} member", interval / 2);
+        let actual = format!("only {fast} of 6 members got two probes within {limit} ms");
+        expect("MGP1-LIV-012", expected).showing(&peers[0]).that(fast > 3, actual)
+    }
 }
 
 /// These cases tell delays apart that differ by a quarter of an interval. With the usual interval,

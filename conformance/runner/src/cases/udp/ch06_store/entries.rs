@@ -66,6 +66,7 @@ fn expiry() -> Case {
             expect("MGP1-STO-010", format!("the entry {key:?} until it is 24 hours old"))
                 .that(is_held, "no entry")?;
         }
+
         for key in ["old-tombstone", "old-registration"] {
             let is_dropped = harness.wait_until(|| Ok(peer.fetch_entry(key)?.is_none()))?;
             expect("MGP1-STO-010", format!("no entry {key:?} once it is more than 24 hours old"))
@@ -118,6 +119,7 @@ impl<'a> Writer<'a> {
             register: vec![("service".to_owned(), json!("new"))],
             ..NodeSettings::default()
         })?;
+
         // The node must keep its entries queued until it has a member.
         harness.sleep_ms(2 * node.timing.gossip_interval);
         peer.start_answering();
@@ -126,9 +128,11 @@ impl<'a> Writer<'a> {
     }
 
     fn check_entries_of_command(&self) -> Result<(), CaseError> {
-        let is_broadcast = |it: &ReceivedDatagram| it.is_broadcast() && it.entry("plain").is_some();
+        let is_broadcast =
+            |message: &ReceivedDatagram| message.is_broadcast() && message.entry("plain").is_some();
         let expected = "a broadcast of the entries of the command as soon as there is a member";
         expect("MGP1-DIS-004", expected).some(self.peer.wait_for(is_broadcast), "none")?;
+
         for (key, value) in [("plain", Self::plain_value()), ("service", json!("new"))] {
             let registered = key == "service";
             let expected = format!(
@@ -154,21 +158,24 @@ impl<'a> Writer<'a> {
 
         let expected = "a tombstone for a registration that the node wrote before it restarted";
         self.check_eventually("MGP1-STO-015", expected, "old", is_deleted)?;
+
         let expected = "an entry of an earlier start that is not a registration to stay";
         self.check_now("MGP1-STO-015", expected, "value", |held| held["value"] == 1)
     }
 
     fn check_own_registration_is_restored(&self) -> Result<(), CaseError> {
         let own = timestamp(&self.peer.fetch_entry("service")?.unwrap_or_default());
+
         // To replace a future-dated entry, the node must also date its write after that entry.
-        for (old, requirement) in [(own + 1, "MGP1-STO-016"), (self.started + HOUR, "MGP1-STO-008")]
-        {
+        let rounds = [(own + 1, "MGP1-STO-016"), (self.started + HOUR, "MGP1-STO-008")];
+        for (old, requirement) in rounds {
             let now = wall_ms();
             self.peer.send_entries(json!({"service": previous_registration(old)}));
 
             let expected = format!("its registration again, dated after the old one {old}");
             let is_restored = |held: &Value| held["value"] == "new" && timestamp(held) > old;
             let restored = self.check_eventually(requirement, &expected, "service", is_restored)?;
+
             let written = timestamp(&restored);
             let expected = format!("the wall clock, at least {now}, as the timestamp of a write");
             expect("MGP1-STO-008", expected).that(written >= now, written.to_string())?;
@@ -181,6 +188,7 @@ impl<'a> Writer<'a> {
         if !self.harness.claims("anti-entropy") {
             return Ok(());
         }
+
         let mut store = PeerStore::default();
         for key in ["plain", "service", "old", "value"] {
             if let Some(entry) = self.peer.fetch_entry(key)?.as_ref().and_then(Entry::read) {
@@ -195,9 +203,10 @@ impl<'a> Writer<'a> {
         let mut sent = Value::Null;
         let is_right = self.harness.wait_longer(delay, || {
             let request = self.peer.all_received().into_iter().rfind(starts_exchange);
-            sent = json!(request.as_ref().map(|it| it.get("data/digests")));
+            sent = json!(request.as_ref().map(|request| request.get("data/digests")));
             Ok(OwnDigits::of(&self.peer, "").agree_elsewhere(&sent, &wanted))
         })?;
+
         let expected = format!("a request with the digests {wanted}, including its own writes");
         expect("MGP1-SYN-001", expected).that(is_right, sent.to_string())
     }
@@ -212,8 +221,10 @@ impl<'a> Writer<'a> {
         let holder = self.harness.peer("iut", self.node.address)?;
         holder.configure(|behaviour| behaviour.updated = before);
         self.harness.join(&holder)?;
+
         self.peer.send_entries(json!({"of-holder": previous_registration(before)}));
         self.harness.sleep_ms(3 * self.node.timing.gossip_interval);
+
         let expected = "a registration to stay while another member is the holder of its id";
         self.check_now("MGP1-LIV-022", expected, "of-holder", |held| held["value"] == "old")?;
         let expected = "a registration to stay as another node overwrote it";

@@ -54,6 +54,7 @@ fn check_largest_options(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
         // A program may limit metadata like the value of an entry. Adapters get deeper metadata.
         settings.metadata = vec![("m".to_owned(), nested_array(limits::VALUE_DEPTH, 1, 0))];
     }
+
     let mut parameters = json!({});
     for (placeholder, parameter) in MAXIMA {
         if harness.has_placeholder(placeholder) {
@@ -61,6 +62,7 @@ fn check_largest_options(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
             parameters[parameter] = json!(MAX_PARAMETER);
         }
     }
+
     check_extremes(harness, settings, &parameters)
 }
 
@@ -71,11 +73,13 @@ fn check_smallest_options(harness: &UdpHarness<'_>) -> Result<(), CaseError> {
         set: vec![(name_of_length(1), json!("a=b")), ("0".to_owned(), json!(0))],
         ..NodeSettings::patient()
     };
+
     let mut parameters = json!({});
     if harness.has_placeholder("lease_ms") && harness.claims("leases") {
         settings.lease_ms = Some(limits::LEASE.least.unsigned_abs());
         parameters["lease"] = json!(limits::LEASE.least);
     }
+
     check_extremes(harness, settings, &parameters)
 }
 
@@ -87,12 +91,14 @@ fn check_extremes(
     parameters: &Value,
 ) -> Result<(), CaseError> {
     let mut result = Ok(());
-    if *parameters != json!({}) {
+    let has_parameters = *parameters != json!({});
+    if has_parameters {
         match harness.start_with_extremes(settings.clone(), parameters) {
             Err(refusal @ CaseError::Skipped(_)) => result = Err(refusal),
             node => return check_entries_unless_refused(harness, &*node?),
         }
     }
+
     let settings = NodeSettings { limits: Vec::new(), lease_ms: None, ..settings };
     let node = harness.start_unless_declined(settings)?.ok_or_else(refused_option)?;
     check_entries_unless_refused(harness, &node).and(result)
@@ -104,6 +110,7 @@ fn refused_option() -> CaseError {
 
 fn check_entries_unless_refused(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
     let result = check_entries(harness, node);
+
     // A node may answer its first PING before it writes its entries and exits. These settings are
     // valid, so an abort stays a crash.
     let Some(exit) = node.process().exit() else { return result };

@@ -35,6 +35,7 @@ pub(crate) fn full_store() -> Case {
         if !harness.has_keys() {
             limits.push(("tombstone_retention_ms", retention));
         }
+
         let register = vec![("service".to_owned(), json!("new"))];
         let node = harness.start_node(NodeSettings { register, limits, ..Default::default() })?;
         let peer = harness.join_member("peer", &node)?;
@@ -43,6 +44,7 @@ pub(crate) fn full_store() -> Case {
 
         check_greatest_paths_are_dropped(&peer, &pacer)?;
         check_oldest_tombstones_are_dropped(&peer, &pacer)?;
+
         if !harness.claims("membership") {
             return Ok(());
         }
@@ -50,27 +52,39 @@ pub(crate) fn full_store() -> Case {
             let reason = "nodes with keys renew their registrations too seldom to wait for it";
             return Err(CaseError::Skipped(reason.to_owned()));
         }
-
-        let half = Duration::from_millis(retention / 2);
-        let mut last_asked = wall_ms();
-        let mut last_written = fetch_registration_time(&peer)?;
-        let is_renewed = harness.wait_longer(half, || {
-            let asked = wall_ms();
-            let written = fetch_registration_time(&peer)?;
-            let is_rewritten = written > last_written;
-            // A node may work with the time at which a long step began.
-            let is_stale = is_rewritten && written + retention / 4 < last_asked;
-            expect("MGP1-STO-008", "the wall clock as the timestamp of a renewal")
-                .that(!is_stale, format!("{written}, written after {last_asked}"))?;
-            last_asked = asked;
-            last_written = written;
-            Ok(is_rewritten && written > first_written + retention / 4)
-        })?;
-        let expected = format!(
-            "a registration to be written again after {half:?}, half of tombstoneRetention"
-        );
-        expect("MGP1-STO-017", expected).that(is_renewed, "no such timestamp")
+        check_registration_is_renewed(harness, &peer, first_written, retention)
     })
+}
+
+/// Waits until the node has written its registration again. The renewal must be dated at least a
+/// quarter of `retention` after `first_written`.
+fn check_registration_is_renewed(
+    harness: &UdpHarness<'_>,
+    peer: &UdpPeer,
+    first_written: u64,
+    retention: u64,
+) -> Result<(), CaseError> {
+    let half = Duration::from_millis(retention / 2);
+    let mut last_asked = wall_ms();
+    let mut last_written = fetch_registration_time(peer)?;
+    let is_renewed = harness.wait_longer(half, || {
+        let asked = wall_ms();
+        let written = fetch_registration_time(peer)?;
+        let is_rewritten = written > last_written;
+
+        // A node may work with the time at which a long step began.
+        let is_stale = is_rewritten && written + retention / 4 < last_asked;
+        expect("MGP1-STO-008", "the wall clock as the timestamp of a renewal")
+            .that(!is_stale, format!("{written}, written after {last_asked}"))?;
+
+        last_asked = asked;
+        last_written = written;
+        Ok(is_rewritten && written > first_written + retention / 4)
+    })?;
+
+    let expected =
+        format!("a registration to be written again after {half:?}, half of tombstoneRetention");
+    expect("MGP1-STO-017", expected).that(is_renewed, "no such timestamp")
 }
 
 fn fetch_registration_time(peer: &UdpPeer) -> Result<u64, CaseError> {
@@ -93,6 +107,7 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(),
     paths.extend(own.map(|(key, _)| path(&key)));
     paths.push(path("service"));
     paths.sort();
+
     let all = paths.len();
     let kept = 2 * MAX_ENTRIES;
     let expected = format!(
@@ -100,8 +115,7 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(),
     );
     for key in &keys {
         let must_stay = paths[..kept].contains(&path(key));
-        let is_held =
-            peer.poll_until(|| peer.fetch_entry(key), |it| it.is_some() == must_stay)?.is_some();
+        let is_held = poll_if_held(peer, key, must_stay)?;
         let actual = format!("it {} holds {key:?}", if is_held { "still" } else { "no longer" });
         expect("MGP1-STO-012", &expected).that(is_held == must_stay, actual)?;
     }
@@ -119,14 +133,19 @@ fn check_oldest_tombstones_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<
     for age in ages {
         let key = format!("deleted-{age}");
         let must_stay = age <= MAX_TOMBSTONES;
-        let is_held =
-            peer.poll_until(|| peer.fetch_entry(&key), |it| it.is_some() == must_stay)?.is_some();
+        let is_held = poll_if_held(peer, &key, must_stay)?;
         let actual = if is_held { "an older one remains" } else { "a newer one is missing" };
         expect("MGP1-STO-013", "of 6 tombstones with maxTombstones 3, the newest 3")
             .that(is_held == must_stay, actual)
             .or_else(|failure| unless_own_tombstones(peer, Err(failure)))?;
     }
     Ok(())
+}
+
+/// Returns whether the node holds an entry for the key, after polling for the answer `wanted`.
+fn poll_if_held(peer: &UdpPeer, key: &str, wanted: bool) -> Result<bool, CaseError> {
+    let held = peer.poll_until(|| peer.fetch_entry(key), |held| held.is_some() == wanted)?;
+    Ok(held.is_some())
 }
 
 /// The node's command writes a value that is nested one level too deep. The node refuses it.
@@ -156,7 +175,7 @@ pub(crate) fn too_large() -> Case {
         declare("MGP1-STO-005/too-large", "does not count `registered` in the size of a write");
     case.may_skip().over_udp(|harness| {
         let empty = Entry::read(&registration(json!(""), wall_ms(), "iut"));
-        let room = MAX_ENTRY_SIZE - empty.map_or(0, |it| it.canonical("large").len());
+        let room = MAX_ENTRY_SIZE - empty.map_or(0, |entry| entry.canonical("large").len());
         let register = vec![("large".to_owned(), json!("x".repeat(room + 1)))];
         let settings = NodeSettings { register, ..Default::default() };
         check_refused(harness, "MGP1-STO-005", "a registration of 641 bytes", settings)
@@ -196,6 +215,7 @@ fn check_refused(
             held = fetched?;
         }
     }
+
     expect(requirement, format!("{what} to be refused")).none(held, |entry| entry.to_string())
 }
 
@@ -228,6 +248,7 @@ pub(crate) fn own_tombstones() -> Case {
         let expected = "tombstones for the registrations of the node's previous run";
         expect("MGP1-STO-015", expected)
             .that(held.iter().all(is_deleted), "it still holds a registration")?;
+
         let expected = format!("{limit} tombstones (maxTombstones) after it deleted 5 keys");
         let actual = format!("{} tombstones", held.len());
         unless_own_tombstones(&member, expect("MGP1-STO-013", expected).that(is_trimmed, actual))

@@ -47,6 +47,7 @@ fn taken_over() -> Case {
         let previous = registration(json!("previous"), takeover.time + 1, "iut");
         let entries = TAKEN_OVER_KEYS.iter().map(|key| (*key, previous.clone())).collect();
         takeover.member.send_entries(entries);
+
         let cause = "another node took the key over, and an entry of an earlier run followed";
         takeover.check_stay_gone(READ_INTERVALS, cause)
     })
@@ -122,6 +123,7 @@ impl<'a> Takeover<'a> {
             format!("after {deleted}"): tombstone(time + 1, "member"),
         }));
         let datagram = member.last_sent();
+
         if member.ping_and_wait()?.sent_at() >= time {
             return Err(CaseError::disturbed("entries that arrive before their `timestamp`"));
         }
@@ -132,15 +134,17 @@ impl<'a> Takeover<'a> {
     fn check_stay_gone(&self, intervals: u64, cause: &str) -> Result<(), CaseError> {
         let member = &self.member;
         let pacer = self.harness.pacer(self.node)?;
+
         for _ in 0..intervals.div_ceil(READ_INTERVALS) {
             pacer.wait(READ_INTERVALS * self.node.timing.gossip_interval)?;
             for key in self.keys {
                 let response = member.fetch_sync_response(|| member.send_entry_request(key))?;
+                let own = response.entry(key).filter(|entry| is_own(entry));
                 let expected = format!("the registration {key:?} to stay gone after {cause}");
                 expect("MGP1-STO-016", expected)
                     .showing(&self.datagram)
                     .showing(&response)
-                    .none(response.entry(key).filter(|it| is_own(it)), Value::to_string)?;
+                    .none(own, Value::to_string)?;
             }
         }
         Ok(())

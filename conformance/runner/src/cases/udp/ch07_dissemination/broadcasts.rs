@@ -26,46 +26,28 @@ pub(crate) fn broadcast_recipients() -> Case {
     )
     .also(&["MGP1-DIS-007", "MGP1-LIV-003"]);
     case.over_udp(|harness| {
-        /// A random member can be a neighbor, so a correct node may need several entries to reach
-        /// `fanout` other members at once. Without keys, it needs more than this in one of 50 million
-        /// runs.
-        const MAX_KEYS: usize = 60;
         let node = harness.start_node(NodeSettings::default())?;
         let ring = Ring { members: harness.join_members(&Ring::IDS, &node)? };
 
-        let (mut keys, mut random) = (Vec::new(), Vec::new());
-        while keys.len() < MAX_KEYS && check_fanout(&random).is_err() {
-            let key = format!("new-{}", keys.len());
-            ring.check_new_entry(harness, "MGP1-DIS-003", &key)?;
-            // Silent members get further probes, whose follow-ups are optional.
-            keep_alive(harness, &ring.members);
-            ring.member("a1").wait_until_handled();
-            random.push(ring.random_recipients(&key));
-            keys.push(key);
-        }
-        // A member that took this id would be no neighbor, and get only some entries by chance.
-        for key in ["forged-1", "forged-2", "forged-3", "forged-4", "forged-5"] {
-            let neighbor = ring.member("m2");
-            let gossip = neighbor.build_message("GOSSIP", json!({}));
-            neighbor.send_message(&with(gossip, "senderId", json!("a0")));
-            ring.check_new_entry(harness, "MGP1-LIV-003", key)?;
-            keys.push(key.to_owned());
-        }
+        let mut keys = ring.send_until_fanout_shows(harness)?;
+        keys.extend(ring.send_after_forged_ids(harness)?);
         let entries = json!({"in-sync": entry(json!(1), wall_ms(), "a1")});
         ring.member("a1").send("SYNC", json!({"prefix": "", "localData": entries}));
         harness.sleep_ms(2 * node.timing.gossip_interval);
 
         ring.check_recipients(&keys)?;
-        check_fanout(&Vec::from_iter(keys.iter().map(|key| ring.random_recipients(key))))?;
+        let random = Vec::from_iter(keys.iter().map(|key| ring.random_recipients(key)));
+        check_fanout(&random)?;
         ring.check_dead_neighbor_is_replaced(harness, node.timing)?;
+
         let synced = ring.recipients("in-sync", Reading::FewestBroadcasts);
         expect("MGP1-DIS-003", "no broadcast of an entry that came in a SYNC response")
             .that(synced.is_empty(), format!("it went to {synced:?}"))
     })
 }
 
-/// With keys, a member's first GOSSIP with a new entry can be the broadcast, or the follow-up of a
-/// probe that came just before.
+/// How to count broadcasts if the node has encryption keys. A member's first GOSSIP with a new
+/// entry can then be the broadcast, or the follow-up of a probe that came just before.
 #[derive(Clone, Copy)]
 enum Reading {
     /// For the upper limits, and for the fanout, which a later entry can still show.
@@ -85,25 +67,28 @@ impl Ring {
     const NEIGHBORS: [&str; 4] = ["a5", "a6", "m1", "m2"];
 
     fn member(&self, id: &str) -> &UdpPeer {
-        &self.members[Self::IDS.iter().position(|it| *it == id).expect("an id of the ring")]
+        let index = Self::IDS.iter().position(|known| *known == id).expect("an id of the ring");
+        &self.members[index]
     }
 
     /// Returns the id of the recipient of each broadcast of a key.
     fn recipients(&self, key: &str, reading: Reading) -> Vec<&'static str> {
         let inboxes = Vec::from_iter(self.members.iter().map(UdpPeer::all_received));
-        let with_key = inboxes.iter().flatten().filter(|it| it.entry(key).is_some());
+        let with_key = inboxes.iter().flatten().filter(|message| message.entry(key).is_some());
         let Some(first) = with_key.map(ReceivedDatagram::sent_at).min() else { return Vec::new() };
+
         let mut recipients = Vec::new();
         for (id, mut inbox) in Self::IDS.into_iter().zip(inboxes) {
-            inbox.retain(|it| it.is_broadcast() || it.can_have_follow_up());
+            inbox.retain(|message| message.is_broadcast() || message.can_have_follow_up());
             match reading {
                 Reading::FewestBroadcasts => {
-                    let previous = inbox.iter().rposition(|it| it.sent_at() < first);
+                    let previous = inbox.iter().rposition(|message| message.sent_at() < first);
                     inbox.drain(..previous.unwrap_or(0));
                 }
                 Reading::MostBroadcasts => {
-                    inbox.retain(|it| {
-                        it.is_broadcast() || it.sent_at() > first && has_heartbeats(it)
+                    inbox.retain(|message| {
+                        message.is_broadcast()
+                            || (message.sent_at() > first && has_heartbeats(message))
                     });
                 }
             }
@@ -117,6 +102,41 @@ impl Ring {
         ids.iter().all(|id| recipients.contains(id))
     }
 
+    /// Sends new entries until their recipients show the fanout, and returns their keys.
+    fn send_until_fanout_shows(&self, harness: &UdpHarness<'_>) -> Result<Vec<String>, CaseError> {
+        /// A random member can be a neighbor, so a correct node may need several entries to reach
+        /// `fanout` other members at once. Without encryption keys, it needs more than this in one
+        /// of 50 million runs.
+        const MAX_KEYS: usize = 60;
+
+        let mut keys = Vec::new();
+        let mut random = Vec::new();
+        while keys.len() < MAX_KEYS && check_fanout(&random).is_err() {
+            let key = format!("new-{}", keys.len());
+            self.check_new_entry(harness, "MGP1-DIS-003", &key)?;
+
+            // Silent members get further probes, whose follow-ups are optional.
+            keep_alive(harness, &self.members);
+            self.member("a1").wait_until_handled();
+            random.push(self.random_recipients(&key));
+            keys.push(key);
+        }
+        Ok(keys)
+    }
+
+    /// Sends new entries, each after a neighbor's GOSSIP with the id `a0`, and returns their keys.
+    /// A member that took this id would be no neighbor, and get only some entries by chance.
+    fn send_after_forged_ids(&self, harness: &UdpHarness<'_>) -> Result<Vec<String>, CaseError> {
+        let keys = ["forged-1", "forged-2", "forged-3", "forged-4", "forged-5"];
+        let neighbor = self.member("m2");
+        for key in keys {
+            let gossip = neighbor.build_message("GOSSIP", json!({}));
+            neighbor.send_message(&with(gossip, "senderId", json!("a0")));
+            self.check_new_entry(harness, "MGP1-LIV-003", key)?;
+        }
+        Ok(keys.map(str::to_owned).to_vec())
+    }
+
     /// Sends a new entry and waits for its broadcast, so that the next entry gets its own random
     /// recipients. Then sends the entry again, which must not cause a second broadcast.
     fn check_new_entry(
@@ -128,15 +148,18 @@ impl Ring {
         let entries = json!({key: entry(json!(1), wall_ms(), "a1")});
         self.member("a1").send_entries(entries.clone());
         let is_sent = harness.wait_briefly(|| self.has_reached(key, Self::NEIGHBORS));
+
         let expected =
             format!("a new entry to be broadcast to the neighbors {:?}", Self::NEIGHBORS);
+        let follows_forgery = requirement == "MGP1-LIV-003";
+        let forgery = if follows_forgery { self.member("m2").last_sent() } else { None };
+        let gossip = self.member("a1").last_sent();
+        let recipients = self.recipients(key, Reading::MostBroadcasts);
         expect(requirement, expected)
-            .showing(&self.member("m2").last_sent().filter(|_| requirement == "MGP1-LIV-003"))
-            .showing(&self.member("a1").last_sent())
-            .that(
-                is_sent,
-                format!("it went to {:?}", self.recipients(key, Reading::MostBroadcasts)),
-            )?;
+            .showing(&forgery)
+            .showing(&gossip)
+            .that(is_sent, format!("it went to {recipients:?}"))?;
+
         self.member("a1").send_entries(entries);
         Ok(())
     }
@@ -150,6 +173,7 @@ impl Ring {
             let actual = format!("it went to {all:?}");
             expect("MGP1-DIS-003", "a new entry to be broadcast once to each recipient")
                 .that(distinct.len() == all.len(), &actual)?;
+
             // There can be fewer recipients, because a random member can be a neighbor.
             let is_right = distinct.difference(&neighbors).count() <= fanout;
             let expected = format!(
@@ -183,6 +207,7 @@ impl Ring {
         expect("MGP1-DIS-007", "no broadcast to a DEAD member")
             .showing(dead)
             .that(!recipients.contains(&"a6"), "one to a6")?;
+
         let expected = "a broadcast to the neighbors a4, a5, m1 and m2, because a6 is DEAD";
         expect("MGP1-DIS-003", expected).that(is_sent, format!("it went to {recipients:?}"))
     }
@@ -193,6 +218,7 @@ impl Ring {
 fn check_fanout(random: &[Vec<&str>]) -> Result<(), CaseError> {
     let most = random.iter().map(Vec::len).max().unwrap_or_default();
     let all = BTreeSet::from_iter(random.concat());
+
     let expected = format!("{} random members for each new entry, beside the neighbors", fanout());
     let actual = format!("at most {most} for each of {} entries, out of {all:?}", random.len());
     expect("MGP1-DIS-003", expected).that(most >= fanout() && all.len() > fanout(), actual)
@@ -221,6 +247,7 @@ pub(crate) fn broadcast_at_once() -> Case {
         let reader = harness.join_member("reader", &node)?;
         // `broadcastInterval` is 10 ms, however long the rounds are.
         let limit = (node.timing.gossip_interval / 10).min(500);
+
         let send = |key: &str| {
             let entries = json!({key: entry(json!(1), wall_ms(), "writer")});
             harness.in_any_order(|| writer.send_entries(entries));
@@ -232,6 +259,7 @@ pub(crate) fn broadcast_at_once() -> Case {
         let Some(median) = delays.get(delays.len() / 2) else {
             return Err(CaseError::disturbed("an entry that arrives just after a broadcast"));
         };
+
         let expected = format!("a broadcast of each new entry within {limit} ms");
         expect("MGP1-DIS-004", expected)
             .that(*median <= limit, format!("delays of {delays:?} ms"))?;
@@ -259,7 +287,9 @@ fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -
         let sent = wall_ms();
 
         let broadcast = reader.wait_for(|message| message.is_broadcast_of(&key));
-        let delay = broadcast.map_or(wall_ms(), |it| it.sent_at()).saturating_sub(sent);
+        let delay =
+            broadcast.map_or(wall_ms(), |broadcast| broadcast.sent_at()).saturating_sub(sent);
+
         let mut others = reader.all_received();
         others.retain(|other| other.is_broadcast() && other.entry(&key).is_none());
         let interval = parameters::default("broadcastInterval");
@@ -267,6 +297,7 @@ fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -
         if had_to_wait || delay > limit {
             delays.push(delay);
         }
+
         if delays.len() == 5 {
             break;
         }
@@ -296,6 +327,7 @@ pub(crate) fn ring_wraps_around() -> Case {
                 });
                 harness.join(peer)?;
             }
+
             // The random recipients may include the neighbors by chance once, but not three times.
             for round in 0..3 {
                 let key = format!("{place}-{round}");

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::cases::udp::shared::forgery::{AttackedNode, HOSTS, OUTSIDER_PORTS, datagram};
+use crate::cases::udp::shared::forgery::{AttackedNode, Forgery, HOSTS, OUTSIDER_PORTS, datagram};
 use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -47,6 +47,7 @@ pub(crate) fn flood() -> Case {
         attacked.watcher.send_entries(json!({"afterwards": entry(json!(1), wall_ms(), "watcher")}));
         let is_stored =
             harness.wait_until(|| Ok(attacked.watcher.fetch_entry("afterwards")?.is_some()))?;
+
         let expected = "a node that stores the entries of a member after a flood";
         expect("MGP1-ERR-004", expected).that(is_stored, "no entry")?;
         attacked.check_all_alive(harness, "a flood of forged datagrams")
@@ -57,24 +58,30 @@ pub(crate) fn flood() -> Case {
 fn send_flood(harness: &UdpHarness<'_>, attacked: &AttackedNode) -> Result<usize, CaseError> {
     // 1,000 datagrams per second at a `gossipInterval` of 100 ms.
     let pause = Duration::from_micros(attacked.node.timing.gossip_interval * 10);
+
     let forged = attacked.forged();
     let started = Instant::now();
     let mut sent = 0;
-    for (index, (sender, _, message)) in forged.iter().cycle().take(DATAGRAMS).enumerate() {
+
+    let flood = forged.iter().cycle().take(DATAGRAMS);
+    for (index, Forgery { sender, message, .. }) in flood.enumerate() {
         // Every second datagram names a host that never answers.
         let mut message = message.clone();
         if index % 2 == 1 {
             let outsider = &attacked.outsiders[index % OUTSIDER_PORTS];
             message["address"] = json!(outsider.address().to_string());
         }
+
         let bytes = datagram(&message);
         sent += bytes.len();
         harness.in_any_order(|| sender.send_frame(&bytes));
+
         if (index + 1) % BATCH_SIZE == 0 {
             // Wait until the node has read the batch, because a full socket would drop answers.
             harness.in_any_order(|| attacked.watcher.ping_and_wait())?;
             attacked.check_no_victim_was_pinged("a flood of forged datagrams")?;
         }
+
         let due = pause * u32::try_from(index).unwrap_or(0);
         std::thread::sleep(due.saturating_sub(started.elapsed()));
     }
@@ -86,14 +93,16 @@ fn send_flood(harness: &UdpHarness<'_>, attacked: &AttackedNode) -> Result<usize
 fn provoke_probes(harness: &UdpHarness<'_>, node: &Node) -> Result<Vec<UdpPeer>, CaseError> {
     let strangers = (0..8).map(|_| harness.silent_peer("stranger", node.address));
     let strangers = strangers.collect::<Result<Vec<_>, _>>()?;
+
     for _ in 0..4 {
         for stranger in &strangers {
             harness.in_any_order(|| stranger.ping_and_wait())?;
         }
         harness.sleep_ms(node.timing.gossip_interval);
     }
+
     let is_probed =
-        harness.wait_until(|| Ok(strangers.iter().any(|it| !it.all_probes().is_empty())))?;
+        harness.wait_until(|| Ok(strangers.iter().any(|peer| !peer.all_probes().is_empty())))?;
     expect("MGP1-LIV-005", "a PING to a new sender after its PING").that(is_probed, "no probe")?;
     Ok(strangers)
 }

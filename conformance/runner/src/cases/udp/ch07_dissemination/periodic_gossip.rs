@@ -52,16 +52,20 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
         let answer = harness.in_any_order(|| peers[0].ping_and_wait())?;
         gaps.answer_delays.push(answer.sent_at().saturating_sub(asked));
         gaps.answer_delays.sort_unstable();
+
         // Members that are not silent get no other probes.
         keep_alive(harness, &peers);
         harness.sleep_until(started + rounds * interval);
+
         let (recipients, gossips) = gossips_since(&peers, started);
         gaps.sorted = sorted_gaps(&gossips);
         // A node that takes its four members in turn picks the same member as four rounds earlier.
         let is_out_of_turn = |turn: &&[&UdpPeer]| turn[0].address() != turn[4].address();
         is_random = recipients.windows(5).filter(is_out_of_turn).count() >= 12;
+
         // Stop early once there are enough samples to rule out chance.
-        if rounds >= 24 && is_random && gaps.sorted.len() >= 12 && gaps.has_short_ones() {
+        let has_enough_samples = rounds >= 24 && gaps.sorted.len() >= 12;
+        if has_enough_samples && is_random && gaps.has_short_ones() {
             break;
         }
     }
@@ -73,9 +77,11 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
     // The median may be 10 % and 3 ms too short, or 20 % too long because of a busy machine.
     let tolerated = interval * 9 / 10 - 3..=interval * 6 / 5;
     expect("MGP1-DIS-001", &expected).that(tolerated.contains(&median), actual)?;
+
     let (least, most) = gaps.quartiles();
     expect("MGP1-DIS-001", &expected)
         .that(most - least <= interval / 4, format!("most gaps are from {least} to {most} ms"))?;
+
     expect("MGP1-DIS-001", expected)
         .that(is_random, "the members in turn, or always the same one")?;
     Ok(gaps)
@@ -181,6 +187,7 @@ fn check_heartbeats(peers: &[UdpPeer], since: u64, timing: Timing) -> Result<(),
             incomplete.push(gossip);
         }
     }
+
     let is_often = is_frequent(incomplete.len(), gossips.len());
     let culprit = if is_often { incomplete.first() } else { None };
     expect("MGP1-DIS-002", "the heartbeats of all ALIVE members in each periodic GOSSIP")
@@ -191,19 +198,24 @@ fn check_heartbeats(peers: &[UdpPeer], since: u64, timing: Timing) -> Result<(),
 fn check_recent_entries(peers: &[UdpPeer], written: u64, timing: Timing) -> Result<(), CaseError> {
     // The entries are recent from some time between `written` and the first message that has them.
     let messages = peers.iter().flat_map(|peer| peer.all_received());
-    let stored = messages.filter(|it| it.entry("recent-1").is_some()).map(|it| it.sent_at()).min();
+    let with_entry = messages.filter(|message| message.entry("recent-1").is_some());
+    let stored = with_entry.map(|message| message.sent_at()).min();
     let (recipients, gossips) = gossips_since(peers, written.max(stored.unwrap_or_default()));
+
     for (peer, gossip) in recipients.iter().zip(&gossips) {
         let age = gossip.sent_at() - written;
         // An entry is recent for three intervals. Half an interval at each end is not checked.
-        if (timing.gossip_interval / 2..5 * timing.gossip_interval / 2).contains(&age) {
-            let has_both =
-                ["recent-1", "recent-2"].iter().all(|key| peer.wait_for_entry_with(gossip, key));
-            let expected = format!("two entries that the node received {age} ms ago in its GOSSIP");
-            expect("MGP1-DIS-002", expected)
-                .showing(gossip)
-                .that(has_both, gossip.get("data/localData").to_string())?;
+        let checked_ages = timing.gossip_interval / 2..5 * timing.gossip_interval / 2;
+        if !checked_ages.contains(&age) {
+            continue;
         }
+
+        let has_both =
+            ["recent-1", "recent-2"].iter().all(|key| peer.wait_for_entry_with(gossip, key));
+        let expected = format!("two entries that the node received {age} ms ago in its GOSSIP");
+        expect("MGP1-DIS-002", expected)
+            .showing(gossip)
+            .that(has_both, gossip.get("data/localData").to_string())?;
     }
     Ok(())
 }
@@ -214,6 +226,7 @@ fn check_probe_gaps(peers: &[UdpPeer], since: u64, timing: Timing) -> Result<(),
         let (_, gossips) = gossips_since(std::slice::from_ref(peer), since);
         gaps.extend(sorted_gaps(&gossips));
     }
+
     let limit = timing.suspect_timeout;
     let long = gaps.iter().filter(|gap| **gap > limit).count();
     let expected = format!("a probe to each of 6 members before it is silent for {limit} ms");
@@ -249,15 +262,17 @@ pub(crate) fn steady_traffic() -> Case {
             if timeout.is_over() {
                 return Err(CaseError::disturbed("PINGs without long gaps"));
             }
+
             std::thread::sleep(Duration::from_millis(2));
             peer.ping_and_wait()?;
             let received = peer.received_since(seen);
             let gap = std::mem::replace(&mut last_answer, Instant::now()).elapsed();
             seen += received.len();
+
             // A busy machine causes gaps, in which even a broken node runs its timers.
             if gap < interval / 8 {
                 steady_time += gap;
-                gossips += received.iter().filter(|it| it.is_gossip_probe()).count();
+                gossips += received.iter().filter(|message| message.is_gossip_probe()).count();
             }
         }
 

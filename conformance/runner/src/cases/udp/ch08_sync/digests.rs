@@ -26,10 +26,11 @@ pub(crate) fn cases() -> Vec<Case> {
 
 /// Returns a case for each vector that has entries.
 pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
-    let vectors = fixtures::all::<Digest>();
-    let vectors = vectors.into_iter().enumerate().filter(|(_, it)| !it.data.local_data.is_empty());
-    vectors
-        .map(|(index, it)| canonical_form(&format!("{}{OVER_UDP}", it.id), &it.fault, Some(index)))
+    let vectors = fixtures::all::<Digest>().into_iter().enumerate();
+    let with_entries = vectors.filter(|(_, vector)| !vector.data.local_data.is_empty());
+    with_entries.map(|(index, vector)| {
+        canonical_form(&format!("{}{OVER_UDP}", vector.id), &vector.fault, Some(index))
+    })
 }
 
 /// A member sends the entries of the golden vectors, or `only` of one, with their fields reversed.
@@ -38,43 +39,65 @@ pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
 fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
     declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
         let peer = harness.join_member("digests", &*harness.shared_node()?)?;
-        let vectors = fixtures::all::<Digest>();
+        let mut reader = DigestReader { harness, peer, compares_digests: false };
 
-        let mut compares_digests = false;
-        for (index, vector) in vectors.iter().enumerate() {
+        for (index, vector) in fixtures::all::<Digest>().iter().enumerate() {
             // An earlier vector must first show that the node compares digests at all.
-            if compares_digests && only.is_some_and(|only| only != index) {
+            let is_selected = only.is_none_or(|only| only == index);
+            if reader.compares_digests && !is_selected {
                 continue;
             }
+
             // Two entries are enough, because further entries only test how digests are combined.
             for (key, sent) in vector.data.local_data.iter().take(2) {
-                let key = format!("{key}-digest-{index}");
-                let sent = with(sent.clone(), "timestamp", json!(wall_ms()));
-                let Ok(entry) = Entry::check(&key, &sent) else { continue };
-                send_until_stored(&peer, &key, || send_reversed(&peer, &key, &sent))?;
-
-                let canonical = entry.canonical(&key);
-                let hashed = hashed_text(&peer, &key, &entry)?;
-                let wrong_digest = match &hashed {
-                    Some(text) if *text == canonical => None,
-                    Some(text) => Some(format!("{}, because the node hashed {text}", digest(text))),
-                    // A node that ignores the digests in a request does not show what it hashes.
-                    // Other cases report its extra entries.
-                    None if !compares_digests => None,
-                    None => observe_digest(harness, &key, &sent).or(Some("another digest".into())),
-                };
-                compares_digests |= hashed.is_some();
-                let Vector { id, fault, .. } = vector;
-                let digest = digest(&canonical);
-                let expected = format!(
-                    "the digest {digest} of the canonical form {canonical} (vector {id}: a node \
-                     that {fault})"
-                );
-                expect("MGP1-SYN-003", expected).none(wrong_digest, |actual| actual)?;
+                reader.check_entry(vector, &format!("{key}-digest-{index}"), sent)?;
             }
         }
         Ok(())
     })
+}
+
+/// A member that finds out which digests the node has.
+struct DigestReader<'a> {
+    harness: &'a UdpHarness<'a>,
+    peer: UdpPeer,
+    /// Whether the node has left an entry out of a response because the digests were equal.
+    compares_digests: bool,
+}
+
+impl DigestReader<'_> {
+    /// Sends an entry of the vector with a new timestamp, and checks the node's digest of it.
+    fn check_entry(
+        &mut self,
+        vector: &Vector<Digest>,
+        key: &str,
+        sent: &Value,
+    ) -> Result<(), CaseError> {
+        let peer = &self.peer;
+        let sent = with(sent.clone(), "timestamp", json!(wall_ms()));
+        let Ok(entry) = Entry::check(key, &sent) else { return Ok(()) };
+        send_until_stored(peer, key, || send_reversed(peer, key, &sent))?;
+
+        let canonical = entry.canonical(key);
+        let hashed = hashed_text(peer, key, &entry)?;
+        let wrong_digest = match &hashed {
+            Some(text) if *text == canonical => None,
+            Some(text) => Some(format!("{}, because the node hashed {text}", digest(text))),
+            // A node that ignores the digests in a request does not show what it hashes.
+            // Other cases report its extra entries.
+            None if !self.compares_digests => None,
+            None => observe_digest(self.harness, key, &sent).or(Some("another digest".into())),
+        };
+        self.compares_digests |= hashed.is_some();
+
+        let Vector { id, fault, .. } = vector;
+        let digest = digest(&canonical);
+        let expected = format!(
+            "the digest {digest} of the canonical form {canonical} (vector {id}: a node \
+                     that {fault})"
+        );
+        expect("MGP1-SYN-003", expected).none(wrong_digest, |actual| actual)
+    }
 }
 
 /// Sends an entry whose fields are not in the canonical order.
@@ -90,6 +113,7 @@ fn observe_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<
     if !peer.own_activity().entries.is_empty() {
         return None;
     }
+
     send_reversed(&peer, key, entry);
     let first_digest = |received: &ReceivedDatagram| {
         Some(received.get("data/digests").as_object()?.values().next()?.clone())
@@ -110,6 +134,7 @@ pub(crate) fn digests_in_requests() -> Case {
             .start_node(NodeSettings { sync_intervals: Some(2), ..NodeSettings::patient() })?;
         let member = harness.join_member("member", &node)?;
         member.start_responding_to_sync();
+
         let own = OwnDigits::of(&member, "");
         let mut keys = (0..200).map(|number| format!("key-{number}"));
         let Some(key) = &keys.find(|key| !own.cover_key(key)) else {
@@ -118,11 +143,13 @@ pub(crate) fn digests_in_requests() -> Case {
         };
 
         let now = wall_ms();
-        let digest =
-            |sent: &Value| Entry::check(key, sent).map(|it| it.digest(key)).unwrap_or_default();
+        let digest = |sent: &Value| {
+            Entry::check(key, sent).map(|entry| entry.digest(key)).unwrap_or_default()
+        };
         let mut values = (0..10_000).map(|value| entry(json!(value), now, "member"));
         let newer = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
         let older = entry(json!(0), now - 1, "w");
+
         send_until_stored(&member, key, || member.send_entries(json!({key: older})))?;
         let is_replaced = harness.wait_until(|| {
             member.send_entries(json!({key: newer}));
@@ -139,8 +166,9 @@ pub(crate) fn digests_in_requests() -> Case {
         // A repeated request may still have the digests of its first copy (chapter 8).
         let request = member.poll_until(
             || Ok(member.wait_within(member.received_count(), timeout, is_request)),
-            |request| request.as_ref().is_some_and(|it| is_right(it.get("data/digests"))),
+            |request| request.as_ref().is_some_and(|request| is_right(request.get("data/digests"))),
         )?;
+
         let digests = request.as_ref().map(|request| request.get("data/digests"));
         let actual = digests.map_or("no valid request".to_owned(), Value::to_string);
         expect("MGP1-SYN-001", format!("a request with the digests {wanted}"))

@@ -32,6 +32,7 @@ fn next_requests() -> Case {
         let settings = NodeSettings { sync_intervals: Some(30), ..NodeSettings::patient() };
         let node = harness.start_node(settings)?;
         let partner = harness.join_member("partner", &node)?;
+
         let started = wait_for_first_request(harness, &partner, node.timing)?.sent_at();
         let mut exchange = Exchange {
             harness,
@@ -43,6 +44,7 @@ fn next_requests() -> Case {
             last_response: None,
             cause: "its first request".to_owned(),
         };
+
         let other = harness.join_member("other", &node)?;
         let mut script = script();
 
@@ -108,11 +110,13 @@ impl Exchange<'_> {
         self.last_response = self.partner.last_sent();
         let news = if is_new { "a new entry" } else { "no new entry" };
         self.cause = format!("a response for {prefix:?} with {news} and the `more` {more:?}");
+
         for (key, sent) in entries.as_object().into_iter().flatten() {
             if is_new && let Some(entry) = Entry::read(sent) {
                 self.loaded.insert(key, entry);
             }
         }
+
         if more.is_empty() || !is_new {
             self.open.remove(prefix);
             self.open.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
@@ -132,7 +136,8 @@ impl Exchange<'_> {
             self.check_request(request.as_ref()).is_ok()
                 || wall_ms() + self.timing.gossip_interval > self.next_exchange()
         };
-        self.check_request(self.partner.poll_until(next_request, is_final)?.as_ref())
+        let request = self.partner.poll_until(next_request, is_final)?;
+        self.check_request(request.as_ref())
     }
 
     /// From this time on, the node may start its next exchange although this one is still running.
@@ -143,12 +148,14 @@ impl Exchange<'_> {
     fn check_request(&self, request: Option<&ReceivedDatagram>) -> Result<String, CaseError> {
         let prefix = request.map(prefix_of);
         let is_open = prefix.is_some_and(|prefix| self.open.contains(prefix));
-        if !is_open && request.is_some_and(|it| it.sent_at() > self.next_exchange()) {
+        if !is_open && request.is_some_and(|request| request.sent_at() > self.next_exchange()) {
             return Err(CaseError::disturbed("an exchange that ends within syncInterval"));
         }
+
         let open = Vec::from_iter(&self.open);
         let expected = format!("repeated requests for the prefixes {open:?} after {}", self.cause);
-        let actual = prefix.map_or("no request".to_owned(), |it| format!("a request for {it:?}"));
+        let actual =
+            prefix.map_or("no request".to_owned(), |prefix| format!("a request for {prefix:?}"));
         let request = expect("MGP1-SYN-005", expected)
             .showing(&self.last_response)
             .showing(&request)
@@ -184,12 +191,14 @@ impl Exchange<'_> {
         let seen = self.partner.received_count();
         self.check_next_request()?;
         self.harness.sleep_ms(self.timing.gossip_interval / 4);
-        let is_stray = |it: &ReceivedDatagram| is_request(it) && prefix_of(it).ends_with('c');
+
+        let is_stray =
+            |message: &ReceivedDatagram| is_request(message) && prefix_of(message).ends_with('c');
         let stray = self.partner.received_since(seen).into_iter().find(is_stray);
         expect("MGP1-SYN-005", format!("no new request after {}", self.cause))
             .showing(&self.last_response)
             .showing(&stray)
-            .none(stray.as_ref(), |it| format!("a request for {:?}", prefix_of(it)))
+            .none(stray.as_ref(), |request| format!("a request for {:?}", prefix_of(request)))
     }
 }
 
@@ -208,6 +217,7 @@ fn another_partner() -> Case {
         let timing = node.timing;
         let members = harness.join_members(&["one", "other"], &node)?;
         let joined = wall_ms();
+
         let limit = timing.suspect_timeout;
         let period = timing.sync_interval.max(limit);
         // The node may give up one and a half `gossipInterval`s late.
@@ -220,15 +230,17 @@ fn another_partner() -> Case {
             keep_alive(harness, &members);
             harness.sleep_ms(timing.gossip_interval);
             turns = turns_since(&members, joined);
+
             let too_long = turns.iter().find(|turn| turn.duration > longest);
             let expected =
                 format!("a change of partner after {limit} ms (suspectTimeout) without a response");
             expect("MGP1-SYN-006", expected)
                 .showing(&too_long.map(|turn| vec![&turn.first, &turn.last]))
-                .none(too_long, |it| {
-                    format!("requests to the same member for {} ms", it.duration)
+                .none(too_long, |turn| {
+                    format!("requests to the same member for {} ms", turn.duration)
                 })?;
         }
+
         expect("MGP1-SYN-001", format!("a SYNC exchange every {} ms", timing.sync_interval))
             .that(turns.len() >= 2, format!("{} in {} ms", turns.len(), end - joined))
     })
@@ -244,10 +256,14 @@ struct Turn {
 fn turns_since(members: &[UdpPeer], time: u64) -> Vec<Turn> {
     let mut requests = Vec::new();
     for member in members {
-        let received = member.all_received().into_iter().filter(is_request);
-        requests.extend(received.filter(|it| it.sent_at() > time).map(|it| (member.address(), it)));
+        for received in member.all_received() {
+            if is_request(&received) && received.sent_at() > time {
+                requests.push((member.address(), received));
+            }
+        }
     }
     requests.sort_by_key(|(_, request)| request.sent_at());
+
     let mut turns = Vec::new();
     for series in requests.chunk_by(|(member, _), (next_member, _)| member == next_member) {
         let (_, first) = series[0].clone();
@@ -273,6 +289,7 @@ fn endless_exchange() -> Case {
         if timing.sync_interval > SYNC_INTERVALS * timing.gossip_interval {
             return Err(harness.skip_for_default_of("sync_interval_ms"));
         }
+
         let partner = harness.join_member("partner", &node)?;
         let first = wait_for_first_request(harness, &partner, timing)?;
         partner.send("SYNC", json!({"prefix": "", "more": "0"}));
@@ -290,14 +307,17 @@ fn endless_exchange() -> Case {
             responded = wall_ms();
         }
 
-        let is_further = |it: &ReceivedDatagram| is_request(it) && !prefix_of(it).is_empty();
+        let is_further =
+            |message: &ReceivedDatagram| is_request(message) && !prefix_of(message).is_empty();
         let last = partner.all_received().into_iter().rfind(is_further);
         let lasted = last.as_ref().map_or(0, |last| last.sent_at().saturating_sub(first.sent_at()));
+
         // The last request may be six `gossipInterval`s early, or three late.
         let is_early = lasted < limit - 6 * timing.gossip_interval;
         let actual = format!("its last request after {lasted} ms");
         let expected = format!("an exchange to continue for {limit} ms while its partner responds");
         expect("MGP1-SYN-005", expected).showing(&first).showing(&last).that(!is_early, &actual)?;
+
         let expected = format!("an exchange to be given up after {limit} ms (ten syncInterval)");
         expect("MGP1-SYN-006", expected)
             .showing(&first)
@@ -317,6 +337,7 @@ fn only_requests() -> Case {
         let node = harness.shared_node()?;
         let members = harness.join_members(&["verified", "restarted", "left"], &node)?;
         let [verified, restarted, left] = &members[..] else { unreachable!() };
+
         restarted.stop_answering();
         restarted.configure(|behaviour| behaviour.updated += 1);
         left.stop_answering();
@@ -327,29 +348,70 @@ fn only_requests() -> Case {
         let request = |prefix: &str| json!({"prefix": prefix, "digests": {}});
         // Each message has a prefix of its own, and this many responses at most.
         let messages = [
-            (verified, request("aaaa"), 1, "one response to a request"),
-            (verified, json!({"prefix": "bbbb", "more": "0"}), 0, "no response to a response"),
-            (restarted, request("cccc"), 0, "no response to a member with a new `updated`"),
-            (left, request("dddd"), 0, "no response to a member after its MEMBERSHIP message"),
+            SyncMessage {
+                sender: verified,
+                data: request("aaaa"),
+                max_responses: 1,
+                expected: "one response to a request",
+            },
+            SyncMessage {
+                sender: verified,
+                data: json!({"prefix": "bbbb", "more": "0"}),
+                max_responses: 0,
+                expected: "no response to a response",
+            },
+            SyncMessage {
+                sender: restarted,
+                data: request("cccc"),
+                max_responses: 0,
+                expected: "no response to a member with a new `updated`",
+            },
+            SyncMessage {
+                sender: left,
+                data: request("dddd"),
+                max_responses: 0,
+                expected: "no response to a member after its MEMBERSHIP message",
+            },
         ];
-        let sent = messages.each_ref().map(|(member, data, ..)| {
-            member.send("SYNC", data.clone());
-            member.last_sent()
+
+        let sent = messages.each_ref().map(|message| {
+            message.sender.send("SYNC", message.data.clone());
+            message.sender.last_sent()
         });
+
         // A node that responds to nothing must not pass.
         verified.fetch_entry("any key")?;
         harness.sleep_ms(node.timing.gossip_interval);
 
-        for ((member, data, max_responses, expected), sent) in messages.iter().zip(sent) {
-            let mut responses = member.all_received();
-            responses.retain(|it| !is_request(it) && *it.get("data/prefix") == data["prefix"]);
-            expect("MGP1-SYN-002", *expected)
+        for (message, sent) in messages.iter().zip(sent) {
+            let responses = message.responses();
+            let actual = format!("{} of them", responses.len());
+            expect("MGP1-SYN-002", message.expected)
                 .showing(&sent)
                 .showing(&responses)
-                .that(responses.len() <= *max_responses, format!("{} of them", responses.len()))?;
+                .that(responses.len() <= message.max_responses, actual)?;
         }
         Ok(())
     })
+}
+
+/// A message of [`only_requests`].
+struct SyncMessage<'a> {
+    sender: &'a UdpPeer,
+    data: Value,
+    max_responses: usize,
+    expected: &'static str,
+}
+
+impl SyncMessage<'_> {
+    /// Returns the responses that the sender has received for the message's prefix.
+    fn responses(&self) -> Vec<ReceivedDatagram> {
+        let mut responses = self.sender.all_received();
+        responses.retain(|received| {
+            !is_request(received) && *received.get("data/prefix") == self.data["prefix"]
+        });
+        responses
+    }
 }
 
 /// Returns keys whose paths begin with this short prefix.

@@ -41,42 +41,68 @@ fn responses(seed: Seed) -> Case {
             send_until_stored(&peer, &key, || peer.send_entries(json!({&key: entry})))?;
         }
 
-        // Datagrams can be lost, so this sends a request up to four times.
-        let fetch_response = |prefix: &str, digests: &Value| {
-            let seen = peer.received_count();
-            (0..4).find_map(|_| {
-                peer.send_sync_request(prefix, digests);
-                peer.wait_for_sync_response(prefix, seen, harness.timeout() / 4)
-            })
-        };
-        // Responses that pass the checks lead to the whole store.
-        let mut loaded = PeerStore::default();
-        let mut prefixes = vec![String::new()];
-        while let Some(prefix) = prefixes.pop() {
-            let digests = Value::Object(loaded.digests(&prefix));
-            let reply = fetch_response(&prefix, &digests);
-            let expected = format!("a response to a SYNC request for {prefix:?} with {digests}");
-            let response = expect("MGP1-SYN-002", expected).some(reply, "none for this prefix")?;
-            let count_before = loaded.entries().len();
-            for key in check_response(&peer, &store, &prefix, &digests, &response)? {
-                loaded.insert(&key, store.entries()[&key].entry.clone());
-            }
-            let more = more_of(&response);
-            if !more.is_empty() && loaded.entries().len() > count_before {
-                prefixes.push(prefix);
-            } else {
-                prefixes.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
-            }
+        check_store_can_be_loaded(harness, &peer, &store)?;
+        check_equal_digests_name_no_digit(harness, &peer, &store)
+    })
+}
+
+/// Runs an exchange that starts with an empty store, and checks each response. Responses that pass
+/// the checks lead to the whole store.
+fn check_store_can_be_loaded(
+    harness: &UdpHarness<'_>,
+    peer: &UdpPeer,
+    store: &PeerStore,
+) -> Result<(), CaseError> {
+    let mut loaded = PeerStore::default();
+    let mut prefixes = vec![String::new()];
+    while let Some(prefix) = prefixes.pop() {
+        let digests = Value::Object(loaded.digests(&prefix));
+        let reply = fetch_response(harness, peer, &prefix, &digests);
+        let expected = format!("a response to a SYNC request for {prefix:?} with {digests}");
+        let response = expect("MGP1-SYN-002", expected).some(reply, "none for this prefix")?;
+
+        let count_before = loaded.entries().len();
+        for key in check_response(peer, store, &prefix, &digests, &response)? {
+            loaded.insert(&key, store.entries()[&key].entry.clone());
         }
 
-        // A response to an earlier request can be late.
-        let names_no_digit = harness.wait_until(|| {
-            let response = fetch_response("", &Value::Object(store.digests("")));
-            Ok(response.is_some_and(|response| OwnDigits::of(&peer, "").cover(more_of(&response))))
-        })?;
-        let expected =
-            "no digit in `more` in the response to a request with the digests of all entries";
-        expect("MGP1-SYN-003", expected).that(names_no_digit, "digits whose digests are equal")
+        let more = more_of(&response);
+        if !more.is_empty() && loaded.entries().len() > count_before {
+            prefixes.push(prefix);
+        } else {
+            prefixes.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
+        }
+    }
+    Ok(())
+}
+
+fn check_equal_digests_name_no_digit(
+    harness: &UdpHarness<'_>,
+    peer: &UdpPeer,
+    store: &PeerStore,
+) -> Result<(), CaseError> {
+    // A response to an earlier request can be late.
+    let names_no_digit = harness.wait_until(|| {
+        let response = fetch_response(harness, peer, "", &Value::Object(store.digests("")));
+        Ok(response.is_some_and(|response| OwnDigits::of(peer, "").cover(more_of(&response))))
+    })?;
+
+    let expected =
+        "no digit in `more` in the response to a request with the digests of all entries";
+    expect("MGP1-SYN-003", expected).that(names_no_digit, "digits whose digests are equal")
+}
+
+/// Sends a SYNC request up to four times, because datagrams can be lost.
+fn fetch_response(
+    harness: &UdpHarness<'_>,
+    peer: &UdpPeer,
+    prefix: &str,
+    digests: &Value,
+) -> Option<ReceivedDatagram> {
+    let seen = peer.received_count();
+    (0..4).find_map(|_| {
+        peer.send_sync_request(prefix, digests);
+        peer.wait_for_sync_response(prefix, seen, harness.timeout() / 4)
     })
 }
 
@@ -97,6 +123,7 @@ fn check_response(
     let entries = response.get("data/localData");
     let request = format!("a SYNC request for {prefix:?} with the digests {digests}");
     let data = response.get("data").to_string();
+
     let own_entries = peer.own_activity().entries;
     let own_digits = OwnDigits::of(peer, prefix);
     let items = entries.as_object().into_iter().flatten();
@@ -111,6 +138,7 @@ fn check_response(
         any_digit_fits |= below.len() == 1 && !own_digits.cover(&digit);
         let is_complete = below.iter().all(|(key, entry)| entries[key] == *entry);
         has_complete_digit |= is_complete;
+
         let count = below.len();
         let expected = format!(
             "all {count} entries below \"{prefix}{digit}\", or {digit} in `more`, in the response \
@@ -118,6 +146,7 @@ fn check_response(
         );
         expect("MGP1-SYN-003", expected).that(is_complete || more.contains(&digit), &data)?;
     }
+
     let expected = format!("all entries below at least one digit in the response to {request}");
     expect("MGP1-SYN-004", expected).that(!any_digit_fits || has_complete_digit, data)?;
 
@@ -167,9 +196,11 @@ impl Partners {
         let lossy = harness.silent_peer("lossy", listen)?;
         let seeds = vec![mute.address(), lossy.address()];
         let node = harness.start_node(NodeSettings { listen, seeds, ..NodeSettings::default() })?;
+
         // The first exchange is with `mute`, so that the node has to give up an exchange.
         let is_asked = || Ok(mute.all_received().iter().any(is_request));
         harness.wait_longer(Duration::from_millis(node.timing.sync_interval), is_asked)?;
+
         lossy.start_answering();
         harness.join(&lossy)?;
         Ok(Self { node, mute, lossy, store, handled: 0, lost: BTreeSet::new() })
@@ -178,9 +209,13 @@ impl Partners {
     fn respond(&mut self) {
         for request in self.lossy.received_since(self.handled) {
             self.handled += 1;
+            if !is_request(&request) {
+                continue;
+            }
+
             let prefix = request.get("data/prefix").to_string();
-            // `insert` returns false if a request for this prefix has been lost already.
-            if is_request(&request) && !self.lost.insert(prefix) {
+            let is_first_request = self.lost.insert(prefix);
+            if !is_first_request {
                 self.lossy.send("SYNC", self.store.response(&request));
             }
         }
@@ -235,6 +270,7 @@ impl Partners {
             self.respond();
             Ok(first_requests(&self.lossy, now).len() >= 2)
         })?;
+
         let is_stuck_with_mute = !continues && !first_requests(&self.mute, now).is_empty();
         let expected = format!(
             "a SYNC exchange every {interval} ms (syncInterval), even after one without a response"
@@ -282,8 +318,11 @@ impl PeerStore {
         let prefix = request.get("data/prefix").as_str().unwrap_or_default();
         let mut more = self.differing_digits(prefix, request.get("data/digests"));
         let is_small = |digit: &String| self.below(&format!("{prefix}{digit}")).len() <= 2;
-        let digit = more.iter().position(is_small).map(|place| more.remove(place));
-        let entries = digit.map_or(Map::new(), |digit| self.below(&format!("{prefix}{digit}")));
+        let mut entries = Map::new();
+        if let Some(place) = more.iter().position(is_small) {
+            let digit = more.remove(place);
+            entries = self.below(&format!("{prefix}{digit}"));
+        }
         json!({"prefix": prefix, "localData": entries, "more": more.concat()})
     }
 }

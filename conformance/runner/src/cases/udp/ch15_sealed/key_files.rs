@@ -50,6 +50,7 @@ fn check_accepted(harness: &UdpHarness<'_>, what: &str, text: &str) -> Result<()
     let refusal = node.as_ref().err().filter(|error| matches!(error, CaseError::Suite(_)));
     expect("MGP1-SEA-011", format!("a node that starts with a key file that has {what}"))
         .none(refusal, CaseError::to_string)?;
+
     let peer = harness.join_member("key-file", &*node?)?;
     peer.configure(|behaviour| behaviour.key = Some(0));
     peer.ping_and_wait().map(drop)
@@ -64,6 +65,7 @@ pub(super) fn invalid_key_files() -> Case {
     case.over_udp(|harness| {
         // An exit counts as a refusal only if the node starts with a valid key file.
         shared_node(harness)?;
+
         let key = key_line(0);
         // A node that may use plaintext is the most likely to continue without keys.
         let mode = |plain| if harness.has_placeholder("plain") { plain } else { Plain::Refuse };
@@ -168,6 +170,7 @@ pub(super) fn unusable_key_file() -> Case {
         harness.repeating(LIFETIME, write_version, || {
             rotation.check_keeps_key("the key file changes all the time")
         })?;
+
         rotation.check_recovers()
     })
 }
@@ -182,8 +185,9 @@ pub(super) fn missing_key_file() -> Case {
     .also(&["MGP1-SEA-013"]);
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
-        rotation
-            .check_warns("missing", || rotation.node.key_file.iter().for_each(KeyFile::delete))?;
+        let delete_file = || rotation.node.key_file.iter().for_each(KeyFile::delete);
+
+        rotation.check_warns("missing", delete_file)?;
         rotation.check_keeps_key("the key file is missing")?;
         rotation.check_recovers()
     })
@@ -207,6 +211,7 @@ pub(crate) fn restored_key_file() -> Case {
         let node = harness.start_node(settings)?;
         let peer = harness.join_member("restored", &node)?;
         wait_for_gossip(&peer)?;
+
         // The first gap starts at the GOSSIP that has just arrived.
         let seen = peer.received_count() - 1;
 
@@ -219,9 +224,11 @@ pub(crate) fn restored_key_file() -> Case {
             let pause = Duration::from_millis(100);
             Ok(peer.wait_within(seen, pause, ReceivedDatagram::answers_handmade_probe).is_some())
         })?;
+
         let expected = "the keys of a changed file that has the same size and an earlier date";
         expect("MGP1-SEA-013", expected)
             .that(has_new_key, "no answer to a PING with the new key")?;
+
         wait_for_gossip(&peer)?;
         let gap = sorted_gaps(&peer.probes_since(seen)).pop().unwrap_or_default();
         expect("MGP1-DIS-001", "a GOSSIP every 100 ms while the node reads its changed key file")

@@ -2,6 +2,9 @@
 
 mod datagrams;
 pub(crate) mod key_files;
+mod plaintext;
+mod replays;
+mod warnings;
 
 use crate::cases::Case;
 use crate::oracle::Plain;
@@ -11,21 +14,21 @@ pub(crate) fn cases() -> Vec<Case> {
         key_files::key_rotation(),
         key_files::unusable_key_file(),
         key_files::missing_key_file(),
-        datagrams::plain_warning("MGP1-SEA-017/warning", Plain::Accept),
-        datagrams::plain_warning("MGP1-SEA-017/warning-while-sending-plain", Plain::Send),
+        warnings::plain_warning("MGP1-SEA-017/warning", Plain::Accept),
+        warnings::plain_warning("MGP1-SEA-017/warning-while-sending-plain", Plain::Send),
         key_files::invalid_key_files(),
         key_files::key_file(),
         key_files::legacy(),
-        datagrams::plain(),
+        plaintext::plain(),
         datagrams::flood(),
-        datagrams::forged_datagrams(),
-        datagrams::message_types(),
-        datagrams::time_window(),
-        datagrams::replayed_datagrams(),
+        plaintext::forged_datagrams(),
+        plaintext::message_types(),
+        warnings::time_window(),
+        replays::replayed_datagrams(),
         datagrams::changed_datagrams(),
         datagrams::unknown_key(),
         datagrams::one_header(),
         datagrams::invalid_frames(),
-        datagrams::reflected_datagram(),
+        replays::reflected_datagram(),
     ]
 }

@@ -32,7 +32,8 @@ fn plain_ping() -> Case {
         peer.configure(|behaviour| behaviour.address = elsewhere.address());
         let answered = peer.ping_and_wait();
 
-        let pong_elsewhere = elsewhere.all_received().into_iter().find(|it| it.kind() == "PONG");
+        let pong_elsewhere =
+            elsewhere.all_received().into_iter().find(|message| message.kind() == "PONG");
         let misdirected = if answered.is_err() { pong_elsewhere } else { None };
         let expected = format!("the answer to a PING at its UDP source address {}", peer.address());
         let actual = format!("an answer at {}, the `address` in the PING", elsewhere.address());
@@ -93,6 +94,7 @@ fn plain_gossip() -> Case {
             if !is_stored && key == "deleted" {
                 continue;
             }
+
             let is_deferred =
                 response.get("data/more").as_str().is_some_and(|more| !more.is_empty());
             for (requirement, holds) in [

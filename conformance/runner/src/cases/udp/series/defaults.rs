@@ -38,6 +38,7 @@ fn reconnect_interval() -> Case {
         let seeds = vec![live.address(), silent.address()];
         let settings = NodeSettings { listen, seeds, ..NodeSettings::default() };
         let node = harness.start_with_default_timing(settings)?;
+
         let probe = silent.wait_for(ReceivedDatagram::is_probe);
         expect("MGP1-LIV-014", "a probe to each seed at the start").some(probe, "none")?;
 
@@ -55,6 +56,7 @@ fn reconnect_interval() -> Case {
                 "the node probes each seed until it answers, which hides reconnectInterval";
             return Err(CaseError::Skipped(reason.to_owned()));
         }
+
         let is_probe = ReceivedDatagram::is_probe;
         watcher.check_interval("MGP1-LIV-017", "reconnectInterval", &silent, is_probe)
     }))
@@ -73,6 +75,7 @@ fn sync_interval() -> Case {
         let member = harness.peer("member", node.address)?;
         member.start_responding_to_sync();
         harness.join(&member)?;
+
         // A node that does not even respond to SYNC is not worth half a minute of waiting.
         member.fetch_entry("nothing")?;
         // The first exchange may start early (MGP1-SYN-008), so it is not measured.
@@ -103,6 +106,7 @@ fn failure_detection() -> Case {
         lost.stop_answering();
         left.stop_answering();
         left.send("MEMBERSHIP", json!({}));
+
         let since = lost.fetch_heartbeats()?.sent_at();
         let end = since + node.timing.failure_timeout + 2 * node.timing.gossip_interval;
         watcher.probe_until(end, || false)?;
@@ -188,11 +192,14 @@ impl Watcher {
         };
         // The jitter of MGP1-DIS-001 is 10%, and longer timers expire only in a tick.
         let is_default = || gaps().iter().any(|gap| gap.abs_diff(default) <= default / 4);
+
         let limit = 3 * default;
         self.probe_until(wall_ms() + limit, is_default)?;
-        let actual = gaps()
-            .pop()
-            .map_or(format!("no two such messages in {limit} ms"), |gap| format!("about {gap} ms"));
+
+        let actual = match gaps().pop() {
+            Some(gap) => format!("about {gap} ms"),
+            None => format!("no two such messages in {limit} ms"),
+        };
         self.check(requirement, parameter, is_default(), actual)
     }
 
@@ -205,9 +212,11 @@ impl Watcher {
         actual: String,
     ) -> Result<(), CaseError> {
         let longest_gap = parameters::default("gossipInterval") / 2;
-        if !is_default && delay_by_pauses(&self.member, self.since, 0, longest_gap) > 0 {
+        let was_paused = || delay_by_pauses(&self.member, self.since, 0, longest_gap) > 0;
+        if !is_default && was_paused() {
             return Err(CaseError::disturbed("a node that runs without pauses"));
         }
+
         let default = parameters::default(parameter);
         let expected = format!(
             "{parameter} to be {default} ms (chapter 11) when the node starts without timing flags"

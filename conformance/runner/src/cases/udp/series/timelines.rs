@@ -11,10 +11,12 @@ pub(crate) fn cases() -> Vec<Case> {
 
 /// The steps are in `fixtures/`, under the case's id without `/over-udp`.
 fn timeline_case(vector: Vector<Script>) -> Case {
-    let fault = match vector.data.is_wholly_visible() {
-        true => vector.fault.as_str(),
-        false => "fails the part of this timeline that a peer can see",
+    let fault = if vector.data.is_wholly_visible() {
+        vector.fault.as_str()
+    } else {
+        "fails the part of this timeline that a peer can see"
     };
+
     let mut case = declare(&format!("{}{OVER_UDP}", vector.id), fault)
         .of_vector(vector.requirements.clone(), Vec::new())
         .at_level(Level::Timeline)

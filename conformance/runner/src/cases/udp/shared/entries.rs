@@ -23,6 +23,7 @@ pub(crate) fn send_until_stored(
     // A node that was already running can have the key from an earlier run of the suite.
     let before = peer.fetch_entry(key)?;
     let is_new = |held: &Option<Value>| held.is_some() && *held != before;
+
     let mut held = None;
     let mut datagram = None;
     for _ in 0..ATTEMPTS {
@@ -33,6 +34,7 @@ pub(crate) fn send_until_stored(
             break;
         }
     }
+
     expect("MGP1-STO-006", format!("the entry {key:?} that a member sent"))
         .some(held, "no entry")?;
     Ok(datagram)
@@ -44,6 +46,7 @@ pub(crate) fn expected_entry(key: &str, held: Option<Value>, sent: &Value) -> Op
     let Ok(sent) = Entry::check(key, sent) else {
         return held;
     };
+
     let held_entry = held.as_ref().and_then(|held| Entry::check(key, held).ok());
     let is_beaten = held_entry.is_some_and(|held| sent.order(&held, key).is_le());
     if reason_to_skip(&sent).is_some() || is_beaten {

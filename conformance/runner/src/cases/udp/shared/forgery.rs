@@ -34,16 +34,26 @@ pub(crate) struct AttackedNode {
     pub(crate) outsiders: Vec<UdpPeer>,
 }
 
+/// A message in the name of a victim.
+pub(crate) struct Forgery<'a> {
+    pub(crate) sender: &'a UdpPeer,
+    /// Says what kind of message it is, or what is wrong with it.
+    pub(crate) what: &'static str,
+    pub(crate) message: Value,
+}
+
 impl AttackedNode {
     pub(crate) fn new(harness: &UdpHarness<'_>, node: Arc<Node>) -> Result<Self, CaseError> {
         let watcher = harness.join_member("watcher", &node)?;
         let [first, second, outside, attacker] =
             if harness.lacks_hosts(&HOSTS, &node) { [Ipv4Addr::LOCALHOST; 4] } else { HOSTS };
         let peer_on = |host, id: &str| harness.peer_on(IpAddr::V4(host), id, node.address);
+
         let victims = [peer_on(first, "victim-2")?, peer_on(second, "victim-3")?];
         for victim in &victims {
             harness.join(victim)?;
         }
+
         let mut outsiders = Vec::new();
         for host in [outside; OUTSIDER_PORTS].into_iter().chain([attacker]) {
             outsiders.push(peer_on(host, "outsider")?);
@@ -56,18 +66,22 @@ impl AttackedNode {
         Ok(attacked)
     }
 
-    /// Datagrams in the name of a victim: their sender, what is wrong with them, and the message.
-    pub(crate) fn forged(&self) -> Vec<(&UdpPeer, &'static str, Value)> {
+    /// Returns each forgery three times: from the first victim, from the attacker and from an
+    /// outsider.
+    pub(crate) fn forged(&self) -> Vec<Forgery<'_>> {
         let [victim, other] = &self.victims;
         let outsider = &self.outsiders[0];
         let outsider_address = outsider.address().to_string();
         let attacker = &self.outsiders[OUTSIDER_PORTS];
+
         let ping_id = || json!(format!("{:016x}", rand::random::<u64>()));
         let message = |kind: &str, data: Value| victim.build_message(kind, data);
-        let heartbeats = json!({other.address().to_string(): 99_999, &outsider_address: 1});
         let leave = || message("MEMBERSHIP", json!({}));
         let gossip = |data: Value| message("GOSSIP", data);
         let gossip_with = |field: &str, value: Value| with(gossip(json!({})), field, value);
+
+        let heartbeats = json!({other.address().to_string(): 99_999, &outsider_address: 1});
+
         let numbers = entry(json!(vec![0.5; 4_000]), wall_ms(), "victim-2");
         let forged = [
             ("a MEMBERSHIP message", leave()),
@@ -84,13 +98,17 @@ impl AttackedNode {
             ("a GOSSIP with 16 kB of numbers", gossip(json!({"localData": {"numbers": numbers}}))),
             ("a MEMBERSHIP message of another cluster", with(leave(), "cluster", json!("x"))),
         ];
-        let from = |sender| forged.clone().map(|(what, message)| (sender, what, message));
+
+        let from = |sender| forged.clone().map(|(what, message)| Forgery { sender, what, message });
         [victim, attacker, outsider].into_iter().flat_map(from).collect()
     }
 
     /// Checks that no victim was DEAD, not even for a moment: a DEAD member gets a PING.
     pub(crate) fn check_no_victim_was_pinged(&self, after: &str) -> Result<(), CaseError> {
-        self.victims.iter().try_for_each(|it| check_was_not_pinged("MGP1-LIV-011", it, after))
+        for victim in &self.victims {
+            check_was_not_pinged("MGP1-LIV-011", victim, after)?;
+        }
+        Ok(())
     }
 
     /// Checks that all victims have stayed members, and waits until each is ALIVE.

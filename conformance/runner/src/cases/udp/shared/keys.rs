@@ -8,10 +8,11 @@ use serde_json::json;
 
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
+use crate::implementation::command::tail::LineCounter;
 use crate::implementation::node::key_file::KeyFile;
 use crate::oracle::sealed::{key_line, own_key};
 use crate::spec::message::{entry, wall_ms};
-use crate::udp::{Node, Timeout, UdpHarness, UdpPeer};
+use crate::udp::{Node, ReceivedDatagram, Timeout, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
 use crate::warnings::warn;
 
@@ -70,7 +71,10 @@ pub(crate) fn send_and_find_answered(
     peer.ping_and_wait()?;
     let received = peer.received_since(seen);
     for (ping_id, what, logged) in sent {
-        if received.iter().any(|it| it.kind() == "PONG" && it.get("data/pingId") == &ping_id) {
+        let is_answer = |reply: &ReceivedDatagram| {
+            reply.kind() == "PONG" && reply.get("data/pingId") == &ping_id
+        };
+        if received.iter().any(is_answer) {
             return Ok(Some((what, logged)));
         }
     }
@@ -137,6 +141,7 @@ impl<'a> Rotation<'a> {
             let value = json!([now, "x".repeat(300)]);
             self.writer.send_entries(json!({"rotation": entry(value, now, "rotation-1")}));
             self.check_members_are_alive(situation)?;
+
             if condition()? {
                 return Ok(true);
             }
@@ -167,6 +172,7 @@ impl<'a> Rotation<'a> {
             }
             Err(error) => return Err(error),
         };
+
         expect("MGP1-SEA-013", expected).none(problem, |problem| problem)
     }
 
@@ -181,18 +187,10 @@ impl<'a> Rotation<'a> {
         // The lines about the new members must not pass for the warning.
         self.harness.pacer(&self.node)?.wait(2 * self.node.timing.gossip_interval)?;
         let lines = self.node.count_lines(|_| true);
-        // The members write nothing meanwhile, because a node may log each new entry.
-        let writes_while = |situation: &str| {
-            let (before, timeout) = (lines.count(), Timeout::after(KEY_CHANGE));
-            while lines.count() == before && !timeout.is_over() {
-                self.check_members_are_alive(situation)?;
-                std::thread::sleep(Duration::from_millis(100));
-            }
-            Ok::<_, CaseError>(lines.count() > before)
-        };
+
         // A node may log a line only once, as at its first reload, so wait for a quiet period.
         let settling = Timeout::after(KEY_CHANGE);
-        while writes_while("the key file is valid")? {
+        while self.logs_while(&lines, "the key file is valid")? {
             if settling.is_over() {
                 note_talkative_node("an unusable key file (MGP1-SEA-014)");
                 break;
@@ -200,9 +198,21 @@ impl<'a> Rotation<'a> {
         }
 
         spoil();
-        let warns = writes_while(&format!("the key file is {state}"))?;
+        let warns = self.logs_while(&lines, &format!("the key file is {state}"))?;
         expect("MGP1-SEA-014", format!("a warning about a key file that is {state}"))
             .that(warns, NO_WARNING)
+    }
+
+    /// Returns whether the node logs a line within [`KEY_CHANGE`]. The members write nothing
+    /// meanwhile, because a node may log each new entry.
+    fn logs_while(&self, lines: &LineCounter, situation: &str) -> Result<bool, CaseError> {
+        let before = lines.count();
+        let timeout = Timeout::after(KEY_CHANGE);
+        while lines.count() == before && !timeout.is_over() {
+            self.check_members_are_alive(situation)?;
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        Ok(lines.count() > before)
     }
 
     /// Checks that the node still follows its key file after an error.

@@ -43,6 +43,7 @@ pub(crate) fn ask_if_accepted(sender: &UdpPeer, member: &UdpPeer) -> Result<bool
     let entries = json!({&writer: registration(json!(1), cutoff, &writer)});
     let gossip = sender.build_message("GOSSIP", json!({"localData": entries}));
     let gossip = with(gossip, "leases", json!({"a": [1], &writer: [HOUR, cutoff], "z": "x"}));
+
     send_until_stored(member, &writer, || {
         sender.send_message(&gossip);
         member.send_entries(entries.clone());

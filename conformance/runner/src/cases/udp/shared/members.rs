@@ -23,13 +23,14 @@ pub(crate) fn is_ping_answered_with(
     let seen = peer.received_count();
     let ping = if value.is_null() { without(ping, field) } else { with(ping, field, value) };
     peer.send_message(&ping);
+
     // A node that answers nothing must not pass.
     peer.ping_and_wait()?;
     Ok(peer.received_since(seen).iter().any(ReceivedDatagram::answers_handmade_probe))
 }
 
 pub(crate) fn wait_for_gossip(peer: &UdpPeer) -> Result<(), CaseError> {
-    let gossip = peer.wait_for_next(|it| it.is_gossip_probe());
+    let gossip = peer.wait_for_next(|message| message.is_gossip_probe());
     expect("MGP1-DIS-001", "a GOSSIP to the only member").some(gossip, "none").map(drop)
 }
 
@@ -63,9 +64,11 @@ pub(crate) fn check_was_not_pinged(
     after: &str,
 ) -> Result<(), CaseError> {
     let received = member.all_received();
-    let has_heartbeats = |it: &&ReceivedDatagram| !it.get("data/heartbeats").is_null();
+    let has_heartbeats = |message: &&ReceivedDatagram| !message.get("data/heartbeats").is_null();
     let joined = received.iter().find(has_heartbeats).map_or(u64::MAX, ReceivedDatagram::sent_at);
-    let ping = received.iter().find(|it| it.kind() == "PING" && it.sent_at() > joined);
+    let ping =
+        received.iter().find(|message| message.kind() == "PING" && message.sent_at() > joined);
+
     expect(requirement, format!("{} to stay a member after {after}", member.address()))
         .showing(&member.last_sent())
         .showing(&ping)

@@ -27,5 +27,6 @@ pub(crate) fn nested_array(limit: Limit, outer: usize, excess: i64) -> Value {
 pub(crate) fn join_reader(harness: &UdpHarness<'_>, node: &Node) -> Result<UdpPeer, CaseError> {
     let peer = harness.peer("reader", node.address)?;
     peer.configure(|behaviour| behaviour.cluster.clone_from(&node.settings().cluster));
-    harness.join(&peer).map(|_| peer)
+    harness.join(&peer)?;
+    Ok(peer)
 }

@@ -60,6 +60,7 @@ pub(crate) fn unless_own_tombstones(
 ) -> Result<(), CaseError> {
     let own = peer.own_activity().entries;
     let Some((key, _)) = own.iter().find(|(_, entry)| entry.deleted) else { return result };
+
     let advice = format!("for a real result, turn off its deletions of {key:?}");
     let excuse = format!(
         "the case failed, possibly only because the node deletes keys of its own; {advice}"
@@ -81,6 +82,7 @@ pub(crate) fn start_with_largest_metadata(
 ) -> Result<Arc<Node>, CaseError> {
     const MAX_METADATA_SIZE: usize = 512;
     const ROOM: usize = MAX_METADATA_SIZE - r#"{"m":""}"#.len();
+
     let mut with_text = |size| NodeSettings {
         metadata: vec![("m".to_owned(), json!(text(size)))],
         ..settings.clone()

@@ -43,12 +43,14 @@ impl KeyChanges {
             let is_used = rotation.wait_until(KEY_CHANGE, change, uses_new_keys)?;
             let expected = format!("the new keys 5 s after {change} by {}", self.replacement);
             expect("MGP1-SEA-013", expected).that(is_used, "the old keys")?;
+
             if deployed.node.settings().plain != Plain::Send {
                 let uses_first_key = || rotation.ask_if_seals_with(first_key);
                 let seals = rotation.wait_until(KEY_CHANGE / 5, change, uses_first_key)?;
                 expect("MGP1-SEA-001", format!("a seal with the first key after {change}"))
                     .that(seals, "another key id")?;
             }
+
             check_settings_after(deployed, change)?;
         }
         Ok(())

@@ -161,6 +161,7 @@ fn repeatable_cases(seed: Seed) -> Vec<Case> {
         ch04_envelope::fields::cases(),
         ch10_errors::parts(),
         ch05_members::joining::cases(),
+        ch05_members::leaving::cases(),
         ch18_leases::cases(),
         ch17_networks::cases(seed),
         ch05_members::probes::cases(),
@@ -186,6 +187,7 @@ impl Deployment {
             if !harness.applies(&case.requirements[0]) {
                 continue;
             }
+
             match harness.with_node(&deployed.node, || run(case, harness)) {
                 // A skip means, for example, that the system has no SIGTERM.
                 Ok(()) | Err(CaseError::Skipped(_)) => {}
@@ -231,7 +233,11 @@ fn run(case: &Case, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
 /// Returns whether a case does not pass with its usual settings either. That bug has nothing to do
 /// with a deployment, and must not fail every row. One failure could be due to a busy machine.
 fn fails_anyway(harness: &UdpHarness<'_>, case: &Case) -> bool {
-    (0..2).all(|_| matches!(harness.control_run(|it| run(case, it)), Err(CaseError::Violated(_))))
+    let fails = || {
+        let result = harness.control_run(|control| run(case, control));
+        matches!(result, Err(CaseError::Violated(_)))
+    };
+    fails() && fails()
 }
 
 fn skipped_for(harness: &UdpHarness<'_>, error: CaseError, case: &Case) -> CaseError {

@@ -36,38 +36,12 @@ impl<'a> Deployed<'a> {
         let (mut settings, _proxy) = deployment.network.addresses()?;
         let seed = harness.peer("seed", settings.address())?;
 
-        let offers = |placeholder| harness.has_placeholder(placeholder);
-        let pair_if_offered = |placeholder, key: &str| {
-            Vec::from_iter(offers(placeholder).then(|| (key.to_owned(), json!({"port": 80}))))
-        };
-        if let Some(keys) = &deployment.keys {
-            settings.key_file = Some(KeyFile::replaced_by(keys.replacement, &[0]));
-            // Without `{plain}`, only the row that rewrites its key file in place is skipped.
-            let is_optional = keys.replacement != Replacement::InPlace;
-            settings.plain =
-                if is_optional && !offers("plain") { Plain::Refuse } else { keys.plain };
-        }
-        // A node with keys that accepts version 0 must accept plaintext (MGP1-SEA-018).
-        let can_be_legacy = offers("legacy") && harness.claims("legacy");
-        let has_keys = deployment.keys.is_some() || harness.has_keys();
-        settings.legacy = deployment.is_legacy && can_be_legacy && (offers("plain") || !has_keys);
-        if offers("cluster") && !settings.legacy {
-            settings.cluster = "production.eu-west-1".to_owned();
-        }
-        if offers("seed") {
-            settings.seeds.push(seed.address());
-        }
-        if offers("lease_ms") && harness.claims("leases") {
-            settings.lease_ms = Some(HOUR);
-        }
-        settings.metadata = pair_if_offered("metadata", "http");
-        settings.set = pair_if_offered("set", "config");
-        settings.register = pair_if_offered("register", "service");
-
+        add_offered_options(harness, deployment, &mut settings, &seed);
         seed.configure(|behaviour| {
             behaviour.cluster = settings.cluster.clone();
             behaviour.sync = Some(json!({}));
         });
+
         // An exit says something about the deployment only if the node starts without it.
         harness.shared_node()?;
         let node = deployment.network.start(harness, settings)?;
@@ -78,11 +52,13 @@ impl<'a> Deployed<'a> {
     /// probes an address that the seed names in its heartbeats.
     pub(super) fn check_joining(&self) -> Result<(), CaseError> {
         let Self { harness, node, seed, .. } = self;
+
         if !node.settings().seeds.is_empty() {
             expect("MGP1-LIV-014", "a probe to the seed at the start")
                 .some(seed.wait_for(ReceivedDatagram::is_probe), "none")?;
         }
         harness.join(seed)?;
+
         if harness.claims("anti-entropy") {
             let timeout = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
             expect("MGP1-SYN-001", "a SYNC request to the only member")
@@ -90,9 +66,12 @@ impl<'a> Deployed<'a> {
         }
 
         let candidate = harness.silent_peer("candidate", node.address)?;
-        seed.configure(|it| it.heartbeats = json!({candidate.address().to_string(): 1}));
+        seed.configure(|behaviour| {
+            behaviour.heartbeats = json!({candidate.address().to_string(): 1})
+        });
         let probe = candidate.wait_for(ReceivedDatagram::is_probe);
-        seed.configure(|it| it.heartbeats = json!({}));
+        seed.configure(|behaviour| behaviour.heartbeats = json!({}));
+
         expect("MGP1-LIV-015", "a probe to an address in the heartbeats of an answer")
             .that(probe.is_some(), "none")
     }
@@ -104,17 +83,24 @@ impl<'a> Deployed<'a> {
         let settings = self.node.settings();
         self.harness.join(seed)?;
         self.check_own_entries(settings)?;
+
         if let Some(lease) = settings.lease_ms {
             let answer = seed.ping_and_wait()?;
             expect("MGP1-LEA-001", format!("the configured `lease` {lease} in each PONG"))
                 .showing(&answer)
                 .that(answer.extensions.lease == lease, answer.extensions.lease.to_string())?;
         }
+
         let other_cluster = if settings.cluster.is_empty() { json!("other") } else { json!(null) };
+        let is_answered = is_ping_answered_with(seed, "cluster", other_cluster)?;
         expect("MGP1-ENV-004", "no answer to a PING of another cluster")
-            .that(!is_ping_answered_with(seed, "cluster", other_cluster)?, "a PONG")?;
+            .that(!is_answered, "a PONG")?;
+
         self.check_version_0(settings)?;
-        if settings.key_file.is_some() { self.check_plaintext(settings.plain) } else { Ok(()) }
+        if settings.key_file.is_some() {
+            self.check_plaintext(settings.plain)?;
+        }
+        Ok(())
     }
 
     /// The node must hold the entries of its command line.
@@ -124,10 +110,12 @@ impl<'a> Deployed<'a> {
             let held = json!(seed.poll_until(|| seed.fetch_entry(key), Option::is_some)?);
             expect("MGP1-STO-008", format!("the entry {key:?} of the command line"))
                 .that(held["value"] == *value, held.to_string())?;
+
             if held["registered"] == true && self.harness.claims("leases") {
                 // The node can have changed its metadata, and so its `updated`, since the write.
                 let received = seed.all_received();
-                let updated = received.iter().filter_map(|it| it.get("updated").as_u64()).min();
+                let updated =
+                    received.iter().filter_map(|message| message.get("updated").as_u64()).min();
                 let expected =
                     format!("a `timestamp` of at least its `updated`, {}", json!(updated));
                 expect("MGP1-LEA-003", expected)
@@ -145,9 +133,11 @@ impl<'a> Deployed<'a> {
             "data": {"pingId": "old"},
         });
         let is_answered = self.is_plaintext_answered(&old, &ping.to_string(), settings.legacy)?;
-        let (requirement, expected, actual) = match settings.legacy {
-            true => ("MGP1-LEG-005", "an answer to a PING of version 0", "none"),
-            false => ("MGP1-ENV-003", "no answer to a PING of version 0", "an answer"),
+
+        let (requirement, expected, actual) = if settings.legacy {
+            ("MGP1-LEG-005", "an answer to a PING of version 0", "none")
+        } else {
+            ("MGP1-ENV-003", "no answer to a PING of version 0", "an answer")
         };
         expect(requirement, expected).showing(&old).that(is_answered == settings.legacy, actual)
     }
@@ -156,14 +146,18 @@ impl<'a> Deployed<'a> {
     fn check_plaintext(&self, plain: Plain) -> Result<(), CaseError> {
         let peer = self.harness.peer("plaintext", self.node.address)?;
         peer.configure(|behaviour| behaviour.seals = false);
+
         let ping = peer.build_message("PING", json!({"pingId": "p"}));
         let accepts = plain != Plain::Refuse;
         let is_answered = self.is_plaintext_answered(&peer, &ping.to_string(), accepts)?;
-        let (expected, actual) = match accepts {
-            true => ("an answer to a plain PING, because `plain` is send or accept", "none"),
-            false => ("no answer to a plain PING, because `plain` is refuse", "an answer"),
+
+        let (expected, actual) = if accepts {
+            ("an answer to a plain PING, because `plain` is send or accept", "none")
+        } else {
+            ("no answer to a plain PING, because `plain` is refuse", "an answer")
         };
         expect("MGP1-SEA-003", expected).showing(&peer).that(is_answered == accepts, actual)?;
+
         if accepts {
             self.harness.join(&peer)?;
             let entries = json!({"plaintext": entry(json!(1), wall_ms(), "plaintext")});
@@ -181,8 +175,48 @@ impl<'a> Deployed<'a> {
     ) -> Result<bool, CaseError> {
         let send = || {
             peer.send_raw(text.as_bytes());
-            self.seed.ping_and_wait().map(|_| peer.received_count() > 0)
+            self.seed.ping_and_wait()?;
+            Ok(peer.received_count() > 0)
         };
         peer.poll_until(send, |is_answered| *is_answered || !is_expected)
     }
+}
+
+/// Sets each option that the node's command offers and that suits the deployment.
+fn add_offered_options(
+    harness: &UdpHarness<'_>,
+    deployment: &Deployment,
+    settings: &mut NodeSettings,
+    seed: &UdpPeer,
+) {
+    let offers = |placeholder| harness.has_placeholder(placeholder);
+
+    if let Some(keys) = &deployment.keys {
+        settings.key_file = Some(KeyFile::replaced_by(keys.replacement, &[0]));
+        // Without `{plain}`, only the row that rewrites its key file in place is skipped.
+        let is_optional = keys.replacement != Replacement::InPlace;
+        settings.plain = if is_optional && !offers("plain") { Plain::Refuse } else { keys.plain };
+    }
+
+    // A node with keys that accepts version 0 must accept plaintext (MGP1-SEA-018).
+    let can_be_legacy = offers("legacy") && harness.claims("legacy");
+    let has_keys = deployment.keys.is_some() || harness.has_keys();
+    settings.legacy = deployment.is_legacy && can_be_legacy && (offers("plain") || !has_keys);
+    if offers("cluster") && !settings.legacy {
+        settings.cluster = "production.eu-west-1".to_owned();
+    }
+
+    if offers("seed") {
+        settings.seeds.push(seed.address());
+    }
+    if offers("lease_ms") && harness.claims("leases") {
+        settings.lease_ms = Some(HOUR);
+    }
+
+    let pair_if_offered = |placeholder, key: &str| {
+        if offers(placeholder) { vec![(key.to_owned(), json!({"port": 80}))] } else { Vec::new() }
+    };
+    settings.metadata = pair_if_offered("metadata", "http");
+    settings.set = pair_if_offered("set", "config");
+    settings.register = pair_if_offered("register", "service");
 }

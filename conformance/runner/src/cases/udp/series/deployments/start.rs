@@ -46,6 +46,7 @@ impl Network {
             Self::Ipv6 => Ipv6Addr::LOCALHOST.into(),
         };
         let port = free_port((host, 0).into()).map_err(CaseError::Suite)?;
+
         let no_proxy = |error| CaseError::Suite(format!("no socket for a proxy: {error}"));
         let mut proxy = None;
         let advertise = match self {
@@ -57,6 +58,7 @@ impl Network {
             }
             Self::Loopback | Self::Ipv6 => None,
         };
+
         Ok((NodeSettings { listen: (host, port).into(), advertise, ..Default::default() }, proxy))
     }
 
@@ -69,21 +71,13 @@ impl Network {
         if self == Self::Loopback {
             return harness.start_node(settings);
         }
-        let address = settings.address();
+
         let mut task = format!("listen on {}", settings.listen.ip());
         if let Some(advertised) = settings.advertise {
             task += &format!(" while it advertises {advertised}");
         }
 
-        let (started, has_listened) = std::thread::scope(|scope| {
-            let starting = scope.spawn(|| harness.try_to_start(settings));
-            let mut has_listened = false;
-            while !starting.is_finished() {
-                has_listened = has_listened || is_open(address);
-                std::thread::sleep(Duration::from_millis(50));
-            }
-            (starting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), has_listened)
-        });
+        let (started, has_listened) = start_and_watch_port(harness, settings);
 
         // Without the profile `networks`, MGP1-ENV-002 forbids sending from any other address.
         let is_relocated = matches!(self, Self::Nat | Self::ForwardedPort);
@@ -100,6 +94,25 @@ impl Network {
             Err(error) => Err(crate::udp::unsupported_start(&error, &task)),
         }
     }
+}
+
+/// Starts a node, and also returns whether its address was open at any time during the start.
+fn start_and_watch_port(
+    harness: &UdpHarness<'_>,
+    settings: NodeSettings,
+) -> (Result<Arc<Node>, NotLaunched>, bool) {
+    let address = settings.address();
+    std::thread::scope(|scope| {
+        let starting = scope.spawn(|| harness.try_to_start(settings));
+        let mut has_listened = false;
+        while !starting.is_finished() {
+            has_listened = has_listened || is_open(address);
+            std::thread::sleep(Duration::from_millis(50));
+        }
+
+        let started = starting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        (started, has_listened)
+    })
 }
 
 /// Returns whether a socket is bound to this address. Otherwise the system reports an error for a

@@ -107,6 +107,7 @@ impl<'a> BusyNode<'a> {
             dead_retention_ms: Some(2_000),
             ..NodeSettings::patient()
         };
+
         let crowd_size = if setup == Setup::Usual { 10 } else { 3 };
         let mut limits = None;
         settings.limits.push(("remembered_retention_ms", 1_000));
@@ -118,12 +119,14 @@ impl<'a> BusyNode<'a> {
             }
             Setup::Keys => settings.key_file = Some(KeyFile::new(&[0, 1])),
         }
+
         settings.limits.retain(|(name, _)| harness.has_placeholder(name));
         if harness.has_placeholder("cluster") {
             settings.cluster = "0".to_owned();
         }
+
         let run = Run::start(harness, settings, limits)?;
-        run.senders.answerer.configure(|it| it.answers = limits.is_some());
+        run.senders.answerer.configure(|behaviour| behaviour.answers = limits.is_some());
         Ok(Self {
             run,
             crowd: Crowd::new(crowd_size),
@@ -141,8 +144,9 @@ impl<'a> BusyNode<'a> {
         let harness = self.run.harness;
         let began = Instant::now();
         // A retry must see the same timeouts expire, although its timers are slower.
-        let pace = PACE * if harness.is_retry() { harness.slowdown().min(4) as u32 } else { 1 };
+        let pace = if harness.is_retry() { PACE * harness.slowdown().min(4) as u32 } else { PACE };
         let limit = MIN_TIME.max(PACE * steps * TIME_FACTOR) * harness.slowdown() as u32;
+
         if self.run.limits.is_none() {
             self.crowd.lose_members(&self.run)?;
         }
@@ -150,38 +154,54 @@ impl<'a> BusyNode<'a> {
 
         for step in 1..steps {
             harness.ensure_unblocked()?;
-            // An answer to an invalid datagram is reported first, then a violation that is certain.
-            let violations = harness.history_violations();
-            if let Some(violation) = violations.into_iter().min_by_key(|it| !it.is_certain()) {
-                self.check_rejections()?;
-                return Err(violation.into());
-            }
+            self.check_history()?;
             if began.elapsed() > limit {
                 warn(
-                    "a `busy-node` case reached its time limit before its last step, because the node or the machine is slow; \
-                     to check the remaining steps, run `--case '*/busy-node'` on an idle machine",
+                    "a `busy-node` case reached its time limit before its last step, because the \
+                     node or the machine is slow; to check the remaining steps, run \
+                     `--case '*/busy-node'` on an idle machine",
                 );
                 break;
             }
-            match self.random.random_range(0..100) {
-                0..30 => self.write()?,
-                30..50 => self.request_prefix()?,
-                50..80 if self.crowd.is_complete() => self.send_invalid(),
-                80..88 => self.check_heartbeats()?,
-                88..96 => self.steps.extend(self.crowd.send_stale(&self.run, &mut self.random)),
-                _ => self.change_members()?,
-            }
+
+            self.take_random_step()?;
             std::thread::sleep((pace * step).saturating_sub(began.elapsed()));
         }
+
         self.check_inboxes()?;
         self.check_exchanges()
+    }
+
+    /// Draws one step. Each range of numbers is that step's share in percent.
+    fn take_random_step(&mut self) -> Result<(), CaseError> {
+        match self.random.random_range(0..100) {
+            0..30 => self.write()?,
+            30..50 => self.request_prefix()?,
+            50..80 if self.crowd.is_complete() => self.send_invalid(),
+            80..88 => self.check_heartbeats()?,
+            88..96 => self.steps.extend(self.crowd.send_stale(&self.run, &mut self.random)),
+            _ => self.change_members()?,
+        }
+        Ok(())
+    }
+
+    /// Fails if the history has found a violation. An answer to an invalid datagram is reported
+    /// first, then a violation that is certain.
+    fn check_history(&self) -> Result<(), CaseError> {
+        let violations = self.run.harness.history_violations();
+        let most_certain = violations.into_iter().min_by_key(|violation| !violation.is_certain());
+        if let Some(violation) = most_certain {
+            self.check_rejections()?;
+            return Err(violation.into());
+        }
+        Ok(())
     }
 
     /// Adds the last steps to a failure.
     fn explain(&self, mut error: CaseError) -> CaseError {
         if let CaseError::Violated(violation) = &mut error {
-            let last =
-                self.steps.iter().enumerate().skip(self.steps.len().saturating_sub(SHOWN_STEPS));
+            let omitted = self.steps.len().saturating_sub(SHOWN_STEPS);
+            let last = self.steps.iter().enumerate().skip(omitted);
             violation.steps =
                 last.map(|(number, step)| format!("step {}: {step}", number + 1)).collect();
         }
@@ -205,6 +225,7 @@ impl<'a> BusyNode<'a> {
             operation.carrier = self.run.supported_carrier(operation.carrier);
             carriers.push(operation.carrier.description());
             has_sync_response |= operation.carrier == Carrier::SyncResponse;
+
             let datagram = self.run.senders.deliver(self.run.harness, &operation)?;
             if operation.carrier.ignored_under().is_some() {
                 continue;
@@ -216,9 +237,12 @@ impl<'a> BusyNode<'a> {
                 }
             }
         }
+
         self.steps.push(format!("entries in {}", carriers.join(", then in ")));
         // A node does not broadcast an entry that it has from a SYNC response.
-        self.unrelayed.retain(|key| !(has_sync_response && keys.contains(key)));
+        if has_sync_response {
+            self.unrelayed.retain(|key| !keys.contains(key));
+        }
 
         for key in &keys {
             let winner = self.run.store.get(key).map(|entry| json!({key: entry.to_value()}));
@@ -237,6 +261,7 @@ impl<'a> BusyNode<'a> {
             let before = self.run.store.get(key).cloned();
             self.run.store.merge(key, sent);
             let evicted = self.run.store.evict(limits);
+
             self.steps.push(format!("{sent} for {key:?} in {}", operation.carrier.description()));
             let datagram = self.run.senders.deliver(self.run.harness, &operation)?;
             if self.run.store.get(key) == before.as_ref() {
@@ -263,8 +288,10 @@ impl<'a> BusyNode<'a> {
     ) -> Result<(), CaseError> {
         let member = &self.run.senders.member;
         let wanted = self.run.store.get(key).map(Entry::to_value);
-        let is_right = |it: &ReceivedDatagram| json_equal(&json!(it.entry(key)), &json!(wanted));
+        let is_right =
+            |response: &ReceivedDatagram| json_equal(&json!(response.entry(key)), &json!(wanted));
         let mut response = member.poll_until(|| self.run.fetch_key(key), is_right)?;
+
         let may_be_lost = copy.is_some() && !is_right(&response) && !self.has_received(key);
         let mut copies_sent = 1;
         while may_be_lost && !is_right(&response) && copies_sent < COPIES {
@@ -272,6 +299,7 @@ impl<'a> BusyNode<'a> {
             response = member.poll_until(|| self.run.fetch_key(key), is_right)?;
             copies_sent += 1;
         }
+
         expect(requirement, format!("{} for the key {key:?}", describe(wanted.as_ref())))
             .showing(&self.run.origins.get(key))
             .showing(&response)
@@ -283,9 +311,10 @@ impl<'a> BusyNode<'a> {
     fn has_received(&self, key: &str) -> bool {
         let Some(Some(origin)) = self.run.origins.get(key) else { return false };
         let probe = oracle::decode(&sealed::readable(&origin.bytes));
-        let id = probe.message().map(|it| &it["data"]["pingId"]).filter(|it| it.is_string());
-        let is_answer = |it: &ReceivedDatagram| {
-            Some(it.get("data/pingId")) == id && it.get("data/heartbeats").is_object()
+        let id =
+            probe.message().map(|message| &message["data"]["pingId"]).filter(|id| id.is_string());
+        let is_answer = |answer: &ReceivedDatagram| {
+            Some(answer.get("data/pingId")) == id && answer.get("data/heartbeats").is_object()
         };
         self.run.senders.member.all_received().iter().any(is_answer)
     }
@@ -298,10 +327,11 @@ impl<'a> BusyNode<'a> {
         let key = entries.keys().nth(key_index as usize % entries.len().max(1));
         let prefix_length = self.random.random_range(0..5);
         let prefix = path(key.map_or("", String::as_str))[..prefix_length].to_owned();
+
         let mut digests = self.run.store.digests(&prefix);
         // The mask has two bits for each digit, so about a quarter of the digits are left out.
         digests.retain(|digit, _| {
-            u32::from_str_radix(digit, 16).is_ok_and(|it| mask >> (2 * it) & 3 != 0)
+            u32::from_str_radix(digit, 16).is_ok_and(|place| (mask >> (2 * place)) & 0b11 != 0)
         });
         self.requests.push((prefix, json!(digests)));
 
@@ -321,6 +351,7 @@ impl<'a> BusyNode<'a> {
             json!({"pingId": id, "localData": {"invalid": entry(json!(id), wall_ms(), "w")}});
         let key = member.has_keys().then(|| sealed::own_key(0));
         let probe = member.build_message("GOSSIP", data);
+
         if let Some((datagram, requirement)) = invalid::spoil(&mut self.random, &probe, key) {
             self.steps.push(format!("a datagram that {requirement} rejects"));
             member.send_raw(&datagram);
@@ -347,6 +378,7 @@ impl<'a> BusyNode<'a> {
                 answer.insert(member.probe_and_wait("GOSSIP", json!({"heartbeats": heartbeats}))?);
             Ok(answer.heartbeat(peer.address()).is_some())
         })?;
+
         expect("MGP1-LIV-002", format!("a heartbeat for {}, which is ALIVE", peer.address()))
             .showing(&member.last_sent())
             .showing(&answer)
@@ -357,13 +389,14 @@ impl<'a> BusyNode<'a> {
     fn change_members(&mut self) -> Result<(), CaseError> {
         self.check_inboxes()?;
         self.steps.push(self.crowd.change_one_member(&self.run, &mut self.random)?);
+
         let senders = &self.run.senders;
         for peer in self.crowd.live().chain([&senders.member, &senders.agent, &senders.answerer]) {
             self.dead.remove(&peer.address());
             peer.take_received();
         }
         for peer in self.crowd.gone() {
-            if peer.take_received().last().is_some_and(|it| it.kind() == "PING") {
+            if peer.take_received().last().is_some_and(|message| message.kind() == "PING") {
                 self.dead.insert(peer.address());
             }
         }
@@ -404,13 +437,15 @@ impl<'a> BusyNode<'a> {
         let mut ring = live.clone();
         ring.extend(self.crowd.gone().filter(|peer| !self.dead.contains(&peer.address())));
         ring.push(&senders.answerer);
+
         // The ring starts after the node, so the neighbors are at its two ends.
         let node_id = NodeSettings::default().id;
         ring.sort_by_key(|peer| {
             (peer.behaviour().id < node_id, peer.behaviour().id, peer.address().to_string())
         });
+
         ring.drain(NEIGHBORS..ring.len().saturating_sub(NEIGHBORS).max(NEIGHBORS));
-        ring.retain(|peer| live.iter().any(|it| it.address() == peer.address()));
+        ring.retain(|peer| live.iter().any(|member| member.address() == peer.address()));
         ring
     }
 
@@ -428,6 +463,7 @@ impl<'a> BusyNode<'a> {
             if harness.wait_briefly(|| has_got(peer, key, &wanted)) {
                 continue;
             }
+
             let is_left_out = self.misses_further_broadcasts(peer);
             let id = peer.behaviour().id;
             let expected =
@@ -446,7 +482,7 @@ impl<'a> BusyNode<'a> {
         for number in 0..4 * COPIES as u64 {
             let sent = entry(json!(1), wall_ms() + number, "w");
             self.run.senders.member.send_entries(json!({"ring entry": sent}));
-            let wanted = json!(Entry::read(&sent).map(|it| it.to_value()));
+            let wanted = json!(Entry::read(&sent).map(|entry| entry.to_value()));
             if !self.run.harness.wait_briefly(|| has_got(neighbor, "ring entry", &wanted)) {
                 misses += 1;
             }
@@ -467,16 +503,18 @@ impl<'a> BusyNode<'a> {
         if !harness.claims("anti-entropy") {
             return Ok(());
         }
+
         let delay = Duration::from_millis(timing.sync_interval + timing.suspect_timeout);
+        let continues = harness.wait_longer(delay, || Ok(has_request()))?;
         expect("MGP1-SYN-001", "further exchanges after members have come and gone")
-            .that(harness.wait_longer(delay, || Ok(has_request()))?, "no request")
+            .that(continues, "no request")
     }
 }
 
 /// Returns whether a broadcast with this entry has reached the peer.
 fn has_got(peer: &UdpPeer, key: &str, entry: &Value) -> bool {
     let has_entry = |message: &ReceivedDatagram| {
-        message.is_broadcast() && message.entry(key).is_some_and(|it| json_equal(it, entry))
+        message.is_broadcast() && message.entry(key).is_some_and(|held| json_equal(held, entry))
     };
     peer.wait_within(0, Duration::ZERO, has_entry).is_some()
 }

@@ -27,6 +27,12 @@ struct Member {
     state: State,
 }
 
+impl Member {
+    fn is_live(&self) -> bool {
+        matches!(self.state, State::Live)
+    }
+}
+
 pub(super) struct Crowd {
     size: usize,
     members: Vec<Member>,
@@ -55,13 +61,13 @@ impl Crowd {
     }
 
     pub(super) fn live(&self) -> impl Iterator<Item = &UdpPeer> {
-        self.members.iter().filter(|it| matches!(it.state, State::Live)).map(|it| &it.peer)
+        self.members.iter().filter(|member| member.is_live()).map(|member| &member.peer)
     }
 
     /// Returns the peers that answer no probes.
     pub(super) fn gone(&self) -> impl Iterator<Item = &UdpPeer> {
-        let gone = self.members.iter().filter(|it| !matches!(it.state, State::Live));
-        gone.map(|it| &it.peer).chain(&self.abandoned)
+        let gone = self.members.iter().filter(|member| !member.is_live());
+        gone.map(|member| &member.peer).chain(&self.abandoned)
     }
 
     /// Changes one member, and says how.
@@ -75,6 +81,7 @@ impl Crowd {
             self.members.push(Member { peer: new_member(run, id)?, state: State::Live });
             return Ok(format!("{id:?} joins"));
         }
+
         let Member { peer, state } = &mut self.members[random.random_range(0..self.size)];
         let name = format!("{:?} at {}", peer.behaviour().id, peer.address());
         let choice = random.random_range(0..10);
@@ -110,6 +117,7 @@ impl Crowd {
                 format!("restarts as {:?}", peer.behaviour().id)
             }
         };
+
         peer.wait_until_handled();
         peer.start_answering();
         *state = State::Live;
@@ -126,6 +134,7 @@ impl Crowd {
             None => json!({"stale entry": entry(json!(1), wall_ms(), "gone")}),
             Some(_) => Value::Null,
         };
+
         let reporter = &run.senders.member;
         match random.random_range(0..4) {
             0 => peer.send("PONG", json!({"pingId": last_ping_id})),
@@ -180,6 +189,7 @@ fn join(run: &Run<'_>, peer: &UdpPeer) -> Result<(), CaseError> {
         }
         Ok(is_member)
     })?;
+
     let expected =
         format!("{}, which answers every probe, to become a verified member", peer.address());
     expect("MGP1-LIV-003", expected).showing(peer).that(has_joined, "answers without `heartbeats`")

@@ -45,18 +45,21 @@ impl ExpectedStore {
     }
 
     pub(super) fn merge(&mut self, key: &str, sent: &Value) -> Effect {
-        let checked =
-            Entry::check(key, sent).and_then(|entry| reason_to_skip(&entry).map_or(Ok(entry), Err));
-        match checked {
-            Err(reason) => Effect::Skipped(requirement_of(reason).expect("a reason of chapter 10")),
-            Ok(entry) if self.get(key).is_some_and(|held| entry.order(held, key).is_le()) => {
-                Effect::Lost
-            }
-            Ok(entry) => {
-                self.store.insert(key, entry);
-                Effect::New
-            }
+        let skipped_for =
+            |reason| Effect::Skipped(requirement_of(reason).expect("a reason of chapter 10"));
+        let entry = match Entry::check(key, sent) {
+            Ok(entry) => entry,
+            Err(reason) => return skipped_for(reason),
+        };
+        if let Some(reason) = reason_to_skip(&entry) {
+            return skipped_for(reason);
         }
+        if self.get(key).is_some_and(|held| entry.order(held, key).is_le()) {
+            return Effect::Lost;
+        }
+
+        self.store.insert(key, entry);
+        Effect::New
     }
 
     /// Applies the limits after one entry. Returns the dropped key and the requirement that drops
@@ -64,6 +67,7 @@ impl ExpectedStore {
     pub(super) fn evict(&mut self, limits: Limits) -> Option<(String, &'static str)> {
         let (tombstones, others): (Vec<_>, Vec<_>) =
             self.entries().iter().partition(|(_, held)| held.entry.deleted);
+
         let (key, requirement) = if others.len() > 2 * limits.max_entries {
             let (key, _) = others.iter().max_by_key(|(_, held)| &held.path)?;
             (*key, "MGP1-STO-012")
@@ -76,6 +80,7 @@ impl ExpectedStore {
         } else {
             return None;
         };
+
         let key = key.clone();
         self.store.remove(&key);
         Some((key, requirement))

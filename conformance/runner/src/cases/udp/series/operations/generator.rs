@@ -107,6 +107,7 @@ impl Generator {
             13..16 => SyncResponse,
             _ => self.pick(&[Ping, SyncRequest, Stranger, Impostor, Restarted]),
         };
+
         let count = self.random.random_range(1..=4);
         let entries = (0..count).map(|_| self.any_entry()).collect();
         self.operation(carrier, entries)
@@ -119,7 +120,9 @@ impl Generator {
         // Timestamps rise slowly, so that most entries win but some arrive too late.
         let step = self.history.len() as u64;
         let second = step / 8 + self.random.random_range(0..3);
-        let timestamp = self.full_hour - HOUR + 1_000 * second + if has_ties { 0 } else { step };
+        let tie_breaker = if has_ties { 0 } else { step };
+        let timestamp = self.full_hour - HOUR + 1_000 * second + tie_breaker;
+
         let writer = self.pick(&WRITERS);
         let sent = match self.random.random_range(0..5) {
             0 | 1 => tombstone(timestamp, writer),
@@ -127,6 +130,7 @@ impl Generator {
             _ => entry(json!(step), timestamp, writer),
         };
         self.history.push((key.clone(), sent.clone()));
+
         let carrier = self.pick(&[Carrier::Broadcast, Carrier::Probe, Carrier::SyncResponse]);
         self.operation(carrier, Map::from_iter([(key, sent)]))
     }
@@ -181,6 +185,7 @@ impl Generator {
                 (key, sent)
             }
         };
+
         self.history.push((key.clone(), sent.clone()));
         (key, sent)
     }
@@ -207,6 +212,7 @@ impl Generator {
         if self.random.random_ratio(4, 5) {
             return base + self.random.random_range(0..4);
         }
+
         let hours = [base - 25 * HOUR, base - 22 * HOUR, base + 23 * HOUR, base + 26 * HOUR];
         // The last two are ordered wrongly if they are compared as text or as 32-bit integers.
         let extremes = [0, (1 << 53) - 1, 999_999_999_999, (base >> 32 << 32) - (1 << 32) - 1];
@@ -240,8 +246,9 @@ impl Generator {
         let text = self.draw(names());
         let padded =
             |length: usize| entry(json!(text.clone() + &"v".repeat(length)), timestamp, writer);
-        let size = Entry::read(&padded(0)).map_or(0, |it| it.canonical(key).len());
-        padded((MAX_ENTRY_SIZE + self.pick(&[0, 0, 1])).saturating_sub(size))
+        let size = Entry::read(&padded(0)).map_or(0, |entry| entry.canonical(key).len());
+        let wanted_size = MAX_ENTRY_SIZE + self.pick(&[0, 0, 1]);
+        padded(wanted_size.saturating_sub(size))
     }
 
     fn pick<T: Clone>(&mut self, choices: &[T]) -> T {

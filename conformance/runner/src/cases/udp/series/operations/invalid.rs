@@ -54,6 +54,7 @@ fn spoil_seal(
     let text = message.to_string().into_bytes();
     let frame = if random.random_bool(0.5) { frame::deflate(&text, 6) } else { text };
     let mut datagram = key.seal(&frame, wall_ms());
+
     let offset = random.random_range(0..40);
     match random.random_range(0..4) {
         0 => datagram = frame,
@@ -61,6 +62,7 @@ fn spoil_seal(
         2 => datagram[offset] ^= 1,
         _ => *datagram.iter_mut().nth_back(offset)? ^= 1,
     }
+
     let keyring = Keyring { keys: vec![key], plain: Plain::Refuse, window: u64::MAX };
     let reason = keyring.open(&datagram, 0).err()?;
     Some((datagram, reason))
@@ -72,10 +74,15 @@ fn spoil_frame(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>, &'s
     let text = bytes(message.clone());
     let level = random.random_range(0..10);
     let stream = frame::deflate(&text, level);
+
     let datagram = match random.random_range(0..12) {
         0 => text[..text.len() - random.random_range(1..100)].to_vec(),
         1 => stream[..stream.len() - random.random_range(1..9)].to_vec(),
-        2 => [[&text, &stream].choose(random)?.as_slice(), &[*b"\0x},".choose(random)?]].concat(),
+        2 => {
+            let frame = *[&text, &stream].choose(random)?;
+            let extra_byte = *b"\0x},".choose(random)?;
+            [frame.as_slice(), &[extra_byte]].concat()
+        }
         3 => bytes(without(message.clone(), ENVELOPE.choose(random)?)),
         4 => {
             let value =
@@ -85,6 +92,7 @@ fn spoil_frame(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>, &'s
         5..9 => with_invalid_json(random, message)?,
         _ => frame::deflate(&with_invalid_json(random, message)?, level),
     };
+
     let Decoded::Rejected { reason } = oracle::decode(&datagram) else { return None };
     Some((datagram, reason))
 }
@@ -93,11 +101,12 @@ fn with_invalid_json(random: &mut ChaCha8Rng, message: &Value) -> Option<Vec<u8>
     let string = [b"\"", *STRINGS.choose(random)?, b"\""].concat();
     let value = match random.random_range(0..12) {
         // Inside a message, these arrays exceed the limit of 32 levels.
-        0 => ["[", "]"].map(|it| it.repeat(32)).concat().into_bytes(),
+        0 => ["[", "]"].map(|bracket| bracket.repeat(32)).concat().into_bytes(),
         1..4 => string,
         4..6 => [b"{", &string[..], b":1}"].concat(),
         _ => VALUES.choose(random)?.to_vec(),
     };
+
     let place = ["unknown", "data/unknown", "data/localData/invalid/value"].choose(random)?;
     let text = with(message.clone(), place, json!("PLACE")).to_string();
     let (before, after) = text.split_once("\"PLACE\"")?;

@@ -1,6 +1,9 @@
 //! Generated store operations. After each message, the suite reads the node's entries and digests
 //! through SYNC and compares them with the oracle, so a failure shows the one message that caused
 //! it.
+//!
+//! An *operation* is one message with entries, and its *carrier* is the kind of that message. The
+//! `generator` draws operations, the `senders` deliver them, and `expected` predicts the store.
 
 pub(crate) mod busy;
 mod crowd;
@@ -106,9 +109,11 @@ impl<'a> Run<'a> {
             settings.limits.push(("max_entries", limits.max_entries as u64));
             settings.limits.push(("max_tombstones", limits.max_tombstones as u64));
         }
+
         let node = harness.start_node(settings)?;
         let senders = Senders::join(harness, &node)?;
         let own_entries = senders.member.own_activity().entries;
+
         let mut store = ExpectedStore::default();
         // In a small store, the node's own entries compete with the generated ones for room.
         if limits.is_some() {
@@ -136,9 +141,11 @@ impl<'a> Run<'a> {
         if self.limits.is_none() || violation.is_certain() {
             return error;
         }
+
         let own = self.senders.member.own_activity().entries;
         let written = own.iter().find(|(key, entry)| self.own_entries.get(*key) != Some(entry));
         let Some((key, _)) = written else { return error };
+
         let reason = format!(
             "the case failed, possibly only because the node writes keys of its own; for a \
              real result, turn off its writes of {key:?}"
@@ -162,6 +169,7 @@ impl<'a> Run<'a> {
             if let Some((evicted, requirement)) = &evicted {
                 self.check_dropped(evicted, requirement, &datagram)?;
             }
+
             self.check_entry(key, sent, effect, carrier, &datagram)?;
             if effect != Effect::New {
                 continue;
@@ -174,6 +182,7 @@ impl<'a> Run<'a> {
                 self.check_broadcast(key, &entry, seen)?;
             }
         }
+
         let last_key = operation.entries.keys().next_back().map_or("", String::as_str);
         self.check_digests(&path(last_key)[..operation.prefix_length], &datagram)
     }
@@ -200,24 +209,20 @@ impl<'a> Run<'a> {
         datagram: &Option<LoggedDatagram>,
     ) -> Result<(), CaseError> {
         let wanted = self.store.get(key);
-        let is_right = |it: &ReceivedDatagram| {
-            json_equal(&json!(it.entry(key)), &json!(wanted.map(Entry::to_value)))
+        let is_right = |response: &ReceivedDatagram| {
+            json_equal(&json!(response.entry(key)), &json!(wanted.map(Entry::to_value)))
         };
         let response = self.senders.member.poll_until(|| self.fetch_key(key), is_right)?;
         let held = response.entry(key);
 
-        // A node that holds the right write with another value has merged correctly.
-        let is_altered = held.and_then(Entry::read).zip(wanted).is_some_and(|(held, wanted)| {
-            let is_rival = Entry::read(sent).is_some_and(|it| json_equal(&it.value, &held.value));
-            let is_earlier = self.new_entries.contains(&held.canonical(key));
-            !is_rival && !is_earlier && Entry { value: wanted.value.clone(), ..held } == *wanted
-        });
+        let is_altered = self.has_altered_value(key, sent, held);
         let requirement = match effect {
             Effect::Skipped(requirement) => requirement,
             _ if is_altered => "MGP1-JSN-014",
             _ if held.is_none() && self.limits.is_some() => limit_requirement(wanted),
             _ => "MGP1-STO-006",
         };
+
         let wanted = wanted.map(Entry::to_value);
         let expected = format!(
             "{} for the key {key:?} after {sent} arrived in {}",
@@ -232,16 +237,30 @@ impl<'a> Run<'a> {
         self.check_lease(key, &response)
     }
 
+    /// Returns whether the node holds the right write, but with a value that is neither that of
+    /// `sent` nor that of an earlier entry. Such a node has merged correctly.
+    fn has_altered_value(&self, key: &str, sent: &Value, held: Option<&Value>) -> bool {
+        let Some(held) = held.and_then(Entry::read) else { return false };
+        let Some(wanted) = self.store.get(key) else { return false };
+
+        let is_rival = Entry::read(sent).is_some_and(|sent| json_equal(&sent.value, &held.value));
+        let is_earlier = self.new_entries.contains(&held.canonical(key));
+        let is_right_write = Entry { value: wanted.value.clone(), ..held } == *wanted;
+        is_right_write && !is_rival && !is_earlier
+    }
+
     /// Checks that `leases` names the writer of a registration if and only if it has a lease.
     fn check_lease(&self, key: &str, response: &ReceivedDatagram) -> Result<(), CaseError> {
         let Some(entry) = self.store.get(key) else { return Ok(()) };
         if !entry.registered || !self.harness.claims("leases") {
             return Ok(());
         }
+
         let writer = &entry.source_node;
         let cutoff = self.senders.agent.behaviour().updated;
         let wanted = if writer == AGENT { Some(LeaseItem { time: LEASE, cutoff }) } else { None };
         let item = response.extensions.leases.get(writer).copied().filter(|item| item.time > 0);
+
         let shown = |item: Option<LeaseItem>| {
             item.map_or("no item".to_owned(), |item| format!("the item {item}"))
         };
@@ -258,16 +277,19 @@ impl<'a> Run<'a> {
     ) -> Result<(), CaseError> {
         let mut response = None;
         // A node may apply its limits in its next tick.
-        let is_dropped = self
-            .harness
-            .wait_until(|| Ok(response.insert(self.fetch_key(key)?).entry(key).is_none()))?;
-        let held = response.as_ref().and_then(|it| it.entry(key));
+        let is_dropped = self.harness.wait_until(|| {
+            let response = response.insert(self.fetch_key(key)?);
+            Ok(response.entry(key).is_none())
+        })?;
+
+        let held = response.as_ref().and_then(|response| response.entry(key));
         // A tombstone replaces the value of its key even if the tombstone is dropped at once.
         let has_ignored_tombstone =
             requirement != "MGP1-STO-012" && held.is_some_and(|entry| entry["deleted"] == false);
         let tombstone_rule =
             if self.harness.claims("recovery") { "MGP1-REC-003" } else { "MGP1-STO-006" };
         let requirement = if has_ignored_tombstone { tombstone_rule } else { requirement };
+
         let kept = Vec::from_iter(self.store.entries().keys());
         expect(requirement, format!("a full store to drop {key:?} and keep {kept:?}"))
             .showing(datagram)
@@ -280,7 +302,11 @@ impl<'a> Run<'a> {
         let canonical = entry.canonical(key);
         let hashed = hashed_text(&self.senders.member, key, entry)?;
         self.compares_digests |= hashed.is_some();
-        let is_right = hashed.as_ref().map_or(!self.compares_digests, |text| *text == canonical);
+
+        let is_right = match &hashed {
+            Some(text) => *text == canonical,
+            None => !self.compares_digests,
+        };
         let expected =
             format!("the digest {} of the canonical form {canonical}", entry.digest(key));
         let actual =
@@ -299,10 +325,12 @@ impl<'a> Run<'a> {
         let response = member.fetch_sync_response(|| {
             member.send_sync_request(prefix, &json!(self.store.digests(prefix)))
         })?;
+
         let own = OwnDigits::of(member, prefix);
         let more = response.get("data/more").as_str().unwrap_or_default();
         let mut entries = response.get("data/localData").as_object().into_iter().flatten();
         let is_empty = own.cover(more) && entries.all(|(key, _)| own.cover_key(key));
+
         let expected = "an empty response to a request with the digests of the node's own entries";
         expect("MGP1-SYN-003", expected)
             .showing(datagram)
@@ -314,7 +342,8 @@ impl<'a> Run<'a> {
     fn check_broadcast(&self, key: &str, entry: &Entry, seen: usize) -> Result<(), CaseError> {
         let wanted = entry.to_value();
         let broadcast = self.senders.agent.wait_since(seen, |message| {
-            message.is_broadcast() && message.entry(key).is_some_and(|it| json_equal(it, &wanted))
+            message.is_broadcast()
+                && message.entry(key).is_some_and(|held| json_equal(held, &wanted))
         });
         expect("MGP1-DIS-003", format!("a broadcast of the new entry {}", entry.canonical(key)))
             .showing(&self.origins.get(key))
@@ -327,6 +356,7 @@ impl<'a> Run<'a> {
         let member = &self.senders.member;
         let response = member.fetch_sync_response(|| member.send_sync_request("", &json!({})))?;
         let more = response.get("data/more").as_str().unwrap_or_default();
+
         for (key, held) in self.store.entries() {
             let is_held = response.entry(key).is_some() || more.contains(&held.path[..1]);
             expect(limit_requirement(Some(&held.entry)), format!("a full store to keep {key:?}"))

@@ -33,9 +33,12 @@ impl Senders {
             peer.start_responding_to_sync();
             harness.join(peer)?;
         }
+
         let answerer = harness.join_member("answerer", node)?;
         answerer.stop_answering();
-        Ok(Self { member, agent, answerer, stranger: harness.silent_peer(SENDER, node.address)? })
+
+        let stranger = harness.silent_peer(SENDER, node.address)?;
+        Ok(Self { member, agent, answerer, stranger })
     }
 
     /// Sends the entries of an operation, and returns that datagram.
@@ -67,6 +70,7 @@ impl Senders {
                 (&self.answerer, self.answerer.build_message("PONG", data))
             }
         };
+
         let entries = Value::Object(operation.entries.clone());
         let message = with(delayed(message, operation.delay), "data/localData", entries);
         if operation.is_scrambled {
@@ -79,10 +83,11 @@ impl Senders {
 
     /// Restarts the answerer, so that the node probes it (MGP1-LIV-005). Returns that probe.
     fn provoke_probe(&self, harness: &UdpHarness<'_>) -> Result<ReceivedDatagram, CaseError> {
-        self.answerer.configure(|behaviour| behaviour.updated += 1);
-        let seen = self.answerer.received_count();
         // The node may have to wait before it probes the same address again (MGP1-DIS-005).
         const ATTEMPTS: u32 = 40;
+
+        self.answerer.configure(|behaviour| behaviour.updated += 1);
+        let seen = self.answerer.received_count();
         let timeout = harness.timeout() / ATTEMPTS;
         let probe = (0..ATTEMPTS).find_map(|_| {
             self.answerer.send("GOSSIP", json!({}));

@@ -8,13 +8,15 @@
 //! the answer. A PING follows each vector, so that a silent node does not pass.
 
 mod sender;
+mod sent;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde_json::json;
 
-use self::sender::{LaterCheck, Reads, SentVector, VectorSender, unique_time};
+use self::sender::{LaterCheck, Reads, VectorSender, unique_time};
+use self::sent::SentVector;
 use crate::cases::{Case, Level, OVER_UDP, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -41,6 +43,7 @@ const NEXT_PREFIX: &str = "next-";
 pub(crate) fn cases() -> Vec<Case> {
     let decode = fixtures::all::<Decode>();
     let merge = fixtures::all::<Merge>();
+
     let mut cases = Vec::new();
     for rule in visible_rules() {
         let vectors = Vectors::of(rule, &decode, &merge);
@@ -58,6 +61,7 @@ pub(crate) fn cases() -> Vec<Case> {
 pub(crate) fn single_vectors() -> Vec<Case> {
     let decode = fixtures::all::<Decode>();
     let merge = fixtures::all::<Merge>();
+
     let mut cases = Vec::new();
     for rule in visible_rules() {
         let all = Vectors::of(rule, &decode, &merge);
@@ -79,15 +83,8 @@ fn visible_rules() -> impl Iterator<Item = &'static Requirement> {
 
 /// A member sends invalid vectors, each followed by one compressed PING that the node must answer.
 /// The other cases repeat a probe that gets no answer, so they forgive the loss of one datagram.
-fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
-    // Keep each vector that fails to inflate, and one vector for each other rejection reason.
-    let mut reasons = BTreeSet::new();
-    vectors.retain(|Vector { data, .. }| {
-        let Some(reason) = data.expect["reason"].as_str() else { return false };
-        data.keys.is_none()
-            && data.datagram.len() + OVERHEAD <= MAX_UDP_PAYLOAD
-            && (reason.starts_with("inflate.") || reasons.insert(reason.to_owned()))
-    });
+fn next_datagram(vectors: Vec<Vector<Decode>>) -> Case {
+    let vectors = distinct_rejections(vectors);
     let case = declare(
         "MGP1-ERR-004/next-datagram",
         "does not reset its inflater or its parser after a rejected datagram",
@@ -110,6 +107,7 @@ fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
                 .showing(&rejected)
                 .showing(&peer.last_sent())
                 .that(is_answered, "none")?;
+
             if has_answered_vector(&peer, 0) {
                 // A concurrent node may have answered an earlier vector late.
                 for suspect in vectors[..=index].iter().rev() {
@@ -122,6 +120,26 @@ fn next_datagram(mut vectors: Vec<Vector<Decode>>) -> Case {
     })
 }
 
+/// Keeps each vector that fails to inflate, and the first vector for each other rejection reason.
+fn distinct_rejections(vectors: Vec<Vector<Decode>>) -> Vec<Vector<Decode>> {
+    let mut reasons = BTreeSet::new();
+    let mut kept = Vec::new();
+    for vector in vectors {
+        let data = &vector.data;
+        let Some(reason) = data.expect["reason"].as_str() else { continue };
+        let can_be_sent = data.keys.is_none() && data.datagram.len() + OVERHEAD <= MAX_UDP_PAYLOAD;
+        if !can_be_sent {
+            continue;
+        }
+
+        let is_new_reason = reasons.insert(reason.to_owned());
+        if is_new_reason || reason.starts_with("inflate.") {
+            kept.push(vector);
+        }
+    }
+    kept
+}
+
 /// Sends one compressed PING, and waits for its answer.
 fn is_compressed_ping_answered(peer: &UdpPeer) -> bool {
     let id = format!("{NEXT_PREFIX}{}", unique_time());
@@ -132,9 +150,9 @@ fn is_compressed_ping_answered(peer: &UdpPeer) -> bool {
 }
 
 fn has_answered_vector(peer: &UdpPeer, seen: usize) -> bool {
-    peer.received_since(seen).iter().any(|it| {
-        it.answers_handmade_probe()
-            && it.get("data/pingId").as_str().is_some_and(|id| !id.starts_with(NEXT_PREFIX))
+    peer.received_since(seen).iter().any(|message| {
+        message.answers_handmade_probe()
+            && message.get("data/pingId").as_str().is_some_and(|id| !id.starts_with(NEXT_PREFIX))
     })
 }
 
@@ -145,8 +163,10 @@ fn check_rejected(peer: &UdpPeer, vector: &Vector<Decode>) -> Result<(), CaseErr
     let seen = peer.received_count();
     peer.send_frame(&vector.data.datagram);
     let sent = SentVector::last_from(peer, vector);
+
     sent.check_node_answers(peer, "PING")?;
     peer.wait_until_handled();
+
     match sent.check_effect("PONG", has_answered_vector(peer, seen)) {
         Err(CaseError::Violated(cause)) => {
             Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-001")), ..*cause }.into())
@@ -183,11 +203,11 @@ struct Vectors {
 impl Vectors {
     /// Selects the vectors of a requirement that need no special settings.
     fn of(rule: &Requirement, decode: &[Vector<Decode>], merge: &[Vector<Merge>]) -> Self {
-        let decode = decode.iter().filter(|it| it.requirements[0] == rule.id);
-        let merge = merge.iter().filter(|it| it.requirements[0] == rule.id);
+        let decode = decode.iter().filter(|vector| vector.requirements[0] == rule.id);
+        let merge = merge.iter().filter(|vector| vector.requirements[0] == rule.id);
         Self {
-            decode: decode.filter(|it| it.data.keys.is_none()).cloned().collect(),
-            merge: merge.filter(|it| it.data.config.is_empty()).cloned().collect(),
+            decode: decode.filter(|vector| vector.data.keys.is_none()).cloned().collect(),
+            merge: merge.filter(|vector| vector.data.config.is_empty()).cloned().collect(),
         }
     }
 
@@ -196,6 +216,7 @@ impl Vectors {
             let node = vectors_node(harness)?;
             // These cases use the same keys.
             let _exclusive = node.exclusive();
+
             let mut run = VectorRun { harness, failures: Vec::new(), has_lost_node: false };
             run.send_all(&self.decode, |sender, vector| sender.send_datagram(vector))?;
             run.send_all(&self.merge, |sender, vector| {
@@ -232,10 +253,12 @@ impl VectorRun<'_> {
                 self.send_each_alone(batch, send)?;
                 continue;
             }
+
             while senders.len() < batch.len() {
                 senders.push(VectorSender::join(self.harness, Reads::UntilDeadline)?);
             }
             let Err(error) = send_batch(&senders, batch, send) else { continue };
+
             senders[0].node.kill_if_hung(self.harness.timeout());
             self.send_each_alone(batch, send)?;
             if self.failures.is_empty() {
@@ -257,6 +280,7 @@ impl VectorRun<'_> {
             if self.has_lost_node || self.failures.len() > MAX_NAMED {
                 break;
             }
+
             let reads = if self.failures.is_empty() { Reads::UntilDeadline } else { Reads::Once };
             let sender = VectorSender::join(self.harness, reads)?;
             match send(&sender, vector).and_then(|check| check()) {
@@ -275,6 +299,7 @@ impl VectorRun<'_> {
     fn finish(self) -> Result<(), CaseError> {
         let mut failures = self.failures.into_iter();
         let Some((_, mut first)) = failures.next() else { return Ok(()) };
+
         let count = failures.len();
         let names = Vec::from_iter(failures.map(|(id, _)| id)).join(", ");
         first.actual += &match count {

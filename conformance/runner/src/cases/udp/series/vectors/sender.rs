@@ -1,27 +1,30 @@
 //! Sends one golden vector, and checks its effect on the node.
+//!
+//! Sending and checking are separate steps, so that a batch of vectors can be in flight at once.
+//! Each `send_*` method sends its first datagram, and returns the rest as a [`LaterCheck`].
 
-use std::collections::BTreeMap;
+mod entries;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
+use super::sent::SentVector;
 use super::{MAX_UDP_PAYLOAD, vectors_node};
-use crate::cases::udp::shared::entries::expected_entry;
 use crate::cases::udp::shared::sync;
 use crate::cases::udp::shared::timing::HOUR;
-use crate::checks::{Expectation, expect};
-use crate::oracle::sealed::{self, OVERHEAD};
-use crate::oracle::{self, Decoded, json_equal};
-use crate::spec::fixtures::{Decode, Merge, Vector};
+use crate::checks::expect;
+use crate::oracle;
+use crate::oracle::sealed::OVERHEAD;
+use crate::spec::fixtures::{Decode, Vector};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
-use crate::verdict::{CaseError, LoggedDatagram, Violation};
+use crate::verdict::CaseError;
 
 /// Address and time of the peer `p1` in all vectors.
 const P1_ADDRESS: &str = "127.0.0.1:9001";
 const P1_TIME: u64 = 1_760_000_000_000;
-const MAX_KEY_BYTES: usize = 256;
 /// Tells [`VectorSender::wait_for_effect`] that a correct node shows the effect.
 const EXPECTED: bool = true;
 
@@ -66,23 +69,6 @@ impl<'a> VectorSender<'a> {
         is_seen()
     }
 
-    /// Reads the entry of a key that must be `wanted` now, and was `before` the last input.
-    fn wait_for_entry(
-        &self,
-        key: &str,
-        before: &Option<Value>,
-        wanted: &Option<Value>,
-    ) -> Result<Option<Value>, CaseError> {
-        let read = || self.member.fetch_entry(key);
-        let is_wanted = |held: &Option<Value>| json_equal(&json!(held), &json!(wanted));
-        match self.reads {
-            Reads::UntilDeadline if !is_wanted(before) => {
-                self.member.poll_for_effect(read, is_wanted)
-            }
-            _ => read(),
-        }
-    }
-
     /// Creates another peer for a vector that would change the state of the member.
     fn new_peer(&self) -> Result<UdpPeer, CaseError> {
         let peer = self.harness.peer("p1", self.member.node())?;
@@ -99,8 +85,10 @@ impl<'a> VectorSender<'a> {
         if self.member.has_keys() && datagram.len() + OVERHEAD > MAX_UDP_PAYLOAD {
             return Ok(Box::new(|| Ok(())));
         }
+
         let decoded = oracle::decode(datagram);
         let message = decoded.message().unwrap_or(&Value::Null);
+
         // A node probes the sender of what it accepts. That must not leave this host.
         let address = message["address"].as_str().and_then(oracle::address);
         if address.is_some_and(|address| !address.ip().is_loopback()) {
@@ -109,8 +97,9 @@ impl<'a> VectorSender<'a> {
 
         let text = String::from_utf8_lossy(datagram);
         let has_type = |kind: &str| {
-            message["type"] == kind
-                || message.is_null() && text.contains(&format!("\"type\":\"{kind}\""))
+            let is_rejected_of_kind =
+                message.is_null() && text.contains(&format!("\"type\":\"{kind}\""));
+            message["type"] == kind || is_rejected_of_kind
         };
         if has_type("PONG") {
             return self.send_pong(vector);
@@ -118,6 +107,7 @@ impl<'a> VectorSender<'a> {
         if has_type("SYNC") || has_type("MEMBERSHIP") {
             return self.send_joined(vector);
         }
+
         let check_answer = self.send_probe(vector)?;
         let is_from_p1 = message["updated"] == P1_TIME && message["address"] == P1_ADDRESS;
         match text.find("\"localData\"") {
@@ -151,6 +141,7 @@ impl<'a> VectorSender<'a> {
         let peer = self.new_peer()?;
         peer.stop_answering();
         peer.send("PING", json!({"pingId": "q"}));
+
         Ok(Box::new(move || {
             let ping = peer.wait_for(ReceivedDatagram::is_probe);
             let ping = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
@@ -164,6 +155,7 @@ impl<'a> VectorSender<'a> {
 
             let is_member = self.wait_for_effect(sent.is_accepted(), || peer.ask_if_member())?;
             sent.check_effect("new member", is_member)?;
+
             if vector.data.expect["verdict"] == "rejected" {
                 peer.send("PONG", json!({"pingId": id, "heartbeats": {}}));
                 let is_member = self.wait_for_effect(EXPECTED, || peer.ask_if_member())?;
@@ -180,6 +172,7 @@ impl<'a> VectorSender<'a> {
         let peer = self.new_peer()?;
         self.harness.join(&peer)?;
         peer.stop_answering();
+
         let message = &vector.data.expect["message"];
         let is_leave = message["type"] == "MEMBERSHIP";
         if is_leave {
@@ -192,6 +185,7 @@ impl<'a> VectorSender<'a> {
         let datagram = response_with_entry(original, &key).unwrap_or_else(|| original.clone());
         peer.send_frame(&replace(&datagram, P1_ADDRESS, &peer.address().to_string()));
         let sent = SentVector::last_from(&peer, vector);
+
         Ok(Box::new(move || {
             sent.check_node_answers(&peer, "GOSSIP")?;
             if is_leave {
@@ -202,12 +196,15 @@ impl<'a> VectorSender<'a> {
                     .showing(&sent.datagrams)
                     .that(is_unverified, "`heartbeats` in the next answer to it");
             }
+
             let is_request = !message["data"]["digests"].is_null();
             let has_response = self.wait_for_effect(is_request && sent.is_accepted(), || {
-                let is_response =
-                    |it: &ReceivedDatagram| it.kind() == "SYNC" && !sync::is_request(it);
+                let is_response = |message: &ReceivedDatagram| {
+                    message.kind() == "SYNC" && !sync::is_request(message)
+                };
                 Ok(peer.all_received().iter().any(is_response))
             })?;
+
             // A node that sends no requests gets no responses in practice, so it may lack the
             // entry.
             let is_stored = self.member.fetch_entry(&key)?.is_some();
@@ -217,95 +214,6 @@ impl<'a> VectorSender<'a> {
             sent.check_reply("SYNC response", is_request, has_response)
         }))
     }
-
-    /// Sends the vector again with the member's address, and with new timestamps from `offset` on.
-    /// Its valid entries must replace older entries, and its invalid entries must have no effect.
-    fn check_entries(&self, vector: &Vector<Decode>, offset: usize) -> Result<(), CaseError> {
-        let (head, tail) = vector.data.datagram.split_at(offset);
-        let mut datagram = replace(head, P1_ADDRESS, &self.member.address().to_string());
-        let time = unique_time();
-        let tail = replace(tail, &P1_TIME.to_string(), &time.to_string());
-        // In canonical order, `updated` follows the entries. A new value would look like a restart.
-        let updated = |time| format!("\"updated\":{time}");
-        datagram.extend(replace(&tail, &updated(time), &updated(P1_TIME)));
-        let (data, skipped) = match oracle::decode(&datagram) {
-            Decoded::Accepted { mut message, skipped } => (message["data"].take(), skipped),
-            Decoded::Rejected { .. } => (json!({}), Vec::new()),
-        };
-        let entries = &data["localData"];
-        let valid_keys = entries.as_object().into_iter().flat_map(Map::keys).map(String::as_str);
-        let keys = valid_keys.chain(skipped.iter().filter_map(|item| item["name"].as_str()));
-        let mut changes = Vec::new();
-        for key in keys.filter(|key| (1..=MAX_KEY_BYTES).contains(&key.len())) {
-            let before = self.member.fetch_entry(key)?;
-            changes.push((key, expected_entry(key, before.clone(), &entries[key]), before));
-        }
-        // Only reading an unchanged key waits for the whole datagram to settle.
-        changes.sort_by_key(|(_, wanted, before)| wanted != before);
-
-        let seen = self.member.received_count();
-        self.member.send_frame(&datagram);
-        let sent = SentVector::last_from(&self.member, vector);
-        self.harness.in_any_order(|| sent.check_node_answers(&self.member, "PING"))?;
-        if !data["pingId"].is_null() {
-            // The next vector from this socket must not get the credit for this answer.
-            self.member.wait_since(seen, ReceivedDatagram::answers_handmade_probe);
-        }
-
-        for (key, wanted, before) in changes {
-            match sent.check_entry(key, self.wait_for_entry(key, &before, &wanted)?, wanted) {
-                Err(CaseError::Violated(symptom)) if before.is_some() => {
-                    // The vectors share their keys, so a newer entry has to replace an older one.
-                    return Err(Violation { may_be_symptom: true, ..*symptom }.into());
-                }
-                result => result?,
-            }
-        }
-        Ok(())
-    }
-
-    /// Sends the entries of a merge vector in their order and backward, each time with new keys.
-    /// The node must hold the winning entry of each key.
-    pub(super) fn check_merge(&self, vector: &Vector<Merge>) -> Result<(), CaseError> {
-        let steps = &vector.data.local_data;
-        let suffixes = [unique_time(), unique_time()];
-        let now = wall_ms();
-        let mut expected = BTreeMap::new();
-        let mut gossips = Vec::new();
-        for (forward, backward) in steps.iter().zip(steps.iter().rev()) {
-            // The two orders have different keys, so they do not wait for each other.
-            self.member.wait_until_handled();
-            for (entries, suffix) in [forward, backward].into_iter().zip(suffixes) {
-                let mut sent = Map::new();
-                for (key, entry) in entries.as_object().into_iter().flatten() {
-                    let mut entry = entry.clone();
-                    // A realistic timestamp keeps its distance from the clock. A tiny one stays.
-                    let time = entry["timestamp"].as_u64().unwrap_or(0);
-                    if time > P1_TIME / 2 {
-                        entry["timestamp"] = json!(now + time - vector.data.wall);
-                    }
-                    let key = if key.is_empty() { key.clone() } else { format!("{key}-{suffix}") };
-                    let held = expected.remove(&key).flatten();
-                    expected.insert(key.clone(), expected_entry(&key, held, &entry));
-                    sent.insert(key, entry);
-                }
-                self.harness.in_any_order(|| self.member.send_entries(Value::Object(sent)));
-                gossips.extend(SentVector::last_from(&self.member, vector).datagrams);
-            }
-        }
-        self.member.wait_until_handled();
-
-        for (key, wanted) in expected.into_iter().filter(|(key, _)| !key.is_empty()) {
-            let has_key = |gossip: &&LoggedDatagram| {
-                let decoded = oracle::decode(&sealed::readable(&gossip.bytes));
-                decoded.message().is_some_and(|it| it["data"]["localData"].get(&key).is_some())
-            };
-            let datagrams = gossips.iter().filter(has_key).cloned().collect();
-            let held = self.wait_for_entry(&key, &None, &wanted)?;
-            SentVector { vector, datagrams }.check_entry(&key, held, wanted)?;
-        }
-        Ok(())
-    }
 }
 
 /// A time within the last hour, later than all earlier results.
@@ -314,82 +222,13 @@ pub(super) fn unique_time() -> u64 {
     wall_ms() - HOUR / 2 + COUNT.fetch_add(1, Ordering::Relaxed)
 }
 
-/// A vector that was sent to the node.
-pub(super) struct SentVector<'t, D> {
-    vector: &'t Vector<D>,
-    datagrams: Vec<LoggedDatagram>,
-}
-
-impl<'t, D> SentVector<'t, D> {
-    /// Pairs a vector with the datagram that `peer` has just sent for it.
-    pub(super) fn last_from(peer: &UdpPeer, vector: &'t Vector<D>) -> Self {
-        let sent = Self { vector, datagrams: Vec::from_iter(peer.last_sent()) };
-        peer.note_vector(sent.description());
-        sent
-    }
-
-    fn description(&self) -> String {
-        format!("vector {}: a node that {}", self.vector.id, self.vector.fault)
-    }
-
-    /// Begins an assertion about the requirement of the vector.
-    fn expect(&self, expected: &str) -> Expectation<'_> {
-        let expected = format!("{expected} ({})", self.description());
-        expect(&self.vector.requirements[0], expected).showing(&self.datagrams)
-    }
-
-    fn check_entry(
-        &self,
-        key: &str,
-        held: Option<Value>,
-        wanted: Option<Value>,
-    ) -> Result<(), CaseError> {
-        let held = json!(held);
-        let wanted = json!(wanted);
-        self.expect(&format!("for the key {key:?} the entry {wanted}"))
-            .that(json_equal(&held, &wanted), held.to_string())
-    }
-
-    pub(super) fn check_node_answers(&self, peer: &UdpPeer, kind: &str) -> Result<(), CaseError> {
-        self.expect("a node that answers the next probe after this datagram")
-            .that(peer.probe_and_wait(kind, json!({})).is_ok(), "no answer")
-    }
-}
-
-impl SentVector<'_, Decode> {
-    /// A decoder accepts every cluster, but the node accepts only its own.
-    fn is_accepted(&self) -> bool {
-        self.vector.data.expect["message"]["cluster"] == ""
-    }
-
-    /// Checks that an effect is seen if and only if the vector is valid.
-    pub(super) fn check_effect(&self, effect: &str, is_seen: bool) -> Result<(), CaseError> {
-        let is_asked = true;
-        self.check_reply(effect, is_asked, is_seen)
-    }
-
-    /// Checks that an effect is seen if and only if the vector is valid and asks for the effect.
-    fn check_reply(&self, effect: &str, is_asked: bool, is_seen: bool) -> Result<(), CaseError> {
-        let is_accepted = self.is_accepted();
-        let reason = self.vector.data.expect["reason"].as_str().unwrap_or("cluster.mismatch");
-        let expected = if !is_accepted {
-            format!("no {effect}, because the datagram is rejected with {reason}")
-        } else if is_asked {
-            format!("a {effect}, because the datagram is valid")
-        } else {
-            format!("no {effect}, because the datagram does not ask for one")
-        };
-        let actual = format!("{} {effect}", if is_seen { "a" } else { "no" });
-        self.expect(&expected).that(is_seen == (is_accepted && is_asked), actual)
-    }
-}
-
 /// Adds an entry that shows whether the node accepts the datagram, if that is a SYNC response.
 fn response_with_entry(datagram: &[u8], key: &str) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(datagram).ok()?;
     if !text.contains("\"type\":\"SYNC\"") || text.contains("\"digests\":") {
         return None;
     }
+
     let (head, data) = text.split_once("\"data\":{")?;
     let entry = format!("{}:{}", json!(key), entry(json!(1), wall_ms(), "p1"));
     let data = match data.split_once("\"localData\":{") {

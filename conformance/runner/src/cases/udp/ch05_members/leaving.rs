@@ -1,0 +1,169 @@
+//! Chapter 5, "Leaving": what a node's process does when it gets SIGTERM or SIGINT.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::cases::udp::shared::timing::LEAVE_TIMEOUT;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
+use crate::spec::message::wall_ms;
+use crate::spec::requirements::RequirementId;
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::{CaseError, Violation};
+
+pub(crate) fn cases() -> Vec<Case> {
+    vec![sigterm(), sigint(), before_joining()]
+}
+
+fn sigterm() -> Case {
+    let case = declare(
+        "MGP1-LIV-019/sigterm",
+        "leaves without telling its members, or sends more afterwards",
+    )
+    .also(&["MGP1-LIV-020"]);
+    case.over_udp(|harness| check_leaves(harness, "SIGTERM"))
+}
+
+fn sigint() -> Case {
+    let case = declare("MGP1-LIV-020/sigint", "does not leave on SIGINT").also(&["MGP1-LIV-019"]);
+    case.over_udp(|harness| check_leaves(harness, "SIGINT"))
+}
+
+/// Sends the signal to a node with an ALIVE and a SUSPECT member. A correct node sends each member
+/// a MEMBERSHIP message and nothing afterward, and exits with status 0.
+fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
+    if cfg!(not(unix)) {
+        return Err(CaseError::Skipped(format!("this system has no {signal}")));
+    }
+
+    let node = harness.start_node(NodeSettings::default())?;
+    let alive = harness.join_member("alive", &node)?;
+    let earliest_death = wall_ms() + node.timing.failure_timeout;
+    let suspect = harness.join_member("suspect", &node)?;
+    suspect.stop_answering();
+    harness.wait_until(|| alive.ask_if_alive(&suspect).map(|is_alive| !is_alive))?;
+
+    // A node that has only just joined may wait before it leaves, even if it has written nothing.
+    let deadline = Duration::from_millis(LEAVE_TIMEOUT) + harness.timeout();
+    let status = harness.in_any_order(|| {
+        while_pinging(&alive, || match signal {
+            "SIGINT" => node.process().interrupt(deadline),
+            _ => node.process().terminate(deadline),
+        })
+    });
+
+    // `go run` ignores SIGINT, and SIGTERM ends it without the node.
+    let has_exited = status.is_some() || node.process().terminate(deadline).is_some();
+    if has_exited && still_answers(node.address) {
+        return Err(CaseError::Suite(format!("{signal} does not reach the node: {NO_SIGNAL}")));
+    }
+
+    let status = expect("MGP1-LIV-020", format!("exit status 0 after {signal}"))
+        .some(status, "it still runs")?;
+
+    let mut left_at = None;
+    for (peer, state) in [(&alive, "an ALIVE"), (&suspect, "a SUSPECT")] {
+        // The process has exited, so its message has already been sent.
+        let leave = peer.wait_within(0, harness.timeout() / 4, is_leave);
+        if left_at.is_none() && leave.is_none() {
+            check_signal_was_handled(signal, status)?;
+        }
+
+        // On a busy machine, the SUSPECT member can be DEAD by the time the node leaves.
+        let may_be_dead = left_at.is_some_and(|time| time >= earliest_death);
+        let expected = format!("a MEMBERSHIP message to {state} member after {signal}");
+        expect("MGP1-LIV-019", expected).that(leave.is_some() || may_be_dead, "none")?;
+        left_at = leave.map(|leave| leave.sent_at());
+
+        check_nothing_follows_leave(peer)?;
+    }
+
+    let expected = format!("exit status 0 after {signal}");
+    expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
+}
+
+fn is_leave(received: &ReceivedDatagram) -> bool {
+    received.kind() == "MEMBERSHIP"
+}
+
+fn check_nothing_follows_leave(peer: &UdpPeer) -> Result<(), CaseError> {
+    let received = peer.all_received();
+    let next = received.iter().skip_while(|message| !is_leave(message)).nth(1);
+    let expected = "no datagram after the MEMBERSHIP message";
+    expect("MGP1-LIV-019", expected).showing(&next).none(next, |next| format!("a {}", next.kind()))
+}
+
+/// Runs `action` while the peer sends PINGs. A node that is about to exit has no reason of its own
+/// to send anything after its MEMBERSHIP message, so the PINGs give it one.
+fn while_pinging<T>(peer: &UdpPeer, action: impl FnOnce() -> T) -> T {
+    const MAX_PINGS: usize = 2_000;
+    // A few unanswered PINGs keep the node busy without overflowing a socket buffer.
+    const UNANSWERED: usize = 8;
+
+    let is_done = AtomicBool::new(false);
+    let seen = peer.received_count();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            for count in 0..MAX_PINGS {
+                if is_done.load(Ordering::Relaxed) {
+                    break;
+                }
+                peer.send_probe("PING", json!({}));
+                if let Some(answered) = count.checked_sub(UNANSWERED) {
+                    peer.wait_within(seen + answered, Duration::from_millis(20), |_| true);
+                }
+            }
+        });
+
+        peer.wait_since(seen + UNANSWERED, |_| true);
+        let result = action();
+        is_done.store(true, Ordering::Relaxed);
+        result
+    })
+}
+
+/// A node that the signal kills has no chance to send its MEMBERSHIP message.
+fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> {
+    // As in a shell, death by a signal is the status 128 plus the signal's number.
+    let signal_number = if signal == "SIGINT" { 2 } else { 15 };
+    if status != 128 + signal_number {
+        return Ok(());
+    }
+
+    let expected = format!("a node that handles {signal}, leaves and exits with status 0");
+    let killed = Violation::new("MGP1-LIV-020", expected, format!("{signal} killed the process"));
+    Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-019")), ..killed }.into())
+}
+
+/// Sends SIGTERM to a node whose only seed is silent. The node must still exit with status 0.
+fn before_joining() -> Case {
+    let case = declare("MGP1-LIV-020/before-joining", "does not exit while no seed has answered");
+    case.may_skip().over_udp(|harness| {
+        if cfg!(not(unix)) {
+            return Err(CaseError::Skipped("this system has no SIGTERM".to_owned()));
+        }
+
+        let listen = harness.free_address()?;
+        let seed = harness.silent_peer("seed", listen)?;
+        // A node may wait for a member to take this entry, but not for long (MGP1-REC-002).
+        let set =
+            if harness.has_placeholder("set") { vec![("k".to_owned(), json!(1))] } else { vec![] };
+        let seeds = vec![seed.address()];
+        let node = harness.start_node(NodeSettings { listen, seeds, set, ..Default::default() })?;
+        // A program may install its signal handlers only after it has opened its socket.
+        harness.pacer(&node)?.wait(10 * node.timing.gossip_interval)?;
+
+        let status = node.process().terminate(Duration::from_millis(3 * LEAVE_TIMEOUT));
+
+        let actual = match status {
+            Some(status) => format!("status {status}"),
+            None => "it is still running".to_owned(),
+        };
+        expect("MGP1-LIV-020", "exit status 0 after SIGTERM, even without a member")
+            .that(status == Some(0), actual)
+    })
+}

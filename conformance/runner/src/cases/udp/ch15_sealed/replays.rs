@@ -1,0 +1,135 @@
+//! What a host without the key achieves by sending recorded datagrams again.
+
+use serde_json::json;
+
+use super::datagrams::sealed;
+use crate::cases::udp::shared::keys::{shared_node, with_keys};
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::spec::message::{entry, tombstone, wall_ms};
+use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+/// The keys of the two entries in replayed datagrams.
+const OVERWRITTEN: &str = "replayed";
+const DELETED: &str = "replayed-deleted";
+
+/// A member sends the node's own sealed probe back unchanged. The node must not answer that probe.
+pub(super) fn reflected_datagram() -> Case {
+    let case =
+        declare("MGP1-SEA-009/reflected-datagram", "answers its own probe when it is sent back")
+            .also(&["MGP1-ENV-006"]);
+    case.over_udp(|harness| {
+        let peer = harness.join_member("mirror", &*shared_node(harness)?)?;
+        let probe = peer.wait_for_next(ReceivedDatagram::is_probe);
+        let probe =
+            expect("MGP1-DIS-001", "a GOSSIP with a `pingId` to a member").some(probe, "none")?;
+        let seen = peer.received_count();
+
+        peer.send_raw(&probe.bytes);
+        let answer = peer.ping_and_wait().ok();
+        expect("MGP1-SEA-009", "an answer to a sealed PING after the reflected datagram")
+            .some(answer, "none")?;
+
+        let id = probe.get("data/pingId");
+        let is_answer =
+            |reply: &ReceivedDatagram| reply.kind() == "PONG" && reply.get("data/pingId") == id;
+        let pong = peer.received_since(seen).into_iter().find(is_answer);
+        expect("MGP1-ENV-006", "no answer to a probe of the node itself")
+            .showing(&probe)
+            .showing(&pong)
+            .that(pong.is_none(), "a PONG")
+    })
+}
+
+/// An attacker replays recorded datagrams: at once and later, from their sender's address and from
+/// its own, and at a node that did not get them before. Later writes must remain, and non-members
+/// must get only a few PINGs and PONGs.
+pub(super) fn replayed_datagrams() -> Case {
+    let case = declare(
+        "MGP1-SEA-009/replayed-datagrams",
+        "lets a host without the key change entries or flood a host by repeating datagrams",
+    )
+    .also(&["MGP1-STO-006", "MGP1-DIS-006"]);
+    case.over_udp(|harness| {
+        let node = shared_node(harness)?;
+        let other_node = harness.start_node(with_keys(&[0, 1]))?;
+        let peer = harness.join_member("replayed", &node)?;
+        // At the other node, the sender of the datagrams and the attacker are not members.
+        let sender = harness.silent_peer("sender", other_node.address)?;
+        let attacker = harness.silent_peer("attacker", node.address)?;
+        let other_attacker = harness.silent_peer("attacker", other_node.address)?;
+
+        let started = wall_ms();
+        let datagrams = sealed_messages_of_each_type(&peer, started + 1);
+        datagrams.iter().for_each(|datagram| peer.send_raw(datagram));
+        expect("MGP1-SEA-009", "an answer to the sealed PING when it first arrives")
+            .some(peer.wait_for_answer("replayed-ping").ok(), "none")?;
+        write_later(harness, &peer, started + 2)?;
+
+        for when in ["at once", "later"] {
+            for source in [&peer, &attacker] {
+                datagrams.iter().for_each(|datagram| source.send_raw(datagram));
+                harness.join(&peer)?;
+                check_later_writes_remain(&peer, when)?;
+            }
+            harness.sleep_ms(2 * node.timing.gossip_interval);
+        }
+
+        for datagram in sealed_messages_of_each_type(&sender, started + 1) {
+            other_attacker.send_raw(&datagram);
+        }
+        harness.sleep_ms(4 * node.timing.gossip_interval);
+
+        // Each replay of the two probes earns its attacker two answers. The node also probes the
+        // sender that the datagrams name.
+        check_received_at_most(4, &attacker, "attacker")?;
+        check_received_at_most(2, &other_attacker, "attacker")?;
+        check_received_at_most(7, &sender, "sender")
+    })
+}
+
+fn sealed_messages_of_each_type(peer: &UdpPeer, written: u64) -> [Vec<u8>; 7] {
+    let original = entry(json!(1), written, "replayed");
+    let entries = json!({OVERWRITTEN: original, DELETED: original});
+    [
+        ("PING", json!({"pingId": "replayed-ping"})),
+        ("GOSSIP", json!({"pingId": "replayed-gossip", "localData": entries})),
+        ("GOSSIP", json!({"localData": entries})),
+        ("PONG", json!({"pingId": "replayed-pong", "metadata": {}, "heartbeats": {}})),
+        ("SYNC", json!({"prefix": "", "localData": entries})),
+        ("SYNC", json!({"prefix": "", "digests": {}})),
+        ("MEMBERSHIP", json!({})),
+    ]
+    .map(|(kind, data)| sealed(peer.build_message(kind, data).to_string().as_bytes()))
+}
+
+/// Makes the later writes, which the replayed datagrams must not undo.
+fn write_later(harness: &UdpHarness<'_>, peer: &UdpPeer, written: u64) -> Result<(), CaseError> {
+    let write = || {
+        // The node ignores the writes if it handles the MEMBERSHIP message only just before.
+        harness.join(peer)?;
+        let newer = entry(json!(2), written, "replayed");
+        peer.send_entries(json!({OVERWRITTEN: newer, DELETED: tombstone(written, "replayed")}));
+        peer.fetch_entry(OVERWRITTEN)
+    };
+    peer.poll_until(write, |held| json!(held)["value"] == 2).map(drop)
+}
+
+fn check_later_writes_remain(peer: &UdpPeer, when: &str) -> Result<(), CaseError> {
+    let written = json!(peer.fetch_entry(OVERWRITTEN)?);
+    let deleted = json!(peer.fetch_entry(DELETED)?);
+
+    let expected = format!("no change of entries by datagrams that are repeated {when}");
+    expect("MGP1-STO-006", expected)
+        .that(written["value"] == 2 && deleted["deleted"] == true, format!("{written}, {deleted}"))
+}
+
+fn check_received_at_most(most: usize, peer: &UdpPeer, name: &str) -> Result<(), CaseError> {
+    let received = peer.all_received();
+    let is_small = |received: &ReceivedDatagram| matches!(received.kind(), "PING" | "PONG");
+    let kinds: Vec<&str> = received.iter().map(ReceivedDatagram::kind).collect();
+    let expected = format!("at most {most} PINGs and PONGs to the {name} of repeated datagrams");
+    expect("MGP1-DIS-006", expected)
+        .that(received.len() <= most && received.iter().all(is_small), kinds.join(", "))
+}

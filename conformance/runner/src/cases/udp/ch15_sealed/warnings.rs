@@ -1,0 +1,227 @@
+//! The warnings of a node with keys about wrong clocks and about plain datagrams.
+
+use std::net::Ipv4Addr;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::datagrams::{check_not_answered, sealed};
+use crate::cases::udp::shared::keys::{
+    CustomPing, NO_WARNING, note_talkative_node, ping_as, send_and_find_answered, with_keys,
+};
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::implementation::command::tail::LineCounter;
+use crate::oracle::Plain;
+use crate::oracle::sealed::own_key;
+use crate::spec::message::wall_ms;
+use crate::spec::parameters;
+use crate::udp::{Node, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+/// The period of the warnings of MGP1-SEA-010 and MGP1-SEA-017, in milliseconds.
+const MINUTE: u64 = 60_000;
+/// How many more datagrams with the same problem follow a warning.
+const REPETITIONS: usize = 20;
+/// An offset of slightly more than seven hours, so that a coarse clock does not make the difference
+/// 6 h 59 min.
+const SEVEN_HOURS_AGO: i64 = -25_200_200;
+
+/// A member seals PINGs with times outside and inside `sealWindow`. The node must answer only the
+/// PINGs inside. Non-members send PINGs from seven hours ago, and the node must warn of the time
+/// difference, but not again for each PING or source.
+pub(super) fn time_window() -> Case {
+    let case = declare(
+        "MGP1-SEA-008/time-window",
+        "accepts old datagrams for ever, or warns of a wrong clock never, or for each datagram or source",
+    )
+    .also(&["MGP1-SEA-010"]);
+    case.over_udp(|harness| {
+        let node = harness.start_node(with_keys(&[0, 1]))?;
+        let peer = harness.join_member("clock", &node)?;
+        // The node warns only if the source is not a member (MGP1-SEA-010).
+        let other = harness.silent_peer("wrong-clock", node.address)?;
+        let ping = other.build_message("PING", json!({"pingId": "late"})).to_string();
+        let warnings = node.count_lines(mentions_seven_hours);
+        let send_old_ping = || other.send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
+
+        send_old_ping();
+        check_only_window_is_accepted(harness, &peer)?;
+
+        let is_logged = harness.wait_until(|| {
+            // A busy node may drop datagrams of hosts that are not members (docs/results.md).
+            send_old_ping();
+            Ok(warnings.count() > 0)
+        })?;
+        let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
+        expect("MGP1-SEA-010", expected)
+            .that(is_logged, format!("{NO_WARNING}; {}", node.process().log_tail()))?;
+
+        let sources = peers_on_other_hosts(harness, &node)?;
+        let repeated = count_new_lines(harness, &node, &warnings, |number| {
+            sources[number % sources.len()].send_raw(&sealed_at(SEVEN_HOURS_AGO, ping.as_bytes()));
+        })?;
+        check_is_not_repeated("MGP1-SEA-010", &node, repeated, 0)
+    })
+}
+
+fn check_only_window_is_accepted(
+    harness: &UdpHarness<'_>,
+    peer: &UdpPeer,
+) -> Result<(), CaseError> {
+    /// How far the node's clock may lag because it advances in steps. Vectors check the exact
+    /// edges.
+    const CLOCK_STEP: i64 = 1_000;
+    /// The distance from the edge of the window, which is far longer than any delay in sending.
+    const MARGIN: i64 = 20_000;
+    let window = parameters::default("sealWindow").cast_signed();
+
+    let outside_window =
+        [SEVEN_HOURS_AGO, -window - CLOCK_STEP, window + MARGIN].map(ping_sealed_at);
+    check_not_answered(harness, peer, "MGP1-SEA-008", &outside_window)?;
+
+    for offset in [MARGIN - window, window - CLOCK_STEP] {
+        let send = || send_and_find_answered(harness, peer, &[ping_sealed_at(offset)]);
+        let answer = peer.poll_until(send, Option::is_some)?;
+        let expected = format!("an answer to a datagram from {offset} ms after now");
+        expect("MGP1-SEA-008", expected).some(answer, "none")?;
+    }
+    Ok(())
+}
+
+/// Returns ten peers, each on a host of its own. On a system with one loopback address, only their
+/// ports differ.
+fn peers_on_other_hosts(harness: &UdpHarness<'_>, node: &Node) -> Result<Vec<UdpPeer>, CaseError> {
+    let mut peers = Vec::new();
+    for number in 2..12 {
+        let host = Ipv4Addr::new(127, 0, 0, number).into();
+        let on_own_host = harness.peer_on(host, "wrong-clock", node.address);
+        peers.push(on_own_host.or_else(|_| harness.peer("wrong-clock", node.address))?);
+    }
+    Ok(peers)
+}
+
+/// Seals a frame with a time that is `offset` milliseconds after now.
+fn sealed_at(offset: i64, frame: &[u8]) -> Vec<u8> {
+    own_key(0).seal(frame, wall_ms().saturating_add_signed(offset))
+}
+
+fn ping_sealed_at(offset: i64) -> CustomPing {
+    ping_as(&format!("a datagram from {offset} ms after now"), move |text| sealed_at(offset, text))
+}
+
+/// MGP1-SEA-010 leaves the unit and the format of the time difference to the node.
+fn mentions_seven_hours(log: &str) -> bool {
+    let log = log.replace([',', '_'], "").to_lowercase();
+    let begins_a_number = |at: usize| !log[..at].ends_with(|last: char| last.is_ascii_digit());
+    let has_form = |form: &&str| log.match_indices(form).any(|(at, _)| begins_a_number(at));
+
+    let forms = ["7h", "7 h", "7.0h", "7.0 h", "7.00 h", "7:00:0", "420m", "420 m", "25201"];
+    log.contains("25200") || forms.iter().any(has_form)
+}
+
+/// A peer keeps sending plain PINGs to a node that has keys but accepts plaintext. The node must
+/// warn within a minute, but not of each PING. MGP1-SEA-017 leaves the wording to the node, so any
+/// output counts.
+pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
+    let case = declare(id, "accepts plain datagrams without a warning, or warns of each one");
+    case.over_udp(move |harness| {
+        let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0]) })?;
+        // This peer never becomes a member, so the node has nothing else to log.
+        let peer = harness.silent_peer("plain-warning", node.address)?;
+        let ping =
+            || peer.build_message("PING", json!({"pingId": "plain"})).to_string().into_bytes();
+        let send_plain = || peer.send_raw(&ping());
+        let send_sealed = || peer.send_raw(&sealed(&ping()));
+        let began = Instant::now();
+        let lines = node.count_lines(|_| true);
+
+        // Lines about the start, or about a new sender, must not pass for the warning.
+        count_new_lines(harness, &node, &lines, |_| send_sealed())?;
+        // A node may leave its first warning to a timer that runs once per minute.
+        let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval + 1_000);
+        let has_warned = writes_within(harness, &lines, limit, send_plain)?;
+        expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
+            .that(has_warned, NO_WARNING)?;
+
+        let unrelated = count_new_lines(harness, &node, &lines, |_| send_sealed())?;
+        // A periodic line would come again within the time that the node has been running. After a
+        // minute, however, the next line can be the next required warning.
+        let limit = began.elapsed().min(Duration::from_secs(5));
+        if writes_within(harness, &lines, limit, send_sealed)? {
+            note_talkative_node("plain datagrams (MGP1-SEA-017)");
+        }
+
+        let repeated = count_new_lines(harness, &node, &lines, |_| send_plain())?;
+        check_is_not_repeated("MGP1-SEA-017", &node, repeated, unrelated)
+    })
+}
+
+/// Keeps calling `send`, and returns whether the node writes a line within `limit`.
+fn writes_within(
+    harness: &UdpHarness<'_>,
+    lines: &LineCounter,
+    limit: Duration,
+    send: impl Fn(),
+) -> Result<bool, CaseError> {
+    let before = lines.count();
+    let started = Instant::now();
+    while lines.count() == before && started.elapsed() < limit {
+        harness.ensure_unblocked()?;
+        send();
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    Ok(lines.count() > before)
+}
+
+/// Calls `send` [`REPETITIONS`] times in five `gossipInterval`s, and counts the lines in that time.
+fn count_new_lines(
+    harness: &UdpHarness<'_>,
+    node: &Node,
+    lines: &LineCounter,
+    send: impl Fn(usize),
+) -> Result<usize, CaseError> {
+    let pacer = harness.pacer(node)?;
+    let interval = node.timing.gossip_interval;
+    // An earlier warning may have several lines.
+    pacer.wait(interval / 2)?;
+
+    let before = lines.count();
+    for number in 0..REPETITIONS {
+        send(number);
+        pacer.wait(interval / 4)?;
+    }
+    Ok(lines.count() - before)
+}
+
+/// Compares the `lines` after datagrams that have a problem with the `unrelated` lines after as
+/// many good datagrams. A few more lines prove nothing, because logs vary, and the minute may be
+/// over.
+fn check_is_not_repeated(
+    requirement: &str,
+    node: &Node,
+    lines: usize,
+    unrelated: usize,
+) -> Result<(), CaseError> {
+    let log = node.process().log_tail();
+    let actual = format!("{lines} more lines for {REPETITIONS} more datagrams; {log}");
+    expect(requirement, "no new warning for each datagram or source")
+        .that(lines < 2 * unrelated + REPETITIONS / 4, actual)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_difference_counts_in_any_common_format() {
+        for log in ["-25,200,003 ms", "25200 s", "off by -7h0m0.002s", "PT7H", "7 hours", "7:00:00"]
+        {
+            assert!(mentions_seven_hours(log), "{log}");
+        }
+        for log in ["17:00:00 rejected a datagram: seal.time", "the clock is 17 hours off"] {
+            assert!(!mentions_seven_hours(log), "{log}");
+        }
+    }
+}

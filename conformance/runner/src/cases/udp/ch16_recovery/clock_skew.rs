@@ -1,0 +1,141 @@
+//! Exchanges with partners whose clocks are two days off.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::cases::udp::shared::leases::{ask_if_accepted, unsynchronized_node};
+use crate::cases::udp::shared::sync::starts_exchange;
+use crate::cases::udp::shared::timing::HOUR;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::spec::message::entry;
+use crate::udp::{Behaviour, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+const TWO_DAYS: u64 = 48 * HOUR;
+
+/// Two seeds respond to SYNC with clocks that are two days ahead, so no exchange is complete. The
+/// node should alternate between the seeds.
+pub(super) fn fast_partners() -> Case {
+    let case = declare(
+        "MGP1-REC-013/fast-partners",
+        "asks the same member again after its response was future-dated",
+    );
+    case.over_udp(|harness| {
+        const EXCHANGES: usize = 13;
+        const SYNC_INTERVALS: u64 = 2;
+
+        let listen = harness.free_address()?;
+        let partners = [harness.peer("one", listen)?, harness.peer("other", listen)?];
+        for partner in &partners {
+            partner.configure(respond_with_fast_clock);
+        }
+        let node = harness.start_node(NodeSettings {
+            listen,
+            seeds: partners.iter().map(UdpPeer::address).collect(),
+            sync_intervals: Some(SYNC_INTERVALS),
+            ..NodeSettings::patient()
+        })?;
+        let timing = node.timing;
+        if timing.sync_interval > SYNC_INTERVALS * timing.gossip_interval {
+            return Err(harness.skip_for_default_of("sync_interval_ms"));
+        }
+
+        for partner in &partners {
+            harness.join(partner)?;
+        }
+
+        let seen = partners.each_ref().map(UdpPeer::received_count);
+        let exchanges = || exchange_partners(&partners, &seen, timing.sync_interval);
+        let limit = 2 * EXCHANGES as u64 * timing.sync_interval;
+        let are_enough =
+            harness.pacer(&node)?.wait_until(limit, || exchanges().len() >= EXCHANGES)?;
+        let expected = format!("an exchange every {} ms", timing.sync_interval);
+        expect("MGP1-SYN-001", expected)
+            .that(are_enough, format!("{} in {limit} ms", exchanges().len()))?;
+
+        // A very late response can still make one exchange look like two.
+        let repeats = exchanges().windows(2).filter(|pair| pair[0] == pair[1]).count();
+        let expected = "the other member as the partner after each future-dated response";
+        let actual = format!("the same partner {repeats} times in {EXCHANGES} exchanges");
+        expect("MGP1-REC-013", expected).that(repeats <= 2, actual)
+    })
+}
+
+/// Returns the partner of each exchange, oldest first. `seen` has the number of datagrams to ignore
+/// for each partner.
+fn exchange_partners(partners: &[UdpPeer], seen: &[usize], interval: u64) -> Vec<SocketAddr> {
+    let mut requests = Vec::new();
+    for (partner, seen) in partners.iter().zip(seen) {
+        let received = partner.received_since(*seen).into_iter().filter(starts_exchange);
+        requests.extend(received.map(|request| (request.sent_at(), partner.address())));
+    }
+    requests.sort_unstable();
+
+    // A request is repeated if its response is late.
+    requests.dedup_by(|(time, partner), (previous_time, previous_partner)| {
+        partner == previous_partner && *time < *previous_time + interval * 3 / 4
+    });
+    requests.into_iter().map(|(_, partner)| partner).collect()
+}
+
+/// The only seed responds with a clock that is two days ahead. The node must stay unsynchronized.
+pub(super) fn fast_partner() -> Case {
+    let case = declare(
+        "MGP1-REC-006/fast-partner",
+        "is synchronized after an exchange whose last response is future-dated",
+    )
+    .needs_profile("leases");
+    case.over_udp(|harness| {
+        let cause = "a future-dated response";
+        check_stays_unsynchronized(harness, "MGP1-REC-006", cause, respond_with_fast_clock)
+    })
+}
+
+fn respond_with_fast_clock(behaviour: &mut Behaviour) {
+    behaviour.clock = TWO_DAYS.cast_signed();
+    behaviour.sync = Some(json!({}));
+}
+
+/// The only seed's clock was set back, so its `updated` and the entry in its response are two days
+/// ahead. The node skips the entry, and should stay unsynchronized.
+pub(super) fn slow_partner() -> Case {
+    let case = declare(
+        "MGP1-REC-011/slow-partner",
+        "is synchronized although it skipped the entries of a partner that started in its future",
+    )
+    .needs_profile("leases");
+    case.over_udp(|harness| {
+        check_stays_unsynchronized(harness, "MGP1-REC-011", "skipping a future entry", |seed| {
+            seed.updated += TWO_DAYS;
+            let skipped = entry(json!(1), seed.updated, "seed");
+            seed.sync = Some(json!({"localData": {"skipped": skipped}}));
+        })
+    })
+}
+
+/// No message says whether a node is synchronized. But a node with the profile `leases` stops
+/// accepting items soon after it is (MGP1-LEA-005), and a peer can see that.
+fn check_stays_unsynchronized(
+    harness: &UdpHarness<'_>,
+    requirement: &str,
+    cause: &str,
+    configure_seed: impl FnOnce(&mut Behaviour),
+) -> Result<(), CaseError> {
+    let (node, seed) = unsynchronized_node(harness)?;
+    seed.configure(configure_seed);
+    harness.join(&seed)?;
+
+    let patience = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
+    let request = seed.wait_within(seed.received_count(), patience, starts_exchange);
+    expect("MGP1-SYN-001", "a SYNC request every syncInterval").some(request, "none")?;
+    harness.pacer(&node)?.wait(2 * node.timing.gossip_interval)?;
+
+    let is_accepted = harness.wait_until(|| ask_if_accepted(&seed, &seed))?;
+    let expected = format!("a node that is not synchronized after {cause}");
+    expect(requirement, expected)
+        .that(is_accepted, "it has stopped accepting `leases`, like a synchronized node")
+}

@@ -1,0 +1,200 @@
+//! Whom a node syncs with or probes after an outage.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::cases::udp::shared::sync::starts_exchange;
+use crate::cases::udp::shared::timing::HOUR;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::implementation::node::Patience;
+use crate::udp::{
+    Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings,
+};
+use crate::verdict::CaseError;
+
+/// One member sends a SYNC request whose digests differ from the node's. Two more members become
+/// DEAD and answer again. The node should promptly start an exchange with each of the three.
+pub(super) fn both_triggers() -> Case {
+    let case = declare(
+        "MGP1-REC-001/both-triggers",
+        "does not sync with a DEAD member that answers, or with one whose digests differ",
+    );
+    case.over_udp(excused_if_members_get_pings(|harness| {
+        let cluster = QuietCluster::start(harness, Patience::Long)?;
+        let requester = &cluster.members[4];
+        let seen = requester.received_count();
+
+        let other_digests = json!({"0": "0123456789abcdef"});
+        requester.fetch_sync_response(|| requester.send_sync_request("", &other_digests))?;
+        let cause = "its request with other digests";
+        cluster.check_exchange("MGP1-REC-001", requester, seen, cause)?;
+
+        // A node that picks a random partner is unlikely to pick the right one every time.
+        for member in &cluster.members[2..4] {
+            make_dead(harness, &cluster.node, member)?;
+            let seen = member.received_count();
+            member.start_answering();
+            harness.join(member)?;
+
+            let cause = "it answered while it was DEAD";
+            cluster.check_exchange("MGP1-REC-001", member, seen, cause)?;
+        }
+        Ok(())
+    }))
+}
+
+/// Two members in turn stay silent until they are SUSPECT, and then answer a probe. The node should
+/// promptly start an exchange with each.
+pub(super) fn suspect_answers() -> Case {
+    let case =
+        declare("MGP1-REC-009/suspect-answers", "does not sync with a SUSPECT member that answers");
+    case.over_udp(|harness| {
+        let cluster = QuietCluster::start(harness, Patience::LongWhileSuspect)?;
+        let watcher = &cluster.members[0];
+        let silence = Duration::from_millis(cluster.node.timing.suspect_timeout);
+
+        for member in &cluster.members[3..] {
+            member.stop_answering();
+            let is_suspect = harness.wait_longer(silence, || Ok(!watcher.ask_if_alive(member)?))?;
+            expect("MGP1-LIV-008", "a silent member to become SUSPECT")
+                .that(is_suspect, "a heartbeat of it")?;
+
+            // The member sends nothing else, because any other message would make it ALIVE too.
+            let seen = member.received_count();
+            member.start_answering();
+            member.wait_since(seen, ReceivedDatagram::is_probe);
+
+            let cause = "it answered while it was SUSPECT";
+            cluster.check_exchange("MGP1-REC-009", member, seen, cause)?;
+        }
+        Ok(())
+    })
+}
+
+/// A peer joins that has been running for an hour. A second has been running for two, although its
+/// fast clock gives it the greatest `updated`. The node should start an exchange with each.
+pub(super) fn older_newcomer() -> Case {
+    let case = declare(
+        "MGP1-REC-014/older-newcomer",
+        "does not sync with a new member that has been running the longest",
+    );
+    case.over_udp(|harness| {
+        let cluster = QuietCluster::start(harness, Patience::Long)?;
+        let mut newcomers = Vec::new();
+        for (skew, uptime) in [(0, HOUR), (3 * HOUR, 2 * HOUR)] {
+            let newcomer = harness.peer("newcomer", cluster.node.address)?;
+            newcomer.configure(|behaviour| {
+                behaviour.clock = skew.cast_signed();
+                behaviour.updated = behaviour.updated + skew - uptime;
+                behaviour.sync = Some(json!({}));
+            });
+            harness.join(&newcomer)?;
+
+            let cause = format!("it joined, having run for {} h", uptime / HOUR);
+            cluster.check_exchange("MGP1-REC-014", &newcomer, 0, &cause)?;
+            newcomers.push(newcomer);
+        }
+        Ok(())
+    })
+}
+
+/// A synchronized node whose periodic exchanges are rare, and five members that respond to SYNC.
+struct QuietCluster {
+    node: Arc<Node>,
+    pacer: Pacer,
+    members: Vec<UdpPeer>,
+}
+
+impl QuietCluster {
+    fn start(harness: &UdpHarness<'_>, patience: Patience) -> Result<Self, CaseError> {
+        // A node without seeds is synchronized at its start (MGP1-SYN-007).
+        let settings =
+            NodeSettings { patience, sync_intervals: Some(10_000), ..Default::default() };
+        let node = harness.start_node(settings)?;
+
+        let mut members = Vec::new();
+        for number in 0..5 {
+            let peer = harness.peer(&format!("member-{number}"), node.address)?;
+            peer.start_responding_to_sync();
+            harness.join(&peer)?;
+            members.push(peer);
+        }
+
+        let pacer = harness.pacer(&node)?;
+        // Lets the first exchange pass (MGP1-SYN-008).
+        pacer.wait(2 * node.timing.gossip_interval)?;
+        Ok(Self { node, pacer, members })
+    }
+
+    /// Checks that the node soon starts an exchange with `member`, ignoring `seen` datagrams.
+    fn check_exchange(
+        &self,
+        requirement: &str,
+        member: &UdpPeer,
+        seen: usize,
+        cause: &str,
+    ) -> Result<(), CaseError> {
+        // On a busy machine, four members that were SUSPECT for a moment can be queued first.
+        let interval = self.node.timing.gossip_interval;
+        let has_request = || member.received_since(seen).iter().any(starts_exchange);
+        let is_asked = self.pacer.wait_until(6 * interval, has_request)?;
+
+        let expected = format!("a SYNC request to a member within {interval} ms after {cause}");
+        expect(requirement, expected).that(is_asked, format!("none in {} ms", 6 * interval))
+    }
+}
+
+/// A member leaves and becomes DEAD. The node should probe it every three `gossipInterval`s.
+pub(super) fn probes_after_a_death() -> Case {
+    let case = declare(
+        "MGP1-REC-008/probes-after-a-death",
+        "probes a member that has just died only every reconnectInterval",
+    );
+    case.over_udp(excused_if_members_get_pings(|harness| {
+        const PROBES: u64 = 5;
+        let node = harness.start_node(NodeSettings::patient())?;
+        let interval = node.timing.gossip_interval;
+        // Without a live member, MGP1-LIV-018 would apply.
+        let _live = harness.join_member("live", &node)?;
+        let dead = harness.join_member("dead", &node)?;
+        let pacer = harness.pacer(&node)?;
+
+        make_dead(harness, &node, &dead)?;
+        dead.ping_and_wait()?;
+        let seen = dead.received_count();
+        let count = || dead.probes_since(seen).len() as u64;
+
+        // Three intervals for each probe, and four to spare.
+        let limit = (3 * PROBES + 4) * interval;
+        let expected = format!("a PING every {} ms to a member that has just died", 3 * interval);
+        let is_probed = pacer.wait_until(limit, || count() >= PROBES)?;
+        expect("MGP1-REC-008", &expected)
+            .showing(&dead)
+            .that(is_probed, format!("{} in {limit} ms", count()))?;
+
+        let probes = dead.probes_since(seen);
+        let span = probes[probes.len() - 1].sent_at().saturating_sub(probes[0].sent_at());
+        // The first PING may still be a reaction to the member's own messages.
+        expect("MGP1-REC-008", &expected)
+            .showing(&dead)
+            .that(span >= 6 * interval, format!("{} in {span} ms", probes.len()))
+    }))
+}
+
+/// Lets a member leave, and waits until it is DEAD: then its probes are PINGs.
+fn make_dead(harness: &UdpHarness<'_>, node: &Node, member: &UdpPeer) -> Result<(), CaseError> {
+    member.stop_answering();
+    let seen = member.received_count();
+    let is_dead = harness.wait_longer(Duration::from_millis(node.timing.verify_timeout), || {
+        member.send("MEMBERSHIP", json!({}));
+        let is_ping = |message: &ReceivedDatagram| message.kind() == "PING";
+        Ok(member.wait_within(seen, harness.timeout() / 40, is_ping).is_some())
+    })?;
+
+    expect("MGP1-LIV-010", "a member that left and does not answer to be DEAD")
+        .that(is_dead, "no PING to it")
+}

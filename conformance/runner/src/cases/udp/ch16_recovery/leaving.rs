@@ -1,0 +1,141 @@
+//! How a node hands over its last write before it leaves.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::cases::udp::shared::timing::LEAVE_TIMEOUT;
+use crate::cases::{Case, declare};
+use crate::checks::expect;
+use crate::implementation::NodeSettings;
+use crate::spec::message::wall_ms;
+use crate::udp::{Node, Pacer, UdpHarness, UdpPeer};
+use crate::verdict::CaseError;
+
+/// The node gets SIGTERM, and its only member never confirms its last write. The node waits about
+/// five seconds, sends a MEMBERSHIP message, and exits with status 0.
+pub(super) fn unanswered() -> Case {
+    let case = declare(
+        "MGP1-REC-002/unanswered",
+        "leaves before a member has confirmed its last write, or waits forever",
+    )
+    .also(&["MGP1-LIV-019", "MGP1-LIV-020"]);
+    case.over_udp(|harness| {
+        const TOLERANCE: u64 = 2_000;
+        let leaving = LeavingNode::start(harness)?;
+
+        leaving.check_leaves(harness)?;
+        let after = leaving.left_after().unwrap_or_default();
+        expect("MGP1-REC-002", "a MEMBERSHIP message at most 5 s after SIGTERM")
+            .that(after <= LEAVE_TIMEOUT + TOLERANCE, format!("one after {after} ms"))?;
+        leaving.check_has_waited()
+    })
+}
+
+/// The node gets SIGTERM. It should broadcast its last write in repeated rounds, and stop once its
+/// member confirms the write with an answer that has `heartbeats`.
+pub(super) fn repeats_until_answered() -> Case {
+    let case = declare(
+        "MGP1-REC-010/repeats-until-answered",
+        "does not repeat its writes before it leaves, or ignores the answer",
+    )
+    .also(&["MGP1-REC-002"]);
+    case.over_udp(|harness| {
+        let leaving = LeavingNode::start(harness)?;
+        let interval = leaving.node.timing.gossip_interval;
+        let rounds = || leaving.count_rounds();
+        let has_left = || leaving.left_after().is_some();
+
+        leaving.pacer.wait_until(3 * interval, || rounds() >= 3 || has_left())?;
+        leaving.check_has_waited()?;
+        let expected = format!("its last write in a broadcast every {} ms", interval / 2);
+        expect("MGP1-REC-010", expected)
+            .that(rounds() >= 3, format!("{} broadcasts after SIGTERM", rounds()))?;
+
+        leaving.member.configure(|behaviour| behaviour.heartbeats = json!({}));
+        // Leaving at once is only recommended, but the rounds must end. With keys, the write also
+        // follows each probe in a GOSSIP of its own for as long as the write is recent.
+        let intervals = if leaving.member.has_keys() { 5 } else { 2 };
+        leaving.pacer.wait_until(intervals * interval, has_left)?;
+
+        let before = rounds();
+        leaving.pacer.wait_until(3 * interval, has_left)?;
+        let further = rounds() - before;
+        expect("MGP1-REC-010", "no further round once a member has answered a round")
+            .showing(&leaving.member)
+            .that(further == 0, format!("{further} broadcasts in {} ms", 3 * interval))
+    })
+}
+
+/// A node that was told to leave, and whose only member does not confirm the node's write.
+struct LeavingNode {
+    node: Arc<Node>,
+    pacer: Pacer,
+    member: UdpPeer,
+    /// The member's datagram count and the wall clock just before the signal.
+    seen: usize,
+    signaled: u64,
+}
+
+impl LeavingNode {
+    fn start(harness: &UdpHarness<'_>) -> Result<Self, CaseError> {
+        if cfg!(not(unix)) {
+            return Err(CaseError::Skipped("this system has no SIGTERM".to_owned()));
+        }
+
+        let set = vec![("last".to_owned(), json!(1))];
+        let node = harness.start_node(NodeSettings { set, ..NodeSettings::patient() })?;
+        let member = harness.peer("member", node.address)?;
+        // An answer without heartbeats keeps the member ALIVE, but confirms nothing.
+        member.configure(|behaviour| behaviour.heartbeats = Value::Null);
+        harness.join(&member)?;
+
+        let pacer = harness.pacer(&node)?;
+        // By then, the entry is no longer recent.
+        pacer.wait(4 * node.timing.gossip_interval)?;
+        node.process().wait_until_signals_arrive();
+
+        let seen = member.received_count();
+        let signaled = wall_ms();
+        node.process().terminate(Duration::ZERO);
+        Ok(Self { node, pacer, member, seen, signaled })
+    }
+
+    /// Counts the messages since the signal that have the write and are no probes.
+    fn count_rounds(&self) -> usize {
+        let mut rounds = self.member.received_since(self.seen);
+        rounds.retain(|message| !message.is_probe() && message.entry("last").is_some());
+        rounds.len()
+    }
+
+    /// How many milliseconds after the signal the node sent its leave message, if it has.
+    fn left_after(&self) -> Option<u64> {
+        let received = self.member.received_since(self.seen);
+        let leave = received.iter().find(|message| message.kind() == "MEMBERSHIP")?;
+        Some(leave.sent_at().saturating_sub(self.signaled))
+    }
+
+    /// How long the node waits is only a SHOULD, but it must leave and exit in the end.
+    fn check_leaves(&self, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
+        let limit = Duration::from_millis(3 * LEAVE_TIMEOUT);
+        let has_exited = harness.wait_longer(limit, || Ok(!self.node.process().is_running()))?;
+        // A second signal would cut the wait short, but the process has exited by now.
+        let status = if has_exited { self.node.process().terminate(Duration::ZERO) } else { None };
+        let expected = "exit status 0 after SIGTERM, even if no member confirms the last write";
+        let status = expect("MGP1-LIV-020", expected).some(status, "it is still running")?;
+
+        let has_left = harness.wait_briefly(|| self.left_after().is_some());
+        expect("MGP1-LIV-019", "a MEMBERSHIP message, even if no member confirms the last write")
+            .that(has_left, format!("an exit with status {status} without one"))?;
+        expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
+    }
+
+    /// Checks that the node has not left long before its five seconds are over.
+    fn check_has_waited(&self) -> Result<(), CaseError> {
+        let early = self.left_after().filter(|after| *after < LEAVE_TIMEOUT * 4 / 5);
+        expect("MGP1-REC-002", "a leaving node to wait 5 s for an answer with `heartbeats`")
+            .showing(&self.member)
+            .none(early, |after| format!("a MEMBERSHIP message after {after} ms"))
+    }
+}
