@@ -53,8 +53,8 @@ impl Declaration {
         self
     }
 
-    /// Sets the requirements of a golden vector. A vector lists every requirement that it exercises,
-    /// but its expectations are only about those in `to_check`.
+    /// Sets the requirements of a golden vector. A vector lists every requirement that it
+    /// exercises, but its expectations are only about those in `to_check`.
     pub(super) fn of_vector(self, requirements: Vec<String>, to_check: Vec<String>) -> Self {
         Self { requirements, to_check, is_golden_vector: true, ..self }
     }

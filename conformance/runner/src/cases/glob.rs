@@ -3,8 +3,8 @@
 /// Whether the id of a case matches a pattern. `*` stands for any characters, and the id of a
 /// requirement matches all its cases. A pattern for a timeline also matches its case over UDP.
 pub fn matches(pattern: &str, id: &str) -> bool {
-    matches_id(pattern, id)
-        || id.strip_suffix(super::OVER_UDP).is_some_and(|it| matches_id(pattern, it))
+    let timeline_id = id.strip_suffix(super::OVER_UDP);
+    matches_id(pattern, id) || timeline_id.is_some_and(|timeline| matches_id(pattern, timeline))
 }
 
 fn matches_id(pattern: &str, id: &str) -> bool {
@@ -13,9 +13,11 @@ fn matches_id(pattern: &str, id: &str) -> bool {
             .strip_prefix(pattern)
             .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
     };
+
     let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
     let inner = id.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
     let Some(mut unmatched) = inner else { return false };
+
     // The leftmost occurrence of each part leaves the most room, so no backtracking is needed.
     for part in middle.split('*') {
         let Some((_, after)) = unmatched.split_once(part) else { return false };
@@ -31,7 +33,8 @@ mod tests {
     #[test]
     fn the_parts_of_a_pattern_match_in_order_without_overlapping() {
         assert!(matches("a*b**c*", "a-b-c"));
-        assert!(!matches("a*c*b*", "a-b-c") && !matches("ab*bc", "abc"));
+        assert!(!matches("a*c*b*", "a-b-c"));
+        assert!(!matches("ab*bc", "abc"));
         assert!(!matches(&format!("{}b", "*a".repeat(34)), &"a".repeat(60)));
     }
 

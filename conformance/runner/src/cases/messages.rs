@@ -33,6 +33,7 @@ pub fn messages() -> impl Strategy<Value = Value> {
         1 => MAX_PACKET_SIZE..MAX_TEXT_SIZE,
         2 => Just(MAX_TEXT_SIZE),
     ];
+
     let filling = option::weighted(0.15, (size, 50..250_usize));
     (short_messages(), filling).prop_map(|(message, filling)| match filling {
         Some((size, width)) if takes_any_entry(&message) => filled_to_size(message, size, width),
@@ -131,6 +132,7 @@ fn sync_responses() -> BoxedStrategy<Value> {
             if let Some(entries) = &mut entries {
                 entries.retain(|key, _| path(key).starts_with(prefix));
             }
+
             let data = json!({"prefix": prefix, "localData": entries, "more": more});
             json!({"type": "SYNC", "data": without_nulls(data), "leases": leases})
         })
@@ -138,7 +140,8 @@ fn sync_responses() -> BoxedStrategy<Value> {
 }
 
 fn local_data() -> BoxedStrategy<Option<Map<String, Value>>> {
-    let longest_keys = select(&["k", "é", "😀"][..]).prop_map(|it| it.repeat(MAX_KEY / it.len()));
+    let longest_keys =
+        select(&["k", "é", "😀"][..]).prop_map(|letter| letter.repeat(MAX_KEY / letter.len()));
     let keys = prop_oneof![20 => names(), 1 => longest_keys];
     option::weighted(0.8, vec((keys, entries()), 0..4).prop_map(Map::from_iter)).boxed()
 }
@@ -199,16 +202,21 @@ fn integers() -> impl Strategy<Value = u64> {
 fn addresses() -> BoxedStrategy<String> {
     let v4 = (1..224_u8, any::<[u8; 3]>()).prop_map(|(a, [b, c, d])| IpAddr::from([a, b, c, d]));
     // Runs of zeros decide where `::` goes.
-    let v6 = any::<u8>().prop_map(|nonzero| {
-        let groups = [0x2001, 0xdb8, 1, 0xa, 0xbc, 0xf00, 0x10, 0xffff];
-        let address = Ipv6Addr::from(std::array::from_fn(|place| {
-            if nonzero >> place & 1 == 1 { groups[place] } else { 0_u16 }
-        }));
-        // Libraries write the obsolete IPv4-compatible addresses with dots, and no node has one.
-        IpAddr::from(if address.to_ipv4().is_some() { Ipv6Addr::LOCALHOST } else { address })
-    });
+    let v6 = any::<u8>().prop_map(ipv6_with_zeros);
+
     let ports = prop_oneof![select(&[1, 32_768, u16::MAX][..]), 1..=u16::MAX];
     (prop_oneof![v4, v6], ports).prop_map(|address| SocketAddr::from(address).to_string()).boxed()
+}
+
+/// Returns an address in which each group is zero unless its bit is set in `nonzero`.
+fn ipv6_with_zeros(nonzero: u8) -> IpAddr {
+    let groups = [0x2001, 0xdb8, 1, 0xa, 0xbc, 0xf00, 0x10, 0xffff];
+    let address = Ipv6Addr::from(std::array::from_fn(|place| {
+        if nonzero >> place & 1 == 1 { groups[place] } else { 0_u16 }
+    }));
+
+    // Libraries write the obsolete IPv4-compatible addresses with dots, and no node has one.
+    IpAddr::from(if address.to_ipv4().is_some() { Ipv6Addr::LOCALHOST } else { address })
 }
 
 fn prefix_lengths() -> impl Strategy<Value = usize> {
@@ -231,8 +239,10 @@ fn filled_to_size(mut message: Value, size: usize, width: usize) -> Value {
     let key = |number: usize| format!("filler-{number:03}");
     let entry = |width: usize| message::entry(json!("x".repeat(width)), 1, "n");
     message["data"]["localData"][key(0)] = entry(0);
+
     let room = size.saturating_sub(message.to_string().len());
     let entry_size = format!(",\"{}\":{}", key(0), entry(width)).len();
+
     let entries = &mut message["data"]["localData"];
     entries[key(0)] = entry(room % entry_size);
     for number in 1..=room / entry_size {
@@ -253,7 +263,8 @@ mod tests {
     use crate::oracle::{self, Extensions};
 
     fn sample() -> Vec<Value> {
-        let (messages, mut runner) = (messages(), TestRunner::new(seeded(1)));
+        let messages = messages();
+        let mut runner = TestRunner::new(seeded(1));
         (0..1_000).map(|_| messages.new_tree(&mut runner).unwrap().current()).collect()
     }
 
@@ -273,9 +284,11 @@ mod tests {
         let mut seen = BTreeSet::new();
         for message in sample() {
             let kind = message["type"].as_str().unwrap();
-            let fields = [&message, &message["data"]].map(|it| it.as_object().unwrap().keys());
+            let fields =
+                [&message, &message["data"]].map(|object| object.as_object().unwrap().keys());
             seen.extend(fields.into_iter().flatten().map(|field| format!("{kind} {field}")));
         }
+
         let envelope = "protocolVersion cluster type senderId address updated timestamp run data";
         let mut defined = BTreeSet::new();
         for (kind, fields) in [
@@ -288,6 +301,7 @@ mod tests {
             let fields = envelope.split_whitespace().chain(fields.split_whitespace());
             defined.extend(fields.map(|field| format!("{kind} {field}")));
         }
+
         assert_eq!(seen, defined);
     }
 

@@ -58,7 +58,8 @@ pub struct Case {
     pub requirements: Vec<String>,
     /// The fault it is there to catch, in one line.
     pub fault: String,
-    /// Profiles that a node must claim for the case to apply, besides that of the first requirement.
+    /// Profiles that a node must claim for the case to apply, besides that of the first
+    /// requirement.
     pub profiles: Vec<&'static str>,
     /// How the case reaches the implementation.
     pub needs: Needs,
@@ -126,11 +127,13 @@ pub enum Level {
 impl Case {
     /// Returns why the case does not apply to a node that claims these profiles.
     pub fn reason_not_to_apply(&self, claimed: &[String]) -> Option<String> {
-        reason_not_to_judge(self.requirements.first()?, claimed).or_else(|| {
-            let missing =
-                self.profiles.iter().find(|it| !claimed.iter().any(|name| name == *it))?;
-            Some(format!("profile {missing} is not claimed"))
-        })
+        if let Some(reason) = reason_not_to_judge(self.requirements.first()?, claimed) {
+            return Some(reason);
+        }
+
+        let is_claimed = |profile: &str| claimed.iter().any(|name| name == profile);
+        let missing = self.profiles.iter().find(|profile| !is_claimed(profile))?;
+        Some(format!("profile {missing} is not claimed"))
     }
 
     /// Returns the id of the adapter case whose timeline this case plays over UDP, if it does.
@@ -165,14 +168,16 @@ fn noise(random: &mut impl rand::Rng, length: usize) -> String {
 
 /// The number of steps of the longest `busy-node` case.
 const BUSY_STEPS: u32 = 1_500;
+/// The number of steps of the `busy-node` cases in a quick run.
+const QUICK_BUSY_STEPS: u32 = 200;
 
 /// Every case of the suite. The random seed decides what the cases draw at random.
 pub fn all(seed: u64) -> Vec<Case> {
     repeated(seed, 3, BUSY_STEPS)
 }
 
-/// Returns the cases for permitted variants. Timelines run with one random seed instead of three, but
-/// the busy nodes get all their steps, because a rare false alarm needs much traffic.
+/// Returns the cases for permitted variants. Timelines run with one random seed instead of three,
+/// but the busy nodes get all their steps, because a rare false alarm needs much traffic.
 pub(crate) fn for_variants(seed: u64) -> Vec<Case> {
     repeated(seed, 1, BUSY_STEPS)
 }
@@ -180,7 +185,7 @@ pub(crate) fn for_variants(seed: u64) -> Vec<Case> {
 /// Returns every case in a faster form. Timelines run with one random seed instead of three, and
 /// the busy nodes get only their first steps.
 pub fn quick(seed: u64) -> Vec<Case> {
-    repeated(seed, 1, 200)
+    repeated(seed, 1, QUICK_BUSY_STEPS)
 }
 
 fn repeated(seed: u64, timeline_repetitions: usize, busy_steps: u32) -> Vec<Case> {

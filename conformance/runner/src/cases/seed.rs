@@ -19,7 +19,9 @@ impl Seed {
         hash.update(self.0.to_be_bytes());
         hash.update(name);
         let digest = hash.finalize();
-        u64::from_be_bytes(std::array::from_fn(|place| digest[place])) >> (u64::BITS - 53)
+
+        let first_bytes = std::array::from_fn(|place| digest[place]);
+        u64::from_be_bytes(first_bytes) >> (u64::BITS - 53)
     }
 
     /// A stream of random numbers.
