@@ -1,4 +1,7 @@
 //! Minimizes a failing schedule.
+//!
+//! A smaller schedule replaces the current one if it *fails in the same way*, which means that it
+//! violates the same invariant and the same requirement.
 
 use std::time::{Duration, Instant};
 
@@ -16,129 +19,185 @@ impl FailingSchedule {
     /// Looks for the smallest schedule that fails in the same way, for at most this long.
     pub fn minimize(&mut self, adapter: &mut dyn Adapter, time: Duration) {
         let began = Instant::now();
+        let has_time = || began.elapsed() < time;
+
         // Most events have nothing to do with the failure, so first remove them in large chunks.
+        self.remove_chunks(adapter, has_time);
+        self.simplify(adapter, has_time);
+    }
+
+    /// Tries to remove each half of the events, then each quarter, and so on down to single events.
+    fn remove_chunks(&mut self, adapter: &mut dyn Adapter, has_time: impl Fn() -> bool) {
         let mut size = self.scenario.events.len() / 2;
         while size > 0 {
             let mut start = 0;
-            while start < self.scenario.events.len() && began.elapsed() < time {
+            while start < self.scenario.events.len() && has_time() {
                 let mut smaller = self.scenario.clone();
-                smaller.events.drain(start..(start + size).min(smaller.events.len()));
-                if !(has_right_clocks(&smaller) && self.adopt_if_failing(adapter, smaller)) {
+                let end = (start + size).min(smaller.events.len());
+                smaller.events.drain(start..end);
+
+                let is_removed =
+                    has_right_clocks(&smaller) && self.adopt_if_failing(adapter, smaller);
+                if !is_removed {
                     start += size;
                 }
             }
             size /= 2;
         }
-        // Then try each small simplification in turn, until a whole pass finds none.
-        let (mut index, mut has_improved) = (0, false);
-        while began.elapsed() < time {
-            let Some(smaller) = simpler(&self.scenario).into_iter().nth(index) else {
-                if !std::mem::take(&mut has_improved) {
-                    break;
+    }
+
+    /// Tries each small simplification in turn, until a whole pass finds none.
+    fn simplify(&mut self, adapter: &mut dyn Adapter, has_time: impl Fn() -> bool) {
+        let mut index = 0;
+        let mut has_improved = false;
+        while has_time() {
+            match simpler(&self.scenario).into_iter().nth(index) {
+                Some(smaller) => {
+                    if self.adopt_with_any_seed(adapter, &smaller) {
+                        has_improved = true;
+                    } else {
+                        index += 1;
+                    }
                 }
-                index = 0;
-                continue;
-            };
-            let mut seeds = std::iter::once(smaller.seed).chain(1..SEEDS);
-            if seeds
-                .any(|seed| self.adopt_if_failing(adapter, Scenario { seed, ..smaller.clone() }))
-            {
-                has_improved = true;
-            } else {
-                index += 1;
+                None if has_improved => {
+                    index = 0;
+                    has_improved = false;
+                }
+                None => break,
             }
         }
     }
 
-    fn adopt_if_failing(&mut self, adapter: &mut dyn Adapter, scenario: Scenario) -> bool {
-        match first_violation(&scenario.run(adapter)) {
-            Ok(Some((invariant, violation)))
-                if invariant == self.invariant
-                    && violation.requirement == self.violation.requirement =>
-            {
-                (self.scenario, self.violation) = (scenario, violation);
-                true
+    /// Like [`Self::adopt_if_failing`], but also tries a few other random seeds.
+    fn adopt_with_any_seed(&mut self, adapter: &mut dyn Adapter, scenario: &Scenario) -> bool {
+        for seed in std::iter::once(scenario.seed).chain(1..SEEDS) {
+            if self.adopt_if_failing(adapter, Scenario { seed, ..scenario.clone() }) {
+                return true;
             }
-            _ => false,
         }
+        false
+    }
+
+    /// Runs a schedule, and adopts it if it fails in the same way. Returns whether it does.
+    fn adopt_if_failing(&mut self, adapter: &mut dyn Adapter, scenario: Scenario) -> bool {
+        let Ok(Some((invariant, violation))) = first_violation(&scenario.run(adapter)) else {
+            return false;
+        };
+        if invariant != self.invariant || violation.requirement != self.violation.requirement {
+            return false;
+        }
+
+        self.scenario = scenario;
+        self.violation = violation;
+        true
     }
 }
 
 /// Whether all clocks are right in the end. Otherwise the nodes may be unable to converge.
-fn has_right_clocks(of: &Scenario) -> bool {
-    let steps = || of.events.iter().filter_map(|event| event.clock);
-    (0..of.nodes).all(|node| {
+fn has_right_clocks(scenario: &Scenario) -> bool {
+    let steps = || scenario.events.iter().filter_map(|event| event.clock);
+    (0..scenario.nodes).all(|node| {
         steps().filter(|step| step.node == node).map(|step| step.by_ms).sum::<i64>() == 0
     })
 }
 
-/// Schedules that are a little simpler.
-fn simpler(of: &Scenario) -> Vec<Scenario> {
-    let mut all = Vec::new();
-    let mut add = |change: &dyn Fn(&mut Scenario)| {
-        let mut smaller = of.clone();
+/// Returns schedules that are a little simpler, in the order in which to try them.
+fn simpler(original: &Scenario) -> Vec<Scenario> {
+    let mut candidates = Candidates { original, all: Vec::new() };
+    for index in 0..original.events.len() {
+        candidates.remove_event(index);
+    }
+    candidates.simplify_cluster();
+    for index in 0..original.events.len() {
+        candidates.simplify_event(index);
+    }
+    candidates.all
+}
+
+/// Collects schedules that each differ from the original by one change.
+struct Candidates<'a> {
+    original: &'a Scenario,
+    all: Vec<Scenario>,
+}
+
+impl Candidates<'_> {
+    /// Adds the changed schedule if it differs, is valid, and leaves all clocks right.
+    fn add(&mut self, change: impl FnOnce(&mut Scenario)) {
+        let mut smaller = self.original.clone();
         change(&mut smaller);
-        if smaller != *of && smaller.check().is_ok() && has_right_clocks(&smaller) {
-            all.push(smaller);
-        }
-    };
-    for at in 0..of.events.len() {
-        add(&|scenario| drop(scenario.events.remove(at)));
-        // A clock that is never wrong needs no correction.
-        if let Some(ClockStep { node, by_ms }) = of.events[at].clock {
-            let is_correction = |event: &ScenarioEvent| {
-                event.clock.is_some_and(|step| step.node == node && step.by_ms == -by_ms)
-            };
-            if let Some(end) = of.events.iter().skip(at + 1).position(is_correction) {
-                add(&|scenario| {
-                    scenario.events.remove(at + 1 + end);
-                    scenario.events.remove(at);
-                });
-            }
+        if smaller != *self.original && smaller.check().is_ok() && has_right_clocks(&smaller) {
+            self.all.push(smaller);
         }
     }
-    add(&|scenario| scenario.nodes = (scenario.nodes - 1).max(2));
-    add(&|scenario| scenario.loss = 0.0);
-    add(&|scenario| scenario.duplicate = 0.0);
-    add(&|scenario| scenario.latency = Micros::millis(5));
-    add(&|scenario| scenario.in_order = true);
-    add(&|scenario| scenario.twins = false);
-    add(&|scenario| scenario.lease = Micros::ZERO);
-    add(&|scenario| scenario.state_dirs = false);
-    add(&|scenario| scenario.encrypted = false);
-    add(&|scenario| scenario.parameters.clear());
-    let round = |time: Micros| {
-        let step = [10_000_000, 1_000_000, 100_000].into_iter().find(|step| time.0 >= 2 * step);
-        Micros(step.map_or(time.0, |step| time.0 / step * step))
-    };
-    let last =
-        of.events.iter().map(|event| event.until.unwrap_or(event.at)).max().unwrap_or_default();
-    add(&|scenario| scenario.duration = round(last + Micros::seconds(1)).min(scenario.duration));
-    for at in 0..of.events.len() {
-        add(&|scenario| scenario.events[at].new_address = false);
-        add(&|scenario| scenario.events[at].at = round(scenario.events[at].at));
-        add(&|scenario| scenario.events[at].until = scenario.events[at].until.map(round));
-        add(&|scenario| {
-            if let Some(Write { keys: Some(keys), .. }) = &mut scenario.events[at].write {
+
+    fn remove_event(&mut self, index: usize) {
+        self.add(|scenario| drop(scenario.events.remove(index)));
+
+        // A clock that is never wrong needs no correction.
+        let events = &self.original.events;
+        let Some(ClockStep { node, by_ms }) = events[index].clock else { return };
+        let is_correction = |event: &ScenarioEvent| {
+            event.clock.is_some_and(|step| step.node == node && step.by_ms == -by_ms)
+        };
+        if let Some(distance) = events.iter().skip(index + 1).position(is_correction) {
+            self.add(|scenario| {
+                scenario.events.remove(index + 1 + distance);
+                scenario.events.remove(index);
+            });
+        }
+    }
+
+    fn simplify_cluster(&mut self) {
+        self.add(|scenario| scenario.nodes = (scenario.nodes - 1).max(2));
+        self.add(|scenario| scenario.loss = 0.0);
+        self.add(|scenario| scenario.duplicate = 0.0);
+        self.add(|scenario| scenario.latency = Micros::millis(5));
+        self.add(|scenario| scenario.in_order = true);
+        self.add(|scenario| scenario.twins = false);
+        self.add(|scenario| scenario.lease = Micros::ZERO);
+        self.add(|scenario| scenario.state_dirs = false);
+        self.add(|scenario| scenario.encrypted = false);
+        self.add(|scenario| scenario.parameters.clear());
+
+        let ends = self.original.events.iter().map(|event| event.until.unwrap_or(event.at));
+        let shortest = round(ends.max().unwrap_or_default() + Micros::seconds(1));
+        self.add(|scenario| scenario.duration = shortest.min(scenario.duration));
+    }
+
+    fn simplify_event(&mut self, index: usize) {
+        let event = &self.original.events[index];
+        self.add(|scenario| scenario.events[index].new_address = false);
+        self.add(|scenario| scenario.events[index].at = round(event.at));
+        self.add(|scenario| scenario.events[index].until = event.until.map(round));
+        self.add(|scenario| {
+            if let Some(Write { keys: Some(keys), .. }) = &mut scenario.events[index].write {
                 *keys = *keys / 2 + 1;
             }
         });
-        let Some(write) = &of.events[at].write else { continue };
+
+        let Some(write) = &event.write else { return };
         for value in write.value.iter().flat_map(simpler_values) {
             let write = Write { value: Some(value), ..write.clone() };
-            add(&|scenario| scenario.events[at].write = Some(write.clone()));
+            self.add(|scenario| scenario.events[index].write = Some(write));
         }
         if !is_plain(&write.key) {
-            add(&|scenario| rename(scenario, &write.key));
+            self.add(|scenario| rename(scenario, &write.key));
         }
     }
-    all
+}
+
+/// Rounds down to a multiple of 10 s, 1 s or 100 ms, whichever is the largest that fits twice.
+fn round(time: Micros) -> Micros {
+    let step = [10_000_000, 1_000_000, 100_000].into_iter().find(|step| time.0 >= 2 * step);
+    Micros(step.map_or(time.0, |step| time.0 / step * step))
 }
 
 /// A small integer, and the parts of a value. A small integer itself has nothing simpler.
-fn simpler_values(of: &Value) -> Vec<Value> {
-    let parts = match of {
-        Value::Number(number) if number.as_u64().is_some_and(|it| it < 1 << 31) => return vec![],
+fn simpler_values(value: &Value) -> Vec<Value> {
+    let parts = match value {
+        Value::Number(number) if number.as_u64().is_some_and(|number| number < 1 << 31) => {
+            return vec![];
+        }
         Value::Array(items) => items.clone(),
         Value::Object(fields) => fields.values().cloned().collect(),
         _ => Vec::new(),
@@ -152,11 +211,13 @@ fn is_plain(key: &str) -> bool {
 
 /// Replaces a key in all writes with a plain key that the scenario does not use yet.
 fn rename(scenario: &mut Scenario, old: &str) {
-    let mut writes = Vec::from_iter(scenario.events.iter_mut().filter_map(|it| it.write.as_mut()));
+    let mut writes =
+        Vec::from_iter(scenario.events.iter_mut().filter_map(|event| event.write.as_mut()));
     let mut names = (0..=writes.len()).map(|number| format!("key{number}"));
     let Some(new) = names.find(|name| writes.iter().all(|write| write.key != *name)) else {
         return;
     };
+
     for write in writes.iter_mut().filter(|write| write.key == old) {
         write.key.clone_from(&new);
     }

@@ -1,4 +1,8 @@
 //! Searches random fault schedules for one that violates an invariant.
+//!
+//! A *schedule* is a [`Scenario`] that depends only on the random seed, its index and what the
+//! nodes support. Several *jobs* take the indexes in turn. The first job whose schedule fails stops
+//! the other jobs, and minimizes that schedule.
 
 mod minimize;
 mod schedules;
@@ -23,7 +27,7 @@ pub use self::{
 };
 
 /// The oracle checks the datagrams of one schedule in this many, because that doubles the time.
-const CHECKED: u64 = 10;
+const CHECKED_EVERY: u64 = 10;
 
 /// What to search, and for how long.
 #[derive(Debug, Clone)]
@@ -119,49 +123,83 @@ impl Search {
         adapter: impl Fn() -> Result<Box<dyn Adapter>, String> + Sync,
         progress: impl Fn(SearchProgress) + Sync,
     ) -> Result<SearchResult, String> {
-        let began = Instant::now();
-        let (next, is_over) = (AtomicU64::new(0), AtomicBool::new(false));
-        let total = Mutex::new(SearchResult::default());
-        let work = || -> Result<(), String> {
-            let mut adapter = adapter()?;
-            let support = Support::of(&mut *adapter).map_err(|error| error.to_string())?;
-            let features = Features::of(&support);
-            lock(&total).features = features;
-            while began.elapsed() < self.time && !is_over.load(Ordering::Relaxed) {
-                let index = next.fetch_add(1, Ordering::Relaxed);
-                if index >= self.schedules {
-                    break;
-                }
-                let number = index + 1;
-                let scenario = schedule(self.seed, index, self.mix.clone(), features)?;
-                let in_schedule = |error| format!("schedule {number}: {error}");
-                scenario.check().map_err(in_schedule)?;
-                let result = scenario.run_with(&mut *adapter, index.is_multiple_of(CHECKED), None);
-                let failure = first_violation(&result).map_err(in_schedule)?;
-                let count = lock(&total).add(result.ok());
-                progress(SearchProgress::Ran(count));
-                let Some((invariant, violation)) = failure else { continue };
-                if !is_over.swap(true, Ordering::Relaxed) {
-                    progress(SearchProgress::Minimizing(number));
-                    let mut found = FailingSchedule { number, invariant, violation, scenario };
-                    found.minimize(&mut *adapter, self.shrinking);
-                    lock(&total).counterexample = Some(found);
-                }
-            }
-            Ok(())
+        let shared = SharedState {
+            began: Instant::now(),
+            next_index: AtomicU64::new(0),
+            is_over: AtomicBool::new(false),
+            total: Mutex::new(SearchResult::default()),
         };
-        // If one job fails, the others must not search on until the time is over.
-        let work = || work().inspect_err(|_| is_over.store(true, Ordering::Relaxed));
+        let work = || {
+            let result =
+                adapter().and_then(|mut adapter| self.run_job(&mut *adapter, &shared, &progress));
+            // If one job fails, the others must not search on until the time is over.
+            if result.is_err() {
+                shared.is_over.store(true, Ordering::Relaxed);
+            }
+            result
+        };
+
         std::thread::scope(|scope| {
             let jobs: Vec<_> = (0..self.jobs.max(1)).map(|_| scope.spawn(work)).collect();
             jobs.into_iter().try_for_each(|job| {
                 job.join().unwrap_or_else(|_| Err("a schedule made the suite panic".to_owned()))
             })
         })?;
-        let mut total = std::mem::take(&mut *lock(&total));
+
+        let mut total = std::mem::take(&mut *lock(&shared.total));
         total.converged.sort_unstable();
         Ok(total)
     }
+
+    /// Runs one schedule after another, until the search is over.
+    fn run_job(
+        &self,
+        adapter: &mut dyn Adapter,
+        shared: &SharedState,
+        progress: impl Fn(SearchProgress),
+    ) -> Result<(), String> {
+        let SharedState { began, next_index, is_over, total } = shared;
+        let support = Support::of(adapter).map_err(|error| error.to_string())?;
+        let features = Features::of(&support);
+        lock(total).features = features;
+
+        while began.elapsed() < self.time && !is_over.load(Ordering::Relaxed) {
+            let index = next_index.fetch_add(1, Ordering::Relaxed);
+            if index >= self.schedules {
+                break;
+            }
+
+            let number = index + 1;
+            let scenario = schedule(self.seed, index, self.mix.clone(), features)?;
+            let in_schedule = |error| format!("schedule {number}: {error}");
+            scenario.check().map_err(in_schedule)?;
+
+            let result = scenario.run_with(adapter, index.is_multiple_of(CHECKED_EVERY), None);
+            let failure = first_violation(&result).map_err(in_schedule)?;
+            let count = lock(total).add(result.ok());
+            progress(SearchProgress::Ran(count));
+
+            let Some((invariant, violation)) = failure else { continue };
+            let is_first_failure = !is_over.swap(true, Ordering::Relaxed);
+            if is_first_failure {
+                progress(SearchProgress::Minimizing(number));
+                let mut found = FailingSchedule { number, invariant, violation, scenario };
+                found.minimize(adapter, self.shrinking);
+                lock(total).counterexample = Some(found);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// What the jobs of one search share.
+struct SharedState {
+    began: Instant,
+    /// The index of the first schedule that no job has taken.
+    next_index: AtomicU64,
+    /// Whether a schedule or a job has failed.
+    is_over: AtomicBool,
+    total: Mutex<SearchResult>,
 }
 
 impl SearchResult {

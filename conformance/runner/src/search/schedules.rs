@@ -1,4 +1,7 @@
 //! Generates random schedules of writes and faults.
+//!
+//! Each schedule has a [`Focus`], which decides the size of its cluster, its parameters, and how
+//! often each family of events occurs. The times of events are drawn in milliseconds.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -94,6 +97,7 @@ impl Focus {
             let entries = entries.into_iter();
             entries.filter_map(|(name, value)| Some((name.to_owned(), json!(value?)))).collect()
         }
+
         match self {
             Self::ShortRetention => (60_000u64..120_000)
                 .prop_map(|time| map([("tombstoneRetention", Some(time))]))
@@ -131,6 +135,7 @@ pub fn schedule(
     bytes[8..16].copy_from_slice(&index.to_le_bytes());
     let random = TestRng::from_seed(RngAlgorithm::ChaCha, &bytes);
     let mut runner = TestRunner::new_with_rng(Config::default(), random);
+
     let focus = Focus::ALL[usize::try_from(index % FOCUSES).unwrap_or_default()];
     let tree = schedules(focus, mix, features).new_tree(&mut runner);
     Ok(tree.map_err(|error| error.to_string())?.current())
@@ -147,9 +152,12 @@ fn schedules(
         let rotation = prop::option::weighted(0.8, (1..duration, 1_000u64..30_000));
         (events, rotation).prop_map(move |(events, rotation)| {
             let mut events = events.concat();
-            if let Some((at, lasts)) = rotation.filter(|_| cluster.encrypted) {
+            if cluster.encrypted
+                && let Some((at, lasts)) = rotation
+            {
                 events.push(ScenarioEvent { rotate_key: true, ..period(at, lasts) });
             }
+
             events.sort_by_key(|event| event.at);
             // A scenario file has no event after its end.
             for event in &mut events {
@@ -171,6 +179,7 @@ fn clusters(focus: Focus, mix: Vec<String>, features: Features) -> impl Strategy
     let duplicate = prop_oneof![2 => Just(0u8), 1 => 0u8..10];
     let network = (loss, duplicate, 1u64..30, prop::bool::weighted(0.7));
     let options = (prop::bool::weighted(0.2), 2u64..=20, prop::bool::weighted(0.25));
+
     (size, any::<u32>(), network, options, focus.parameters()).prop_map(
         move |((nodes, seconds), seed, network, options, parameters)| {
             let (loss, duplicate, latency, in_order) = network;
@@ -294,7 +303,9 @@ impl Draw {
             .prop_map(|((at, node), keys, deletes)| {
                 let many = |value| Write { keys: Some(keys), ..write(node, "many", value) };
                 let mut events = vec![writing(at, many(Some(1)))];
-                events.extend(deletes.then(|| writing(at + 1, many(None))));
+                if deletes {
+                    events.push(writing(at + 1, many(None)));
+                }
                 events
             })
             .boxed()
@@ -325,14 +336,18 @@ impl Draw {
                 let register = |at| registering(at, node, &format!("service-{node}"), 1);
                 let outage = period(at + uptime, downtime);
                 let mut events = vec![register(at), restart(exit, node, moves, outage)];
-                events.extend(renewal.map(|delay| register(at + uptime + downtime + delay)));
+                if let Some(delay) = renewal {
+                    events.push(register(at + uptime + downtime + delay));
+                }
                 events
             })
             .boxed()
     }
 
     fn partition(self) -> Events {
-        (1..self.duration, fault_length(), 1usize..(1 << self.nodes) - 1)
+        // Each bit says whether a node is cut off, and some nodes are on either side.
+        let islands = 1usize..(1 << self.nodes) - 1;
+        (1..self.duration, fault_length(), islands)
             .prop_map(move |(at, lasts, island)| {
                 let cut = (0..self.nodes).filter(|node| island >> node & 1 == 1).collect();
                 vec![ScenarioEvent { cut, ..period(at, lasts) }]
@@ -345,9 +360,11 @@ impl Draw {
         (1..self.duration, 1usize..=3, any::<bool>())
             .prop_map(move |(at, seeds, separates)| {
                 let kill = (0..seeds.min(self.nodes - 2)).collect();
-                let cut = ScenarioEvent { cut: vec![self.nodes - 1], ..period(at + 1, 10_000) };
                 let mut events = vec![ScenarioEvent { kill, ..moment(at) }];
-                events.extend(separates.then_some(cut));
+                if separates {
+                    let cut = vec![self.nodes - 1];
+                    events.push(ScenarioEvent { cut, ..period(at + 1, 10_000) });
+                }
                 events
             })
             .boxed()
@@ -404,7 +421,9 @@ impl Draw {
             .boxed(),
             _ => (-3_000i64..3_000).boxed(),
         };
-        (self.time_and_node(), fault_length(), by_ms.prop_filter("a clock jumps", |it| *it != 0))
+
+        let jump = by_ms.prop_filter("a clock jumps", |by_ms| *by_ms != 0);
+        (self.time_and_node(), fault_length(), jump)
             .prop_map(|((at, node), lasts, by_ms)| {
                 let step = |at, by_ms| ScenarioEvent {
                     clock: Some(ClockStep { node, by_ms }),
