@@ -1,7 +1,7 @@
 //! Reads and writes the files that users see: implementation files, scenarios and reports.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Write as _};
 use std::path::{Path, PathBuf};
 
 /// The size limit for input files, in bytes.
@@ -38,12 +38,14 @@ pub(crate) fn read_with_encoding(path: &Path) -> io::Result<(String, Encoding)> 
         let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().map(|pair| unit(*pair)).collect();
         String::from_utf16(&units).ok()
     };
+
     let (text, encoding) = match &bytes[..] {
         [0xff, 0xfe, rest @ ..] => (utf16(rest, u16::from_le_bytes), Encoding::Utf16LittleEndian),
         [0xfe, 0xff, rest @ ..] => (utf16(rest, u16::from_be_bytes), Encoding::Utf16BigEndian),
         [0xef, 0xbb, 0xbf, rest @ ..] => (utf8(rest), Encoding::Utf8WithBom),
         all => (utf8(all), Encoding::Utf8),
     };
+
     let invalid = || io::Error::other("the file is neither UTF-8 nor UTF-16; save it as UTF-8");
     Ok((text.ok_or_else(invalid)?, encoding))
 }
@@ -66,7 +68,10 @@ pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
 /// Creates the parent directory of `path` and checks that [`write`] can succeed, without creating
 /// or changing the file.
 pub(crate) fn check_writable(path: &Path) -> io::Result<()> {
-    path.parent().map_or(Ok(()), fs::create_dir_all)?;
+    if let Some(parent) = path.parent() {
+        fs::create_dir_all(parent)?;
+    }
+
     match fs::metadata(path) {
         Ok(existing) if existing.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
         Ok(existing) if existing.is_file() => OpenOptions::new().append(true).open(path).map(drop),
@@ -93,17 +98,29 @@ pub(crate) fn write(path: &Path, contents: &[u8]) -> io::Result<()> {
     if existing.as_ref().is_some_and(|existing| !is_replaceable(existing)) {
         return fs::write(path, contents);
     }
+
     let temporary = temporary_sibling(path);
-    let Ok(mut file) = File::create_new(&temporary) else { return fs::write(path, contents) };
-    let written = io::Write::write_all(&mut file, contents).and_then(|()| {
-        existing.map_or(Ok(()), |existing| file.set_permissions(existing.permissions()))
-    });
-    drop(file);
+    let Ok(file) = File::create_new(&temporary) else { return fs::write(path, contents) };
+    let written = fill_and_close(file, contents, existing);
+
     let replaced =
         written.and_then(|()| fs::rename(&temporary, path).or_else(|_| fs::write(path, contents)));
     // After a successful rename there is nothing left to remove.
     let _ = fs::remove_file(&temporary);
     replaced
+}
+
+/// Writes the contents, and gives the file the permissions of the file that it will replace.
+fn fill_and_close(
+    mut file: File,
+    contents: &[u8],
+    existing: Option<fs::Metadata>,
+) -> io::Result<()> {
+    file.write_all(contents)?;
+    if let Some(existing) = existing {
+        file.set_permissions(existing.permissions())?;
+    }
+    Ok(())
 }
 
 fn is_replaceable(existing: &fs::Metadata) -> bool {
@@ -146,11 +163,13 @@ mod tests {
         fs::write(&file, "old").unwrap();
         fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
         symlink(&file, &link).unwrap();
+
         for (path, contents) in [(&file, "direct"), (&link, "through the link")] {
             write(path, contents.as_bytes()).unwrap();
             assert_eq!(fs::read_to_string(&file).unwrap(), contents);
             assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o640);
         }
+
         assert!(link.is_symlink());
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 2);
     }

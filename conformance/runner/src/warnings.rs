@@ -10,7 +10,8 @@ static WARNINGS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Prints a warning, unless it was printed before. The suite can read an input more than once.
 pub(crate) fn warn(text: &str) {
-    let (text, mut warnings) = (printable(text), lock(&WARNINGS));
+    let text = printable(text);
+    let mut warnings = lock(&WARNINGS);
     if !warnings.contains(&text) {
         eprintln!("warning: {text}");
         warnings.push(text);

@@ -28,7 +28,8 @@ impl Limit {
 
     /// Each end with its two neighbors, in ascending order.
     pub fn edges(self) -> Vec<i64> {
-        let mut edges = [self.least, self.most].map(|end| OFFSETS.map(|it| end + it)).concat();
+        let mut edges =
+            [self.least, self.most].map(|end| OFFSETS.map(|offset| end + offset)).concat();
         edges.sort_unstable();
         edges.dedup();
         edges
@@ -195,15 +196,18 @@ mod tests {
     fn every_number_in_a_requirement_has_a_limit_or_a_reason() {
         const WORDS: &str = "two twice three four five six ten minute half third quarter";
         let is_number = |word: &str| {
-            word.starts_with(|it: char| it.is_ascii_digit())
-                || WORDS.split(' ').any(|it| it == word.trim_end_matches([',', '.']))
+            word.starts_with(|first: char| first.is_ascii_digit())
+                || WORDS.split(' ').any(|number| number == word.trim_end_matches([',', '.']))
         };
+
         for requirement in requirements::all() {
             let id = &requirement.id["MGP1-".len()..];
             let whole = requirement.sentence.to_string();
-            let sentence = QUOTATIONS.iter().fold(whole, |rest, it| rest.replace(it, "…"));
+            let sentence =
+                QUOTATIONS.iter().fold(whole, |rest, quotation| rest.replace(quotation, "…"));
             let needs_reason = sentence.split(' ').any(is_number);
             let has_reason = WITHOUT_LIMIT.iter().any(|(_, ids)| ids.contains(&id));
+
             let remedy = "quote its number in a limit, or else list it in WITHOUT_LIMIT";
             assert_eq!(needs_reason, has_reason, "{id}: {sentence}; {remedy}");
         }
@@ -213,7 +217,8 @@ mod tests {
     fn every_quotation_occurs_in_the_specification() {
         let chapters = requirements::PAGES.files().filter_map(|file| file.contents_utf8());
         let text = Vec::from_iter(chapters.flat_map(str::split_whitespace)).join(" ");
-        let stale = Vec::from_iter(QUOTATIONS.iter().filter(|it| !text.contains(**it)));
+        let stale =
+            Vec::from_iter(QUOTATIONS.iter().filter(|quotation| !text.contains(**quotation)));
         assert!(stale.is_empty(), "{stale:#?}");
     }
 
@@ -221,7 +226,8 @@ mod tests {
     fn every_parameter_has_a_range_that_contains_its_default() {
         assert_eq!(parameters::all().len(), PARAMETERS.len());
         for (parameter, (name, range)) in parameters::all().iter().zip(PARAMETERS) {
-            assert!(parameter.name == name && range.contains(parameter.default as i64), "{name}");
+            assert!(parameter.name == name, "{name}");
+            assert!(range.contains(parameter.default as i64), "{name}");
         }
     }
 }

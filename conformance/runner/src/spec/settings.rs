@@ -8,22 +8,27 @@ use crate::oracle::{self, canonical, sealed};
 
 /// Each valid setting at the ends of its range and beside them, as fields of an adapter's `config`.
 pub(crate) fn valid() -> Vec<Value> {
-    let inside = |limit: Limit| limit.edges().into_iter().filter(move |it| limit.contains(*it));
+    let inside = |limit: Limit| limit.edges().into_iter().filter(move |edge| limit.contains(*edge));
     let mut all = Vec::new();
+
     for (field, limit) in [("nodeId", limits::NODE_ID), ("cluster", limits::CLUSTER)] {
         all.extend(inside(limit).map(|length| json!({field: "0".repeat(length as usize)})));
     }
     all.extend(inside(limits::PORT).map(|port| json!({"port": port})));
+
     let hosts = awkward::hosts().into_iter();
     let hosts = hosts.filter(|host| oracle::address(&format!("{host}:1")).is_some());
     all.extend(hosts.map(|host| json!({"host": host})));
     let seeds = awkward::addresses().into_iter().filter(|seed| oracle::address(seed).is_some());
     all.push(json!({"seeds": Vec::from_iter(seeds)}));
+
     // Deep metadata has a case of its own, because many nodes limit it like the value of an entry.
-    let metadata = awkward::metadata().into_iter().filter(|it| {
-        depth(it) <= limits::VALUE_DEPTH.size() && canonical(it).len() <= limits::METADATA.size()
+    let metadata = awkward::metadata().into_iter().filter(|metadata| {
+        depth(metadata) <= limits::VALUE_DEPTH.size()
+            && canonical(metadata).len() <= limits::METADATA.size()
     });
     all.extend(metadata.map(|metadata| json!({"metadata": metadata})));
+
     all.extend(inside(limits::LEASE).map(|lease| json!({"lease": lease})));
     for (name, range) in limits::PARAMETERS {
         all.extend(inside(range).map(|value| parameter(name, value)));
@@ -31,8 +36,8 @@ pub(crate) fn valid() -> Vec<Value> {
     all
 }
 
-/// The settings whose smallest values are extreme. Many cases rely on the smallest values of the other
-/// parameters, such as to fill a list or a datagram, so a refusal would hide unrelated bugs.
+/// The settings whose smallest values are extreme. Many cases rely on the smallest values of the
+/// other parameters, such as to fill a list or a datagram, so a refusal would hide unrelated bugs.
 const EXTREME_MINIMUM: [&str; 7] = [
     "gossipInterval",
     "compressionThreshold",
@@ -56,19 +61,26 @@ const LINKED: [&str; 6] = [
 /// Returns why a case is skipped if the node refuses this `config`, which names its *extreme*
 /// settings. A node has to accept a `config` without any. `conformance/ADAPTER.md` states the rule.
 pub(crate) fn permitted_refusal(config: &Value) -> Option<String> {
-    let names = extreme_settings(config).into_iter();
-    let settings = Vec::from_iter(names.map(|name| format!("`{name}` of {}", config[name])));
-    let reason = format!("the node refuses an extreme setting: {}", settings.join(" or "));
-    (!settings.is_empty()).then_some(reason)
+    let names = extreme_settings(config);
+    if names.is_empty() {
+        return None;
+    }
+
+    let settings = Vec::from_iter(names.iter().map(|name| format!("`{name}` of {}", config[name])));
+    Some(format!("the node refuses an extreme setting: {}", settings.join(" or ")))
 }
 
 /// Returns the `config` with defaults in place of its extreme settings, if that makes a difference
 /// and leaves it valid.
 pub(crate) fn without_extremes(config: &Map<String, Value>) -> Option<Map<String, Value>> {
     let extreme = extreme_settings(&json!(config));
+    if extreme.is_empty() || extreme.iter().any(|name| LINKED.contains(name)) {
+        return None;
+    }
+
     let mut ordinary = config.clone();
     ordinary.retain(|name, _| !extreme.contains(&name.as_str()));
-    (!extreme.is_empty() && !extreme.iter().any(|name| LINKED.contains(name))).then_some(ordinary)
+    Some(ordinary)
 }
 
 fn extreme_settings(config: &Value) -> Vec<&'static str> {
@@ -80,6 +92,7 @@ fn extreme_settings(config: &Value) -> Vec<&'static str> {
         {
             range.most = retention / limits::WINDOWS_PER_RETENTION.most;
         }
+
         let is_low = value <= range.least + 1 && EXTREME_MINIMUM.contains(&name);
         let is_high = value >= range.most - 1 || value > i64::from(i32::MAX);
         if range.contains(value) && (is_low || is_high) {
@@ -138,14 +151,15 @@ mod tests {
     fn a_node_may_refuse_only_the_ends_of_a_range_that_few_cases_need() {
         let may_refuse =
             |(name, value): (&str, i64)| permitted_refusal(&json!({name: value})).is_some();
-        for setting in
-            [("maxEntries", 1 << 31), ("tombstoneRetention", 0), ("fanout", 31), ("lease", 1)]
-        {
+        let extreme =
+            [("maxEntries", 1 << 31), ("tombstoneRetention", 0), ("fanout", 31), ("lease", 1)];
+        let other =
+            [("maxEntries", (1 << 31) - 1), ("maxEntries", 1), ("deadRetention", 0), ("lease", 0)];
+
+        for setting in extreme {
             assert!(may_refuse(setting), "{setting:?}");
         }
-        for setting in
-            [("maxEntries", (1 << 31) - 1), ("maxEntries", 1), ("deadRetention", 0), ("lease", 0)]
-        {
+        for setting in other {
             assert!(!may_refuse(setting), "{setting:?}");
         }
     }

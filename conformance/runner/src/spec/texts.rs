@@ -114,23 +114,21 @@ pub struct Text {
 
 /// The chapters, and then the other texts.
 pub fn all() -> Vec<Text> {
-    let mut all: Vec<Text> = chapters()
-        .into_iter()
-        .map(|content| {
-            let (name, title) = heading(content).split_once(' ').unwrap_or_default();
-            Text { name: name.to_owned(), title, content }
-        })
-        .collect();
-    all.extend(PAGES.map(|(name, _, content)| Text {
-        name: name.to_owned(),
-        title: heading(content),
-        content,
-    }));
-    all.extend(SECTIONS.into_iter().filter_map(|(name, page, title)| {
-        let content = section_of_page(page, title)?;
+    let mut all = Vec::new();
+    for content in chapters() {
+        let (name, title) = heading(content).split_once(' ').unwrap_or_default();
+        all.push(Text { name: name.to_owned(), title, content });
+    }
+
+    for (name, _, content) in PAGES {
+        all.push(Text { name: name.to_owned(), title: heading(content), content });
+    }
+
+    for (name, page, title) in SECTIONS {
+        let Some(content) = section_of_page(page, title) else { continue };
         let title = title.split_once(". ").map_or(title, |(_, unnumbered)| unnumbered);
-        Some(Text { name: name.to_owned(), title, content })
-    }));
+        all.push(Text { name: name.to_owned(), title, content });
+    }
     all
 }
 
@@ -142,15 +140,17 @@ fn section_of_page(page: &str, title: &str) -> Option<&'static str> {
 
 /// The section that has a line with this beginning, below the heading of its chapter.
 pub fn section_with(beginning: &str) -> Option<String> {
-    chapters().into_iter().find_map(|chapter| {
-        let mut sections = chapter.split("\n## ");
-        let section =
-            sections.find(|section| section.lines().any(|line| line.starts_with(beginning)))?;
-        Some(match section.starts_with("# ") {
-            true => section.to_owned(),
-            false => format!("# {}\n\n## {section}", heading(chapter)),
-        })
-    })
+    for chapter in chapters() {
+        let has_line = |section: &&str| section.lines().any(|line| line.starts_with(beginning));
+        let Some(section) = chapter.split("\n## ").find(has_line) else { continue };
+
+        let has_chapter_heading = section.starts_with("# ");
+        if has_chapter_heading {
+            return Some(section.to_owned());
+        }
+        return Some(format!("# {}\n\n## {section}", heading(chapter)));
+    }
+    None
 }
 
 /// Writes the texts, the vectors and the schemas below `folder`, in the folders of the repository,
@@ -168,6 +168,7 @@ pub fn export(folder: &Path) -> Result<usize, String> {
         .collect();
     collect(&requirements::PAGES, &folder.join("spec/v1"), &mut files);
     collect(&fixtures::FILES, &folder.join("fixtures/v1"), &mut files);
+
     let exported: BTreeSet<&Path> = files.iter().flat_map(|(file, _)| file.ancestors()).collect();
     for (file, content) in &files {
         let content = match std::str::from_utf8(content) {
@@ -190,17 +191,13 @@ pub fn create_parent(file: &Path) -> std::io::Result<()> {
 
 /// Replaces each link to a file that is not exported with that file's path in the repository.
 fn with_links(text: &str, page: &Path, folder: &Path, exported: &BTreeSet<&Path>) -> String {
+    // Each part after the first begins with the target of a link.
     let mut parts = text.split("](");
     let mut changed = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let link = part.split([')', '#']).next().unwrap_or_default();
-        let mut target = page.parent().unwrap_or(folder).to_owned();
-        for step in Path::new(link).components() {
-            match step {
-                Component::ParentDir => drop(target.pop()),
-                step => target.push(step),
-            }
-        }
+        let target = resolve(page.parent().unwrap_or(folder), link);
+
         let is_missing = !link.is_empty() && !link.contains(':') && !exported.contains(&*target);
         if is_missing && let Some(start) = changed.rfind('[') {
             let path = target.strip_prefix(folder).unwrap_or(&target).display().to_string();
@@ -212,6 +209,18 @@ fn with_links(text: &str, page: &Path, folder: &Path, exported: &BTreeSet<&Path>
         }
     }
     changed
+}
+
+/// Follows a relative link from a directory, without looking at the file system.
+fn resolve(directory: &Path, link: &str) -> PathBuf {
+    let mut target = directory.to_owned();
+    for step in Path::new(link).components() {
+        match step {
+            Component::ParentDir => drop(target.pop()),
+            step => target.push(step),
+        }
+    }
+    target
 }
 
 type ExportedFile = (PathBuf, &'static [u8]);
@@ -250,9 +259,11 @@ mod tests {
     fn each_text_has_its_own_name_and_a_title() {
         let all = all();
         for (index, text) in all.iter().enumerate() {
-            assert!(!text.name.is_empty() && !text.title.is_empty(), "{text:?}");
+            assert!(!text.name.is_empty(), "{text:?}");
+            assert!(!text.title.is_empty(), "{text:?}");
             assert!(all[..index].iter().all(|other| other.name != text.name), "{}", text.name);
         }
+
         assert_eq!(all[4].name, "5");
         for (name, _, title) in SECTIONS {
             assert!(all.iter().any(|text| text.name == name), "the heading `{title}` is gone");
@@ -263,6 +274,7 @@ mod tests {
     fn the_exported_vectors_are_those_of_the_repository() {
         let folder = tempfile::tempdir().unwrap();
         export(folder.path()).unwrap();
+
         let exported = std::fs::read_dir(folder.path().join("fixtures/v1/decode")).unwrap().count();
         // Cargo runs a test in the directory of its package.
         let own = "../../fixtures/v1/decode";
@@ -281,7 +293,9 @@ mod tests {
         for (name, _) in files {
             std::fs::write(folder.path().join(name), "own").unwrap();
         }
+
         export(folder.path()).unwrap();
+
         let read = |path: &str| std::fs::read_to_string(folder.path().join(path)).unwrap();
         for (name, part) in files {
             assert!(read(&format!("mgp-release/{name}")).contains(part), "{name}");
@@ -293,6 +307,7 @@ mod tests {
     fn the_export_has_the_files_that_a_go_adapter_copies() {
         let folder = tempfile::tempdir().unwrap();
         export(folder.path()).unwrap();
+
         let example = folder.path().join("examples/go-virtual-time");
         for file in ["README.md", "clock.go", "bubble.go", "go.mod"] {
             assert!(example.join(file).is_file(), "{file}");
@@ -305,9 +320,10 @@ mod tests {
         export(folder.path()).unwrap();
         let page = folder.path().join("docs/test-your-node.md");
         let text = std::fs::read_to_string(&page).unwrap();
-        assert!(
-            text.contains("](reports.md)") && text.contains("(`action.yml` in the repository)")
-        );
+
+        assert!(text.contains("](reports.md)"));
+        assert!(text.contains("(`action.yml` in the repository)"));
+
         for link in text.split("](").skip(1) {
             let link = link.split([')', '#']).next().unwrap();
             let target = page.parent().unwrap().join(link);
