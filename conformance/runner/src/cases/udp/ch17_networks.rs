@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::cases::datagram_size::{SAFE_SIZE, check_sizes};
 use crate::cases::seed::Seed;
 use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::timing::HEARTBEAT_UNIT;
 use crate::cases::{Case, declare, noise};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -15,6 +16,7 @@ use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// The valid `run` of the member behind NAT.
 const RUN: &str = "run-of-the-member";
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
@@ -299,8 +301,8 @@ fn heartbeat_keeps_aging() -> Case {
             });
             let answer = watcher.fetch_heartbeats()?;
             age = answer.heartbeat(member.address());
-            // Heartbeats count in units of 100 ms. The margin is two units.
-            let age_of_messages = answer.sent_at().saturating_sub(sent) / 100;
+            // The margin of two units allows for rounding.
+            let age_of_messages = answer.sent_at().saturating_sub(sent) / HEARTBEAT_UNIT;
             Ok(age.is_some_and(|age| age > age_of_messages + 2))
         })?;
 
@@ -354,9 +356,12 @@ fn check_full_datagrams(
     let member = harness.join_member("member", &node)?;
     let mut random = seed.rng("full datagrams");
 
-    for batch in 0..24 {
+    const BATCHES: usize = 24;
+    const ENTRIES_PER_BATCH: usize = 12;
+    for batch in 0..BATCHES {
+        // Each batch may have longer values than the one before.
         let mut entries = json!({});
-        for index in 0..12 {
+        for index in 0..ENTRIES_PER_BATCH {
             let length = random.random_range(20..60 + 15 * batch);
             let value = json!(noise(&mut random, length));
             entries[format!("key-{batch}-{index}")] = entry(value, wall_ms(), "member");

@@ -105,13 +105,13 @@ fn countdown() -> Case {
         short.leave();
 
         // A command without {dead_retention_ms} keeps the member for longer than this case waits.
-        let removed =
+        let until_removed =
             timing.dead_retention.min(timing.failure_timeout) + 2 * timing.gossip_interval;
-        let delay = Duration::from_millis(timing.verify_timeout + removed);
+        let delay = Duration::from_millis(timing.verify_timeout + until_removed);
         let has_counted_down = harness.wait_longer(delay, || {
             harness.sleep_ms(timing.gossip_interval / 4);
             let remaining = check_still_running(&reader, &long, left)?;
-            Ok(remaining + removed <= HOUR)
+            Ok(remaining + until_removed <= HOUR)
         })?;
         let expected = "the remaining time of a running lease in `leases`";
         expect("MGP1-LEA-004", expected)
@@ -164,8 +164,14 @@ fn last_answer() -> Case {
         expect("MGP1-LEA-001", "a `lease` in a GOSSIP to be ignored")
             .that(item.is_some_and(|item| item.time <= HOUR), describe_item(item))?;
 
-        let leases =
-            [json!(HOUR / 2), json!("5000"), json!(HOUR), Value::Null, json!(-1), json!(0.5)];
+        let leases = [
+            json!(HOUR / 2), // shorter than before
+            json!("5000"),   // a string
+            json!(HOUR),     // valid again
+            Value::Null,     // absent
+            json!(-1),       // negative
+            json!(0.5),      // a fraction
+        ];
         for lease in leases {
             let wanted = lease.as_u64();
             let restarted = agent.restart(harness, lease.clone());
@@ -201,11 +207,11 @@ fn cutoff_after_restart() -> Case {
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         check_named_in_response(&reader, &agent)?;
 
-        let leave_and_wait_until = |is_done: fn(Option<LeaseItem>) -> bool| {
+        let leave_and_wait_until = |is_wanted: fn(Option<LeaseItem>) -> bool| {
             agent.leave();
             let delay = Duration::from_millis(node.timing.verify_timeout);
             let is_done =
-                harness.wait_longer(delay, || Ok(is_done(fetch_item(&reader, &agent)?)))?;
+                harness.wait_longer(delay, || Ok(is_wanted(fetch_item(&reader, &agent)?)))?;
             let expected = "the lease of a member that has left to count down and expire";
             expect("MGP1-LEA-001", expected)
                 .that(is_done, describe_item(fetch_item(&reader, &agent)?))
@@ -221,9 +227,11 @@ fn cutoff_after_restart() -> Case {
         };
 
         check_restart_carries_over("while it is live")?;
-        leave_and_wait_until(|item| item.is_some_and(|item| item.time < HOUR))?;
+        let is_counting_down = |item: Option<LeaseItem>| item.is_some_and(|item| item.time < HOUR);
+        leave_and_wait_until(is_counting_down)?;
         check_restart_carries_over("within its lease")?;
 
+        // Shorten the lease, and let it expire.
         agent.restart(harness, json!(node.timing.gossip_interval))?;
         leave_and_wait_until(|item| item.is_none())?;
 

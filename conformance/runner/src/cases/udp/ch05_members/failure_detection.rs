@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use crate::cases::udp::shared::members::check_stayed_alive;
-use crate::cases::udp::shared::timing::{HOUR, delay_by_pauses, latest_time};
+use crate::cases::udp::shared::timing::{HEARTBEAT_UNIT, HOUR, delay_by_pauses, latest_time};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
@@ -66,7 +66,8 @@ impl Signs {
         let join_with_skew = |id: &str, clock: i64| {
             let peer = harness.peer(id, node.address)?;
             peer.configure(|behaviour| behaviour.clock = clock);
-            harness.join(&peer).map(|()| peer)
+            harness.join(&peer)?;
+            Ok::<_, CaseError>(peer)
         };
         let signs = Self {
             watcher: harness.join_member("watcher", node)?,
@@ -111,9 +112,9 @@ impl Signs {
             ),
         ];
         // A busy machine yields few answers, so the loop also runs until it has enough late ones.
-        let mut answers_left = 8;
+        let mut late_answers_needed = 8;
 
-        while wall_ms() < end || answers_left > 0 {
+        while wall_ms() < end || late_answers_needed > 0 {
             self.watcher.send("GOSSIP", json!({"heartbeats": {&valid: 1, &invalid: 0}}));
             self.present.send_message(&outdated);
             self.sender.send("GOSSIP", json!({}));
@@ -121,8 +122,8 @@ impl Signs {
             self.stranger.send("GOSSIP", json!({"heartbeats": {&rumored: 1}}));
 
             let answer = self.watcher.fetch_heartbeats()?;
-            if answers_left > 0 && wall_ms() > would_be_suspect {
-                answers_left -= 1;
+            if late_answers_needed > 0 && wall_ms() > would_be_suspect {
+                late_answers_needed -= 1;
             }
 
             for member in &mut watched {
@@ -158,7 +159,8 @@ struct Watched<'a> {
 }
 
 impl<'a> Watched<'a> {
-    /// After a delayed sign of life, a member is ALIVE again only at the next tick.
+    /// How many answers in a row may lack the heartbeat. After a delayed sign of life, a member is
+    /// ALIVE again only at the next tick.
     const MAX_MISSES: u32 = 4;
 
     fn new(peer: &'a UdpPeer, sign: &'static str) -> Self {
@@ -171,8 +173,8 @@ impl<'a> Watched<'a> {
         started: u64,
         times: Timing,
     ) -> Result<(), CaseError> {
-        let age = answer.heartbeat(self.peer.address());
-        let is_alive = age.is_some_and(|tenths| tenths <= times.failure_timeout / 100 + 1);
+        let max_age = times.failure_timeout / HEARTBEAT_UNIT + 1;
+        let is_alive = answer.heartbeat(self.peer.address()).is_some_and(|age| age <= max_age);
         self.misses_in_a_row = if is_alive { 0 } else { self.misses_in_a_row + 1 };
 
         let after = answer.sent_at().saturating_sub(started);
@@ -253,6 +255,8 @@ fn check_member_is_probed(
     Ok(present)
 }
 
+/// A member announces its departure and answers no probe. The node's first PING to the member shows
+/// when it became DEAD, which must be neither too early nor too late.
 fn check_silent_member_dies(
     harness: &UdpHarness<'_>,
     node: &Node,

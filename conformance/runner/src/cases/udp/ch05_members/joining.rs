@@ -14,8 +14,9 @@ use crate::spec::message::wall_ms;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
-/// How many new addresses a node probes at a time (MGP1-LIV-015), and how many an answer names.
+/// How many new addresses a node probes at a time (MGP1-LIV-015).
 const AT_A_TIME: usize = 32;
+/// How many new addresses the answer in [`candidates`] names.
 const NAMED: usize = AT_A_TIME + 1;
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -72,10 +73,11 @@ fn check_seed_is_reconnected(
     seed: &UdpPeer,
     times: Timing,
 ) -> Result<(), CaseError> {
-    let time = 2 * (times.reconnect_interval + 2 * times.gossip_interval);
-    let wait_for_probes = || {
+    // Long enough for two PINGs, even if each is two `gossipInterval`s late.
+    let window = 2 * (times.reconnect_interval + 2 * times.gossip_interval);
+    let collect_probes = || {
         let seen = seed.received_count();
-        harness.sleep_ms(time);
+        harness.sleep_ms(window);
         seed.probes_since(seen)
     };
     let check = |count: usize, is_too_often: bool, which: &str| {
@@ -83,10 +85,10 @@ fn check_seed_is_reconnected(
         let expected = format!("a PING every {interval} ms (reconnectInterval) to a seed {which}");
         expect("MGP1-LIV-017", expected)
             .showing(seed)
-            .that(count >= 2 && !is_too_often, format!("{count} in {time} ms"))
+            .that(count >= 2 && !is_too_often, format!("{count} in {window} ms"))
     };
 
-    let probes = wait_for_probes();
+    let probes = collect_probes();
     // The count can include one late probe from before the answer.
     let is_too_often = probes.len() > 4;
     let is_still_joining = is_too_often && has_joining_rate(&probes, times);
@@ -104,8 +106,8 @@ fn check_seed_is_reconnected(
     harness.sleep_ms(latest_time(times.failure_timeout, times.gossip_interval));
 
     // A DEAD seed is also the random DEAD address, and MGP1-REC-008 can shorten the interval.
-    let count = wait_for_probes().len();
-    let is_too_often = count as u64 > time / times.gossip_interval;
+    let count = collect_probes().len();
+    let is_too_often = count as u64 > window / times.gossip_interval;
     check(count, is_too_often, "that has answered and is now DEAD")
 }
 
@@ -143,7 +145,7 @@ fn no_members_left() -> Case {
         let removed_at = silent_at + times.failure_timeout + retention + 2 * interval;
         let isolation = Isolation { silent_at, removed_at, interval, timeout: harness.timeout() };
 
-        // The rate comes before the member, whom a node that probes seldom may not pick in time.
+        // Check the rate before the member, whom a node that rarely probes may not pick in time.
         isolation.check_is_probed(&seed, "its seed", "MGP1-LIV-018")?;
         isolation.check_probe_rate(&seed)?;
         let if_forgotten = if is_removed { "MGP1-LIV-016" } else { "MGP1-LIV-018" };
@@ -159,16 +161,25 @@ fn no_members_left() -> Case {
 
 /// The times of a node whose members have all fallen silent.
 struct Isolation {
+    /// The wall clock when the members stopped answering.
     silent_at: u64,
+    /// By this time, the members are DEAD and, if `deadRetention` is short, removed.
     removed_at: u64,
+    /// The node's `gossipInterval`.
     interval: u64,
+    /// The shortest time to wait for a probe.
     timeout: Duration,
 }
 
 impl Isolation {
-    /// Waits for three probes after `removed_at`. A node that sends none violates `if_none`, or
-    /// MGP1-LIV-017 if it has sent the peer no PING at all since `silent_at`.
-    fn check_is_probed(&self, peer: &UdpPeer, name: &str, if_none: &str) -> Result<(), CaseError> {
+    /// Waits for three probes after `removed_at`. A node that sends none violates
+    /// `rule_if_none`, or MGP1-LIV-017 if it has sent the peer no PING at all since `silent_at`.
+    fn check_is_probed(
+        &self,
+        peer: &UdpPeer,
+        name: &str,
+        rule_if_none: &str,
+    ) -> Result<(), CaseError> {
         let expected =
             format!("a PING to {name} every {} ms while no member answers", self.interval);
         let check = |requirement: &str, is_probed: bool, count: usize| {
@@ -181,15 +192,18 @@ impl Isolation {
         // A node that only forgets the address has at least probed it while the member was DEAD.
         let is_ping =
             |probe: &ReceivedDatagram| probe.kind() == "PING" && probe.sent_at() > self.silent_at;
-        check("MGP1-LIV-017", is_probed || peer.all_probes().iter().any(is_ping), 0)?;
-        check(if_none, is_probed, 0)?;
+        let was_ever_probed = is_probed || peer.all_probes().iter().any(is_ping);
+        check("MGP1-LIV-017", was_ever_probed, 0)?;
+        check(rule_if_none, is_probed, 0)?;
 
         for count in 1..3 {
-            check("MGP1-LIV-018", self.wait_for_probe(peer, peer.received_count()), count)?;
+            let is_probed_again = self.wait_for_probe(peer, peer.received_count());
+            check("MGP1-LIV-018", is_probed_again, count)?;
         }
         Ok(())
     }
 
+    /// Waits for a probe sent after `removed_at`, ignoring the peer's first `seen` datagrams.
     fn wait_for_probe(&self, peer: &UdpPeer, seen: usize) -> bool {
         let deadline = self.removed_at + 8 * self.interval;
         let time = Duration::from_millis(deadline.saturating_sub(wall_ms())).max(self.timeout);
@@ -276,7 +290,8 @@ fn answer_once_with(member: &UdpPeer, heartbeats: Value) -> Result<(), CaseError
     Ok(())
 }
 
-/// Checks the probes to the addresses that an answer named at the time `started`.
+/// Checks the probes to the addresses that an answer named at the time `started`. Pauses of the
+/// node excuse a delay of `paused` milliseconds.
 fn check_candidates_are_probed(
     named: &[UdpPeer],
     started: u64,
@@ -294,7 +309,7 @@ fn check_candidates_are_probed(
     let probed = probe_times.iter().filter(|times| times.len() >= least).count();
     let expected = format!(
         "a PING every {} ms for {limit} ms to {AT_A_TIME} of {NAMED} new addresses in the \
-             heartbeats of an answer",
+         heartbeats of an answer",
         interval / 2
     );
     let actual = format!("at least {least} PINGs to {probed} addresses only");
@@ -307,9 +322,10 @@ fn check_candidates_are_probed(
         probe_times.iter().filter(|times| times.iter().any(is_near)).count()
     };
     let repeated = probe_times.iter().flat_map(|times| times.iter().skip(1));
-    let count = repeated.map(addresses_probed_at).find(|count| *count > AT_A_TIME);
+    let too_many = repeated.map(addresses_probed_at).find(|count| *count > AT_A_TIME);
     let expected = format!("PINGs to at most {AT_A_TIME} new addresses at a time");
-    expect("MGP1-LIV-015", expected).none(count, |count| format!("{count} addresses at a time"))?;
+    expect("MGP1-LIV-015", expected)
+        .none(too_many, |count| format!("{count} addresses at a time"))?;
 
     let last_at = probe_times.iter().flatten().max().copied().unwrap_or_default();
     let last = last_at.saturating_sub(started);

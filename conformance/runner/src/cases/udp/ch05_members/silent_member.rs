@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::cases::udp::shared::timing::{delay_by_pauses, latest_time, sorted_gaps};
+use crate::cases::udp::shared::timing::{
+    HEARTBEAT_UNIT, delay_by_pauses, latest_time, sorted_gaps,
+};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
@@ -61,15 +63,19 @@ struct Silence {
     times: Timing,
     /// A member that keeps probing the node.
     watcher: UdpPeer,
+    /// The member that has fallen silent.
     lost: UdpPeer,
-    /// The last sign of life of `lost` lies between these two times on the node's wall clock.
+    /// The earliest time at which `lost` can have given its last sign of life.
     earliest: u64,
+    /// The latest such time, from which the silence is measured. Both are on the node's wall clock.
     start: u64,
-    /// The answers to `watcher` with and without a heartbeat of `lost`.
+    /// The answers to `watcher` that have a heartbeat of `lost`.
     while_alive: Vec<ReceivedDatagram>,
+    /// The answers to `watcher` that have none.
     afterward: Vec<ReceivedDatagram>,
-    /// The probes to `lost`.
+    /// The probes to `lost` while it was ALIVE or SUSPECT.
     gossips: Vec<ReceivedDatagram>,
+    /// The probes to `lost` once it was DEAD.
     pings: Vec<ReceivedDatagram>,
     /// The answer to a second silent member, which sent one GOSSIP just after `failureTimeout`.
     late_answer: Option<ReceivedDatagram>,
@@ -78,6 +84,7 @@ struct Silence {
 }
 
 impl Silence {
+    /// Lets two members fall silent, and records the node's messages until both must be DEAD.
     fn observe(harness: &UdpHarness<'_>) -> Result<Self, CaseError> {
         let node = slow_node(harness)?;
         let times = node.timing;
@@ -94,14 +101,15 @@ impl Silence {
         let seen_by_watcher = watcher.received_count();
         let seen_by_lost = lost.received_count();
         // This heartbeat is too old to be a sign of life, unless the node reads it as milliseconds.
-        let old =
-            json!({"heartbeats": {lost.address().to_string(): times.suspect_timeout * 3 / 4}});
+        let old_age = times.suspect_timeout * 3 / 4;
+        let old_heartbeat = json!({"heartbeats": {lost.address().to_string(): old_age}});
         let send_probe =
             |peer: &UdpPeer, data| harness.in_any_order(|| peer.send_probe("GOSSIP", data));
 
+        let end = start + latest_time(times.failure_timeout, interval) + interval;
         let mut late_probe = None;
-        while wall_ms() < start + latest_time(times.failure_timeout, interval) + interval {
-            send_probe(&watcher, old.clone());
+        while wall_ms() < end {
+            send_probe(&watcher, old_heartbeat.clone());
             // The node's probes are too far apart to show exactly when a member is DEAD.
             if late_probe.is_none() && wall_ms() > start + times.failure_timeout + margin(times) {
                 late_probe = Some(send_probe(&late, json!({})));
@@ -154,10 +162,12 @@ impl Silence {
         }
     }
 
+    /// Checks that no heartbeat of the member is older than its silence, apart from rounding.
     fn check_heartbeats_age(&self) -> Result<(), CaseError> {
         let too_old = self.while_alive.iter().find(|answer| {
-            let tenths = answer.sent_at().saturating_sub(self.earliest) / 100;
-            answer.heartbeat(self.lost.address()) > Some(tenths + 2)
+            let longest_silence = answer.sent_at().saturating_sub(self.earliest);
+            let max_age = longest_silence / HEARTBEAT_UNIT + 2;
+            answer.heartbeat(self.lost.address()).is_some_and(|age| age > max_age)
         });
 
         expect("MGP1-LIV-002", "the tenths of a second since the last sign of life of a member")
@@ -193,6 +203,8 @@ impl Silence {
         Ok(first.sent_at())
     }
 
+    /// Checks that the GOSSIPs to `lost` stop in time, and that the node then answers the second
+    /// silent member as it answers a non-member.
     fn check_becomes_dead(&self) -> Result<(), CaseError> {
         let Timing { gossip_interval, suspect_timeout, failure_timeout, .. } = self.times;
         let expected = format!("DEAD after {failure_timeout} ms of silence (failureTimeout)");
@@ -215,7 +227,10 @@ impl Silence {
         let is_coarse = self.elapsed(self.afterward.first()) >= suspect_timeout + gossip_interval
             || elapsed >= failure_timeout + gossip_interval
             || self.start > self.earliest + gossip_interval / 4;
-        if is_coarse { Err(too_busy()) } else { Ok(()) }
+        if is_coarse {
+            return Err(too_busy());
+        }
+        Ok(())
     }
 
     fn check_is_probed_until_dead(&self, suspect_at: u64) -> Result<(), CaseError> {
@@ -243,6 +258,8 @@ impl Silence {
             .that(!stops_early, format!("the last one after {elapsed} ms"))
     }
 
+    /// Checks that the old heartbeats of the silence have caused no PINGs to the DEAD member, and
+    /// that a new heartbeat causes one in each of three rounds.
     fn check_only_new_heartbeats_cause_probes(
         &self,
         harness: &UdpHarness<'_>,
@@ -322,6 +339,7 @@ fn margin(times: Timing) -> u64 {
     times.gossip_interval * 3 / 4
 }
 
+/// Only the answer to a verified member has `heartbeats`.
 fn is_for_a_member(answer: &ReceivedDatagram) -> bool {
     !answer.get("data/heartbeats").is_null()
 }
@@ -347,6 +365,7 @@ fn probe_rate() -> Case {
         let silent = harness.join_members(&["s1", "s2", "s3", "s4", "s5", "s6"], &node)?;
         let leaving = harness.join_members(&["u1", "u2", "u3", "u4", "u5", "u6"], &node)?;
 
+        // An unverified member must be probed at once, and a silent member once it is SUSPECT.
         let leaving = SilentGroup::fall_silent(harness, "unverified", &leaving, "MEMBERSHIP", 0)?;
         let silent =
             SilentGroup::fall_silent(harness, "silent", &silent, "GOSSIP", times.suspect_timeout)?;
@@ -393,25 +412,26 @@ impl<'a> SilentGroup<'a> {
         // Each probe may be a quarter interval late.
         let limit = interval * 7 / 8;
 
-        let mut fast = 0;
+        let mut probed_fast = 0;
         for (peer, start) in peers.iter().zip(starts) {
             let mut probes = peer.all_probes();
             // The probe of MGP1-LIV-005 comes before the start or right after it.
             let window = start + 3..start + duration;
             probes.retain(|probe| probe.kind() == "GOSSIP" && window.contains(&probe.sent_at()));
             if sorted_gaps(&probes).iter().any(|gap| *gap < limit) {
-                fast += 1;
+                probed_fast += 1;
             }
         }
 
         let expected = format!("a probe every {} ms to each {state} member", interval / 2);
-        let actual = format!("only {fast} of 6 members got two probes within {limit} ms");
-        expect("MGP1-LIV-012", expected).showing(&peers[0]).that(fast > 3, actual)
+        let actual = format!("only {probed_fast} of 6 members got two probes within {limit} ms");
+        expect("MGP1-LIV-012", expected).showing(&peers[0]).that(probed_fast > 3, actual)
     }
 }
 
-/// These cases tell delays apart that differ by a quarter of an interval. With the usual interval,
-/// that is less than the delays which the other cases cause while they start their nodes.
+/// Starts a node with a long `gossipInterval`. These cases must resolve a quarter of an interval,
+/// and a quarter of the usual interval is less than the delays that other cases cause while they
+/// start their nodes.
 fn slow_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
     match harness.start_node(NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() }) {
         // With `--target`, there is only one node.

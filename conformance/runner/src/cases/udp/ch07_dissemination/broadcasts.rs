@@ -1,4 +1,9 @@
 //! Which members get a new entry, and how soon.
+//!
+//! A *broadcast* goes to the node's *neighbors*, which are the two live members on each side of it
+//! in the order of ids, and to `fanout` random members. A node with encryption keys sends recent
+//! entries in a *follow-up*: a separate GOSSIP after a probe or answer, which looks like a
+//! broadcast.
 
 use std::collections::BTreeSet;
 use std::iter::repeat_n;
@@ -75,24 +80,30 @@ impl Ring {
     fn recipients(&self, key: &str, reading: Reading) -> Vec<&'static str> {
         let inboxes = Vec::from_iter(self.members.iter().map(UdpPeer::all_received));
         let with_key = inboxes.iter().flatten().filter(|message| message.entry(key).is_some());
-        let Some(first) = with_key.map(ReceivedDatagram::sent_at).min() else { return Vec::new() };
+        let Some(first_sent_at) = with_key.map(ReceivedDatagram::sent_at).min() else {
+            return Vec::new();
+        };
 
         let mut recipients = Vec::new();
         for (id, mut inbox) in Self::IDS.into_iter().zip(inboxes) {
+            // Each probe or answer that stays in the inbox excuses one GOSSIP as its follow-up.
             inbox.retain(|message| message.is_broadcast() || message.can_have_follow_up());
             match reading {
                 Reading::FewestBroadcasts => {
-                    let previous = inbox.iter().rposition(|message| message.sent_at() < first);
-                    inbox.drain(..previous.unwrap_or(0));
+                    let is_earlier = |message: &ReceivedDatagram| message.sent_at() < first_sent_at;
+                    let last_earlier = inbox.iter().rposition(is_earlier);
+                    inbox.drain(..last_earlier.unwrap_or(0));
                 }
                 Reading::MostBroadcasts => {
-                    inbox.retain(|message| {
-                        message.is_broadcast()
-                            || (message.sent_at() > first && has_heartbeats(message))
-                    });
+                    let must_have_follow_up = |message: &ReceivedDatagram| {
+                        message.sent_at() > first_sent_at && has_heartbeats(message)
+                    };
+                    inbox.retain(|message| message.is_broadcast() || must_have_follow_up(message));
                 }
             }
-            recipients.extend(repeat_n(id, self.member(id).count_broadcasts(&inbox, key)));
+
+            let broadcasts = self.member(id).count_broadcasts(&inbox, key);
+            recipients.extend(repeat_n(id, broadcasts));
         }
         recipients
     }
@@ -213,14 +224,15 @@ impl Ring {
     }
 }
 
-/// Checks that some entry has gone to `fanout` members beside the neighbors, and that those members
-/// vary. `random` has those members for each entry.
-fn check_fanout(random: &[Vec<&str>]) -> Result<(), CaseError> {
-    let most = random.iter().map(Vec::len).max().unwrap_or_default();
-    let all = BTreeSet::from_iter(random.concat());
+/// Checks that some entry has gone to `fanout` members besides the neighbors, and that those
+/// members vary. `recipients_by_entry` leaves out the neighbors.
+fn check_fanout(recipients_by_entry: &[Vec<&str>]) -> Result<(), CaseError> {
+    let most = recipients_by_entry.iter().map(Vec::len).max().unwrap_or_default();
+    let all = BTreeSet::from_iter(recipients_by_entry.concat());
+    let entries = recipients_by_entry.len();
 
     let expected = format!("{} random members for each new entry, beside the neighbors", fanout());
-    let actual = format!("at most {most} for each of {} entries, out of {all:?}", random.len());
+    let actual = format!("at most {most} for each of {entries} entries, out of {all:?}");
     expect("MGP1-DIS-003", expected).that(most >= fanout() && all.len() > fanout(), actual)
 }
 
@@ -278,8 +290,11 @@ pub(crate) fn broadcast_at_once() -> Case {
 /// In each round, sends two entries and then stays silent. Returns up to five delays of the second
 /// entry's broadcast. A delay within `limit` counts only if it waited for `broadcastInterval`.
 fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -> Vec<u64> {
+    const SAMPLES: usize = 5;
+    const MAX_ROUNDS: u64 = 100;
+
     let mut delays = Vec::new();
-    for round in 0..100 {
+    for round in 0..MAX_ROUNDS {
         let key = format!("second-{round}");
         send(&format!("first-{round}"));
         std::thread::sleep(Duration::from_millis(round % 3));
@@ -287,8 +302,8 @@ fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -
         let sent = wall_ms();
 
         let broadcast = reader.wait_for(|message| message.is_broadcast_of(&key));
-        let delay =
-            broadcast.map_or(wall_ms(), |broadcast| broadcast.sent_at()).saturating_sub(sent);
+        let broadcast_at = broadcast.map_or(wall_ms(), |broadcast| broadcast.sent_at());
+        let delay = broadcast_at.saturating_sub(sent);
 
         let mut others = reader.all_received();
         others.retain(|other| other.is_broadcast() && other.entry(&key).is_none());
@@ -298,7 +313,7 @@ fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -
             delays.push(delay);
         }
 
-        if delays.len() == 5 {
+        if delays.len() == SAMPLES {
             break;
         }
     }

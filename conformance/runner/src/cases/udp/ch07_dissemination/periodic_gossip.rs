@@ -4,15 +4,20 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::heartbeats::HEARTBEAT_UNIT;
 use crate::cases::udp::shared::members::keep_alive;
-use crate::cases::udp::shared::timing::sorted_gaps;
+use crate::cases::udp::shared::timing::{HEARTBEAT_UNIT, sorted_gaps};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{ReceivedDatagram, Timeout, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
+
+/// How many rounds [`periodic_gossip`] watches a node for, at least and at most.
+const MIN_ROUNDS: u64 = 24;
+const MAX_ROUNDS: u64 = 40;
+/// How many gaps, and how many recipients out of turn, rule out chance.
+const MIN_SAMPLES: usize = 12;
 
 /// Four members stay ALIVE for up to 40 rounds. The node sends a GOSSIP to a random member every
 /// `gossipInterval`, and varies that interval by up to 10 % at random.
@@ -47,7 +52,7 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
     let started = wall_ms() + interval;
     let mut gaps = Gaps { interval, sorted: Vec::new(), answer_delays: Vec::new() };
     let mut is_random = false;
-    for rounds in 1..=40 {
+    for rounds in 1..=MAX_ROUNDS {
         let asked = wall_ms();
         let answer = harness.in_any_order(|| peers[0].ping_and_wait())?;
         gaps.answer_delays.push(answer.sent_at().saturating_sub(asked));
@@ -61,10 +66,9 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
         gaps.sorted = sorted_gaps(&gossips);
         // A node that takes its four members in turn picks the same member as four rounds earlier.
         let is_out_of_turn = |turn: &&[&UdpPeer]| turn[0].address() != turn[4].address();
-        is_random = recipients.windows(5).filter(is_out_of_turn).count() >= 12;
+        is_random = recipients.windows(5).filter(is_out_of_turn).count() >= MIN_SAMPLES;
 
-        // Stop early once there are enough samples to rule out chance.
-        let has_enough_samples = rounds >= 24 && gaps.sorted.len() >= 12;
+        let has_enough_samples = rounds >= MIN_ROUNDS && gaps.sorted.len() >= MIN_SAMPLES;
         if has_enough_samples && is_random && gaps.has_short_ones() {
             break;
         }
@@ -89,7 +93,9 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
 
 /// The times between the periodic GOSSIPs of a node.
 struct Gaps {
+    /// The node's `gossipInterval`.
     interval: u64,
+    /// The gaps in milliseconds, in ascending order.
     sorted: Vec<u64>,
     /// How long the node took to answer PINGs in the meantime, in ascending order.
     answer_delays: Vec<u64>,
@@ -104,14 +110,17 @@ impl Gaps {
     /// A busy machine only lengthens gaps, so short gaps prove jitter.
     fn has_short_ones(&self) -> bool {
         let (least, most) = self.quartiles();
+        let are_spread = most - least >= self.interval / 40;
         let short = self.interval * 85 / 100..self.interval * 98 / 100;
-        most - least >= self.interval / 40 && self.sorted.iter().any(|gap| short.contains(gap))
+        are_spread && self.sorted.iter().any(|gap| short.contains(gap))
     }
 
     /// Returns whether the gaps differ by more than the delays of a busy machine can explain.
     fn are_scattered(&self) -> bool {
         let (least, most) = self.quartiles();
-        most - least >= self.interval / 60 && most - least > 2 * quartile(&self.answer_delays, 3)
+        let spread = most - least;
+        let usual_delay = quartile(&self.answer_delays, 3);
+        spread >= self.interval / 60 && spread > 2 * usual_delay
     }
 }
 
@@ -164,8 +173,10 @@ pub(crate) fn six_members() -> Case {
     }))
 }
 
+/// Checks that few GOSSIPs lack the heartbeat of a member that is known to be ALIVE.
 fn check_heartbeats(peers: &[UdpPeer], since: u64, timing: Timing) -> Result<(), CaseError> {
     let (recipients, gossips) = gossips_since(peers, since);
+
     // A heartbeat proves that its member is ALIVE from the node's next tick until `suspectTimeout`.
     let mut alive_periods = Vec::new();
     for gossip in &gossips {
@@ -220,6 +231,7 @@ fn check_recent_entries(peers: &[UdpPeer], written: u64, timing: Timing) -> Resu
     Ok(())
 }
 
+/// Checks that a member rarely goes without a probe for longer than `suspectTimeout`.
 fn check_probe_gaps(peers: &[UdpPeer], since: u64, timing: Timing) -> Result<(), CaseError> {
     let mut gaps = Vec::new();
     for peer in peers {

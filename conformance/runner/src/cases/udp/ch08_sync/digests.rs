@@ -94,7 +94,7 @@ impl DigestReader<'_> {
         let digest = digest(&canonical);
         let expected = format!(
             "the digest {digest} of the canonical form {canonical} (vector {id}: a node \
-                     that {fault})"
+             that {fault})"
         );
         expect("MGP1-SYN-003", expected).none(wrong_digest, |actual| actual)
     }
@@ -164,10 +164,11 @@ pub(crate) fn digests_in_requests() -> Case {
             |digests: &Value| OwnDigits::of(&member, "").agree_elsewhere(digests, &wanted);
         let timeout = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
         // A repeated request may still have the digests of its first copy (chapter 8).
-        let request = member.poll_until(
-            || Ok(member.wait_within(member.received_count(), timeout, is_request)),
-            |request| request.as_ref().is_some_and(|request| is_right(request.get("data/digests"))),
-        )?;
+        let next_request = || Ok(member.wait_within(member.received_count(), timeout, is_request));
+        let has_right_digests = |request: &Option<ReceivedDatagram>| {
+            request.as_ref().is_some_and(|request| is_right(request.get("data/digests")))
+        };
+        let request = member.poll_until(next_request, has_right_digests)?;
 
         let digests = request.as_ref().map(|request| request.get("data/digests"));
         let actual = digests.map_or("no valid request".to_owned(), Value::to_string);

@@ -1,4 +1,8 @@
 //! The course of an exchange: which requests may follow a response, and when a node gives up.
+//!
+//! In an *exchange*, the node requests prefixes from one member, its *partner*. A response names in
+//! `more` the digits that it has left out. A prefix is *open* while the node still has to request
+//! it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,6 +55,7 @@ fn next_requests() -> Case {
         // Each round takes one response from the script, in the order of the node's requests.
         while !exchange.open.is_empty() {
             let prefix = exchange.check_next_request()?;
+            // In the middle of the exchange, stray responses come before the right one.
             if prefix == "3" {
                 exchange.check_stray_responses(&other, &prefix)?;
             }
@@ -67,21 +72,28 @@ struct Response {
     entries: Value,
     /// Whether the entries change the node's store.
     is_new: bool,
+    /// The digits that the response leaves for further requests.
     more: &'static str,
 }
 
+/// Returns the partner's responses. Those for one prefix are used in this order.
 fn script() -> Vec<Response> {
     let now = wall_ms();
     let entry_below = |prefix, time| json!({key_below(prefix): entry(json!(1), time, "w")});
     let deletion = json!({key_below("2"): tombstone(now, "w")});
     vec![
+        // A new key, a tombstone and a newer entry each keep the prefix open.
         Response { prefix: "", entries: entry_below("1", now), is_new: true, more: "3a" },
         Response { prefix: "", entries: deletion, is_new: true, more: "3a" },
         Response { prefix: "", entries: entry_below("1", now + 1), is_new: true, more: "3a" },
+        // An outdated entry does not, so the node descends into "3" and "a".
         Response { prefix: "", entries: entry_below("1", now), is_new: false, more: "3a" },
         Response { prefix: "3", entries: entry_below("30", now), is_new: true, more: "7" },
+        // A copy of an entry is not new, so the node descends into "37".
         Response { prefix: "3", entries: entry_below("30", now), is_new: false, more: "7" },
+        // Without `more`, even a new entry closes the prefix.
         Response { prefix: "37", entries: entry_below("37", now), is_new: true, more: "" },
+        // A response without entries leads to its digits too.
         Response { prefix: "a", entries: json!({}), is_new: false, more: "0f" },
         Response { prefix: "a0", entries: json!({}), is_new: false, more: "" },
         Response { prefix: "af", entries: entry_below("af", now), is_new: true, more: "" },
@@ -125,8 +137,8 @@ impl Exchange<'_> {
 
     /// Checks the next request, and returns its prefix.
     ///
-    /// A request that crossed the last response would look wrong. So this takes a request that the
-    /// node repeats because it still has no response, until the last response shows its effect.
+    /// A request that crossed the last response would look wrong. The node repeats its requests,
+    /// so this reads further requests until one is right, or the next exchange is about to start.
     fn check_next_request(&self) -> Result<String, CaseError> {
         let next_request = || {
             self.partner.wait_until_handled();
@@ -307,9 +319,9 @@ fn endless_exchange() -> Case {
             responded = wall_ms();
         }
 
-        let is_further =
+        let is_for_a_digit =
             |message: &ReceivedDatagram| is_request(message) && !prefix_of(message).is_empty();
-        let last = partner.all_received().into_iter().rfind(is_further);
+        let last = partner.all_received().into_iter().rfind(is_for_a_digit);
         let lasted = last.as_ref().map_or(0, |last| last.sent_at().saturating_sub(first.sent_at()));
 
         // The last request may be six `gossipInterval`s early, or three late.
@@ -346,7 +358,7 @@ fn only_requests() -> Case {
         left.poll_for_effect(|| left.ask_if_member(), |is_member| !is_member)?;
 
         let request = |prefix: &str| json!({"prefix": prefix, "digests": {}});
-        // Each message has a prefix of its own, and this many responses at most.
+        // Each message has a prefix of its own, which identifies its responses.
         let messages = [
             SyncMessage {
                 sender: verified,

@@ -66,8 +66,10 @@ fn check_store_can_be_loaded(
             loaded.insert(&key, store.entries()[&key].entry.clone());
         }
 
+        // After a new entry, request the same prefix again. Otherwise descend (MGP1-SYN-005).
         let more = more_of(&response);
-        if !more.is_empty() && loaded.entries().len() > count_before {
+        let has_new_entries = loaded.entries().len() > count_before;
+        if !more.is_empty() && has_new_entries {
             prefixes.push(prefix);
         } else {
             prefixes.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
@@ -184,8 +186,9 @@ struct Partners {
     /// Has `store`, but loses the first request for each prefix.
     lossy: UdpPeer,
     store: PeerStore,
-    /// How many datagrams `lossy` has handled, and the prefixes whose first request it has lost.
+    /// How many datagrams `lossy` has handled.
     handled: usize,
+    /// The prefixes whose first request `lossy` has lost.
     lost: BTreeSet<String>,
 }
 
@@ -206,6 +209,7 @@ impl Partners {
         Ok(Self { node, mute, lossy, store, handled: 0, lost: BTreeSet::new() })
     }
 
+    /// Lets `lossy` respond to its new requests, except the first one for each prefix.
     fn respond(&mut self) {
         for request in self.lossy.received_since(self.handled) {
             self.handled += 1;
@@ -309,8 +313,9 @@ impl PeerStore {
 
     /// The digits below which this store has entries, and for which `digests` differs.
     fn differing_digits(&self, prefix: &str, digests: &Value) -> Vec<String> {
-        let own = self.digests(prefix).into_iter();
-        own.filter(|(digit, own)| digests[digit] != *own).map(|(digit, _)| digit).collect()
+        let mut own = self.digests(prefix);
+        own.retain(|digit, digest| digests[digit] != *digest);
+        own.into_iter().map(|(digit, _)| digit).collect()
     }
 
     /// Returns the entries below one digit if they are few, and names the other digits in `more`.

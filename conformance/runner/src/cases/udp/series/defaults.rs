@@ -49,7 +49,7 @@ fn reconnect_interval() -> Case {
 
         let watcher = Watcher::new(live);
         let seen = silent.received_count();
-        watcher.probe_until(wall_ms() + 2 * node.timing.gossip_interval, || false)?;
+        watcher.probe_until_time(wall_ms() + 2 * node.timing.gossip_interval)?;
         if has_joining_rate(&silent.probes_since(seen), node.timing) {
             // Only a remembered address would show the interval, and that takes over a minute.
             let reason =
@@ -109,15 +109,17 @@ fn failure_detection() -> Case {
 
         let since = lost.fetch_heartbeats()?.sent_at();
         let end = since + node.timing.failure_timeout + 2 * node.timing.gossip_interval;
-        watcher.probe_until(end, || false)?;
+        watcher.probe_until_time(end)?;
 
         // Only an ALIVE member has a heartbeat, and a member gets GOSSIPs until it is DEAD.
         let lists_lost = |answer: &ReceivedDatagram| answer.heartbeat(lost.address()).is_some();
-        for (requirement, parameter, measured) in [
+        let measurements = [
             ("MGP1-LIV-008", "suspectTimeout", time_to_last(&watcher.member, since, lists_lost)),
             ("MGP1-LIV-009", "failureTimeout", time_to_last(&lost, since, is_gossip)),
             ("MGP1-LIV-010", "verifyTimeout", time_to_last(&left, since, is_gossip)),
-        ] {
+        ];
+
+        for (requirement, parameter, measured) in measurements {
             let is_still_running = since + measured + node.timing.gossip_interval > end;
             let bound = if is_still_running { "more than" } else { "about" };
             // States change only in a tick, and probes are half a `gossipInterval` apart.
@@ -156,6 +158,7 @@ fn only_warning(
 /// A member that keeps probing the node, so that the answers show whether the node was paused.
 struct Watcher {
     member: UdpPeer,
+    /// The wall clock when the member began to watch.
     since: u64,
 }
 
@@ -164,6 +167,10 @@ impl Watcher {
 
     fn new(member: UdpPeer) -> Self {
         Self { member, since: wall_ms() }
+    }
+
+    fn probe_until_time(&self, end: u64) -> Result<(), CaseError> {
+        self.probe_until(end, || false)
     }
 
     /// Probes the node until the wall clock shows `end` or the case has seen enough.

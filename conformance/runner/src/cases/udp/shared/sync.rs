@@ -27,6 +27,8 @@ pub(crate) fn hashed_text(
     if try_digest(peer, key, &entry.digest(key), 0)? {
         return Ok(Some(entry.canonical(key)));
     }
+
+    // The first of the likely texts is the canonical form.
     for (attempt, text) in entry.likely_texts(key).into_iter().enumerate().skip(1) {
         if try_digest(peer, key, &digest(&text), attempt)? {
             return Ok(Some(text));

@@ -6,6 +6,8 @@ use crate::udp::{ReceivedDatagram, UdpPeer};
 /// How long a leaving node waits for an answer (MGP1-REC-002), in milliseconds.
 pub(crate) const LEAVE_TIMEOUT: u64 = 5_000;
 pub(crate) const HOUR: u64 = 3_600_000;
+/// A heartbeat is an age in units of this many milliseconds.
+pub(crate) const HEARTBEAT_UNIT: u64 = 100;
 
 /// Returns the milliseconds between consecutive messages by the node's clock, in ascending order. A
 /// busy machine changes only a few of these gaps, but a wrong interval changes most of them.

@@ -9,6 +9,7 @@ use crate::oracle::sealed::key_line;
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Violation};
 
+/// How a deployment replaces the node's key file.
 pub(super) struct KeyChanges {
     pub(super) replacement: Replacement,
     /// The node's mode, if its command has `{plain}`.
@@ -34,6 +35,7 @@ impl KeyChanges {
             key_line(1).trim().to_uppercase(),
             key_line(0).trim()
         );
+        // Each row has the new file, what has changed, and the key with which the node must seal.
         let changes = [(added, "a key was added", 1), (key_line(0), "a key was removed", 0)];
         for (text, change, first_key) in changes {
             rotation.change_keys(&text);
@@ -71,6 +73,7 @@ impl KeyChanges {
     }
 }
 
+/// Checks the node's settings, and names the last change of its keys in a failure.
 fn check_settings_after(deployed: &Deployed<'_>, change: &str) -> Result<(), CaseError> {
     let mut result = deployed.check_settings();
     if let Err(CaseError::Violated(violation)) = &mut result {

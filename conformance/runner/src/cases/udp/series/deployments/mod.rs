@@ -25,6 +25,7 @@ use crate::oracle::sealed::key_line;
 use crate::udp::UdpHarness;
 use crate::verdict::CaseError;
 
+/// One way to deploy a node, and the case that checks it.
 struct Deployment {
     id: &'static str,
     fault: &'static str,
@@ -39,6 +40,7 @@ struct Deployment {
     extra_cases: &'static [&'static str],
 }
 
+/// The defaults of the rows of [`DEPLOYMENTS`].
 const USUAL: Deployment = Deployment {
     id: "",
     fault: "",
@@ -230,8 +232,9 @@ fn run(case: &Case, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
     }
 }
 
-/// Returns whether a case does not pass with its usual settings either. That bug has nothing to do
-/// with a deployment, and must not fail every row. One failure could be due to a busy machine.
+/// Returns whether a case also fails with its usual settings. Such a bug has nothing to do with a
+/// deployment, and must not fail every row. The case must fail twice, because one failure could be
+/// due to a busy machine.
 fn fails_anyway(harness: &UdpHarness<'_>, case: &Case) -> bool {
     let fails = || {
         let result = harness.control_run(|control| run(case, control));

@@ -30,8 +30,9 @@ use crate::warnings::warn;
 
 /// The average time for a step of a fast node, so that its timers get their turn.
 const PACE: Duration = Duration::from_millis(12);
-/// A slow node has this many times as long, and does not get the remaining steps.
+/// A slow node gets this many times as long for all steps, and then misses the remaining ones.
 const TIME_FACTOR: u32 = 2;
+/// The time limit of a case with few steps.
 const MIN_TIME: Duration = Duration::from_secs(8);
 /// How often a datagram is sent before its loss no longer explains a missing effect.
 const COPIES: usize = 4;
@@ -39,13 +40,15 @@ const COPIES: usize = 4;
 const SHOWN_STEPS: usize = 6;
 /// How many members on each side of the node get every broadcast (MGP1-DIS-003).
 const NEIGHBORS: usize = 2;
-/// The members that never leave.
+/// The number of members that never leave: the `member`, `agent` and `answerer` of the senders.
 const SENDERS: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Setup {
     Usual,
+    /// The store and the member list are so small that they are full most of the time.
     SmallLimits,
+    /// The node has encryption keys.
     Keys,
 }
 
@@ -78,6 +81,7 @@ pub(crate) fn cases(seed: Seed, steps: u32) -> Vec<Case> {
     ]
 }
 
+/// A node under load, and what its peers have done to it so far.
 struct BusyNode<'a> {
     run: Run<'a>,
     crowd: Crowd,
@@ -87,12 +91,18 @@ struct BusyNode<'a> {
     steps: Vec<String>,
     /// The keys whose entries the node has yet to be seen broadcasting.
     unrelayed: BTreeSet<String>,
-    /// The invalid probes by `pingId`, each with the requirement to reject it.
-    invalid: BTreeMap<String, (&'static str, Option<LoggedDatagram>)>,
-    /// Earlier SYNC requests. Repeating one shows a stale cache.
+    /// The invalid probes, by their `pingId`.
+    invalid: BTreeMap<String, InvalidProbe>,
+    /// The prefix and the digests of each earlier SYNC request. Repeating one shows a stale cache.
     requests: Vec<(String, Value)>,
     /// The peers that have got a PING since they stopped answering.
     dead: BTreeSet<SocketAddr>,
+}
+
+struct InvalidProbe {
+    /// The requirement under which the node must reject the probe.
+    requirement: &'static str,
+    datagram: Option<LoggedDatagram>,
 }
 
 impl<'a> BusyNode<'a> {
@@ -140,6 +150,7 @@ impl<'a> BusyNode<'a> {
         })
     }
 
+    /// Takes the steps at a steady pace, until all are done or the time is over.
     fn play(&mut self, steps: u32) -> Result<(), CaseError> {
         let harness = self.run.harness;
         let began = Instant::now();
@@ -172,7 +183,8 @@ impl<'a> BusyNode<'a> {
         self.check_exchanges()
     }
 
-    /// Draws one step. Each range of numbers is that step's share in percent.
+    /// Draws one step. Each range is that step's share in percent. Until all members have joined,
+    /// the share of invalid datagrams goes to changes of the members.
     fn take_random_step(&mut self) -> Result<(), CaseError> {
         match self.random.random_range(0..100) {
             0..30 => self.write()?,
@@ -311,10 +323,12 @@ impl<'a> BusyNode<'a> {
     fn has_received(&self, key: &str) -> bool {
         let Some(Some(origin)) = self.run.origins.get(key) else { return false };
         let probe = oracle::decode(&sealed::readable(&origin.bytes));
-        let id =
-            probe.message().map(|message| &message["data"]["pingId"]).filter(|id| id.is_string());
+        let Some(probe) = probe.message() else { return false };
+        let ping_id = &probe["data"]["pingId"];
         let is_answer = |answer: &ReceivedDatagram| {
-            Some(answer.get("data/pingId")) == id && answer.get("data/heartbeats").is_object()
+            ping_id.is_string()
+                && answer.get("data/pingId") == ping_id
+                && answer.get("data/heartbeats").is_object()
         };
         self.run.senders.member.all_received().iter().any(is_answer)
     }
@@ -355,7 +369,7 @@ impl<'a> BusyNode<'a> {
         if let Some((datagram, requirement)) = invalid::spoil(&mut self.random, &probe, key) {
             self.steps.push(format!("a datagram that {requirement} rejects"));
             member.send_raw(&datagram);
-            self.invalid.insert(id, (requirement, member.last_sent()));
+            self.invalid.insert(id, InvalidProbe { requirement, datagram: member.last_sent() });
         }
     }
 
@@ -374,9 +388,10 @@ impl<'a> BusyNode<'a> {
         let mut answer = None;
         let is_listed = self.run.harness.wait_until(|| {
             peer.send("GOSSIP", json!({}));
-            let answer =
-                answer.insert(member.probe_and_wait("GOSSIP", json!({"heartbeats": heartbeats}))?);
-            Ok(answer.heartbeat(peer.address()).is_some())
+            let latest = member.probe_and_wait("GOSSIP", json!({"heartbeats": heartbeats}))?;
+            let has_heartbeat = latest.heartbeat(peer.address()).is_some();
+            answer = Some(latest);
+            Ok(has_heartbeat)
         })?;
 
         expect("MGP1-LIV-002", format!("a heartbeat for {}, which is ALIVE", peer.address()))
@@ -395,6 +410,8 @@ impl<'a> BusyNode<'a> {
             self.dead.remove(&peer.address());
             peer.take_received();
         }
+
+        // Only a DEAD member gets PINGs.
         for peer in self.crowd.gone() {
             if peer.take_received().last().is_some_and(|message| message.kind() == "PING") {
                 self.dead.insert(peer.address());
@@ -412,12 +429,13 @@ impl<'a> BusyNode<'a> {
         Ok(())
     }
 
+    /// Checks that the node has answered no invalid probe.
     fn check_rejections(&self) -> Result<(), CaseError> {
         for answer in self.run.senders.member.all_received() {
             let Some(ping_id) = answer.get("data/pingId").as_str() else { continue };
-            let Some((requirement, probe)) = self.invalid.get(ping_id) else { continue };
-            expect(requirement, "no answer to an invalid datagram")
-                .showing(probe)
+            let Some(probe) = self.invalid.get(ping_id) else { continue };
+            expect(probe.requirement, "no answer to an invalid datagram")
+                .showing(&probe.datagram)
                 .showing(&answer)
                 .that(false, "a PONG")?;
         }
@@ -444,12 +462,14 @@ impl<'a> BusyNode<'a> {
             (peer.behaviour().id < node_id, peer.behaviour().id, peer.address().to_string())
         });
 
-        ring.drain(NEIGHBORS..ring.len().saturating_sub(NEIGHBORS).max(NEIGHBORS));
+        let middle = NEIGHBORS..ring.len().saturating_sub(NEIGHBORS).max(NEIGHBORS);
+        ring.drain(middle);
         ring.retain(|peer| live.iter().any(|member| member.address() == peer.address()));
         ring
     }
 
-    /// Loss hardly explains that an entry reaches no member, or that a neighbor gets no entry.
+    /// Checks that the key's entry has been broadcast. Packet loss can explain that one member
+    /// misses it, but not that all members do, or that a neighbor also misses many further entries.
     fn check_broadcast(&self, key: &str) -> Result<(), CaseError> {
         let harness = self.run.harness;
         let wanted = json!(self.run.store.get(key).map(Entry::to_value));

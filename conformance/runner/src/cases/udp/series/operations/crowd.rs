@@ -33,6 +33,7 @@ impl Member {
     }
 }
 
+/// The members that come and go. Each change adds one, until there are `size` of them.
 pub(super) struct Crowd {
     size: usize,
     members: Vec<Member>,
@@ -129,7 +130,8 @@ impl Crowd {
     pub(super) fn send_stale(&self, run: &Run<'_>, random: &mut ChaCha8Rng) -> Option<String> {
         let Member { peer, state } = self.members.get(random.random_range(0..self.size))?;
         let State::Gone { last_ping_id } = state else { return None };
-        // The node may store this entry for as long as it takes the member for verified.
+        // The node may store this entry while it still considers the member verified. That would
+        // disturb the prediction for a small store.
         let entries = match run.limits {
             None => json!({"stale entry": entry(json!(1), wall_ms(), "gone")}),
             Some(_) => Value::Null,

@@ -10,6 +10,7 @@ use serde_json::{Map, Value, json};
 use crate::cases::seed::Seed;
 use crate::cases::udp::shared::timing::HOUR;
 use crate::cases::values::{names, seeded, values};
+use crate::oracle::MAX_INTEGER;
 use crate::oracle::store::{Entry, MAX_ENTRY_SIZE};
 use crate::spec::message::{entry, registration, tombstone, wall_ms, with, without};
 
@@ -113,10 +114,12 @@ impl Generator {
         self.operation(carrier, entries)
     }
 
-    /// Draws a message with one entry for one of `keys` keys. With a single entry, the result does
-    /// not depend on when the node applies its limits.
-    pub(super) fn single_entry(&mut self, keys: usize, has_ties: bool) -> Operation {
-        let key = format!("key-{}", self.random.random_range(0..keys));
+    /// Draws a message with one entry for one of `key_count` keys. With a single entry, the result
+    /// does not depend on when the node applies its limits. Unless `has_ties` is set, each entry
+    /// gets its own number of milliseconds.
+    pub(super) fn single_entry(&mut self, key_count: usize, has_ties: bool) -> Operation {
+        let key = format!("key-{}", self.random.random_range(0..key_count));
+
         // Timestamps rise slowly, so that most entries win but some arrive too late.
         let step = self.history.len() as u64;
         let second = step / 8 + self.random.random_range(0..3);
@@ -171,9 +174,11 @@ impl Generator {
             Some((key, sent)) if choice < 6 => {
                 let same_time = sent["timestamp"].as_u64().unwrap_or(self.full_hour);
                 let rival = match choice {
+                    // An exact copy.
                     0 => sent,
                     // Only the writer differs, so only the digest can decide.
                     1 => with(sent, "sourceNode", json!(self.pick(&WRITERS))),
+                    // A tie with other contents.
                     2 | 3 => self.new_entry(&key, same_time),
                     _ => self.entry_at_any_time(&key),
                 };
@@ -213,9 +218,13 @@ impl Generator {
             return base + self.random.random_range(0..4);
         }
 
+        // Expired as a tombstone, not yet expired, ahead but accepted, and too far ahead.
         let hours = [base - 25 * HOUR, base - 22 * HOUR, base + 23 * HOUR, base + 26 * HOUR];
-        // The last two are ordered wrongly if they are compared as text or as 32-bit integers.
-        let extremes = [0, (1 << 53) - 1, 999_999_999_999, (base >> 32 << 32) - (1 << 32) - 1];
+
+        // Both are less than `base`, but greater if compared as text or as 32-bit integers.
+        let greater_as_text = 999_999_999_999;
+        let greater_in_32_bits = (base >> 32 << 32) - (1 << 32) - 1;
+        let extremes = [0, MAX_INTEGER, greater_as_text, greater_in_32_bits];
         self.pick(&[hours, extremes].concat())
     }
 

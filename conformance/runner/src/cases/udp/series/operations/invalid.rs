@@ -17,7 +17,7 @@ const VALUES: &[&[u8]] = &[
     b"\xc2\xa01", br#"{"a":1,}"#, br#"{"a":1,"a":1}"#, br#"{"a":null,"b":1,"\u0061":1}"#,
 ];
 
-/// The same for the contents of a string.
+/// Contents of a string that some JSON parsers accept, and that chapter 3 forbids.
 #[rustfmt::skip]
 const STRINGS: &[&[u8]] = &[
     br"\ud800", br"\udbff\u0041", br"\udfff", br"\udc00\ud800", br"\ud800\ud800", br"\x41", br"\'", br"\u12",
@@ -25,6 +25,7 @@ const STRINGS: &[&[u8]] = &[
     b"\xed\xa0\x80", b"\xf0\x8f\xbf\xbf", b"\xf4\x90\x80\x80", b"\xf8\x88\x80\x80\x80",
 ];
 
+/// The fields that every message must have.
 const ENVELOPE: [&str; 6] =
     ["protocolVersion", "type", "senderId", "address", "updated", "timestamp"];
 
@@ -63,12 +64,14 @@ fn spoil_seal(
         _ => *datagram.iter_mut().nth_back(offset)? ^= 1,
     }
 
+    // The window is unlimited, so the seal's time is never the reason.
     let keyring = Keyring { keys: vec![key], plain: Plain::Refuse, window: u64::MAX };
     let reason = keyring.open(&datagram, 0).err()?;
     Some((datagram, reason))
 }
 
 /// Truncates the frame, appends a byte, removes or replaces an envelope field, or breaks the JSON.
+/// Returns the datagram with the reason to reject it, or `None` if it is still valid.
 fn spoil_frame(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>, &'static str)> {
     let bytes = |message: Value| message.to_string().into_bytes();
     let text = bytes(message.clone());
@@ -97,12 +100,14 @@ fn spoil_frame(random: &mut ChaCha8Rng, message: &Value) -> Option<(Vec<u8>, &'s
     Some((datagram, reason))
 }
 
+/// Returns the message's text with one value that chapter 3 forbids.
 fn with_invalid_json(random: &mut ChaCha8Rng, message: &Value) -> Option<Vec<u8>> {
     let string = [b"\"", *STRINGS.choose(random)?, b"\""].concat();
     let value = match random.random_range(0..12) {
         // Inside a message, these arrays exceed the limit of 32 levels.
         0 => ["[", "]"].map(|bracket| bracket.repeat(32)).concat().into_bytes(),
         1..4 => string,
+        // The invalid string as the name of a field.
         4..6 => [b"{", &string[..], b":1}"].concat(),
         _ => VALUES.choose(random)?.to_vec(),
     };

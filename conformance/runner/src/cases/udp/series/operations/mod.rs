@@ -165,6 +165,7 @@ impl<'a> Run<'a> {
                 Some(requirement) => Effect::Skipped(requirement),
                 None => self.store.merge(key, sent),
             };
+
             let evicted = self.limits.and_then(|limits| self.store.evict(limits));
             if let Some((evicted, requirement)) = &evicted {
                 self.check_dropped(evicted, requirement, &datagram)?;
@@ -174,6 +175,7 @@ impl<'a> Run<'a> {
             if effect != Effect::New {
                 continue;
             }
+
             let Some(entry) = self.store.get(key).cloned() else { continue };
             self.origins.insert(key.clone(), datagram.clone());
             self.new_entries.insert(entry.canonical(key));
@@ -269,6 +271,7 @@ impl<'a> Run<'a> {
             .that(item == wanted, shown(item))
     }
 
+    /// Waits until the node has evicted a key from its full store.
     fn check_dropped(
         &self,
         key: &str,
@@ -339,6 +342,7 @@ impl<'a> Run<'a> {
             .that(is_empty || !self.compares_digests, response.get("data").to_string())
     }
 
+    /// Waits for the entry's broadcast at the agent, ignoring the agent's first `seen` datagrams.
     fn check_broadcast(&self, key: &str, entry: &Entry, seen: usize) -> Result<(), CaseError> {
         let wanted = entry.to_value();
         let broadcast = self.senders.agent.wait_since(seen, |message| {

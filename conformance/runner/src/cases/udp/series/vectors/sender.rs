@@ -56,7 +56,8 @@ impl<'a> VectorSender<'a> {
         Ok(Self { harness, node, member, reads })
     }
 
-    /// Returns whether the last input has an effect, which `is_expected` says that it must have.
+    /// Returns whether the last input has had an effect. If a correct node must show the effect,
+    /// this polls for it. Otherwise it looks once, after the node has handled the input.
     fn wait_for_effect(
         &self,
         is_expected: bool,
@@ -96,6 +97,7 @@ impl<'a> VectorSender<'a> {
         }
 
         let text = String::from_utf8_lossy(datagram);
+        // A rejected datagram has no message, so only its text shows its type.
         let has_type = |kind: &str| {
             let is_rejected_of_kind =
                 message.is_null() && text.contains(&format!("\"type\":\"{kind}\""));
@@ -105,7 +107,7 @@ impl<'a> VectorSender<'a> {
             return self.send_pong(vector);
         }
         if has_type("SYNC") || has_type("MEMBERSHIP") {
-            return self.send_joined(vector);
+            return self.send_as_new_member(vector);
         }
 
         let check_answer = self.send_probe(vector)?;
@@ -125,8 +127,10 @@ impl<'a> VectorSender<'a> {
         let seen = self.member.received_count();
         self.member.send_frame(&vector.data.datagram);
         let sent = SentVector::last_from(&self.member, vector);
+
         Ok(Box::new(move || {
             sent.check_node_answers(&self.member, "PING")?;
+
             let is_probe = !vector.data.expect["message"]["data"]["pingId"].is_null();
             let is_answered = self.wait_for_effect(is_probe && sent.is_accepted(), || {
                 let received = self.member.received_since(seen);
@@ -166,9 +170,12 @@ impl<'a> VectorSender<'a> {
         }))
     }
 
-    /// A SYNC request gets a response, an invalid response is not merged, and a MEMBERSHIP message
-    /// makes its sender unverified.
-    fn send_joined<'t>(&'t self, vector: &'t Vector<Decode>) -> Result<LaterCheck<'t>, CaseError> {
+    /// Sends a SYNC or MEMBERSHIP vector. A request gets a response, an invalid response is not
+    /// merged, and a MEMBERSHIP message makes its sender unverified.
+    fn send_as_new_member<'t>(
+        &'t self,
+        vector: &'t Vector<Decode>,
+    ) -> Result<LaterCheck<'t>, CaseError> {
         let peer = self.new_peer()?;
         self.harness.join(&peer)?;
         peer.stop_answering();
@@ -223,6 +230,7 @@ pub(super) fn unique_time() -> u64 {
 }
 
 /// Adds an entry that shows whether the node accepts the datagram, if that is a SYNC response.
+/// The datagram may be invalid, so this edits its text instead of parsing it.
 fn response_with_entry(datagram: &[u8], key: &str) -> Option<Vec<u8>> {
     let text = std::str::from_utf8(datagram).ok()?;
     if !text.contains("\"type\":\"SYNC\"") || text.contains("\"digests\":") {

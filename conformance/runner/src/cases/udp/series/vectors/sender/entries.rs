@@ -80,7 +80,8 @@ impl VectorSender<'_> {
             changes.push(Change { key, before, wanted });
         }
 
-        // Only reading an unchanged key waits for the whole datagram to settle.
+        // Read the unchanged keys first, because only such a read waits until the node has handled
+        // the whole datagram.
         changes.sort_by_key(|change| change.wanted != change.before);
         Ok(changes)
     }
