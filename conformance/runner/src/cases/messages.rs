@@ -34,7 +34,9 @@ pub fn messages() -> impl Strategy<Value = Value> {
         2 => Just(MAX_TEXT_SIZE),
     ];
 
-    let filling = option::weighted(0.15, (size, 50..250_usize));
+    // Some messages are filled up to that size, with values of one width.
+    let value_width = 50..250_usize;
+    let filling = option::weighted(0.15, (size, value_width));
     (short_messages(), filling).prop_map(|(message, filling)| match filling {
         Some((size, width)) if takes_any_entry(&message) => filled_to_size(message, size, width),
         _ => message,
@@ -57,7 +59,9 @@ pub(super) fn short_messages() -> BoxedStrategy<Value> {
             if let Some(Value::Object(heartbeats)) = body["data"].get_mut("heartbeats") {
                 heartbeats.retain(|address, _| envelope["address"] != *address);
             }
-            Value::Object(without_nulls(envelope).into_iter().chain(without_nulls(body)).collect())
+            let mut fields = without_nulls(envelope);
+            fields.extend(without_nulls(body));
+            Value::Object(fields)
         })
         .boxed()
 }
@@ -200,6 +204,7 @@ fn integers() -> impl Strategy<Value = u64> {
 
 /// These addresses are only text in a message. Nothing is sent to them.
 fn addresses() -> BoxedStrategy<String> {
+    // Multicast and reserved addresses begin at 224.
     let v4 = (1..224_u8, any::<[u8; 3]>()).prop_map(|(a, [b, c, d])| IpAddr::from([a, b, c, d]));
     // Runs of zeros decide where `::` goes.
     let v6 = any::<u8>().prop_map(ipv6_with_zeros);
@@ -212,7 +217,7 @@ fn addresses() -> BoxedStrategy<String> {
 fn ipv6_with_zeros(nonzero: u8) -> IpAddr {
     let groups = [0x2001, 0xdb8, 1, 0xa, 0xbc, 0xf00, 0x10, 0xffff];
     let address = Ipv6Addr::from(std::array::from_fn(|place| {
-        if nonzero >> place & 1 == 1 { groups[place] } else { 0_u16 }
+        if (nonzero >> place) & 1 == 1 { groups[place] } else { 0_u16 }
     }));
 
     // Libraries write the obsolete IPv4-compatible addresses with dots, and no node has one.
@@ -228,6 +233,7 @@ fn digits() -> impl Strategy<Value = Vec<char>> {
     subsequence(Vec::from_iter("0123456789abcdef".chars()), 0..=16)
 }
 
+/// Whether the message has entries, and no prefix that restricts their keys.
 fn takes_any_entry(message: &Value) -> bool {
     let data = &message["data"];
     data["localData"].is_object() && data["prefix"].as_str().is_none_or(str::is_empty)
@@ -243,6 +249,7 @@ fn filled_to_size(mut message: Value, size: usize, width: usize) -> Value {
     let room = size.saturating_sub(message.to_string().len());
     let entry_size = format!(",\"{}\":{}", key(0), entry(width)).len();
 
+    // The first entry takes the bytes that remain after all entries of the full width.
     let entries = &mut message["data"]["localData"];
     entries[key(0)] = entry(room % entry_size);
     for number in 1..=room / entry_size {

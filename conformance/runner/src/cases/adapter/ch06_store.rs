@@ -42,9 +42,9 @@ pub(crate) fn deleted_keys() -> Case {
         cluster.separate(&[2]);
         cluster.delete(0, "gone")?;
         cluster.delete(1, "gone too")?;
-        let partition =
+        let partition_length =
             if can_reconnect { cluster.detection_time() } else { Micros::millis(usual_timeout) };
-        cluster.run_for(partition)?;
+        cluster.run_for(partition_length)?;
         cluster.rejoin(&[2]);
 
         cluster.expect_convergence("MGP1-SYN-001", "gone", Value::Null)?;
@@ -165,7 +165,7 @@ pub(crate) fn registrations() -> Case {
 /// Waits until the other nodes hide the registration of an absent writer.
 fn wait_until_hidden(cluster: &mut Cluster<'_>, writer: usize, key: &str) -> Result<(), CaseError> {
     let others: Vec<usize> = (0..cluster.nodes().len()).filter(|node| *node != writer).collect();
-    let hidden = cluster.run_until(cluster.detection_time(), |cluster| {
+    let hidden_after = cluster.run_until(cluster.detection_time(), |cluster| {
         for node in &others {
             if !cluster.get(*node, key)?.is_null() {
                 return Ok(false);
@@ -175,7 +175,7 @@ fn wait_until_hidden(cluster: &mut Cluster<'_>, writer: usize, key: &str) -> Res
     })?;
 
     let expected = "other nodes hide the registration when its writer is DEAD";
-    cluster.expect_that(hidden.is_some(), "MGP1-STO-014", expected, "still visible")
+    cluster.expect_that(hidden_after.is_some(), "MGP1-STO-014", expected, "still visible")
 }
 
 /// Waits until every node holds a tombstone for the registration.

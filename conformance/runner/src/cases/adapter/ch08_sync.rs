@@ -27,16 +27,16 @@ pub(crate) fn newcomer() -> Case {
         // The exchange starts within one `syncInterval`, and may last for ten (MGP1-SYN-006).
         let within =
             Micros::millis(11 * cluster.parameter("syncInterval")) + cluster.detection_time();
-        let done = cluster.run_until(within, |cluster| {
+        let synced_after = cluster.run_until(within, |cluster| {
             Ok(cluster.reports_of(node, "synchronized").next().is_some())
         })?;
 
         let expected = format!("synchronized within {within}, with all entries");
-        let actual = match done {
+        let actual = match synced_after {
             Some(time) => format!("reported after {time}, and entries differ"),
             None => "not reported".to_owned(),
         };
-        let holds = done.is_some() && cluster.all_equal()?;
+        let holds = synced_after.is_some() && cluster.all_equal()?;
         cluster.expect_that(holds, "MGP1-SYN-007", &expected, &actual)
     })
 }
@@ -59,6 +59,7 @@ pub(crate) fn syncs_soon() -> Case {
     })
 }
 
+/// Waits one round of the default `gossipInterval` for the first request of an exchange.
 fn wait_for_exchange(runner: &mut TimelineRunner<'_>) -> Result<(), CaseError> {
     let within = 1_000 + runner.tolerance();
     let expected = format!("a SYNC request for the empty prefix within {within} ms");

@@ -177,8 +177,8 @@ fn check_large_store(
                 // Each batch can have longer values than the batch before it.
                 let length = random.random_range(20..60 + 15 * batch);
                 let value = json!(noise(&mut random, length));
-                let write = if index == 0 { registration } else { entry };
-                entries.insert(format!("key-{batch}-{index}"), write(value, WALL, "p1"));
+                let build = if index == 0 { registration } else { entry };
+                entries.insert(format!("key-{batch}-{index}"), build(value, WALL, "p1"));
             }
 
             runner.receive_now(member, "GOSSIP", json!({"localData": entries}))?;
@@ -222,8 +222,8 @@ fn many_members(seed: Seed) -> Case {
     })
 }
 
-/// A node may judge what fits by the uncompressed size, so a long text shows that it filled a
-/// datagram.
+/// Checks that no datagram exceeds `limit`, and that the case has filled one. A node may decide by
+/// the uncompressed size what fits, so a long text also counts as a full datagram.
 fn check_sent_sizes(sent: &[SentDatagram], limit: usize) -> Result<(), CaseError> {
     let size = |sent: &SentDatagram| sent.bytes.len();
     let has_filled_a_datagram =

@@ -55,10 +55,13 @@ pub(crate) fn time_in_transit() -> Case {
         let other = peers[1].address.to_string();
 
         let result = run_timeline(adapter, RULE, &Map::new(), WALL, &peers, |runner| {
-            let age = exchange_heartbeats(runner, prober, json!({}), 0)?[&other].as_u64();
-            let age = age.ok_or(CaseError::Skipped("an answer lacks a heartbeat".to_owned()))?;
+            let first = exchange_heartbeats(runner, prober, json!({}), 0)?;
+            let Some(age) = first[&other].as_u64() else {
+                return Err(CaseError::Skipped("an answer lacks a heartbeat".to_owned()));
+            };
 
-            let answered = exchange_heartbeats(runner, prober, json!({&other: age}), 500)?;
+            let transit = 500;
+            let answered = exchange_heartbeats(runner, prober, json!({&other: age}), transit)?;
 
             let repeated = answered[&other].as_u64();
             runner
@@ -102,8 +105,8 @@ pub(crate) fn addresses_at_limits() -> Case {
     case.through_adapter(Needs::Codec, |adapter| {
         let mut addresses = Vec::from_iter(awkward::hosts().iter().map(|host| format!("{host}:1")));
         // Each pattern of zeros, in its canonical form and with all eight groups.
-        for zeros in 0..=u8::MAX {
-            let groups: [u16; 8] = std::array::from_fn(|place| u16::from(zeros >> place & 1));
+        for bits in 0..=u8::MAX {
+            let groups: [u16; 8] = std::array::from_fn(|place| u16::from((bits >> place) & 1));
             let in_full = groups.map(|group| group.to_string()).join(":");
             addresses.extend([format!("[{}]:1", Ipv6Addr::from(groups)), format!("[{in_full}]:1")]);
         }

@@ -118,15 +118,15 @@ fn check_leaves_after_rounds(
 /// MGP1-DIS-005 can forbid the probes of a round, so this may skip a round.
 fn wait_for_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, CaseError> {
     /// How long after the last datagram of a broadcast a probe still follows it directly.
-    const DIRECTLY: u64 = 50;
+    const MAX_PROBE_DELAY: u64 = 50;
 
     let deadline = runner.now().mono + 2_000;
     while runner.now().mono < deadline {
-        runner.play(json!({"at": runner.now().mono + 2 * DIRECTLY}))?;
+        runner.play(json!({"at": runner.now().mono + 2 * MAX_PROBE_DELAY}))?;
 
         let is_broadcast = |sent: &SentDatagram| sent.kind() == "GOSSIP" && !sent.is_probe();
         let Some(last) = runner.sent.iter().rposition(is_broadcast) else { continue };
-        let end = runner.sent[last].at + DIRECTLY;
+        let end = runner.sent[last].at + MAX_PROBE_DELAY;
         runner.advance(end)?;
 
         let mut probes = runner.sent.split_off(last);

@@ -11,6 +11,7 @@ use crate::verdict::CaseError;
 use crate::virtual_time::{WALL, config, run_timeline};
 
 const TWO_DAYS: u64 = 2 * 86_400_000;
+/// The virtual times at which the members' clocks can go wrong, in milliseconds.
 const FROM_THE_START: u64 = 0;
 const AFTER_INITIAL_SYNC: u64 = 5_000;
 /// How many of the 16 exchanges that are due in 32 s the node must start.
@@ -64,9 +65,10 @@ fn check_alternates(adapter: &mut dyn Adapter, from: u64, skew: &Value) -> Resul
         let has_only_skewed_entries = from == FROM_THE_START && skew["clock"].is_null();
         if has_only_skewed_entries {
             // Otherwise the exchanges are complete for this node, and MGP1-REC-013 does not apply.
-            let incomplete = json!({"synchronized": false});
-            runner
-                .play(json!({"at": 8_000, "requirement": "MGP1-REC-011", "expect": incomplete}))?;
+            let step = json!({
+                "at": 8_000, "requirement": "MGP1-REC-011", "expect": {"synchronized": false},
+            });
+            runner.play(step)?;
         }
         runner.advance(from + 40_000)?;
 

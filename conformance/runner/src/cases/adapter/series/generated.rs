@@ -70,6 +70,7 @@ fn damaged(seed: Seed) -> Case {
 
 /// The damage is drawn before the message, because a failure without damage is simpler.
 fn damaged_texts() -> impl Strategy<Value = Vec<u8>> {
+    /// Punctuation of JSON, parts of numbers and escapes, and control and non-ASCII bytes.
     const BYTES: &[u8] = b"\"\\{}[],:0-1.e9uDn\x00\x7f\x80\xc3 ";
     let damage = proptest::option::weighted(0.99, (any::<Index>(), select(BYTES)));
     (damage, short_messages()).prop_filter_map("a form of a number", |(damage, message)| {
@@ -146,6 +147,8 @@ fn check_encoded(adapter: &mut dyn Adapter, meaning: Value) -> CodecResult {
 /// How many bytes a value takes if its encoder escapes every character except ASCII letters and
 /// digits, writes each fraction with all 64 characters, and puts a space after each separator.
 fn longest_text(value: &Value) -> usize {
+    const LONGEST_NUMBER: usize = 64;
+
     let char_size = |letter: char| {
         if letter.is_ascii_alphanumeric() { 1 } else { r"\u0000".len() * letter.len_utf16() }
     };
@@ -154,7 +157,7 @@ fn longest_text(value: &Value) -> usize {
 
     match value {
         Value::Null | Value::Bool(_) => "false".len(),
-        Value::Number(number) if number.is_f64() => 64,
+        Value::Number(number) if number.is_f64() => LONGEST_NUMBER,
         Value::Number(number) => number.to_string().len() + ".0E+00".len(),
         Value::String(text) => quoted(text),
         Value::Array(items) => "[]".len() + items.iter().map(item_size).sum::<usize>(),
@@ -263,6 +266,7 @@ fn check_random_inputs<I: Strategy>(
         ..seeded(seed)
     };
     let adapter = RefCell::new(adapter);
+    // This keeps the last violation, because proptest itself reports only a message.
     let verdict = RefCell::new(Ok(()));
 
     let result = TestRunner::new(config).run(&inputs, |input| {
@@ -277,6 +281,7 @@ fn check_random_inputs<I: Strategy>(
                 *verdict = Err(failure);
                 return Err(TestCaseError::fail("a smaller input can fail too"));
             }
+            // During shrinking, a smaller input that passes must not hide the failure.
             other if verdict.is_ok() => *verdict = other,
             _ => {}
         }

@@ -65,6 +65,7 @@ fn case(declaration: Declaration, seed: Seed, settings: Value) -> Case {
     })
 }
 
+/// The settings of one case, and the limit that the node's datagrams must keep.
 struct Packing {
     rule: &'static str,
     /// The size of the largest permitted datagram. The traffic checker limits the text.
@@ -81,9 +82,8 @@ impl Packing {
         let room = self.limit.min(TEXT.size());
         let count = room.div_ceil(LONGEST_VALUE);
         let holds_all = |sent: &SentDatagram| {
-            sent.message["data"]["localData"]
-                .as_object()
-                .is_some_and(|entries| entries.len() == count)
+            let entries = sent.message["data"]["localData"].as_object();
+            entries.is_some_and(|entries| entries.len() == count)
         };
 
         // The searches begin with the same lengths, so they share their results.

@@ -105,6 +105,7 @@ fn run_sequences(
     let mut refusals = Vec::new();
     for sequence in batch.sequences() {
         let Trial { played, end } = subject.trial(&sequence, Detail::Actions);
+        // A sequence that ends with an error is not tallied, so report its first new finding here.
         if matches!(end, End::Failed(_))
             && let Some(new) =
                 played.findings.iter().find(|finding| !tally.failed.contains_key(&finding.check))

@@ -11,7 +11,7 @@ use crate::implementation::Adapter;
 use crate::oracle::MAX_INTEGER;
 use crate::spec::fixtures::{Digest, Expect, Merge, Timeline, Vector, WaitingTimeline, one_peer};
 use crate::verdict::CaseError;
-use crate::virtual_time::run_timeline;
+use crate::virtual_time::{TimelineRunner, run_timeline};
 
 /// The most orders in which the messages of a merge vector are sent.
 const ORDERS: usize = 24;
@@ -24,9 +24,9 @@ pub(crate) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
             check_merge(rule, vector, seed, adapter)
         }));
     }
-    cases.extend(
-        vectors::<WaitingTimeline>().map(|vector| timeline_case(vector, seed, repetitions)),
-    );
+    for vector in vectors::<WaitingTimeline>() {
+        cases.push(timeline_case(vector, seed, repetitions));
+    }
     for vector in vectors::<Digest>() {
         let case = vector_case(Needs::Core, vector, check_digests);
         cases.push(Case { is_conditional: true, ..case });
@@ -55,17 +55,19 @@ fn check_merge(
     adapter: &mut dyn Adapter,
 ) -> Result<(), CaseError> {
     for order in orders(vector.local_data.len(), seed) {
-        let result =
-            run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
-                for _ in 0..2 {
-                    for &index in &order {
-                        send_entries(runner, &vector.local_data[index])?;
-                    }
-                    // A node may apply the limits of its store in its next tick.
-                    runner.check_within(runner.tolerance(), &vector.expect)?;
+        let send_twice = |runner: &mut TimelineRunner<'_>| {
+            for _ in 0..2 {
+                for &index in &order {
+                    send_entries(runner, &vector.local_data[index])?;
                 }
-                Ok(())
-            });
+                // A node may apply the limits of its store in its next tick.
+                runner.check_within(runner.tolerance(), &vector.expect)?;
+            }
+            Ok(())
+        };
+
+        let result =
+            run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), send_twice);
         result.map_err(|error| {
             error.map_actual(|actual| format!("{actual} (messages in the order {order:?})"))
         })?;
