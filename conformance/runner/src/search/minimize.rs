@@ -192,12 +192,14 @@ fn round(time: Micros) -> Micros {
     Micros(step.map_or(time.0, |step| time.0 / step * step))
 }
 
-/// A small integer, and the parts of a value. A small integer itself has nothing simpler.
+/// Returns 0 and the parts of a value. A small integer has nothing simpler.
 fn simpler_values(value: &Value) -> Vec<Value> {
+    let is_small_integer = value.as_u64().is_some_and(|number| number < 1 << 31);
+    if is_small_integer {
+        return Vec::new();
+    }
+
     let parts = match value {
-        Value::Number(number) if number.as_u64().is_some_and(|number| number < 1 << 31) => {
-            return vec![];
-        }
         Value::Array(items) => items.clone(),
         Value::Object(fields) => fields.values().cloned().collect(),
         _ => Vec::new(),

@@ -174,7 +174,8 @@ impl Search {
             let in_schedule = |error| format!("schedule {number}: {error}");
             scenario.check().map_err(in_schedule)?;
 
-            let result = scenario.run_with(adapter, index.is_multiple_of(CHECKED_EVERY), None);
+            let checks_datagrams = index.is_multiple_of(CHECKED_EVERY);
+            let result = scenario.run_with(adapter, checks_datagrams, None);
             let failure = first_violation(&result).map_err(in_schedule)?;
             let count = lock(total).add(result.ok());
             progress(SearchProgress::Ran(count));

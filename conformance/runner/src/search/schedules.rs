@@ -77,21 +77,25 @@ impl Focus {
         Self::Encryption,
     ];
 
+    #[rustfmt::skip]
     fn weights(self) -> Weights {
         let [writes, registrations, partitions, pauses, restarts, clocks] = match self {
-            Self::Everything | Self::FullStores | Self::Encryption => [6, 2, 2, 2, 4, 1],
-            Self::Writes => [12, 2, 1, 1, 3, 0],
-            Self::Restarts => [4, 3, 0, 1, 8, 0],
-            Self::Partitions => [6, 2, 6, 2, 1, 0],
-            Self::Clocks => [6, 2, 1, 1, 2, 6],
-            Self::ShortRetention => [6, 4, 1, 1, 3, 0],
-            Self::SharedId => [6, 3, 2, 1, 4, 0],
-            Self::LargeCluster => [6, 0, 1, 1, 1, 0],
-            Self::Leases => [1, 8, 1, 1, 3, 1],
+            Self::Everything
+            | Self::FullStores
+            | Self::Encryption   => [ 6, 2, 2, 2, 4, 1],
+            Self::Writes         => [12, 2, 1, 1, 3, 0],
+            Self::Restarts       => [ 4, 3, 0, 1, 8, 0],
+            Self::Partitions     => [ 6, 2, 6, 2, 1, 0],
+            Self::Clocks         => [ 6, 2, 1, 1, 2, 6],
+            Self::ShortRetention => [ 6, 4, 1, 1, 3, 0],
+            Self::SharedId       => [ 6, 3, 2, 1, 4, 0],
+            Self::LargeCluster   => [ 6, 0, 1, 1, 1, 0],
+            Self::Leases         => [ 1, 8, 1, 1, 3, 1],
         };
         Weights { writes, registrations, partitions, pauses, restarts, clocks }
     }
 
+    /// Draws the protocol parameters that differ from their defaults.
     fn parameters(self) -> BoxedStrategy<Map<String, Value>> {
         fn map<const N: usize>(entries: [(&str, Option<u64>); N]) -> Map<String, Value> {
             let entries = entries.into_iter();
@@ -170,17 +174,24 @@ fn schedules(
 
 /// Scenarios without events.
 fn clusters(focus: Focus, mix: Vec<String>, features: Features) -> impl Strategy<Value = Scenario> {
-    let size = match focus {
+    let nodes_and_seconds = match focus {
         Focus::ShortRetention => (3usize..=6, 60u64..240),
         Focus::LargeCluster => (12..=16, 15..40),
         _ => (3..=6, 20..90),
     };
-    let loss = prop_oneof![3 => Just(0u8), 1 => 1u8..=10];
-    let duplicate = prop_oneof![2 => Just(0u8), 1 => 0u8..10];
-    let network = (loss, duplicate, 1u64..30, prop::bool::weighted(0.7));
-    let options = (prop::bool::weighted(0.2), 2u64..=20, prop::bool::weighted(0.25));
 
-    (size, any::<u32>(), network, options, focus.parameters()).prop_map(
+    let loss_percent = prop_oneof![3 => Just(0u8), 1 => 1u8..=10];
+    let duplicate_percent = prop_oneof![2 => Just(0u8), 1 => 0u8..10];
+    let latency_ms = 1u64..30;
+    let in_order = prop::bool::weighted(0.7);
+    let network = (loss_percent, duplicate_percent, latency_ms, in_order);
+
+    let wants_lease = prop::bool::weighted(0.2);
+    let lease_seconds = 2u64..=20;
+    let state_dirs = prop::bool::weighted(0.25);
+    let options = (wants_lease, lease_seconds, state_dirs);
+
+    (nodes_and_seconds, any::<u32>(), network, options, focus.parameters()).prop_map(
         move |((nodes, seconds), seed, network, options, parameters)| {
             let (loss, duplicate, latency, in_order) = network;
             let (wants_lease, lease, state_dirs) = options;
@@ -205,14 +216,17 @@ fn clusters(focus: Focus, mix: Vec<String>, features: Features) -> impl Strategy
     )
 }
 
+/// An event that has only its time so far.
 fn moment(at: u64) -> ScenarioEvent {
     ScenarioEvent { at: Micros::millis(at), ..ScenarioEvent::default() }
 }
 
+/// Like [`moment`], but for a fault that ends after `lasts` milliseconds.
 fn period(at: u64, lasts: u64) -> ScenarioEvent {
     ScenarioEvent { until: Some(Micros::millis(at + lasts)), ..moment(at) }
 }
 
+/// A write, or a deletion if there is no value.
 fn write(node: usize, key: &str, value: Option<u64>) -> Write {
     Write { node, key: key.to_owned(), value: value.map(Value::from), ..Write::default() }
 }
@@ -231,6 +245,7 @@ enum Exit {
     Stop,
 }
 
+/// Takes a node down for the period of `time`. If it `moves`, it returns at another address.
 fn restart(exit: Exit, node: usize, moves: bool, time: ScenarioEvent) -> ScenarioEvent {
     // Node 0 keeps its address, so that the nodes have a seed at which to find each other.
     let event = ScenarioEvent { new_address: moves && node != 0, ..time };
@@ -243,6 +258,7 @@ fn restart(exit: Exit, node: usize, moves: bool, time: ScenarioEvent) -> Scenari
 /// One event, or a few that belong together.
 type Events = BoxedStrategy<Vec<ScenarioEvent>>;
 
+/// Draws from all families of events. The factors divide a family's weight among its kinds.
 fn events(focus: Focus, nodes: usize, duration: u64) -> Events {
     let weights = focus.weights();
     let draw = Draw { nodes, duration };
@@ -331,7 +347,9 @@ impl Draw {
     fn service_with_restart(self) -> Events {
         let exit = prop_oneof![Just(Exit::Crash), Just(Exit::Stop)];
         let renewal = prop::option::of(1u64..10_000);
-        (self.time_and_node(), 100u64..8_000, fault_length(), exit, any::<bool>(), renewal)
+        let uptime = 100u64..8_000;
+        let moves = any::<bool>();
+        (self.time_and_node(), uptime, fault_length(), exit, moves, renewal)
             .prop_map(|((at, node), uptime, downtime, exit, moves, renewal)| {
                 let register = |at| registering(at, node, &format!("service-{node}"), 1);
                 let outage = period(at + uptime, downtime);
@@ -349,7 +367,7 @@ impl Draw {
         let islands = 1usize..(1 << self.nodes) - 1;
         (1..self.duration, fault_length(), islands)
             .prop_map(move |(at, lasts, island)| {
-                let cut = (0..self.nodes).filter(|node| island >> node & 1 == 1).collect();
+                let cut = (0..self.nodes).filter(|node| (island >> node) & 1 == 1).collect();
                 vec![ScenarioEvent { cut, ..period(at, lasts) }]
             })
             .boxed()
@@ -374,11 +392,11 @@ impl Draw {
     fn isolated_write_and_stop(self) -> Events {
         (self.time_and_node(), prop_oneof![2_500u64..4_000, 100u64..15_000], key())
             .prop_map(|((at, node), lasts, key)| {
-                vec![
-                    ScenarioEvent { cut: vec![node], ..period(at, lasts) },
-                    writing(at + 1, write(node, key, Some(at))),
-                    restart(Exit::Stop, node, false, period(at + lasts + 2_000, 3_000)),
-                ]
+                let isolation = ScenarioEvent { cut: vec![node], ..period(at, lasts) };
+                let last_write = writing(at + 1, write(node, key, Some(at)));
+                let outage = period(at + lasts + 2_000, 3_000);
+                let moves = false;
+                vec![isolation, last_write, restart(Exit::Stop, node, moves, outage)]
             })
             .boxed()
     }
@@ -413,6 +431,7 @@ impl Draw {
     /// A clock jumps, and is corrected later.
     fn clock_error(self, focus: Focus) -> Events {
         let by_ms = match focus {
+            // Up to five seconds, an hour, or about two days.
             Focus::Clocks => prop_oneof![
                 -5_000i64..5_000,
                 -3_600_000i64..3_600_000,

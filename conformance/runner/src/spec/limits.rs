@@ -132,6 +132,7 @@ pub(crate) const PLAIN_EXPONENTS: [Limit; 2] = [Limit::range(-6, -1), Limit::ran
 pub(crate) const HOSTS: [Limit; 2] =
     [Limit::range(0, 0xffff_ffff), Limit::range(0xe000_0000, 0xefff_ffff)];
 
+/// The upper end of each parameter that has no other.
 pub(crate) const MAX_PARAMETER: i64 = 1 << 52;
 
 const fn from(least: i64) -> Limit {

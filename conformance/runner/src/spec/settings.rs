@@ -1,4 +1,8 @@
 //! What an operator can configure, at the [limits].
+//!
+//! A valid setting is *extreme* if it is at or next to the upper end of its range, or needs more
+//! than 31 bits. For the settings in `EXTREME_MINIMUM`, so is a value at or next to the lower
+//! end. A node may refuse an extreme setting.
 
 use serde_json::{Map, Value, json};
 
@@ -23,10 +27,11 @@ pub(crate) fn valid() -> Vec<Value> {
     all.push(json!({"seeds": Vec::from_iter(seeds)}));
 
     // Deep metadata has a case of its own, because many nodes limit it like the value of an entry.
-    let metadata = awkward::metadata().into_iter().filter(|metadata| {
+    let is_usual = |metadata: &Value| {
         depth(metadata) <= limits::VALUE_DEPTH.size()
             && canonical(metadata).len() <= limits::METADATA.size()
-    });
+    };
+    let metadata = awkward::metadata().into_iter().filter(is_usual);
     all.extend(metadata.map(|metadata| json!({"metadata": metadata})));
 
     all.extend(inside(limits::LEASE).map(|lease| json!({"lease": lease})));
@@ -58,8 +63,8 @@ const LINKED: [&str; 6] = [
     "syncInterval",
 ];
 
-/// Returns why a case is skipped if the node refuses this `config`, which names its *extreme*
-/// settings. A node has to accept a `config` without any. `conformance/ADAPTER.md` states the rule.
+/// Returns why a case is skipped if the node refuses this `config`, or `None` if the `config` has
+/// no extreme setting and the node must accept it. `conformance/ADAPTER.md` states the rule.
 pub(crate) fn permitted_refusal(config: &Value) -> Option<String> {
     let names = extreme_settings(config);
     if names.is_empty() {
@@ -102,7 +107,7 @@ fn extreme_settings(config: &Value) -> Vec<&'static str> {
     extreme
 }
 
-/// The parameter, and the parameters whose range depends on it.
+/// Returns a `config` with this parameter, and with valid values for those that depend on it.
 fn parameter(name: &str, value: i64) -> Value {
     let longer = |by: i64| MAX_PARAMETER.min(value + by);
     let mut config = match name {
