@@ -101,6 +101,7 @@ pub(super) fn classify(stage: Stage, ending: Ending, shortage: Option<Shortage>)
         (Interrupting, Panic) => ExitKind::FailedStop,
         (Stopping | Interrupting | BeingKilled, _) => return ExitKind::Requested,
     };
+
     match (shortage, ending) {
         // Without memory, a process is killed.
         (Some(lack @ Shortage::Memory(_)), Kill) => ExitKind::Starved(lack),
@@ -117,10 +118,12 @@ impl Ending {
     pub(super) fn of(status: ExitStatus) -> Self {
         const FAULTS: [Signal; 6] =
             [Signal::ILL, Signal::TRAP, Signal::BUS, Signal::FPE, Signal::SEGV, Signal::SYS];
+
         let number = match status.code() {
             Some(code) => Some(code - 128),
             None => std::os::unix::process::ExitStatusExt::signal(&status),
         };
+
         let is = |signal: Signal| number == Some(signal.as_raw());
         if FAULTS.into_iter().any(is) {
             Self::Fault
@@ -272,6 +275,7 @@ mod tests {
         let panic = [Refusal, Refusal, Crash, Crash, FailedStop, Requested];
         let from_outside = [ToleratedCrash, Crash, Crash, Requested, Requested, Requested];
         let fault = [ToleratedCrash, Crash, Crash, Crash, Crash, Crash];
+
         for (way, ending, expected) in [
             ("status 0", status(0), orderly),
             ("a JVM after SIGTERM", status(143), orderly),
@@ -302,7 +306,9 @@ mod tests {
 
     #[test]
     fn a_shortage_excuses_only_the_exits_that_it_can_cause() {
-        let (memory, threads) = (Shortage::Memory(1), Shortage::Threads);
+        let memory = Shortage::Memory(1);
+        let threads = Shortage::Threads;
+
         for (ending, expected) in [
             (status(2), [Crash, Starved(threads)]),
             (signal(Signal::ABORT), [Crash, Starved(threads)]),

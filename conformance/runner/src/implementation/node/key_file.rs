@@ -70,7 +70,8 @@ impl KeyFile {
             Ok(directory) => (Some(directory), OnceLock::new()),
             Err(error) => (None, describe(&error).into()),
         };
-        let path = directory.as_ref().map(|it| it.path().join(NAME)).unwrap_or_default();
+        let path =
+            directory.as_ref().map(|directory| directory.path().join(NAME)).unwrap_or_default();
         let file = Self(Arc::new(KeyFileState { directory, path, replacement, problem }));
         file.write(text);
         file
@@ -132,11 +133,14 @@ fn rename_into(directory: &Path, text: &str) -> io::Result<()> {
 fn swap_link(directory: &Path, text: &str) -> io::Result<()> {
     use std::os::unix::fs::symlink;
 
-    let (current, next) = (directory.join("..data"), directory.join("..data_tmp"));
+    let current = directory.join("..data");
+    let next = directory.join("..data_tmp");
     let previous = std::fs::read_link(&current);
+
     let version = format!("..{:016x}", rand::random::<u64>());
     std::fs::create_dir(directory.join(&version))?;
     rename_into(&directory.join(&version), text)?;
+
     symlink(version, &next)?;
     std::fs::rename(next, current)?;
     match previous {

@@ -2,6 +2,7 @@
 
 pub(crate) mod exit;
 pub mod key_file;
+mod launched;
 mod past_starts;
 pub mod placeholders;
 mod ports;
@@ -293,86 +294,110 @@ impl Default for NodeSettings {
 pub trait NodeProcess: Send {
     /// Returns the address on which the node listens.
     fn address(&self) -> SocketAddr;
+
     /// Returns whether the node is still running.
     fn is_running(&mut self) -> bool;
+
     /// Sends SIGTERM, so that the node leaves. Returns the exit status, or `None` if the node is
     /// still running after the deadline.
     fn terminate(&mut self, deadline: Duration) -> Option<i32>;
+
     /// Works like [`terminate`](Self::terminate), but sends SIGINT if the system has it.
     fn interrupt(&mut self, deadline: Duration) -> Option<i32> {
         self.terminate(deadline)
     }
+
     /// Kills the node, so that it sends no leave message. Unless the node
     /// [can be killed](Self::can_be_killed), it gets SIGTERM instead.
     fn kill(&mut self);
+
     /// Stops a node that is no longer needed, in a way on which no test case depends.
     fn shut_down(&mut self) {
         self.kill();
     }
+
     /// Waits until a signal would be sent at once. Call this before you time a reaction to a signal.
     fn wait_until_signals_arrive(&self) {}
+
     /// Returns whether SIGKILL would reach the node. A client such as `docker run` cannot relay it.
     fn can_be_killed(&mut self) -> bool {
         true
     }
+
     /// Returns whether the node still answers although a signal from the suite has ended the process
     /// that the suite started, which was therefore only a wrapper.
     fn has_outlived_its_wrapper(&mut self) -> bool {
         false
     }
+
     /// Pauses the node with SIGSTOP. Returns false if that is not possible.
     fn stop(&mut self) -> bool {
         false
     }
+
     /// Sends SIGSTOP without checking that the node has stopped, which takes time.
     fn suspend(&mut self) {}
+
     /// Resumes the node with SIGCONT.
     fn go_on(&mut self) {}
+
     /// Returns the node's recent output for a message, or a sentence that says there is none.
     fn log_tail(&self) -> String;
+
     /// Shows each further line of the node's output to the counter.
     fn report_lines_to(&self, _counter: &LineCounter) {}
+
     /// Returns whether the node has written one of the suite's encryption keys.
     fn has_logged_key(&self) -> bool {
         false
     }
+
     /// Returns the first and last lines of the node's output, if it wrote anything.
     fn log(&self) -> Option<String> {
         None
     }
+
     /// Works like [`log`](Self::log), but adds the lines around a moment.
     fn log_around(&self, _moment: Option<std::time::Instant>) -> Option<String> {
         self.log()
     }
+
     /// Returns how the node's process has exited, if it has.
     fn exit(&mut self) -> Option<Arc<Exit>> {
         None
     }
+
     /// Returns the few lines of output that explain a crash.
     fn crash_message(&mut self) -> Option<String> {
         self.exit().filter(|exit| exit.is_crash())?.message.clone()
     }
+
     /// Returns whether the node's [exit](Self::exit) is a crash.
     fn has_crashed(&mut self) -> bool {
         self.exit().is_some_and(|exit| exit.is_crash())
     }
+
     /// Returns whether the node is known to have exited without being told to. Never waits.
     fn has_exited_on_its_own(&mut self) -> bool {
         false
     }
+
     /// Returns the PONG that showed that the node had started.
     fn first_answer(&self) -> Option<&Value> {
         None
     }
+
     /// Returns an invalid datagram that the node sent before its first valid answer.
     fn invalid_answer(&self) -> Option<Vec<u8>> {
         None
     }
+
     /// Returns what the node's own process lacked, if it has exited for that reason.
     fn fatal_shortage(&mut self) -> Option<super::shortage::Shortage> {
         let ExitKind::Starved(shortage) = self.exit()?.kind() else { return None };
         Some(shortage)
     }
+
     /// Describes how the node has crashed, if it has.
     fn unexpected_exit(&mut self) -> Option<String> {
         (!self.is_running()).then(|| "the node is no longer running".to_owned())

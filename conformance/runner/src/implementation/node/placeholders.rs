@@ -10,6 +10,9 @@ use crate::implementation::command::template::{TemplateError, Values};
 use crate::oracle::Plain;
 use crate::text::ascii_json;
 
+/// The default `gossipInterval`, in milliseconds (chapter 11).
+const DEFAULT_INTERVAL: u64 = 1_000;
+
 /// All placeholders and their meanings.
 pub const PLACEHOLDERS: [(&str, &str); 25] = [
     ("id", "the node id; required"),
@@ -54,7 +57,7 @@ pub fn help() -> String {
 
 /// Checks that the command has all required placeholders and no unknown ones.
 pub fn check(command: &CommandLine) -> Result<(), TemplateError> {
-    command.fill(&values(&NodeSettings::default(), Timing::scaled(1_000)))?;
+    command.fill(&values(&NodeSettings::default(), Timing::scaled(DEFAULT_INTERVAL)))?;
     for needed in ["id", "port"] {
         if !command.has(needed) {
             return Err(TemplateError::Missing(needed));
@@ -68,11 +71,13 @@ pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
     if let Some(timing) = settings.exact_timing {
         return timing;
     }
+
     let gossip_interval_ms = settings.gossip_interval_ms;
-    let default = Timing::scaled(1_000);
+    let default = Timing::scaled(DEFAULT_INTERVAL);
     if settings.has_default_timing || !command.has("gossip_interval_ms") {
         return default;
     }
+
     let mut wanted = Timing::scaled(gossip_interval_ms);
     wanted.dead_retention = settings.dead_retention_ms.unwrap_or(wanted.dead_retention);
     if let Some(intervals) = settings.sync_intervals {
@@ -85,6 +90,7 @@ pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
             wanted.suspect_timeout *= 10;
         }
     }
+
     let choose = |name: &str, time: fn(&Timing) -> u64| {
         time(if command.has(name) { &wanted } else { &default })
     };
@@ -107,6 +113,16 @@ pub fn not_offered(command: &CommandLine, settings: &NodeSettings) -> Option<Str
     {
         return Some("a timing placeholder shares a word with another placeholder".to_owned());
     }
+
+    let missing = needed_placeholders(settings)
+        .into_iter()
+        .find(|name| !command.has(name))
+        .or_else(|| missing_timing_placeholder(command, settings))?;
+    Some(format!("the command has no {{{missing}}}"))
+}
+
+/// Returns the placeholders without which a node would not get these settings.
+fn needed_placeholders(settings: &NodeSettings) -> Vec<&'static str> {
     let needs = [
         ("host", settings.listen.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST)),
         ("seed", !settings.seeds.is_empty()),
@@ -120,23 +136,33 @@ pub fn not_offered(command: &CommandLine, settings: &NodeSettings) -> Option<Str
         ("plain", settings.plain != Plain::Refuse),
         ("lease_ms", settings.lease_ms.is_some()),
     ];
-    let needed = needs.into_iter().filter(|(_, is_needed)| *is_needed).map(|(name, _)| name);
-    let needed = needed.chain(settings.texts.iter().map(|(name, _)| *name));
-    let defaults = times(Timing::scaled(1_000));
-    let exact =
-        settings.exact_timing.into_iter().flat_map(times).filter(|it| !defaults.contains(it));
     let mut needed =
-        needed.chain(settings.limits.iter().copied().chain(exact).map(|(name, _)| name));
-    let missing = needed.find(|name| !command.has(name)).or_else(|| {
-        let wanted =
-            settings.exact_timing.map_or(settings.gossip_interval_ms, |it| it.gossip_interval);
-        match timing(command, settings).too_short_for(wanted)? {
-            // A shortened `failureTimeout` is below the default `suspectTimeout`.
-            name @ "failure_timeout_ms" if command.has(name) => Some("suspect_timeout_ms"),
-            name => Some(name),
-        }
-    })?;
-    Some(format!("the command has no {{{missing}}}"))
+        Vec::from_iter(needs.into_iter().filter(|(_, is_needed)| *is_needed).map(|(name, _)| name));
+    needed.extend(settings.texts.iter().map(|(name, _)| *name));
+    needed.extend(settings.limits.iter().map(|(name, _)| *name));
+
+    if let Some(exact) = settings.exact_timing {
+        let defaults = times(Timing::scaled(DEFAULT_INTERVAL));
+        let changed = times(exact).into_iter().filter(|time| !defaults.contains(time));
+        needed.extend(changed.map(|(name, _)| name));
+    }
+    needed
+}
+
+/// Returns a placeholder without which the node's times would not suit its `gossipInterval`.
+fn missing_timing_placeholder(
+    command: &CommandLine,
+    settings: &NodeSettings,
+) -> Option<&'static str> {
+    let wanted = match settings.exact_timing {
+        Some(exact) => exact.gossip_interval,
+        None => settings.gossip_interval_ms,
+    };
+    match timing(command, settings).too_short_for(wanted)? {
+        // A shortened `failureTimeout` is below the default `suspectTimeout`.
+        name @ "failure_timeout_ms" if command.has(name) => Some("suspect_timeout_ms"),
+        name => Some(name),
+    }
 }
 
 /// Returns each timeout and interval with its placeholder.
@@ -166,6 +192,7 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
         values.map(|(_, value)| value.to_string()).collect()
     };
     let time = |value: u64| if settings.has_default_timing { Vec::new() } else { one(&value) };
+
     let mut values = Values::from([
         ("id", one(&settings.id)),
         ("host", one(&settings.listen.ip())),
@@ -196,6 +223,7 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
         ("remembered_retention_ms", limit("remembered_retention_ms")),
         ("tombstone_retention_ms", limit("tombstone_retention_ms")),
     ]);
+
     values.extend(times(timing).map(|(name, value)| (name, time(value))));
     for (name, text) in &settings.texts {
         values.entry(name).or_default().push(text.clone());
@@ -262,9 +290,11 @@ mod tests {
         settings.set.clear();
         let command = CommandLine::parse("n {id} {port} {seed} {gossip_interval_ms}").unwrap();
         assert_eq!(not_offered(&command, &settings), None);
+
         settings.gossip_interval_ms = 20_000;
         let line = not_offered(&command, &settings).unwrap();
         assert!(line.contains("{suspect_timeout_ms}"), "{line}");
+
         let command = CommandLine::parse("n {id} {port} {seed}").unwrap();
         let line = not_offered(&command, &settings).unwrap();
         assert!(line.contains("{gossip_interval_ms}"), "{line}");
@@ -278,6 +308,7 @@ mod tests {
         );
         let settings = NodeSettings { gossip_interval_ms: 12_000, ..NodeSettings::default() };
         let reason = not_offered(&command.unwrap(), &settings);
+
         assert_eq!(reason.as_deref(), Some("the command has no {sync_interval_ms}"));
     }
 

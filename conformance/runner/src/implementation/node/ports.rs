@@ -51,7 +51,9 @@ fn probe(listen: SocketAddr) -> io::Result<()> {
 struct Blocks(VecDeque<Block>);
 
 struct Block {
+    /// The port that the claim binds, which no node gets.
     first: u16,
+    /// The next port to try.
     next: u16,
     used: Instant,
     /// Missing only if other runs had claimed all blocks.
@@ -61,19 +63,26 @@ struct Block {
 impl Blocks {
     fn free_port(&mut self, listen: SocketAddr) -> io::Result<u16> {
         self.0.retain(|block| block.used.elapsed() < CLAIM_TIME);
+
         for _ in PORTS {
-            let mut block = match self.0.pop_back_if(|it| it.next < it.first + BLOCK_SIZE) {
+            let mut block = match self.0.pop_back_if(|block| block.next < block.first + BLOCK_SIZE)
+            {
                 Some(block) => block,
                 None => self.next_block(),
             };
             let port = block.next;
-            (block.next, block.used) = (port + 1, Instant::now());
+            block.next += 1;
+            block.used = Instant::now();
             self.0.push_back(block);
+
             match probe((listen.ip(), port).into()) {
                 Ok(()) => return Ok(port),
                 // Windows reserves ranges of ports for itself.
-                Err(it)
-                    if matches!(it.kind(), ErrorKind::AddrInUse | ErrorKind::PermissionDenied) => {}
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::AddrInUse | ErrorKind::PermissionDenied
+                    ) => {}
                 Err(error) => {
                     shortage::note(&error);
                     return Err(error);
@@ -88,13 +97,22 @@ impl Blocks {
         let mut firsts = Vec::from_iter(PORTS.step_by(BLOCK_SIZE.into()));
         let offset = rand::random_range(..firsts.len());
         firsts.rotate_left(offset);
-        let claim = |first: &u16| {
-            UdpSocket::bind((Ipv4Addr::LOCALHOST, *first)).ok().map(|claim| (*first, Some(claim)))
-        };
-        let (first, _claim) = (firsts.iter().find_map(claim))
-            .or_else(|| self.0.pop_front().map(|oldest| (oldest.first, oldest._claim)))
-            .unwrap_or((firsts[0], None));
-        Block { first, next: first + 1, used: Instant::now(), _claim }
+
+        for &first in &firsts {
+            if let Ok(claim) = UdpSocket::bind((Ipv4Addr::LOCALHOST, first)) {
+                return Block::new(first, Some(claim));
+            }
+        }
+        match self.0.pop_front() {
+            Some(oldest) => Block::new(oldest.first, oldest._claim),
+            None => Block::new(firsts[0], None),
+        }
+    }
+}
+
+impl Block {
+    fn new(first: u16, claim: Option<UdpSocket>) -> Self {
+        Self { first, next: first + 1, used: Instant::now(), _claim: claim }
     }
 }
 
@@ -122,6 +140,7 @@ mod tests {
 
         let mut listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         listen.set_port(free_port(listen).unwrap());
+
         let starter = std::thread::spawn(|| {
             for _ in 0..200 {
                 Group::spawn(&mut Command::new("true")).unwrap().wait().unwrap();

@@ -77,6 +77,7 @@ impl ReadinessProbe {
             if let Some(reason) = ended() {
                 return Err(reason);
             }
+
             // A PING that cannot be sent gets no answer either.
             let _ = self.socket.send_to(&ping(self.own, settings), self.address);
             // A compiled node starts in a few milliseconds, and hundreds may wait for their turn.
@@ -84,6 +85,7 @@ impl ReadinessProbe {
             if self.read_until_answer(settings, pause) {
                 return Ok(());
             }
+
             // A silent node may have bound its port and still be starting, as a Java node on a busy
             // machine is. A node that answers wrongly has started, so waiting does not help.
             if self.wrong_answer.is_some() {
@@ -112,6 +114,7 @@ impl ReadinessProbe {
         if self.socket.set_read_timeout(Some(within)).is_err() {
             return false;
         }
+
         let mut buffer = vec![0; BUFFER_SIZE];
         let began = Instant::now();
         while began.elapsed() < within {
@@ -119,6 +122,7 @@ impl ReadinessProbe {
             let datagram = &buffer[..length];
             let is_from_node = from == self.address;
             self.has_heard |= is_from_node;
+
             match Received::of(datagram, &settings.id) {
                 // A PONG from another port counts too, so that a test case can report it
                 // (MGP1-ENV-002).
@@ -269,6 +273,7 @@ fn first_datagram_from(address: SocketAddr) -> io::Result<Vec<u8>> {
     let own = socket.local_addr()?;
     socket.connect(address)?;
     socket.set_read_timeout(Some(ANSWER_TIMEOUT))?;
+
     let mut buffer = vec![0; BUFFER_SIZE];
     let mut attempt = 1;
     loop {
@@ -339,12 +344,14 @@ fn invalid_datagram(reason: &str, from: SocketAddr, bytes: &[u8]) -> String {
 
 /// Returns a PING. The suite does not answer the node's probe, so the suite never becomes a member.
 fn ping(own: SocketAddr, settings: &NodeSettings) -> Vec<u8> {
-    let (id, now) = (format!("{:016x}", rand::random::<u64>()), wall_ms());
+    let id = format!("{:016x}", rand::random::<u64>());
+    let now = wall_ms();
     let address = settings.readiness_address.unwrap_or(own);
     let mut ping = message::envelope("PING", "probe", address, now, now, json!({"pingId": id}));
     if !settings.cluster.is_empty() {
         ping["cluster"] = json!(settings.cluster);
     }
+
     let text = ping.to_string().into_bytes();
     match settings.keyring() {
         Some(keyring) => keyring.keys[0].seal(&text, now),

@@ -36,10 +36,10 @@ impl Launcher for RunningNode {
         if settings.listen != self.address {
             return Err(NotLaunched::NotOffered(NEEDS_A_START.to_owned()));
         }
-        match still_answers(self.address) {
-            true => Ok(Box::new(self.clone())),
-            false => Err(NotLaunched::Failed(format!("{} no longer answers", self.address))),
+        if !still_answers(self.address) {
+            return Err(NotLaunched::Failed(format!("{} no longer answers", self.address)));
         }
+        Ok(Box::new(self.clone()))
     }
 
     fn timing(&self, _: &NodeSettings) -> Timing {

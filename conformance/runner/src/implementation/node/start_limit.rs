@@ -93,7 +93,8 @@ mod tests {
     #[test]
     fn only_as_many_threads_go_on_as_there_are_permits() {
         for (count, at_once) in [(0, 1), (1, 1), (4, 4)] {
-            let (permits, together) = (Permits::new(count), Barrier::new(at_once));
+            let permits = Permits::new(count);
+            let together = Barrier::new(at_once);
             let starting = AtomicUsize::new(0);
             let start = || {
                 let _permit = permits.acquire();
@@ -102,6 +103,7 @@ mod tests {
                 starting.fetch_sub(1, Ordering::SeqCst);
                 others
             };
+
             std::thread::scope(|scope| {
                 let threads = Vec::from_iter((0..8).map(|_| scope.spawn(start)));
                 let most = threads.into_iter().map(|thread| thread.join().unwrap()).max();
