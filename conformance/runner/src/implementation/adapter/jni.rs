@@ -2,6 +2,9 @@
 //!
 //! Every Java class behind the bridge has one method, `static byte[] handle(byte[])`. Bytes avoid
 //! the modified UTF-8 of JNI's strings, and no Java object outlives a call.
+//!
+//! [`JavaClass`] calls that method of any such class. [`JavaJni`] builds the Java node's adapter on
+//! it, with one JSON request and one JSON response per call.
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -10,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use jni::objects::{JByteArray, JClass, JValue};
 use jni::refs::Global;
 use jni::strings::JNIString;
-use jni::{InitArgsBuilder, JNIVersion, JavaVM, jni_sig, jni_str};
+use jni::{Env, InitArgsBuilder, JNIVersion, JavaVM, jni_sig, jni_str};
 use serde_json::Value;
 
 use super::{Adapter, AdapterError, envelope};
@@ -18,51 +21,60 @@ use crate::implementation::jdk::{Jdk, fast_start_options};
 use crate::implementation::reference::java;
 use crate::oracle::pattern::excerpt;
 
-/// `java` can work although this process cannot load `libjvm`, as with an Intel JDK on an Arm Mac, or
-/// in a statically linked suite.
+/// The advice for a virtual machine that does not start. `java` can work although this process
+/// cannot load `libjvm`, as with an Intel JDK on an Arm Mac, or in a statically linked suite.
 const REMEDY: &str = "Set JAVA_HOME to a JDK for the same processor and C library as your Rust \
     toolchain. To test Java in a child process instead of through JNI, add `--no-default-features` \
     after `-p conformance`";
 
+/// The number of local references that the JVM reserves for one call of `handle`.
+const LOCAL_REFERENCES: usize = 8;
+
 /// Returns this process's virtual machine. JNI allows neither a second one nor a restart.
 fn machine() -> Result<&'static JavaVM, String> {
     static MACHINE: OnceLock<Result<JavaVM, String>> = OnceLock::new();
+
     let machine = MACHINE.get_or_init(|| {
         let java::Installation { jdk, jar, .. } = java::installation()?;
-        start(jdk, jar).map_err(|e| {
-            format!(
-                "the Java virtual machine in {} did not start: {e}\n{REMEDY}",
-                jdk.home.display()
-            )
+        start(jdk, jar).map_err(|error| {
+            let home = jdk.home.display();
+            format!("the Java virtual machine in {home} did not start: {error}\n{REMEDY}")
         })
     });
     machine.as_ref().map_err(Clone::clone)
 }
 
+/// Loads the JDK's `libjvm`, and starts a virtual machine with the jar on its class path.
 fn start(jdk: &Jdk, jar: &Path) -> Result<JavaVM, String> {
-    let args = InitArgsBuilder::new()
+    let mut builder = InitArgsBuilder::new()
         .version(JNIVersion::V1_8)
         .option(format!("-Djava.class.path={}", jar.display()))
         // The suite handles its own signals.
         .option("-Xrs");
-    let args = fast_start_options().into_iter().fold(args, InitArgsBuilder::option);
-    let args = args.build().map_err(|e| e.to_string())?;
+    for option in fast_start_options() {
+        builder = builder.option(option);
+    }
+    let args = builder.build().map_err(|e| e.to_string())?;
+
     let libjvm = jdk.libjvm.clone();
     let vm = JavaVM::with_libjvm(args, move || Ok(libjvm)).map_err(|e| e.to_string())?;
-    // Turn off the nodes' logging, which would otherwise be mixed into the suite's report.
-    let silenced = vm.attach_current_thread(|env| -> jni::errors::Result<()> {
-        let manager = env
-            .call_static_method(
-                jni_str!("java/util/logging/LogManager"),
-                jni_str!("getLogManager"),
-                jni_sig!(() -> java.util.logging.LogManager),
-                &[],
-            )?
-            .l()?;
-        env.call_method(&manager, jni_str!("reset"), jni_sig!(() -> ()), &[]).map(drop)
-    });
-    silenced.map_err(|e| e.to_string())?;
+    vm.attach_current_thread(turn_off_logging).map_err(|e| e.to_string())?;
     Ok(vm)
+}
+
+/// Calls `LogManager.getLogManager().reset()`, because the nodes' logs would otherwise be mixed
+/// into the suite's report.
+fn turn_off_logging(env: &mut Env<'_>) -> jni::errors::Result<()> {
+    let manager = env
+        .call_static_method(
+            jni_str!("java/util/logging/LogManager"),
+            jni_str!("getLogManager"),
+            jni_sig!(() -> java.util.logging.LogManager),
+            &[],
+        )?
+        .l()?;
+    env.call_method(&manager, jni_str!("reset"), jni_sig!(() -> ()), &[])?;
+    Ok(())
 }
 
 /// A class of `mumbai-gossip-adapter.jar` that has the method `static byte[] handle(byte[])`.
@@ -83,7 +95,8 @@ impl JavaClass {
             let class = env.find_class(JNIString::from(name))?;
             env.new_global_ref(class)
         });
-        Ok(Self { vm, class: class.map_err(|e| format!("cannot load the class {name}: {e}"))? })
+        let class = class.map_err(|e| format!("cannot load the class {name}: {e}"))?;
+        Ok(Self { vm, class })
     }
 
     /// Calls the class's `handle` on the current thread. Any number of threads may call at once.
@@ -91,22 +104,27 @@ impl JavaClass {
     /// # Errors
     /// The Java exception.
     pub fn handle(&self, request: &[u8]) -> Result<Vec<u8>, String> {
-        let response = self.vm.attach_current_thread(|env| -> jni::errors::Result<Vec<u8>> {
-            env.with_local_frame(8, |env| {
-                let argument = env.byte_array_from_slice(request)?;
-                let response = env
-                    .call_static_method(
-                        &self.class,
-                        jni_str!("handle"),
-                        jni_sig!((jbyte[]) -> jbyte[]),
-                        &[JValue::from(&argument)],
-                    )?
-                    .l()?;
-                let response = env.cast_local::<JByteArray>(response)?;
-                env.convert_byte_array(&response)
-            })
+        let response = self.vm.attach_current_thread(|env| {
+            // Leaving the frame frees both Java arrays.
+            env.with_local_frame(LOCAL_REFERENCES, |env| self.call_handle(env, request))
         });
         response.map_err(|e| e.to_string())
+    }
+
+    /// Copies the request into a Java array, calls `handle`, and copies the response back.
+    fn call_handle(&self, env: &mut Env<'_>, request: &[u8]) -> jni::errors::Result<Vec<u8>> {
+        let argument = env.byte_array_from_slice(request)?;
+        let response = env
+            .call_static_method(
+                &self.class,
+                jni_str!("handle"),
+                jni_sig!((jbyte[]) -> jbyte[]),
+                &[JValue::from(&argument)],
+            )?
+            .l()?;
+
+        let response = env.cast_local::<JByteArray>(response)?;
+        env.convert_byte_array(&response)
     }
 }
 
@@ -115,10 +133,13 @@ impl JavaClass {
 /// cases can run at once.
 pub struct JavaJni {
     adapter: JavaClass,
+    /// The prefix of this instance's node handles.
     instance: u64,
+    /// The id of the next request.
     next_id: u64,
 }
 
+/// The number that the next [`JavaJni`] gets.
 static INSTANCES: AtomicU64 = AtomicU64::new(1);
 
 impl JavaJni {
@@ -137,16 +158,21 @@ impl Adapter for JavaJni {
         if let Some(Value::String(node)) = body.get_mut("node") {
             node.insert_str(0, &format!("{}/", self.instance));
         }
-        let (op, request) = envelope::wrap(body, self.next_id)?;
+
         let id = self.next_id;
+        let (op, request) = envelope::wrap(body, id)?;
         self.next_id += 1;
-        let answer = self.adapter.handle(request.to_string().as_bytes());
-        let answer = answer.map_err(|why| AdapterError::Died { op: op.clone(), why })?;
-        let answer = envelope::parse(&answer).map_err(|e| AdapterError::Garbage {
+
+        let bytes = self
+            .adapter
+            .handle(request.to_string().as_bytes())
+            .map_err(|why| AdapterError::Died { op: op.clone(), why })?;
+
+        let response = envelope::parse(&bytes).map_err(|e| AdapterError::Garbage {
             op: op.clone(),
-            got: excerpt(&String::from_utf8_lossy(&answer)),
+            got: excerpt(&String::from_utf8_lossy(&bytes)),
             expected: format!("one JSON object ({e})"),
         })?;
-        envelope::unwrap(&op, id, answer)
+        envelope::unwrap(&op, id, response)
     }
 }

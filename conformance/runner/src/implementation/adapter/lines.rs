@@ -26,7 +26,8 @@ pub(super) struct Lines {
 
 impl Lines {
     pub fn new(stdout: ChildStdout) -> io::Result<Self> {
-        let (pipe, began) = (Pipe::new(stdout)?, Instant::now());
+        let pipe = Pipe::new(stdout)?;
+        let began = Instant::now();
         let output = TimedOutput { pipe, began, within: Duration::ZERO, late_bytes: 0 };
         Ok(Self { reader: BufReader::new(output), partial: Vec::new() })
     }
@@ -43,6 +44,7 @@ impl Lines {
                 Ok(_) if self.partial.len() > MAX_LINE => return Line::TooLong,
                 Ok(_) => {}
             }
+
             let mut line = std::mem::take(&mut self.partial);
             line.truncate(line.trim_ascii_end().len());
             if !line.is_empty() {
@@ -70,7 +72,9 @@ struct TimedOutput {
 
 impl TimedOutput {
     fn set_limit(&mut self, within: Duration) {
-        (self.began, self.within, self.late_bytes) = (Instant::now(), within, 0);
+        self.began = Instant::now();
+        self.within = within;
+        self.late_bytes = 0;
     }
 }
 
@@ -80,11 +84,14 @@ impl Read for TimedOutput {
         const LONGEST_WAIT: Duration = Duration::from_secs(3_600);
         /// Output that is already in the pipe was not late, but a process can keep the pipe full.
         const PIPE_CAPACITY: usize = 64 * 1024;
+
         while self.late_bytes <= PIPE_CAPACITY {
             let left = self.within.saturating_sub(self.began.elapsed());
             match self.pipe.try_read(buffer) {
                 Ok(length) => {
-                    self.late_bytes += if left.is_zero() { length } else { 0 };
+                    if left.is_zero() {
+                        self.late_bytes += length;
+                    }
                     return Ok(length);
                 }
                 Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
@@ -108,7 +115,8 @@ struct Pipe {
 #[cfg(unix)]
 impl Pipe {
     fn new(stdout: ChildStdout) -> io::Result<Self> {
-        let (mut receiver, poll) = (mio::unix::pipe::Receiver::from(stdout), mio::Poll::new()?);
+        let mut receiver = mio::unix::pipe::Receiver::from(stdout);
+        let poll = mio::Poll::new()?;
         receiver.set_nonblocking(true)?;
         poll.registry().register(&mut receiver, mio::Token(0), mio::Interest::READABLE)?;
         Ok(Self { receiver, poll, events: mio::Events::with_capacity(1) })
@@ -192,14 +200,18 @@ mod tests {
     #[test]
     fn blank_lines_are_skipped_and_the_last_line_needs_no_line_feed() {
         let (mut child, mut lines) = run(r"printf '\n \na \r\n\nb'");
-        assert_eq!([PATIENCE; 3].map(|it| lines.next(it)), [text("a"), text("b"), Line::Closed]);
+        assert_eq!(lines.next(PATIENCE), text("a"));
+        assert_eq!(lines.next(PATIENCE), text("b"));
+        assert_eq!(lines.next(PATIENCE), Line::Closed);
         child.wait().unwrap();
     }
 
     #[test]
     fn a_timeout_loses_no_part_of_a_line() {
         let (mut child, mut lines) = run(r"printf 'a\nfirst '; read -r rest; echo $rest");
-        assert_eq!([PATIENCE, BRIEF].map(|it| lines.next(it)), [text("a"), Line::TimedOut]);
+        assert_eq!(lines.next(PATIENCE), text("a"));
+        assert_eq!(lines.next(BRIEF), Line::TimedOut);
+
         child.stdin.as_mut().unwrap().write_all(b"half\n").unwrap();
         assert_eq!(lines.next(PATIENCE), text("first half"));
         child.wait().unwrap();
@@ -225,6 +237,7 @@ mod tests {
             output.pipe.wait(BRIEF).unwrap();
             output.read(&mut [0; 4_096]).unwrap_or(0)
         };
+
         let late_bytes: usize = (0..50).map(|_| read_what_is_ready()).sum();
         assert!(late_bytes < 100_000, "{late_bytes}");
         child.kill().and_then(|()| child.wait()).unwrap();

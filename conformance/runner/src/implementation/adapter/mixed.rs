@@ -19,6 +19,27 @@ impl Mixed {
     pub fn new(adapters: Vec<(String, Box<dyn Adapter>)>) -> Self {
         Self { adapters, nodes: BTreeMap::new() }
     }
+
+    /// Returns the index of the adapter that a node id names, or else 0.
+    fn adapter_for(&self, id: &str) -> usize {
+        let prefix = id.split('-').next();
+        self.adapters.iter().position(|(name, _)| prefix == Some(name)).unwrap_or_default()
+    }
+
+    /// Adds what the other adapters say about themselves to the first adapter's `hello`.
+    fn complete_hello(&mut self, answer: &mut Value) -> Result<(), AdapterError> {
+        let mut hellos = vec![answer.clone()];
+        for (_, adapter) in &mut self.adapters[1..] {
+            hellos.push(adapter.request(json!({"op": "hello", "adapter": 1}))?);
+        }
+        answer["hellos"] = hellos.into();
+
+        let names: Vec<&str> = self.adapters.iter().map(|(name, _)| name.as_str()).collect();
+        answer["name"] = json!(names.join(", "));
+        answer["language"] = json!("several languages");
+        answer["mix"] = json!(names);
+        Ok(())
+    }
 }
 
 impl Adapter for Mixed {
@@ -26,27 +47,20 @@ impl Adapter for Mixed {
     /// Other requests without a node go to the first adapter.
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
         let handle = body["node"].as_str().unwrap_or_default().to_owned();
-        let (is_hello, is_last) = (body["op"] == "hello", body["op"] == "destroy");
+        let is_hello = body["op"] == "hello";
+        let is_destroy = body["op"] == "destroy";
         if body["op"] == "create" {
             let id = body["config"]["nodeId"].as_str().unwrap_or_default();
-            let named = |(name, _): &(String, _)| id.split('-').next() == Some(name);
-            let place = self.adapters.iter().position(named).unwrap_or_default();
-            self.nodes.insert(handle.clone(), place);
+            self.nodes.insert(handle.clone(), self.adapter_for(id));
         }
+
         let place = self.nodes.get(&handle).copied().unwrap_or_default();
         let mut answer = self.adapters[place].1.request(body)?;
+
         if is_hello {
-            let mut hellos = vec![answer.clone()];
-            for (_, adapter) in &mut self.adapters[1..] {
-                hellos.push(adapter.request(json!({"op": "hello", "adapter": 1}))?);
-            }
-            answer["hellos"] = hellos.into();
-            let names: Vec<&str> = self.adapters.iter().map(|(name, _)| name.as_str()).collect();
-            answer["name"] = json!(names.join(", "));
-            answer["language"] = json!("several languages");
-            answer["mix"] = json!(names);
+            self.complete_hello(&mut answer)?;
         }
-        if is_last {
+        if is_destroy {
             self.nodes.remove(&handle);
         }
         Ok(answer)
@@ -66,6 +80,7 @@ pub fn adapters(names: &[String], command: Option<&CommandLine>) -> Result<Mixed
         given.adapter_command = Some(command.clone());
         known.push(given);
     }
+
     let adapter = |name: &String| {
         let known = known.iter().find(|implementation| implementation.name == *name);
         let known = known.ok_or_else(|| match name.as_str() {

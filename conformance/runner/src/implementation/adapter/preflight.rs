@@ -82,6 +82,7 @@ pub fn smoke(
 ) -> Result<AdapterInfo, SmokeStep> {
     let mut steps = Steps::new(report);
     let info = first_steps(adapter, &mut steps)?;
+
     if info.offers(Needs::Codec) {
         let incomplete = refused(adapter, json!({"op": "decode"}), "bad-request", REQUESTS);
         steps.step("it refuses an incomplete request", incomplete)?;
@@ -92,6 +93,7 @@ pub fn smoke(
     if info.offers(Needs::Core) {
         steps.step("it creates, ticks, reads and destroys a node", machine(adapter))?;
     }
+
     steps.step("the suite detects wrong answers", detects_wrong_answers(adapter, &info))?;
     Ok(info)
 }
@@ -108,6 +110,7 @@ fn first_steps(adapter: &mut dyn Adapter, steps: &mut Steps<'_>) -> Result<Adapt
     Ok(info)
 }
 
+/// The result of a step: a description of what it saw, and a value for later steps.
 type Found<T> = Result<(String, T), Problem>;
 
 /// Converts an error of the adapter. `expected` and `documented` are used if the error has none.
@@ -171,6 +174,7 @@ fn claims(hello: &Value) -> Found<AdapterInfo> {
         let names = hello.get(name)?.as_array()?.iter();
         names.map(|name| name.as_str().map(str::to_owned)).collect()
     };
+
     let profiles = list("profiles").unwrap_or_default();
     check_profiles(&profiles).map_err(|why| {
         Problem::new(
@@ -179,6 +183,7 @@ fn claims(hello: &Value) -> Found<AdapterInfo> {
             REQUESTS,
         )
     })?;
+
     let capabilities = list("capabilities").unwrap_or_default();
     if !capabilities.iter().any(|name| [DECODE, "codec", "core"].contains(&name.as_str())) {
         return Err(Problem::new(
@@ -187,6 +192,7 @@ fn claims(hello: &Value) -> Found<AdapterInfo> {
             REQUESTS,
         ));
     }
+
     let description = format!("{} {} ({})", text("name")?, text("version")?, text("language")?);
     let seen = format!(
         "{description}, profiles {}, offers {}",
@@ -254,11 +260,13 @@ fn encodes(adapter: &mut dyn Adapter) -> Found<()> {
         }
         Err(error) => return Err(broke(error, expected, CODEC)),
     };
+
     let bytes = answer
         .get("datagram")
         .and_then(Value::as_str)
         .and_then(|text| hex::decode(text).ok())
         .ok_or_else(|| Problem::new(&answer, expected, CODEC))?;
+
     let got = oracle::decode(&bytes).to_value();
     if oracle::json_equal(&got["message"], &wanted["message"]) {
         return Ok((format!("{} bytes", bytes.len()), ()));
@@ -274,27 +282,28 @@ fn machine(adapter: &mut dyn Adapter) -> Found<()> {
     let now = |mono: u64| json!({"wall": 1_760_000_000_000_u64 + mono, "mono": mono});
     let config = json!({"nodeId": "smoke", "host": "127.0.0.1", "port": 9000, "randomSeed": 1});
     let effects = "effects: `sent`, `events` and `wake`";
-    for (request, members, expected) in [
+
+    let effect_fields = &["sent", "events", "wake"][..];
+    // Each row has a request, the fields that its response needs, and a description of them.
+    let exchanges = [
         (
             json!({"op": "create", "node": "smoke", "now": now(0), "config": config}),
-            &["sent", "events", "wake"][..],
+            effect_fields,
             effects,
         ),
-        (
-            json!({"op": "tick", "node": "smoke", "now": now(1_000)}),
-            &["sent", "events", "wake"],
-            effects,
-        ),
+        (json!({"op": "tick", "node": "smoke", "now": now(1_000)}), effect_fields, effects),
         (
             json!({"op": "state", "node": "smoke", "now": now(1_000)}),
             &["self", "members", "entries"],
             "the state: `self`, `members`, `entries`, …",
         ),
         (json!({"op": "destroy", "node": "smoke"}), &[], "an empty object"),
-    ] {
+    ];
+
+    for (request, fields, expected) in exchanges {
         let asked = request.to_string();
         let answer = adapter.request(request).map_err(|error| broke(error, expected, CORE))?;
-        if let Some(missing) = members.iter().find(|name| answer.get(**name).is_none()) {
+        if let Some(missing) = fields.iter().find(|name| answer.get(**name).is_none()) {
             return Err(Problem::new(
                 format!("{answer} to {asked}, without `{missing}`"),
                 expected,
@@ -302,6 +311,7 @@ fn machine(adapter: &mut dyn Adapter) -> Found<()> {
             ));
         }
     }
+
     let tick = json!({"op": "tick", "node": "smoke", "now": now(2_000)});
     refused(adapter, tick, "unknown-node", CORE)?;
     Ok(("the node is gone afterward".to_owned(), ()))
@@ -312,6 +322,7 @@ fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> Found
     if !info.offers(Needs::Codec) {
         return Ok(("not checked without `codec`".to_owned(), ()));
     }
+
     let datagram = ping().to_string().into_bytes();
     let right = oracle::decode(&datagram).to_value();
     let answer = decode(adapter, &datagram)?;
@@ -322,6 +333,7 @@ fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> Found
             CODEC,
         ));
     }
+
     let wrong = [
         json!({"verdict": "rejected", "reason": "json.syntax"}),
         json!({"verdict": "accepted"}),

@@ -60,10 +60,12 @@ impl StdioAdapter {
         let broken = AdapterError::NotStarted;
         let words = self.command.fill(&Values::new()).map_err(|error| broken(error.to_string()))?;
         let mut running = RunningAdapter::spawn(&self.command, &words).map_err(broken)?;
+
         let hello = json!({"id": 0, "op": "hello", "adapter": 1});
         let greeted = running
             .exchange("hello", &hello, self.limits.start)
             .and_then(|answer| envelope::unwrap("hello", 0, answer));
+
         match greeted {
             // The process works, and the caller's own `hello` will get the same refusal.
             Ok(_) | Err(AdapterError::Refused { .. }) => {
@@ -99,6 +101,7 @@ impl Adapter for StdioAdapter {
         let id = self.next_id;
         let (op, request) = envelope::wrap(body, id)?;
         self.next_id += 1;
+
         let mut running = match self.running.take() {
             Some(running) => running,
             None => self.start()?,
@@ -108,6 +111,7 @@ impl Adapter for StdioAdapter {
             // Every running process has answered `hello`.
             .map_err(|error| error.after_earlier_answers("--answer-timeout"))
             .and_then(|answer| envelope::unwrap(&op, id, answer));
+
         // After an error the process is dropped here, which ends it.
         if matches!(answered, Ok(_) | Err(AdapterError::Refused { .. })) {
             self.running = Some(running);
@@ -134,6 +138,7 @@ impl RunningAdapter {
         let mut child = command.spawn(words, Stdio::piped())?;
         let errors = Tail::default();
         errors.follow(child.stderr.take());
+
         let input = child.stdin.take().map(Arc::new);
         let lines = child.stdout.take().map(Lines::new).transpose();
         let lines = lines.map_err(|why| format!("cannot read from `{}`: {why}", show(words)))?;
@@ -150,9 +155,11 @@ impl RunningAdapter {
         if let Line::Text(line) = self.next_line(Duration::ZERO) {
             return Err(no_answer(op, &line, "one answer for each request, and no other lines"));
         }
+
         let mut line = ascii_json(request).into_bytes();
         line.push(b'\n');
         self.send(line);
+
         match self.next_line(within) {
             Line::Text(line) if line.len() > MAX_VALUES && count_values(&line) > MAX_VALUES => {
                 Err(no_answer(op, &line, &format!("a line with at most {MAX_VALUES} JSON values")))
@@ -231,7 +238,9 @@ impl Drop for RunningAdapter {
 
 /// Estimates the number of values in a JSON text from its punctuation, without parsing the text.
 fn count_values(text: &[u8]) -> usize {
-    let (mut count, mut is_in_string, mut bytes) = (1, false, text.iter());
+    let mut count = 1;
+    let mut is_in_string = false;
+    let mut bytes = text.iter();
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,
@@ -297,12 +306,16 @@ mod tests {
             let mut adapter = StdioAdapter::new(command, limits).unwrap();
             adapter.request(json!({"op": "tick"})).unwrap_err().to_string()
         };
+
         let brief = Duration::from_millis(10);
         let silent = error_of("sleep 60", Limits { start: brief, ..Limits::default() });
-        assert!(silent.contains("flush") && silent.contains("--start-timeout"), "{silent}");
+        assert!(silent.contains("flush"), "{silent}");
+        assert!(silent.contains("--start-timeout"), "{silent}");
+
         let script = r#"read -r line; echo '{"id":0,"ok":{}}'; sleep 60"#;
         let slow = error_of(script, Limits { answer: brief, ..Limits::default() });
-        assert!(!slow.contains("flush") && slow.contains("raise --answer-timeout"), "{slow}");
+        assert!(!slow.contains("flush"), "{slow}");
+        assert!(slow.contains("raise --answer-timeout"), "{slow}");
     }
 
     #[cfg(unix)]
@@ -315,6 +328,7 @@ mod tests {
         let command = CommandLine::parse("sh adapter.sh").unwrap();
         let command = command.in_directory(directory.path().to_owned());
         let mut adapter = StdioAdapter::new(command, Limits::default()).unwrap();
+
         adapter.request(json!({"op": "hello"})).unwrap();
         drop(adapter);
         assert!(directory.path().join("finished").exists());

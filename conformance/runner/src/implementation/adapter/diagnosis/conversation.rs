@@ -68,6 +68,7 @@ impl<'a> Conversation<'a> {
             sent: Vec::new(),
             events: Vec::new(),
         };
+
         let mut result = step(&mut conversation);
         while let Some(node) = conversation.nodes.pop() {
             let destroyed = conversation.request(json!({"op": "destroy", "node": node}));
@@ -89,6 +90,7 @@ impl<'a> Conversation<'a> {
         for (name, value) in changes.as_object().into_iter().flatten() {
             config[name] = value.clone();
         }
+
         let node = format!("diagnosis-{}", NEXT.fetch_add(1, Ordering::Relaxed));
         self.nodes.push(node.clone());
         self.act("create", json!({"node": node, "config": config})).map(drop)
@@ -99,6 +101,7 @@ impl<'a> Conversation<'a> {
         self.create(changes)?;
         self.run_for(1_000)?;
         self.answer_last_probe()?;
+
         let members = self.state()?["members"].take();
         match members.as_object() {
             Some(listed) if listed.contains_key(&PEER.to_string()) => Ok(()),
@@ -111,7 +114,8 @@ impl<'a> Conversation<'a> {
     }
 
     pub(super) fn answer_last_probe(&mut self) -> Played {
-        let is_probe = |it: &&Value| it["type"] != "PONG" && it["data"]["pingId"].is_string();
+        let is_probe =
+            |message: &&Value| message["type"] != "PONG" && message["data"]["pingId"].is_string();
         let Some(probe) = self.sent.iter().rfind(is_probe) else {
             return Err(Stop::NotChecked("the node did not probe its seed in time (MGP1-LIV-014)"));
         };
@@ -166,7 +170,11 @@ impl<'a> Conversation<'a> {
     pub(super) fn ping(&mut self, id: &str) -> Played<Vec<Value>> {
         let earlier = self.sent.len();
         self.deliver("PING", json!({"pingId": id}))?;
-        Ok(self.sent[earlier..].iter().filter(|it| it["type"] == "PONG").cloned().collect())
+        Ok(self.sent[earlier..]
+            .iter()
+            .filter(|message| message["type"] == "PONG")
+            .cloned()
+            .collect())
     }
 
     pub(super) fn state(&mut self) -> Played<Value> {
@@ -178,6 +186,7 @@ impl<'a> Conversation<'a> {
         let response = self.ask(op, fields)?;
         self.wake = response["wake"].as_u64().unwrap_or(self.wake);
         self.events.extend(response["events"].as_array().into_iter().flatten().cloned());
+
         for item in response["sent"].as_array().into_iter().flatten() {
             let to = item["to"].as_str().and_then(|text| text.parse::<SocketAddr>().ok());
             let bytes = item["datagram"].as_str().and_then(|text| hex::decode(text).ok());
@@ -185,6 +194,7 @@ impl<'a> Conversation<'a> {
                 let wanted = "`to` as an address and `datagram` in hex";
                 return broken(&FIELDS, format!("`sent` needs {wanted}, but has {}", short(item)));
             };
+
             // The node writes the bytes, so they say nothing about the adapter.
             let Decoded::Accepted { message, .. } = oracle::decode(&bytes) else {
                 return Err(Stop::NotChecked("the node sent an invalid datagram; `run` shows it"));

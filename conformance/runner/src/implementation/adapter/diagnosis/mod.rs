@@ -85,6 +85,7 @@ pub(crate) fn diagnose(
             }
             Err(Stop::Found(mistake)) => mistake,
         };
+
         let is_final = index < BASIC_STEPS.len() || mistake.affects_every_step();
         // Such a mistake has nothing to do with the step that happened to meet it.
         let name = if mistake.affects_every_step() { "it sends valid responses" } else { name };
@@ -95,6 +96,7 @@ pub(crate) fn diagnose(
             break;
         }
     }
+
     // Otherwise the next test case would show this log as its own.
     adapter.take_log();
     mistakes

@@ -19,7 +19,9 @@ const WEEK: u64 = 7 * 24 * 60 * MINUTE;
 fn expect_event(node: &mut Conversation<'_>, wanted: Value) -> Played {
     node.run_for(250)?;
     node.tick()?;
-    match node.events.iter().filter(|it| pattern::matches(&wanted, Some(it), "").is_ok()).count() {
+
+    let is_wanted = |event: &&Value| pattern::matches(&wanted, Some(event), "").is_ok();
+    match node.events.iter().filter(is_wanted).count() {
         1 => Ok(()),
         0 => broken(&EVENTS, format!("no response has the event {wanted}")),
         count => broken(&EVENTS, format!("{count} copies of the event {wanted}")),
@@ -29,12 +31,14 @@ fn expect_event(node: &mut Conversation<'_>, wanted: Value) -> Played {
 pub(super) fn member(node: &mut Conversation<'_>) -> Played {
     let event = |to: &str| json!({"event": "member", "address": PEER, "to": to});
     let state_of_peer = |state: Value| state["members"][PEER.to_string()]["state"].clone();
+
     node.create_with_member(json!({}))?;
     let state = state_of_peer(node.state()?);
     match state.as_str() {
         Some(name @ ("ALIVE" | "SUSPECT" | "DEAD")) => expect_event(node, event(name))?,
         _ => return broken(&FIELDS, format!("a member's `state` is {}, not ALIVE", short(&state))),
     }
+
     node.run_for(7_000)?;
     match state_of_peer(node.state()?).as_str() {
         Some("DEAD") => expect_event(node, event("DEAD")),
@@ -52,6 +56,7 @@ pub(super) fn rare_events(node: &mut Conversation<'_>) -> Played {
     node.create_with_member(json!({"nodeId": "p1"}))?;
     expect_event(node, event("idConflict"))?;
     expect_event(node, event("clockSkew"))?;
+
     node.run_for(1_500)?;
     node.peer_updated += 1;
     node.answer_last_probe()?;
@@ -63,15 +68,18 @@ pub(super) fn rare_events(node: &mut Conversation<'_>) -> Played {
 
 pub(super) fn outcomes(node: &mut Conversation<'_>) -> Played {
     node.create_with_member(json!({}))?;
+
     // A decoder alone accepts both messages in full.
     let pong = node.deliver("PONG", json!({"pingId": "never-sent", "metadata": {}}))?;
     let entry = message::entry(json!(1), node.wall + WEEK, "p1");
     let gossip = node.deliver("GOSSIP", json!({"localData": {"future": entry}}))?;
+
     let counters = node.state()?["counters"].take();
     let is_counted = |reason: &str| counters[reason].as_u64() > Some(0);
     if is_counted("entry.future") && gossip["skipped"].is_null() {
         return broken(&FIELDS, "the adapter did not send `outcome.skipped` for a skipped entry");
     }
+
     for (reason, outcome, given) in [
         ("pong.unsolicited", &pong, &pong["reason"]),
         ("entry.future", &gossip, &gossip["skipped"][0]["reason"]),
@@ -95,23 +103,41 @@ pub(super) fn outcomes(node: &mut Conversation<'_>) -> Played {
 
 pub(super) fn writes(node: &mut Conversation<'_>) -> Played {
     node.create_with_member(json!({}))?;
+    write_one_entry_of_each_kind(node)?;
+
+    let held = node.state()?["entries"].take();
+    check_held_entries(node, &held)?;
+    check_reads(node, &held)?;
+    expect_event(node, json!({"event": "entry", "key": "received"}))
+}
+
+/// Gives the node the keys `received`, `hidden`, `registered` and `deleted`, and asks for a sync.
+fn write_one_entry_of_each_kind(node: &mut Conversation<'_>) -> Played {
     let entries = json!({
         "received": message::entry(sample(), node.wall, "p1"),
         "hidden": message::registration(json!(1), node.wall, "absent"),
     });
     node.deliver("GOSSIP", json!({"localData": entries}))?;
+
     node.act("set", json!({"key": "registered", "value": sample(), "registered": true}))?;
     node.act("set", json!({"key": "deleted", "value": 1}))?;
     node.act("delete", json!({"key": "deleted"}))?;
     // This refusal must not be an error.
     node.act("delete", json!({"key": "unknown"}))?;
+
     node.run_for(250)?;
     node.deliver("SYNC", json!({"prefix": "", "digests": {}}))?;
-    let held = node.state()?["entries"].take();
+    Ok(())
+}
+
+/// Compares the `entries` of the state with the writes, and with what the node has sent to its
+/// peer.
+fn check_held_entries(node: &Conversation<'_>, held: &Value) -> Played {
     for (key, flag, kind) in
         [("deleted", "deleted", "tombstone"), ("hidden", "registered", "hidden registration")]
     {
-        let is_sent = node.sent.iter().any(|it| it["data"]["localData"][key][flag] == true);
+        let is_sent =
+            node.sent.iter().any(|message| message["data"]["localData"][key][flag] == true);
         if is_sent && held[key][flag] != true {
             return broken(
                 &STATE,
@@ -119,17 +145,24 @@ pub(super) fn writes(node: &mut Conversation<'_>) -> Played {
             );
         }
     }
+
     if ["received", "hidden", "registered", "deleted"].iter().any(|key| held[key].is_null()) {
         return Err(Stop::NotChecked("the node did not store all entries (chapter 6)"));
     }
     if held["registered"]["registered"] != true {
         return broken(&INPUT, "a `set` with `registered` wrote an ordinary entry");
     }
+    Ok(())
+}
+
+/// Compares the responses to `get` with the written values and the `entries` of the state.
+fn check_reads(node: &mut Conversation<'_>, held: &Value) -> Played {
     let read = node.ask("get", json!({"key": "received"}))?;
     if read.get("entry").is_none_or(|entry| !entry.is_null() && entry["timestamp"].is_null()) {
         let seen = format!("the response to `get` lacks the whole `entry`: {}", short(&read));
         return broken(&FIELDS, seen);
     }
+
     let copies = [
         (&read["entry"], "the entry from `get`"),
         (&held["received"], "a received entry in `state`"),
@@ -138,17 +171,19 @@ pub(super) fn writes(node: &mut Conversation<'_>) -> Played {
     if let Some(mistake) = copies.iter().find_map(|(entry, source)| changed_sample(entry, source)) {
         return Err(Stop::Found(mistake));
     }
+
     let deleted = node.ask("get", json!({"key": "deleted"}))?["entry"].take();
     if held["deleted"]["deleted"] == true && !deleted.is_null() {
         return broken(&READS, format!("`get` returned {} for a deleted key", short(&deleted)));
     }
-    expect_event(node, json!({"event": "entry", "key": "received"}))
+    Ok(())
 }
 
 pub(super) fn initial_sync(node: &mut Conversation<'_>) -> Played {
     if !node.claims("anti-entropy") {
         return Err(Stop::NotChecked("the profile anti-entropy is not claimed"));
     }
+
     // A node without seeds is synchronized from its start.
     node.create(json!({"seeds": []}))?;
     node.run_for(250)?;
@@ -173,11 +208,14 @@ pub(super) fn configuration(node: &mut Conversation<'_>) -> Played {
     let ignored = |name: &str| {
         broken(&INPUT, format!("`{name}` is {} in `config`, but has no effect", config[name]))
     };
+
     node.create_with_member(config.clone())?;
     if node.ping("q")?.iter().any(|pong| pong["data"]["metadata"] != config["metadata"]) {
         return ignored("metadata");
     }
-    let (hour, wall) = (60 * MINUTE, node.wall);
+
+    let hour = 60 * MINUTE;
+    let wall = node.wall;
     for (name, beyond_setting, beyond_default) in [
         ("maxFutureSkew", wall + hour, wall + WEEK),
         ("tombstoneRetention", wall - hour, wall - WEEK),
@@ -194,12 +232,14 @@ pub(super) fn configuration(node: &mut Conversation<'_>) -> Played {
             return ignored(name);
         }
     }
+
     for key in ["a", "b", "c"] {
         node.act("set", json!({"key": key, "value": 1}))?;
     }
     if node.state()?["entries"]["c"].is_object() {
         return ignored("maxEntries");
     }
+
     // Each wait ends long after the configured time, but before the default.
     for (name, wait, earlier_state) in [
         ("suspectTimeout", 2_400, "ALIVE"),
@@ -218,10 +258,12 @@ pub(super) fn configuration(node: &mut Conversation<'_>) -> Played {
 pub(super) fn two_nodes(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
     node.act("set", json!({"key": "k", "value": 1}))?;
+
     let view = |node: &mut Conversation<'_>| -> Played<Value> {
-        let senders = Value::from_iter(node.ping("q")?.iter().map(|it| it["senderId"].clone()));
+        let senders = Value::from_iter(node.ping("q")?.iter().map(|pong| pong["senderId"].clone()));
         Ok(json!([senders, node.state()?["entries"]]))
     };
+
     let before = view(node)?;
     node.create(json!({"nodeId": "second", "port": 9002}))?;
     if view(node)? != before {
@@ -240,6 +282,7 @@ pub(super) fn after_leave(node: &mut Conversation<'_>) -> Played {
     node.create_with_member(json!({}))?;
     node.ask("leave", json!({}))?;
     node.skip(1_000);
+
     let ping = node.datagram("PING", json!({"pingId": "q"}));
     for (op, fields) in [("tick", json!({})), ("datagram", ping), ("state", json!({}))] {
         if let Err(Stop::Found(mistake)) = node.ask(op, fields) {

@@ -62,7 +62,8 @@ fn a_missing_field_is_a_mistake_of_the_adapter() {
 #[test]
 fn an_omitted_false_or_empty_list_of_skipped_items_is_no_mistake() {
     for (path, empty) in [("/outcome/skipped", json!([])), ("/synchronized", json!(false))] {
-        assert!(broken_by_field(path, |it| if it == empty { Value::Null } else { it }).is_empty());
+        let omit_if_empty = |field| if field == empty { Value::Null } else { field };
+        assert!(broken_by_field(path, omit_if_empty).is_empty());
     }
 }
 
@@ -113,8 +114,10 @@ fn a_decoded_message_lacks_a_field_only_if_it_differs_from_its_vector() {
         watcher.request(json!({"op": "decode"})).unwrap();
         watcher.missing().is_some()
     };
+
+    let vectors = load::<Decode>().0.into_iter().map(|vector| vector.data.expect);
     let legacy = load::<Legacy>().0.into_iter().map(|vector| vector.data.0.expect);
-    for right in load::<Decode>().0.into_iter().map(|vector| vector.data.expect).chain(legacy) {
+    for right in vectors.chain(legacy) {
         for path in ["skipped", "reason", "message/cluster", "message/data/localData/k/deleted"] {
             let response = without(right.clone(), path);
             assert_eq!(lacks_field(response.clone()), response != right, "{response}");
@@ -128,6 +131,7 @@ fn a_get_that_returns_tombstones_is_noticed() {
         if request["op"] != "get" {
             return adapter.request(request);
         }
+
         let key = request["key"].as_str().unwrap().to_owned();
         request["op"] = json!("state");
         Ok(json!({"entry": adapter.request(request)?["entries"][key]}))
@@ -141,6 +145,7 @@ fn a_value_that_is_passed_on_as_text_is_noticed() {
     for path in ["/entry/value", "/entries/received/value", "/entries/registered/value"] {
         assert_eq!(broken_by_field(path, quote), [&VALUES], "{path}");
     }
+
     let mut decoder = Proxy(RustInProcess::default(), |adapter: &mut RustInProcess, request| {
         let mut response = adapter.request(request)?;
         let value = &mut response["message"]["data"]["localData"]["k"]["value"];
@@ -175,6 +180,7 @@ fn timers_that_fire_during_a_gap_are_noticed() {
             sent.extend(effects["sent"].as_array().unwrap().clone());
             wake = effects["wake"].as_u64().unwrap();
         }
+
         let mut response = adapter.request(request)?;
         wake = response["wake"].as_u64().unwrap_or(wake);
         if let Some(Value::Array(own)) = response.get_mut("sent") {
@@ -229,5 +235,6 @@ fn an_adapter_that_has_died_gets_no_further_request() {
         requests += 1;
         Err(AdapterError::Died { op: "create".to_owned(), why: "exited".to_owned() })
     });
-    assert_eq!((rules, requests), (vec![&RESPONDS], 1));
+    assert_eq!(rules, [&RESPONDS]);
+    assert_eq!(requests, 1);
 }

@@ -19,6 +19,7 @@ fn take_probes(node: &mut Conversation<'_>) -> usize {
 pub(super) fn timers(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
     node.run_for(TWO_PROBES)?;
+
     let seen = match take_probes(node) {
         0 => "no probe",
         1 => "only one probe",
@@ -32,11 +33,12 @@ pub(super) fn timers(node: &mut Conversation<'_>) -> Played {
 
 pub(super) fn idleness(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
+
     // An adapter that races with its node can win a few times.
     for number in 1..=10 {
         let id = format!("q{number}");
-        let answered =
-            Value::from_iter(node.ping(&id)?.iter().map(|it| it["data"]["pingId"].clone()));
+        let pongs = node.ping(&id)?;
+        let answered = Value::from_iter(pongs.iter().map(|pong| pong["data"]["pingId"].clone()));
         if answered == json!([]) {
             return broken(&IDLE, format!("the response to a PING from {PEER} has no PONG to it"));
         }
@@ -51,6 +53,7 @@ pub(super) fn idleness(node: &mut Conversation<'_>) -> Played {
 pub(super) fn pause(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
     node.run_for(1_000)?;
+
     // Either kind of request can end a pause.
     for op in ["tick", "datagram"] {
         node.sent.clear();
@@ -59,6 +62,7 @@ pub(super) fn pause(node: &mut Conversation<'_>) -> Played {
             node.ping("q")?;
         }
         node.tick()?;
+
         // Several overdue timers can each send a probe, which is for the test cases to check.
         if let probes @ 5.. = take_probes(node) {
             let seen = format!("{probes} probes to one seed when a `{op}` ended a gap of {GAP} ms");
@@ -70,6 +74,7 @@ pub(super) fn pause(node: &mut Conversation<'_>) -> Played {
 
 pub(super) fn clock_steps(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
+
     for (step, when) in [
         (0, "at the start"),
         (3_600_000, "after `wall` stepped forward"),
@@ -81,6 +86,7 @@ pub(super) fn clock_steps(node: &mut Conversation<'_>) -> Played {
             let dated = &pong["timestamp"];
             return broken(&CLOCKS, format!("{when}, a PONG is dated {dated} instead of {wall}"));
         }
+
         node.sent.clear();
         node.run_for(TWO_PROBES)?;
         if take_probes(node) == 0 {
@@ -97,6 +103,7 @@ pub(super) fn exact_wake(node: &mut Conversation<'_>) -> Played {
     let has_sent = |node: &Conversation<'_>, key: &str| {
         node.sent.iter().any(|message| message["data"]["localData"][key].is_object())
     };
+
     node.create_with_member(json!({"broadcastInterval": INTERVAL}))?;
     node.run_for(300)?;
     node.act("set", json!({"key": "first", "value": 1}))?;
@@ -104,11 +111,13 @@ pub(super) fn exact_wake(node: &mut Conversation<'_>) -> Played {
     if !has_sent(node, "first") {
         return Err(Stop::NotChecked("the node did not broadcast a write at once (MGP1-DIS-004)"));
     }
+
     node.act("set", json!({"key": "second", "value": 2}))?;
     node.run_for(INTERVAL + 1)?;
     if has_sent(node, "second") {
         return Ok(());
     }
+
     node.tick()?;
     if !has_sent(node, "second") {
         // An extra tick did not help, so `wake` was not what held the broadcast back.

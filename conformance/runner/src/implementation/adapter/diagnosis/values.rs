@@ -35,10 +35,14 @@ pub(super) fn decoded(adapter: &mut dyn Adapter) -> StepResult {
         return StepResult::Found(Mistake { rule: &ENCODING, seen });
     }
 
-    match response.as_ref().ok().and_then(|it| it.pointer("/message/data/localData/k")) {
-        Some(entry) => changed_sample(entry, "the entry from `decode`")
-            .map_or(StepResult::Passed, StepResult::Found),
-        None => StepResult::NotChecked("`decode` did not return a valid entry; `run` shows why"),
+    let entry =
+        response.as_ref().ok().and_then(|response| response.pointer("/message/data/localData/k"));
+    let Some(entry) = entry else {
+        return StepResult::NotChecked("`decode` did not return a valid entry; `run` shows why");
+    };
+    match changed_sample(entry, "the entry from `decode`") {
+        Some(mistake) => StepResult::Found(mistake),
+        None => StepResult::Passed,
     }
 }
 
