@@ -93,9 +93,11 @@ fn run_within(command: &CommandLine, max_time: Duration, max_lines: u64) -> Resu
         .map_err(|error| BuildError::Io(format!("the build command: {error}")))?;
     eprintln!("building: {}", show(&words));
     let mut build = command.spawn(&words, Stdio::null()).map_err(BuildError::Io)?;
+
     let streams = [Tail::default(), Tail::default()];
     streams[0].follow(build.stdout.take());
     streams[1].follow(build.stderr.take());
+
     let began = Instant::now();
     let status = loop {
         match build.wait_within(Duration::from_millis(50)) {
@@ -110,6 +112,7 @@ fn run_within(command: &CommandLine, max_time: Duration, max_lines: u64) -> Resu
             None => {}
         }
     };
+
     build.kill();
     streams.iter().for_each(Tail::settle);
     let output = streams.map(|stream| stream.text()).join("\n");
@@ -123,6 +126,7 @@ pub(super) fn run(command: &mut Command, what: &str) -> Result<(), BuildError> {
     if output.status.success() {
         return Ok(());
     }
+
     let printed = [output.stdout, output.stderr].concat();
     Err(failure(what, output.status.to_string(), &String::from_utf8_lossy(&printed)))
 }
@@ -146,8 +150,10 @@ mod tests {
     #[test]
     fn a_build_is_over_when_its_command_exits() {
         assert_eq!(build("sleep 600 & echo built", Duration::from_secs(60)), Ok(()));
+
         let error = build("sleep 600 & echo no compiler >&2; exit 2", MAX_TIME).unwrap_err();
-        assert!(error.contains("status: 2") && error.ends_with("\nno compiler"), "{error}");
+        assert!(error.contains("status: 2"), "{error}");
+        assert!(error.ends_with("\nno compiler"), "{error}");
     }
 
     #[test]

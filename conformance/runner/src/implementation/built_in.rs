@@ -1,7 +1,10 @@
 //! The implementations of this repository; `implementations/` has a file for each.
 
+use std::path::Path;
+
+use super::Implementation;
+use super::file::{self, Origin};
 use super::reference::Reference;
-use super::{Implementation, file};
 use crate::implementation::build::checkout;
 use crate::spec::requirements;
 
@@ -29,49 +32,50 @@ pub fn names() -> Vec<&'static str> {
 
 /// The implementations in this checkout.
 pub fn built_in() -> Vec<Implementation> {
-    sorted().0
+    load_all().filter_map(Result::ok).collect()
 }
 
 /// The implementations that are not in this checkout.
 pub fn absent() -> Vec<Absent> {
-    sorted().1
+    load_all().filter_map(Result::err).collect()
 }
 
-fn sorted() -> (Vec<Implementation>, Vec<Absent>) {
-    let (mut present, mut absent) = (Vec::new(), Vec::new());
+fn load_all() -> impl Iterator<Item = Result<Implementation, Absent>> {
     // The adapter of the Rust node needs no checkout.
     let folder = checkout().map_or_else(|_| ".".into(), |root| root.join("implementations"));
-    for (name, text) in FILES {
-        let shown = format!("implementations/{name}.toml");
-        match file::parse(text, &shown, &folder, format!("--impl {name}"), true) {
-            Ok(implementation) => match implementation.missing_directory() {
-                None => {
-                    let reference = Reference::ALL.into_iter().find(|node| node.name() == name);
-                    // The reference nodes must implement every profile.
-                    let (profiles, has_given_profiles) = (requirements::profiles(), true);
-                    present.push(Implementation {
-                        reference,
-                        profiles,
-                        has_given_profiles,
-                        ..implementation
-                    });
-                }
-                Some(directory) => absent.push(Absent {
-                    name: name.to_owned(),
-                    why: if checkout().is_ok() {
-                        let folder = directory.file_name().unwrap_or(directory.as_os_str());
-                        format!("this checkout has no {}", folder.display())
-                    } else {
-                        "the nodes of the project are not installed with the suite; give the \
-                         command of a node after --"
-                            .to_owned()
-                    },
-                }),
-            },
-            Err(mistake) => absent.push(Absent { name: name.to_owned(), why: mistake.to_string() }),
-        }
+    FILES.into_iter().map(move |(name, text)| {
+        load(name, text, &folder).map_err(|why| Absent { name: name.to_owned(), why })
+    })
+}
+
+/// Parses a built-in file, or says why its implementation is absent.
+fn load(name: &str, text: &str, folder: &Path) -> Result<Implementation, String> {
+    let shown = format!("implementations/{name}.toml");
+    let implementation =
+        file::parse(text, &shown, folder, format!("--impl {name}"), Origin::Repository)
+            .map_err(|mistake| mistake.to_string())?;
+    if let Some(directory) = implementation.missing_directory() {
+        return Err(explain_missing(directory));
     }
-    (present, absent)
+
+    Ok(Implementation {
+        reference: Reference::ALL.into_iter().find(|node| node.name() == name),
+        // The reference nodes must implement every profile.
+        profiles: requirements::profiles(),
+        has_given_profiles: true,
+        ..implementation
+    })
+}
+
+fn explain_missing(directory: &Path) -> String {
+    if checkout().is_ok() {
+        let folder = directory.file_name().unwrap_or(directory.as_os_str());
+        format!("this checkout has no {}", folder.display())
+    } else {
+        "the nodes of the project are not installed with the suite; give the command of a node \
+         after --"
+            .to_owned()
+    }
 }
 
 #[cfg(test)]

@@ -65,6 +65,7 @@ pub(super) fn output_directory() -> Option<PathBuf> {
         let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
         return Some(running_workspace()?.join(target).join("debug"));
     }
+
     let binary = suite_binary().ok()?;
     let directory = binary.parent()?;
     // `cargo build` writes a dep-info file beside a binary of any profile, but `cargo test` does not.

@@ -1,5 +1,7 @@
 //! Implementation files: TOML with the commands and profiles of an implementation.
 
+mod editing;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -13,6 +15,16 @@ use super::{Implementation, KnownFailure, Transport, check_profiles, misplaced};
 use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
 use crate::spec::requirements;
+
+pub(crate) use editing::{add_known_failures, set_revisions};
+
+/// Who has written a file. Only the files of this repository can use [`PROGRAM`], and transports
+/// other than stdio.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    Repository,
+    User,
+}
 
 /// The fields of a file.
 #[derive(Debug, Deserialize)]
@@ -32,6 +44,7 @@ struct Fields {
     known_failures: Option<Spanned<Vec<Spanned<Known>>>>,
 }
 
+/// The fields of one known failure.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Known {
@@ -83,11 +96,13 @@ pub fn read(path: &Path) -> Result<Implementation, Mistake> {
         },
     })?;
     misplaced::warn::<Fields>(&shown, &text, &["environment"]);
+
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let folder = parent.unwrap_or(Path::new("."));
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
     let arguments = format!("--impl {}", quote(&shown));
-    let implementation = parse(&text, &shown, &folder, arguments, false)?;
+    let implementation = parse(&text, &shown, &folder, arguments, Origin::User)?;
+
     match implementation.missing_directory() {
         Some(directory) => Err(Mistake {
             file: shown,
@@ -101,17 +116,17 @@ pub fn read(path: &Path) -> Result<Implementation, Mistake> {
     }
 }
 
-/// Parses the text of a file in that folder. Only the files of this repository can use transports
-/// other than stdio.
+/// Parses the text of a file in that folder.
 pub(super) fn parse(
     text: &str,
     file: &str,
     folder: &Path,
     arguments: String,
-    is_own: bool,
+    origin: Origin,
 ) -> Result<Implementation, Mistake> {
     let newlines = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let source = Source { newlines, file };
+
     let fields: Fields = toml::from_str(text).map_err(|error| {
         if let Some(span) = misshapen_known_failures(text) {
             let what = "`known_failures` must be a list of tables; start each entry with \
@@ -124,7 +139,7 @@ pub(super) fn parse(
             None => Mistake { file: file.to_owned(), line: None, what },
         }
     })?;
-    source.implementation(fields, folder, arguments, is_own)
+    source.implementation(fields, folder, arguments, origin)
 }
 
 /// The place of `known_failures`, if it is anything but a list of tables.
@@ -156,20 +171,49 @@ impl Source<'_> {
         fields: Fields,
         folder: &Path,
         arguments: String,
-        is_own: bool,
+        origin: Origin,
     ) -> Result<Implementation, Mistake> {
         let name = fields.name.get_ref();
         check_name(name)
             .map_err(|why| self.mistake(fields.name.span(), format!("`name`: {why}")))?;
         let mut implementation = Implementation::named(name, arguments);
-        implementation.language = fields.language;
-        implementation.version = fields.version;
-        if let Some(profiles) = fields.profiles {
+        implementation.language.clone_from(&fields.language);
+        implementation.version.clone_from(&fields.version);
+
+        if let Some(profiles) = &fields.profiles {
             check_profiles(profiles.get_ref())
                 .map_err(|why| self.mistake(profiles.span(), format!("`profiles`: {why}")))?;
-            implementation.profiles = profiles.into_inner();
+            implementation.profiles.clone_from(profiles.get_ref());
             implementation.has_given_profiles = true;
         }
+        self.read_commands(&fields, folder, origin, &mut implementation)?;
+        if let Some(transport) = &fields.transport {
+            implementation.transport = self.transport(transport, origin)?;
+        }
+
+        let has_command = fields.wire.is_some() || fields.adapter.is_some();
+        if !has_command && implementation.transport == Transport::Stdio {
+            return Err(Mistake {
+                file: self.file.to_owned(),
+                line: None,
+                what: "`wire` or `adapter` is required".to_owned(),
+            });
+        }
+
+        for known in fields.known_failures.map(Spanned::into_inner).unwrap_or_default() {
+            implementation.known_failures.push(self.known_failure(known)?);
+        }
+        Ok(implementation)
+    }
+
+    /// Sets the implementation's commands from `wire`, `adapter` and `build`.
+    fn read_commands(
+        &self,
+        fields: &Fields,
+        folder: &Path,
+        origin: Origin,
+        implementation: &mut Implementation,
+    ) -> Result<(), Mistake> {
         let directory = match &fields.directory {
             Some(directory) => folder.join(directory.get_ref()),
             None => folder.to_owned(),
@@ -177,7 +221,7 @@ impl Source<'_> {
         let command = |field: &str, text: &Spanned<String>| {
             let command = CommandLine::parse(text.get_ref())
                 .map_err(|why| self.mistake(text.span(), format!("`{field}`: {why}")))?;
-            if !is_own && command.starts_with(PROGRAM) {
+            if origin == Origin::User && command.starts_with(PROGRAM) {
                 return Err(self.mistake(
                     text.span(),
                     format!("`{field}`: {PROGRAM} is only for the implementations of the suite's repository"),
@@ -185,6 +229,7 @@ impl Source<'_> {
             }
             Ok(command.in_directory(directory.clone()).with_environment(fields.environment.clone()))
         };
+
         if let Some(wire) = &fields.wire {
             let wired = command("wire", wire)?;
             let own_program = [fields.name.get_ref().clone()];
@@ -192,6 +237,7 @@ impl Source<'_> {
                 .map_err(|why| self.mistake(wire.span(), format!("`wire`: {why}")))?;
             implementation.wire_command = Some(wired);
         }
+
         if let Some(adapter) = &fields.adapter {
             let attached = command("adapter", adapter)?;
             if let Some(name) = attached.placeholder().filter(|name| name != "program") {
@@ -202,42 +248,30 @@ impl Source<'_> {
             }
             implementation.adapter_command = Some(attached);
         }
+
         if let Some(build) = &fields.build {
             implementation.build = Some(command("build", build)?);
         }
-        if let Some(transport) = &fields.transport {
-            implementation.transport = match (transport.get_ref().as_str(), is_own) {
-                ("stdio", _) => Transport::Stdio,
-                ("in-process", true) => Transport::InProcess,
-                ("jni", true) => Transport::Jni,
-                ("mixed", true) => Transport::Mixed,
-                (other, _) => {
-                    return Err(self.mistake(
-                        transport.span(),
-                        format!("`transport`: {other:?}; only \"stdio\" is allowed, and it is the default"),
-                    ));
-                }
-            };
+        Ok(())
+    }
+
+    fn transport(&self, name: &Spanned<String>, origin: Origin) -> Result<Transport, Mistake> {
+        match (name.get_ref().as_str(), origin) {
+            ("stdio", _) => Ok(Transport::Stdio),
+            ("in-process", Origin::Repository) => Ok(Transport::InProcess),
+            ("jni", Origin::Repository) => Ok(Transport::Jni),
+            ("mixed", Origin::Repository) => Ok(Transport::Mixed),
+            (other, _) => Err(self.mistake(
+                name.span(),
+                format!("`transport`: {other:?}; only \"stdio\" is allowed, and it is the default"),
+            )),
         }
-        if fields.wire.is_none()
-            && fields.adapter.is_none()
-            && implementation.transport == Transport::Stdio
-        {
-            return Err(Mistake {
-                file: self.file.to_owned(),
-                line: None,
-                what: "`wire` or `adapter` is required".to_owned(),
-            });
-        }
-        for known in fields.known_failures.map(Spanned::into_inner).unwrap_or_default() {
-            implementation.known_failures.push(self.known_failure(known)?);
-        }
-        Ok(implementation)
     }
 
     fn known_failure(&self, known: Spanned<Known>) -> Result<KnownFailure, Mistake> {
         let place = format!("{}:{}", self.file, self.line(known.span()));
         let Known { case, reason, requirement, crashes, revision } = known.into_inner();
+
         if reason.get_ref().trim().is_empty() {
             let what = "`reason` is empty; say why the case fails, for example with a ticket";
             return Err(self.mistake(reason.span(), what.to_owned()));
@@ -248,6 +282,7 @@ impl Source<'_> {
             let what = format!("`requirement`: the specification has no {}", id.get_ref());
             return Err(self.mistake(id.span(), what));
         }
+
         let reason = reason.into_inner();
         // An entry with only `case` and `reason` covers every failure of its test case.
         let crashes = crashes.unwrap_or_else(|| {
@@ -270,90 +305,6 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Gives each known failure in the text of an implementation file the revision that `revise` returns.
-pub(crate) fn set_revisions(
-    text: &str,
-    revise: impl Fn(&KnownFailure) -> Option<u32>,
-) -> Result<String, String> {
-    let source = Source { newlines: Vec::new(), file: "" };
-    let mut changed = text.to_owned();
-    let entries = fields_of(text)?.known_failures.map(Spanned::into_inner).unwrap_or_default();
-    // The last entry comes first, so that the offsets of the earlier entries stay valid.
-    for known in entries.into_iter().rev() {
-        let is_inline = text[known.span()].starts_with('{');
-        let number = known.get_ref().revision.as_ref().map(Spanned::span);
-        let before_reason = &text[..known.get_ref().reason.span().start];
-        let entry = source.known_failure(known).map_err(|mistake| mistake.what)?;
-        let Some(revision) = revise(&entry).filter(|it| Some(*it) != entry.revision) else {
-            continue;
-        };
-        if let Some(number) = number {
-            changed.replace_range(number, &revision.to_string());
-        } else if is_inline {
-            let at = before_reason.rfind([',', '{', '\n']).map_or(0, |separator| separator + 1);
-            changed.insert_str(at, &format!(" revision = {revision},"));
-        } else {
-            let at = before_reason.rfind('\n').map_or(0, |line_feed| line_feed + 1);
-            changed.insert_str(at, &format!("revision = {revision}{}", newline(text)));
-        }
-    }
-    Ok(changed)
-}
-
-fn fields_of(text: &str) -> Result<Fields, String> {
-    toml::from_str(text).map_err(|error| error.message().to_owned())
-}
-
-fn newline(text: &str) -> &'static str {
-    if text.contains("\r\n") { "\r\n" } else { "\n" }
-}
-
-/// Adds known failures to the text of an implementation file, in the form that the file already
-/// uses. The function only inserts text, so comments and layout survive.
-pub(crate) fn add_known_failures(text: &str, entries: &[KnownFailure]) -> Result<String, String> {
-    if entries.is_empty() {
-        return fields_of(text).map(|_| text.to_owned());
-    }
-    let newline = newline(text);
-    let is_inline = |list: &Spanned<Vec<Spanned<Known>>>| {
-        list.get_ref().first().is_none_or(|first| text[first.span()].starts_with('{'))
-    };
-    let mut changed = text.to_owned();
-    if let Some(list) = fields_of(text)?.known_failures.filter(is_inline) {
-        let bracket = list.span().end - 1;
-        let line_start = if text[..bracket].ends_with('\n') { "" } else { "\n" };
-        let lines = entries.iter().map(|entry| format!("  {{ {} }},\n", fields(entry).join(", ")));
-        let added = line_start.to_owned() + &lines.collect::<String>();
-        changed.insert_str(bracket, &added.replace('\n', newline));
-        if let Some(end) = list.get_ref().last().map(|last| last.span().end) {
-            let has_comma = |line: &str| line.trim_start().starts_with(',');
-            if !text[end..bracket].lines().any(has_comma) {
-                changed.insert(end, ',');
-            }
-        }
-    } else {
-        let line_start = if text.ends_with('\n') { "" } else { "\n" };
-        let tables = entries
-            .iter()
-            .map(|entry| format!("\n[[known_failures]]\n{}\n", fields(entry).join("\n")));
-        changed += &(line_start.to_owned() + &tables.collect::<String>()).replace('\n', newline);
-    }
-    fields_of(&changed).map(|_| changed)
-}
-
-/// Returns the `key = value` pairs of a known failure.
-fn fields(entry: &KnownFailure) -> Vec<String> {
-    let pair = |key: &str, value: &str| format!("{key} = {}", toml::Value::from(value));
-    let mut pairs = vec![pair("case", &entry.case)];
-    pairs.extend(entry.requirement.as_deref().map(|id| pair("requirement", id)));
-    if entry.crashes || entry.requirement.is_none() {
-        pairs.push(format!("crashes = {}", entry.crashes));
-    }
-    pairs.extend(entry.revision.map(|revision| format!("revision = {revision}")));
-    pairs.push(pair("reason", &entry.reason));
-    pairs
-}
-
 /// Returns the file that `init` writes for an implementation with this name.
 pub fn template(name: &str) -> String {
     include_str!("template.toml").replace("my-node", name)
@@ -365,7 +316,7 @@ mod tests {
     use super::*;
 
     fn parsed(text: &str) -> Result<Implementation, String> {
-        parse(text, "n.toml", Path::new("/there"), String::new(), false)
+        parse(text, "n.toml", Path::new("/there"), String::new(), Origin::User)
             .map_err(|mistake| mistake.to_string())
     }
 
@@ -379,19 +330,26 @@ mod tests {
     fn a_mistake_is_reported_with_line_field_and_what_is_allowed() {
         let line = mistake("wrie = \"\"");
         assert!(line.starts_with("n.toml:3: unknown field `wrie`"), "{line}");
+
         let line = mistake("version = 3");
         assert!(line.starts_with("n.toml:3: "), "{line}");
+
         let line = mistake("profiles = [\"membership\"]");
         assert!(line.starts_with("n.toml:3: `profiles`: `core`"), "{line}");
+
         let line = mistake("profiles = [\"core\", \"corr\"]");
         assert!(line.contains("no profile `corr`"), "{line}");
+
         let line = mistake("adapter = \"./a --port {port}\"");
         assert!(line.contains("no placeholders"), "{line}");
+
         let line = mistake("transport = \"jni\"");
         assert!(line.starts_with("n.toml:3: `transport`"), "{line}");
+
         let line = parsed("name = \"n\"\nwire = \"./n {id}\"").expect_err("no port");
         assert!(line.starts_with("n.toml:2: `wire`"), "{line}");
         assert!(line.contains("{port}"), "{line}");
+
         let line = parsed("name = \"n\"").expect_err("nothing to run");
         assert!(line.contains("`wire` or `adapter`"), "{line}");
     }
@@ -409,8 +367,10 @@ mod tests {
     fn a_known_failure_needs_a_reason() {
         let line = mistake("[[known_failures]]\ncase = \"MGP1-FRM-010/a\"\n");
         assert!(line.starts_with("n.toml:3: missing field `reason`"), "{line}");
+
         let line = mistake("[[known_failures]]\ncase = \"x\"\nreason = \" \"\n");
         assert!(line.starts_with("n.toml:5: "), "{line}");
+
         let good = "[[known_failures]]\ncase = \"x\"\nreason = \"because\"\n";
         let known = &parsed(&format!("{GOOD}{good}")).unwrap().known_failures[0];
         assert_eq!(known.place, "n.toml:3");
@@ -450,8 +410,10 @@ mod tests {
     #[test]
     fn a_field_that_is_appended_to_the_file_of_init_gets_a_warning() {
         let folder = tempfile::tempdir().unwrap();
-        let (path, text) = (folder.path().join("appended.toml"), template("n") + "adapter = 'a'");
+        let path = folder.path().join("appended.toml");
+        let text = template("n") + "adapter = 'a'";
         std::fs::write(&path, &text).unwrap();
+
         assert!(read(&path).unwrap().adapter_command.is_none());
         let line = text.lines().count();
         assert!(crate::warnings::has_warned(&format!("appended.toml:{line}: `adapter` is below")));
@@ -476,7 +438,8 @@ mod tests {
     fn the_examples_of_the_reference_form_a_valid_file() {
         let blocks = REFERENCE.split("```toml").skip(1).filter_map(|rest| rest.split("```").next());
         let implementation = parsed(&blocks.collect::<String>()).unwrap();
-        assert!(implementation.wire_command.is_some() && !implementation.known_failures.is_empty());
+        assert!(implementation.wire_command.is_some());
+        assert!(!implementation.known_failures.is_empty());
     }
 
     #[test]

@@ -40,8 +40,11 @@ impl Jdk {
             None => Self::of_program(Path::new("java"))
                 .map_err(|problem| NoJdk(format!("JAVA_HOME is not set, and {problem}")))?,
         };
+
         match jdk.release("JAVA_VERSION") {
-            Some(version) if feature_release(&version).is_some_and(|it| it < OLDEST_RELEASE) => {
+            Some(version)
+                if feature_release(&version).is_some_and(|release| release < OLDEST_RELEASE) =>
+            {
                 Err(NoJdk(format!("{} is version {version}", jdk.home.display())))
             }
             _ => Ok(jdk),
@@ -52,9 +55,11 @@ impl Jdk {
     /// keeps the JDK elsewhere, and only links its commands into the package's prefix.
     fn in_java_home(home: &Path) -> Result<Self, NoJdk> {
         let home = std::path::absolute(home).unwrap_or_else(|_| home.to_owned());
-        Self::at(&home).or_else(|| Self::of_program(&home.join("bin/java")).ok()).ok_or_else(|| {
-            NoJdk(format!("JAVA_HOME={} is not a Java installation", home.display()))
-        })
+        if let Some(jdk) = Self::at(&home) {
+            return Ok(jdk);
+        }
+        Self::of_program(&home.join("bin/java"))
+            .map_err(|_| NoJdk(format!("JAVA_HOME={} is not a Java installation", home.display())))
     }
 
     /// Asks a `java` command where it is installed, because version managers such as jenv, asdf and
@@ -65,6 +70,7 @@ impl Jdk {
         java.args(["-XshowSettings:properties", "-version"]).env_remove("JAVA_HOME");
         let output =
             spawn::output(&mut java).map_err(|error| format!("`java` cannot be run ({error})"))?;
+
         let settings = String::from_utf8_lossy(&output.stderr);
         let home = settings.lines().find_map(|line| line.trim().strip_prefix("java.home = "));
         let Some(home) = home else {
@@ -110,7 +116,9 @@ impl Jdk {
         words.extend(fast_start_options().into_iter().map(str::to_owned));
         // The virtual machine logs to standard output, which belongs to the adapter protocol.
         words.push("-Xlog:disable".to_owned());
-        words.extend(archive.map(|path| format!("-XX:SharedArchiveFile={}", path.display())));
+        if let Some(archive) = archive {
+            words.push(format!("-XX:SharedArchiveFile={}", archive.display()));
+        }
         words.extend(["-Xshare:auto".to_owned(), "-cp".to_owned(), jar.display().to_string()]);
         words
     }

@@ -64,6 +64,7 @@ impl Cgroup {
         if limit >= UNLIMITED {
             return None;
         }
+
         let stat = self.directory.join("memory.stat");
         let used = self.version.used.iter().filter_map(|name| number(&stat, name)).sum();
         Some(Room { limit, free: limit.saturating_sub(used) })
@@ -73,24 +74,31 @@ impl Cgroup {
 /// Returns the cgroup of a process and its visible ancestors, because each of them can have a
 /// limit. proc(5) describes both texts.
 fn cgroups(memberships: &str, mountinfo: &str) -> Vec<Cgroup> {
-    let lists = |list: &str, item: &str| list.split(',').any(|it| it == item);
-    let in_mount = |line: &str| {
-        let (mount, system) = line.split_once(" - ")?;
-        let [_, _, _, root, top, ..] = Vec::from_iter(mount.split(' '))[..] else { return None };
-        let (version, controller) = match Vec::from_iter(system.split(' '))[..] {
-            ["cgroup2", ..] => (&V2, ""),
-            ["cgroup", _, options] if lists(options, "memory") => (&V1, "memory"),
-            _ => return None,
-        };
-        let mut memberships =
-            memberships.lines().filter_map(|it| it.split_once(':')?.1.split_once(':'));
-        let (_, path) = memberships.find(|(controllers, _)| lists(controllers, controller))?;
-        // A container can see its own cgroup as the top of the mount, under any name.
-        let below = Path::new(path).strip_prefix(root).unwrap_or(Path::new(""));
-        let cgroup = |path| Cgroup { directory: Path::new(top).join(path), version };
-        Some(Vec::from_iter(below.ancestors().map(cgroup)))
+    mountinfo.lines().filter_map(|line| cgroups_in_mount(memberships, line)).flatten().collect()
+}
+
+/// Works like [`cgroups`] for one line of `mountinfo`. Returns `None` unless the line mounts
+/// cgroups that can limit memory.
+fn cgroups_in_mount(memberships: &str, line: &str) -> Option<Vec<Cgroup>> {
+    let lists = |list: &str, item: &str| list.split(',').any(|listed| listed == item);
+
+    let (mount, system) = line.split_once(" - ")?;
+    let [_, _, _, root, top, ..] = Vec::from_iter(mount.split(' '))[..] else { return None };
+    let (version, controller) = match Vec::from_iter(system.split(' '))[..] {
+        ["cgroup2", ..] => (&V2, ""),
+        ["cgroup", _, options] if lists(options, "memory") => (&V1, "memory"),
+        _ => return None,
     };
-    mountinfo.lines().filter_map(in_mount).flatten().collect()
+
+    // Each membership has the form `id:controllers:path`.
+    let mut memberships =
+        memberships.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    let (_, path) = memberships.find(|(controllers, _)| lists(controllers, controller))?;
+
+    // A container can see its own cgroup as the top of the mount, under any name.
+    let below = Path::new(path).strip_prefix(root).unwrap_or(Path::new(""));
+    let cgroup = |path| Cgroup { directory: Path::new(top).join(path), version };
+    Some(Vec::from_iter(below.ancestors().map(cgroup)))
 }
 
 /// Reads the number after `name` from the first line that starts with `name`.
@@ -128,16 +136,17 @@ pub(super) fn note_node_size(bytes: u64) {
 pub(super) fn size_of_tree(process: u32) -> u64 {
     let own = number(format!("/proc/{process}/status"), "RssAnon:").unwrap_or_default() << 10;
     let threads = read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
-    let children =
-        String::from_iter(threads.flat_map(|it| read_to_string(it.path().join("children"))));
+    let children = String::from_iter(
+        threads.flat_map(|thread| read_to_string(thread.path().join("children"))),
+    );
     own + children.split_whitespace().flat_map(str::parse).map(size_of_tree).sum::<u64>()
 }
 
 /// Returns a count that grows whenever the kernel kills a process for lack of memory.
 pub(super) fn kills() -> Option<u64> {
-    let in_cgroup = |it: &Cgroup| {
+    let in_cgroup = |cgroup: &Cgroup| {
         let files = ["memory.events", "memory.oom_control"];
-        files.iter().find_map(|file| number(it.directory.join(file), "oom_kill "))
+        files.iter().find_map(|file| number(cgroup.directory.join(file), "oom_kill "))
     };
     // The machine's count includes the kills in other containers.
     CGROUPS.iter().find_map(in_cgroup).or_else(|| number("/proc/vmstat", "oom_kill "))
@@ -203,6 +212,7 @@ mod tests {
     #[test]
     fn a_small_limit_has_a_small_margin() {
         let room = Room { limit: 256 << 20, free: 200 << 20 };
-        assert!(room.fits(160 << 20) && !room.fits(170 << 20));
+        assert!(room.fits(160 << 20));
+        assert!(!room.fits(170 << 20));
     }
 }

@@ -22,10 +22,10 @@ fn find(text: &str, fields: &[&str], free_form: &[&str]) -> BTreeMap<usize, Stri
     let Ok(file) = DeTable::parse(text) else { return BTreeMap::new() };
     section_keys(text, file.get_ref())
         .into_iter()
-        .filter(|it| {
-            fields.contains(&it.key) && it.section.iter().any(|name| free_form.contains(name))
+        .filter(|found| {
+            fields.contains(&found.key) && found.section.iter().any(|name| free_form.contains(name))
         })
-        .map(|it| (it.line, it.key.to_owned()))
+        .map(|found| (found.line, found.key.to_owned()))
         .collect()
 }
 
@@ -47,7 +47,10 @@ impl serde::de::Error for ExpectedFields {
 /// Returns the field names of a struct that denies unknown fields.
 pub(super) fn field_names<T: DeserializeOwned>() -> &'static [&'static str] {
     let unknown = serde::de::value::MapDeserializer::new([("?", "")].into_iter());
-    T::deserialize(unknown).map_or_else(|ExpectedFields(names)| names, |_| &[])
+    match T::deserialize(unknown) {
+        Err(ExpectedFields(names)) => names,
+        Ok(_) => &[],
+    }
 }
 
 #[cfg(test)]

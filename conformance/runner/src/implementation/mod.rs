@@ -274,6 +274,7 @@ impl Implementation {
             if let Some(command) = &self.build {
                 build::by_command(command).map_err(|error| error.to_string())?;
             }
+
             if self.transport == Transport::Mixed {
                 // The node that is missing explains why in its own result.
                 let missing = Reference::ALL.into_iter().find(|node| node.set_up().is_err());
@@ -284,7 +285,12 @@ impl Implementation {
                     ));
                 }
             }
-            self.wire_command.iter().try_for_each(|command| self.complete(command).map(drop))
+
+            // Completing a reference node's command sets up its toolchain.
+            if let Some(command) = &self.wire_command {
+                self.complete(command)?;
+            }
+            Ok(())
         })
     }
 
@@ -293,6 +299,7 @@ impl Implementation {
         if self.transport != Transport::Mixed {
             return self.reference?.unavailable_profile();
         }
+
         let unavailable = Reference::ALL.into_iter().find_map(Reference::unavailable_profile)?;
         let advice =
             format!("encrypted mixed clusters are not run, because {}", unavailable.reason);
@@ -327,11 +334,13 @@ impl Implementation {
         if let Some(address) = self.target {
             return Ok(Box::new(RunningNode::find(address)?));
         }
+
         let command =
             self.wire_command.as_ref().ok_or_else(|| "no wire command was given".to_owned())?;
         let command = self.complete(command)?;
-        let launcher = ProcessLauncher::new(command, self.limits.start, self.setup.clone());
-        Ok(Box::new(launcher.map_err(|e| e.to_string())?.with_shutdown(self.limits.shutdown)))
+        let launcher = ProcessLauncher::new(command, self.limits.start, self.setup.clone())
+            .map_err(|e| e.to_string())?;
+        Ok(Box::new(launcher.with_shutdown(self.limits.shutdown)))
     }
 
     /// Names the transport that test cases with these needs use, for reports.
@@ -371,6 +380,7 @@ pub fn check_profiles(profiles: &[String]) -> Result<(), String> {
             known.join(", ")
         ));
     }
+
     if profiles.iter().any(|name| name == "core") {
         Ok(())
     } else {

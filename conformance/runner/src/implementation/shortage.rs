@@ -102,7 +102,10 @@ pub(crate) fn bind(address: impl Into<SocketAddr>) -> io::Result<UdpSocket> {
 /// start a thread only crashes, and trying is the one way to find that limit on every system.
 pub(crate) fn check_threads() -> Option<Shortage> {
     static ONE_CHECK: Mutex<()> = Mutex::new(());
-    let (_turn, gate) = (lock(&ONE_CHECK), RwLock::new(()));
+    let _turn = lock(&ONE_CHECK);
+
+    // The threads wait at this gate, so that all of them exist at the same time.
+    let gate = RwLock::new(());
     thread::scope(|scope| {
         let _closed = gate.write();
         let spawn = |_| thread::Builder::new().spawn_scoped(scope, || drop(gate.read())).map(drop);

@@ -24,10 +24,12 @@ pub(super) struct Program<'a> {
 impl Program<'_> {
     /// Returns the cause of a failure to start the program, and what to do about it.
     pub(super) fn explain(&self, error: &io::Error) -> String {
-        let (name, directory) = (self.name, self.directory.display());
+        let name = self.name;
+        let directory = self.directory.display();
         if !self.directory.is_dir() {
             return format!("the working directory {directory} does not exist; create it");
         }
+
         let Some(file) = self.file() else { return self.explain_missing(error) };
         if file.is_dir() {
             return format!("`{name}` is a directory; name the executable file");
@@ -37,11 +39,18 @@ impl Program<'_> {
                 "`{name}` is not executable; run `chmod +x` on it, or put its interpreter first"
             );
         }
-        let head = head(&file);
         if let Some(cause) = self.script_problem() {
             return cause;
         }
-        match (error.kind(), interpreter_line(&head).as_deref().and_then(first_word)) {
+        self.explain_executable(error, &head(&file))
+    }
+
+    /// Explains why a file that exists and looks executable does not start. `head` is its
+    /// beginning.
+    fn explain_executable(&self, error: &io::Error, head: &[u8]) -> String {
+        let name = self.name;
+        let directory = self.directory.display();
+        match (error.kind(), interpreter_line(head).as_deref().and_then(first_word)) {
             (io::ErrorKind::NotFound, Some(interpreter)) => format!(
                 "the interpreter {interpreter} in the first line of `{name}` does not exist; \
                  install it, or correct that line"
@@ -81,13 +90,18 @@ impl Program<'_> {
     ///
     /// With `#!/usr/bin/env`, the process does start, but then exits with a misleading message.
     pub(super) fn script_problem(&self) -> Option<String> {
+        if !cfg!(unix) {
+            return None;
+        }
+
         let name = self.name;
-        let head = head(&self.file().filter(|_| cfg!(unix))?);
+        let head = head(&self.file()?);
         if head.starts_with(b"\xef\xbb\xbf#!") {
             return Some(format!(
                 "`{name}` has a byte-order mark before `#!`; save it as UTF-8 without the mark"
             ));
         }
+
         let line = interpreter_line(&head)?;
         let words: Vec<&str> = line.split([' ', '\t']).filter(|word| !word.is_empty()).collect();
         let interpreter = match words[..] {
@@ -98,7 +112,8 @@ impl Program<'_> {
     }
 
     fn explain_missing(&self, error: &io::Error) -> String {
-        let (name, directory) = (self.name, self.directory.display());
+        let name = self.name;
+        let directory = self.directory.display();
         if name.contains(" -") {
             "the whole command is one word; remove the quotes around it".to_owned()
         } else if name.split_once('=').is_some_and(|(variable, _)| !variable.contains('/')) {
@@ -129,6 +144,7 @@ impl Program<'_> {
         if self.is_path() {
             return Some(self.directory.join(self.name)).filter(|file| file.exists());
         }
+
         let candidates = self.search_path.iter().map(|entry| self.directory.join(entry));
         let existing: Vec<PathBuf> =
             candidates.map(|entry| entry.join(self.name)).filter(|file| file.exists()).collect();
@@ -237,6 +253,7 @@ mod tests {
             let explanation = explain(name, directory.path(), error);
             assert!(explanation.contains(cause), "{name}: {explanation}");
         }
+
         let explanation = explain("sh", &directory.path().join("gone"), NotFound);
         assert!(explanation.contains("working directory"), "{explanation}");
     }

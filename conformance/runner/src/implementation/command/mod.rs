@@ -145,6 +145,7 @@ impl CommandLine {
         if let Some(problem) = diagnosis.script_problem() {
             return Err(format!("cannot run `{}`: {problem}", show(words)));
         }
+
         let mut command = Command::new(self.locate(program));
         command
             .args(arguments)
@@ -155,13 +156,15 @@ impl CommandLine {
         if let Some(directory) = &self.directory {
             command.current_dir(directory);
         }
-        Group::spawn_for(&mut command, Subject { command: show(words), ..subject }).map_err(
-            |error| {
-                let cause = super::shortage::note(&error)
-                    .map_or_else(|| diagnosis.explain(&error), |shortage| shortage.to_string());
-                format!("cannot run `{}`: {cause}\n  system error: {error}", show(words))
-            },
-        )
+
+        let subject = Subject { command: show(words), ..subject };
+        Group::spawn_for(&mut command, subject).map_err(|error| {
+            let cause = match super::shortage::note(&error) {
+                Some(shortage) => shortage.to_string(),
+                None => diagnosis.explain(&error),
+            };
+            format!("cannot run `{}`: {cause}\n  system error: {error}", show(words))
+        })
     }
 
     /// Returns a cause for an early exit of the command that its own output would not reveal.
@@ -211,6 +214,7 @@ fn quote_for(word: &str, windows: bool) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || others.contains(c);
     // A shell expands `{a,b}` to two words.
     let expands = word.contains('{') && word.contains(',');
+
     if !word.is_empty() && word.chars().all(is_plain) && !expands {
         word.to_owned()
     } else if windows {

@@ -128,6 +128,7 @@ impl Group {
         if let Some(target) = &self.registered.0 {
             target.note_answer();
         }
+
         if self.subject.reach.get() == Reach::Unknown
             && let Some(listen) = self.subject.listen
             && let Some(table) = ProcessTable::read()
@@ -154,6 +155,7 @@ impl Group {
     pub(super) fn spawn_for(command: &mut Command, subject: Subject) -> io::Result<Self> {
         signals::watch();
         std::os::unix::process::CommandExt::process_group(command, 0);
+
         // With this lock, no process starts while a signal ends the others.
         let mut groups = lock(&GROUPS);
         let child = spawn::child(command)?;
@@ -165,7 +167,9 @@ impl Group {
 
     /// Works like [`Self::end`], and calls `after_signal` at the start of the grace period.
     pub(crate) fn end_with(&mut self, grace_period: Duration, after_signal: impl FnOnce()) {
-        if let Some(target) = self.registered.0.as_deref().filter(|_| !grace_period.is_zero()) {
+        if !grace_period.is_zero()
+            && let Some(target) = self.registered.0.as_deref()
+        {
             let mut has_leader_exited = |_: &Target| !matches!(self.child.try_wait(), Ok(None));
             let mut termination = Termination::begin([target], &mut has_leader_exited);
             after_signal();
@@ -259,23 +263,29 @@ fn exit(status: i32) -> ! {
     if let Some(last_act) = last_act.take() {
         last_act();
     }
+
     let mut groups = lock(&GROUPS);
     // An error means that the leader has already been reaped.
     let has_leader_exited =
         |target: &Target| !matches!(waitpid(Some(target.leader), WaitOptions::NOHANG), Ok(None));
     let targets = groups.running.values().map(Arc::as_ref);
     let clients = targets.clone().filter(|target| target.is_client()).count();
+
     // Until a node has answered, nothing shows whether its command is a client.
-    let is_starting = |it: &Subject| it.listen.is_some() && it.reach.get() == Reach::Unknown;
-    if let Some(starting) = targets.clone().map(|it| &it.subject).find(|it| is_starting(it)) {
+    let is_starting =
+        |subject: &&Subject| subject.listen.is_some() && subject.reach.get() == Reach::Unknown;
+    if let Some(starting) = targets.clone().map(|target| &target.subject).find(is_starting) {
         starting.warn_interrupted_start();
     }
+
     let mut termination = Termination::begin(targets, has_leader_exited);
     if clients > 0 {
         subject::tell(&format!("waiting for the nodes in containers to exit ({clients} left)"));
     }
-    termination.wait(if clients > 0 { LEAVE_TIMEOUT } else { RELAY_TIMEOUT }, has_leader_exited);
+    let grace_period = if clients > 0 { LEAVE_TIMEOUT } else { RELAY_TIMEOUT };
+    termination.wait(grace_period, has_leader_exited);
     termination.finish();
+
     groups.running.clear();
     groups.update_watchdog();
     std::process::exit(status)
@@ -307,9 +317,9 @@ mod signals {
     async fn listen(ready_sender: &mpsc::Sender<()>) {
         let mut interrupt = signal(SignalKind::interrupt()).ok();
         let mut terminate = signal(SignalKind::terminate()).ok();
-        let mut hangup =
-            (!is_hangup_ignored()).then(|| signal(SignalKind::hangup()).ok()).flatten();
+        let mut hangup = if is_hangup_ignored() { None } else { signal(SignalKind::hangup()).ok() };
         let _ = ready_sender.send(());
+
         let received = tokio::select! {
             () = next(&mut interrupt) => SignalKind::interrupt(),
             () = next(&mut terminate) => SignalKind::terminate(),
@@ -330,11 +340,14 @@ mod signals {
 
     /// Whether `nohup` started the suite. Only Linux shows this.
     fn is_hangup_ignored() -> bool {
+        /// The bit of SIGHUP in a mask of signals.
+        const HANGUP: u64 = 1;
+
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         status
             .lines()
             .find_map(|line| line.strip_prefix("SigIgn:"))
             .and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
-            .is_some_and(|mask| mask & 1 != 0)
+            .is_some_and(|mask| mask & HANGUP != 0)
     }
 }

@@ -22,8 +22,9 @@ impl ProcessTable {
         let entries = read_dir("/proc").ok()?.flatten();
         let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         let processes = Vec::from_iter(ids.filter_map(Process::read));
+
         let shows_suite =
-            own_id == std::process::id() && processes.iter().any(|it| it.id == own_id);
+            own_id == std::process::id() && processes.iter().any(|process| process.id == own_id);
         shows_suite.then_some(Self(processes))
     }
 
@@ -40,6 +41,7 @@ impl ProcessTable {
         // The sockets are read last, so that a node that exits meanwhile does not seem to be
         // outside its group.
         let sockets = udp_sockets(port);
+
         let is_complete = !files.is_empty() && files.iter().all(|open| !open.is_empty());
         if files.iter().any(|open| !open.is_disjoint(&sockets)) {
             Reach::Direct
@@ -59,11 +61,13 @@ impl Process {
     fn read(id: u32) -> Option<Self> {
         let stat = std::fs::read(format!("/proc/{id}/stat")).ok()?;
         let stat = String::from_utf8_lossy(&stat);
+
         // The command's name can contain anything. The state, the parent and the group follow it.
         let (_, after_name) = stat.rsplit_once(')')?;
         let mut fields = after_name.split_whitespace();
         let is_zombie = fields.next()? == "Z";
-        Some(Self { id, group: fields.nth(1)?.parse().ok()?, is_zombie })
+        let group = fields.nth(1)?.parse().ok()?;
+        Some(Self { id, group, is_zombie })
     }
 
     /// Returns the names of the open files, or nothing if the process is exiting or belongs to
@@ -81,7 +85,8 @@ fn udp_sockets(port: u16) -> BTreeSet<String> {
     let suffix = format!(":{port:04X}");
     let name = |line: &str| {
         let fields = Vec::from_iter(line.split_whitespace());
-        let (local_address, inode) = (fields.get(1)?, fields.get(9)?);
+        let local_address = fields.get(1)?;
+        let inode = fields.get(9)?;
         (local_address.ends_with(&suffix) && *inode != "0").then(|| format!("socket:[{inode}]"))
     };
     tables.iter().flatten().flat_map(|table| table.lines()).filter_map(name).collect()

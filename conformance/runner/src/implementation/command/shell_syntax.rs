@@ -18,6 +18,7 @@ pub(super) fn warn(command: &str) {
         ),
         (None, None) => return,
     };
+
     let start = shorten(command.trim().lines().next().unwrap_or_default().trim_end(), 60);
     crate::warnings::warn(&format!(
         "`{start}` runs without a shell, so {effect}; use `sh -c '…'` or a script{alternative}"
@@ -25,7 +26,8 @@ pub(super) fn warn(command: &str) {
 }
 
 fn operator(command: &str) -> Option<&'static str> {
-    unquoted(command).find_map(|rest| OPERATORS.into_iter().find(|it| rest.starts_with(it)))
+    unquoted(command)
+        .find_map(|rest| OPERATORS.into_iter().find(|operator| rest.starts_with(operator)))
 }
 
 /// Returns the first later line that starts with neither an option nor a placeholder.
@@ -37,7 +39,8 @@ fn second_command(command: &str) -> Option<&str> {
 
 /// Yields the rest of the command from each character that is neither quoted nor escaped.
 fn unquoted(command: &str) -> impl Iterator<Item = &str> {
-    let (mut quote, mut is_escaped) = (None, false);
+    let mut quote = None;
+    let mut is_escaped = false;
     command.char_indices().filter_map(move |(place, character)| {
         match (character, quote) {
             _ if is_escaped => is_escaped = false,
@@ -79,6 +82,7 @@ mod tests {
         assert_eq!(find("mkdir out\nmake\n").unwrap(), "make");
         assert_eq!(find("\n  cd src\n\n  ./node {id}\n").unwrap(), "./node {id}");
         assert_eq!(find("# It's slow.\nmkdir out\r\nmake").unwrap(), "make");
+
         for command in [
             "make \\\nall",
             "# Build the node.\nmake\n# Nothing else.\n",

@@ -16,20 +16,25 @@ use crate::spec::limits::KEY_DIGITS;
 const KEPT_LINES: usize = 10_000;
 /// The last lines in a log.
 const LINES: usize = 40;
-/// The lines in a log before and from the moment of a failure. Other cases may share the node.
-const AROUND_MOMENT: (usize, usize) = (20, 100);
+/// The lines in a log before the moment of a failure. Other cases may share the node.
+const LINES_BEFORE_MOMENT: usize = 20;
+/// The lines in a log from that moment on.
+const LINES_FROM_MOMENT: usize = 100;
 /// The first lines are kept too: some programs say there what is wrong, and their usage below.
 const FIRST_LINES: usize = 3;
 /// The last lines in a description.
 const LAST_LINES: usize = 5;
 /// The time within which a crashing process writes its error and its stack trace.
 const BURST: Duration = Duration::from_millis(50);
-/// How many lines explain a crash: those from the start of that burst, and the last lines.
-const CRASH_LINES: (usize, usize) = (5, 9);
+/// How many lines from the start of that burst explain a crash.
+const CRASH_FIRST_LINES: usize = 5;
+/// How many of the last lines explain a crash.
+const CRASH_LAST_LINES: usize = 9;
 /// How many messages explain a crash, because routine lines can fill the start of that burst.
 const CRASH_MESSAGES: usize = 4;
 /// Standard error does not explain a crash if standard output has gone on for this long after it.
 const STALE_ERRORS: Duration = Duration::from_secs(1);
+/// A longer line becomes several lines.
 const LINE_BYTES: usize = 400;
 /// How long to wait for the last lines of an ended process. Its own child processes can keep the
 /// stream open.
@@ -89,8 +94,8 @@ impl KeptLines {
 
         let excerpt = self
             .excerpt()
-            .with_lines(start..start + CRASH_LINES.0)
-            .with_lines(end.saturating_sub(CRASH_LINES.1)..end)
+            .with_lines(start..start + CRASH_FIRST_LINES)
+            .with_lines(end.saturating_sub(CRASH_LAST_LINES)..end)
             .with_messages_before(end, CRASH_MESSAGES);
         Some(excerpt.lines().join("\n"))
     }
@@ -100,8 +105,9 @@ impl KeptLines {
         let mut excerpt = self.excerpt().with_lines(0..FIRST_LINES).with_last(count);
         if let Some(moment) = moment {
             let place = self.all().take_while(|(at, _)| *at < moment).count();
-            let (before, after) = AROUND_MOMENT;
-            excerpt = excerpt.with_last_before(place, before).with_lines(place..place + after);
+            excerpt = excerpt
+                .with_last_before(place, LINES_BEFORE_MOMENT)
+                .with_lines(place..place + LINES_FROM_MOMENT);
         }
         excerpt.lines().into_iter().map(str::to_owned).collect()
     }
@@ -113,24 +119,9 @@ impl Tail {
         let Some(stream) = stream else { return };
         let tail = self.clone();
         tail.kept().is_open = true;
+
         let reader = std::thread::Builder::new().spawn(move || {
-            let mut reader = BufReader::new(stream);
-            let mut line = Vec::new();
-            // A longer line becomes several lines.
-            while let Ok(read) =
-                reader.by_ref().take(LINE_BYTES as u64).read_until(b'\n', &mut line)
-                && !line.is_empty()
-            {
-                let whole = String::from_utf8_lossy(&line).into_owned();
-                let mut text = without_keys(&whole);
-                tail.kept().has_had_key |= text != whole;
-                // The digits before a cut can be the start of a key, so they go into the next part.
-                let most = if read == LINE_BYTES { KEY_DIGITS.size() } else { 0 };
-                let digits =
-                    text.bytes().rev().take(most).take_while(u8::is_ascii_hexdigit).count();
-                line = text.split_off(text.len() - digits).into_bytes();
-                tail.push(text.trim_end().to_owned());
-            }
+            tail.read_to_end(stream);
             tail.kept().is_open = false;
         });
         if let Err(error) = reader {
@@ -139,14 +130,36 @@ impl Tail {
         }
     }
 
+    /// Keeps the lines of a stream, with the suite's encryption keys hidden.
+    fn read_to_end(&self, stream: impl Read) {
+        let mut reader = BufReader::new(stream);
+        let mut line = Vec::new();
+        while let Ok(read) = reader.by_ref().take(LINE_BYTES as u64).read_until(b'\n', &mut line)
+            && !line.is_empty()
+        {
+            let whole = String::from_utf8_lossy(&line).into_owned();
+            let mut text = without_keys(&whole);
+            self.kept().has_had_key |= text != whole;
+
+            // The digits before a cut can be the start of a key, so they go into the next part.
+            let is_cut = read == LINE_BYTES;
+            let most = if is_cut { KEY_DIGITS.size() } else { 0 };
+            let digits = text.bytes().rev().take(most).take_while(u8::is_ascii_hexdigit).count();
+            line = text.split_off(text.len() - digits).into_bytes();
+            self.push(text.trim_end().to_owned());
+        }
+    }
+
     fn push(&self, line: String) {
         let mut kept = self.kept();
         kept.count += 1;
-        for counter in kept.counters.iter().filter(|it| (it.is_match)(&line)) {
+        for counter in kept.counters.iter().filter(|counter| (counter.is_match)(&line)) {
             counter.count.fetch_add(1, Ordering::Relaxed);
         }
+
         if kept.first.len() < FIRST_LINES {
-            return kept.first.push((Instant::now(), line));
+            kept.first.push((Instant::now(), line));
+            return;
         }
         if kept.lines.len() == KEPT_LINES {
             kept.lines.pop_front();
@@ -192,7 +205,8 @@ impl Tail {
     pub fn take(&self) -> Option<String> {
         let mut kept = self.kept();
         let lines = kept.lines(LINES, None);
-        (kept.first, kept.lines) = Default::default();
+        kept.first = Vec::new();
+        kept.lines = VecDeque::new();
         (!lines.is_empty()).then(|| lines.join("\n"))
     }
 
@@ -217,7 +231,8 @@ impl Tail {
 
 /// Returns the few lines in which a process that has crashed most likely says why.
 pub(crate) fn crash_message(output: &Tail, errors: &Tail) -> Option<String> {
-    let (output, errors) = (output.kept(), errors.kept());
+    let output = output.kept();
+    let errors = errors.kept();
     let is_stale = errors.last_time().map(|at| at + STALE_ERRORS) < output.last_time();
     if is_stale { output.last_burst() } else { errors.last_burst() }
 }
@@ -232,16 +247,22 @@ mod tests {
         (0..1_000).for_each(|_| tail.push("earlier".to_owned()));
         let moment = Instant::now();
         (0..5_000).for_each(|number| tail.push(number.to_string()));
+
         let text = tail.text_around(Some(moment));
-        assert!(text.contains("earlier\n0\n1\n") && text.lines().count() < 200, "{text}");
+        assert!(text.contains("earlier\n0\n1\n"), "{text}");
+        assert!(text.lines().count() < 200, "{text}");
     }
 
     #[test]
     fn a_crash_message_has_both_ends_of_the_last_burst_in_either_stream() {
-        let (start, [quiet, crashing]) = (Instant::now(), [Tail::default(), Tail::default()]);
+        let start = Instant::now();
+        let quiet = Tail::default();
+        let crashing = Tail::default();
         quiet.kept().lines.push_back((start, "listening".to_owned()));
         crashing.kept().lines.extend(vec![(start, "routine".to_owned()); 20]);
-        crashing.kept().lines.extend((0..60).map(|it| (start + 2 * STALE_ERRORS, it.to_string())));
+        let burst = (0..60).map(|number| (start + 2 * STALE_ERRORS, number.to_string()));
+        crashing.kept().lines.extend(burst);
+
         for message in [crash_message(&quiet, &crashing), crash_message(&crashing, &quiet)] {
             assert_eq!(
                 message.unwrap().replace('\n', " "),
@@ -254,14 +275,17 @@ mod tests {
     fn a_key_is_found_and_hidden_anywhere_in_a_long_log() {
         let key = crate::oracle::sealed::key_line(0);
         for indent in [0, LINE_BYTES - 64, LINE_BYTES - 63, LINE_BYTES - 1] {
-            let (tail, hidden) = (Tail::default(), LineCounter::new(|it| it.contains("[key]")));
+            let tail = Tail::default();
+            let hidden = LineCounter::new(|line| line.contains("[key]"));
             tail.report_to(&hidden);
             let log = format!("{0}{1}{key}{0}", "x\n".repeat(KEPT_LINES), "x".repeat(indent));
+
             tail.follow(Some(std::io::Cursor::new(log)));
             while tail.kept().is_open {
                 tail.settle();
             }
-            assert!(tail.has_had_key() && hidden.count() == 1, "{indent}");
+            assert!(tail.has_had_key(), "{indent}");
+            assert_eq!(hidden.count(), 1, "{indent}");
         }
     }
 

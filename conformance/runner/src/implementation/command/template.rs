@@ -65,13 +65,19 @@ fn split_with(command: &str, has_escapes: bool) -> Result<Vec<String>, TemplateE
 /// the pair into an empty word. Outside of single quotes, CRLF counts as a line break. Comments are
 /// removed too, because a quote in a comment opens no string.
 pub(super) fn join_lines(command: &str, has_escapes: bool) -> String {
-    let (mut joined, mut quote, mut rest) = (String::new(), None, command);
+    let mut joined = String::new();
+    let mut rest = command;
+    // The quote character of the string that `rest` is in.
+    let mut quote = None;
     let mut starts_word = true;
+
     while let Some(character) = rest.chars().next() {
         let mut length = character.len_utf8();
-        let continuation = ["\\\n", "\\\r\n"].iter().find_map(|it| rest.strip_prefix(it));
+        let continuation = ["\\\n", "\\\r\n"].iter().find_map(|ending| rest.strip_prefix(ending));
         match (character, quote, continuation) {
+            // The string ends.
             ('\'', Some('\''), _) | ('"', Some('"'), _) => quote = None,
+            // Nothing is special between single quotes.
             (_, Some('\''), _) => {}
             (_, _, Some(next_line)) => {
                 rest = next_line;
@@ -85,12 +91,14 @@ pub(super) fn join_lines(command: &str, has_escapes: bool) -> String {
                 rest = after_comment(rest);
                 continue;
             }
+            // The escaped character is copied together with its backslash.
             ('\\', _, _) if has_escapes => {
                 length += rest[1..].chars().next().map_or(0, char::len_utf8)
             }
             ('\'' | '"', None, _) => quote = Some(character),
             _ => {}
         }
+
         starts_word = matches!(character, ' ' | '\t' | '\n');
         joined.push_str(&rest[..length]);
         rest = &rest[length..];
@@ -112,14 +120,13 @@ pub fn fill(words: &[String], values: &Values) -> Result<Vec<String>, TemplateEr
     let mut filled: Vec<String> = Vec::new();
     for (index, word) in words.iter().enumerate() {
         let names = placeholders(word);
-        for name in &names {
-            if !values.contains_key(name.as_str()) {
-                return Err(TemplateError::UnknownPlaceholder {
-                    name: name.clone(),
-                    known: values.keys().copied().collect::<Vec<_>>().join(", "),
-                });
-            }
+        if let Some(unknown) = names.iter().find(|name| !values.contains_key(name.as_str())) {
+            return Err(TemplateError::UnknownPlaceholder {
+                name: unknown.clone(),
+                known: values.keys().copied().collect::<Vec<_>>().join(", "),
+            });
         }
+
         let count = |name: &String| values[name.as_str()].len();
         match names.as_slice() {
             [] => filled.push(word.clone()),
@@ -130,6 +137,7 @@ pub fn fill(words: &[String], values: &Values) -> Result<Vec<String>, TemplateEr
                 filled.push(whole);
             }
             [name] => {
+                // The flag has already been copied once, but each value needs its own.
                 let flag = flag_before(words, index).cloned();
                 if flag.is_some() {
                     filled.pop();

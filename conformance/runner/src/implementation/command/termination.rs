@@ -61,10 +61,10 @@ impl Target {
 
     /// Returns how long a signal has to wait, because it would only end a client that is starting.
     pub(super) fn signal_delay(&self) -> Duration {
-        match self.is_client() {
-            true => lock(&self.relays_after).saturating_sub(self.started.elapsed()),
-            false => Duration::ZERO,
+        if !self.is_client() {
+            return Duration::ZERO;
         }
+        lock(&self.relays_after).saturating_sub(self.started.elapsed())
     }
 
     /// Returns the id of the group, which is the process id of its leader.
@@ -105,6 +105,7 @@ impl Target {
 /// The ending of one or more process groups, which share a grace period.
 pub(super) struct Termination<'a>(Vec<Ending<'a>>);
 
+/// The progress of one group.
 struct Ending<'a> {
     target: &'a Target,
     /// The address on which the node may still be listening afterward.
@@ -112,6 +113,7 @@ struct Ending<'a> {
     stage: Stage,
 }
 
+/// How far SIGTERM has gone. A group only moves down this list, and can skip stages.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Unsignaled,
@@ -127,6 +129,7 @@ impl Ending<'_> {
         if !target.signal_delay().is_zero() && !target.is_empty() {
             return;
         }
+
         if is_leaderless || target.subject.reach.get() == Reach::Direct {
             self.signal_group();
         } else {
@@ -169,18 +172,21 @@ impl<'a> Termination<'a> {
         grace_period: Duration,
         mut has_leader_exited: impl FnMut(&Target) -> bool,
     ) {
-        let (began, mut since) = (Instant::now(), Instant::now());
+        let began = Instant::now();
+        // The start of the current grace period.
+        let mut since = Instant::now();
         loop {
             let table = LazyCell::new(ProcessTable::read);
             let is_gone = |target: &Target| {
                 target.is_empty()
-                    || table.as_ref().is_some_and(|it| it.has_only_zombies(target.id()))
+                    || table.as_ref().is_some_and(|table| table.has_only_zombies(target.id()))
             };
-            for ending in self.0.iter_mut().filter(|it| it.stage != Stage::Exited) {
+            for ending in self.0.iter_mut().filter(|ending| ending.stage != Stage::Exited) {
                 let target = ending.target;
                 let is_leaderless = has_leader_exited(target);
                 // A wrapper script can exit without passing the signal on, or wait for its child.
                 let is_groups_turn = is_leaderless || since.elapsed() >= grace_period / 2;
+
                 if is_leaderless && is_gone(target) {
                     ending.stage = Stage::Exited;
                     if target.is_client() {
@@ -193,8 +199,9 @@ impl<'a> Termination<'a> {
                     ending.signal_group();
                 }
             }
-            if since.elapsed() >= grace_period || self.0.iter().all(|it| it.stage == Stage::Exited)
-            {
+
+            let have_all_exited = self.0.iter().all(|ending| ending.stage == Stage::Exited);
+            if since.elapsed() >= grace_period || have_all_exited {
                 return;
             }
             std::thread::sleep((began.elapsed() / 8).clamp(MIN_PAUSE, MAX_PAUSE));
@@ -203,16 +210,22 @@ impl<'a> Termination<'a> {
 
     /// Kills the groups, and warns about each application that may have survived its command.
     pub(super) fn finish(self) {
-        let is_out_of_reach = |it: &&Ending| it.target.subject.reach.get() != Reach::Direct;
-        let suspects = Vec::from_iter(self.0.iter().filter(is_out_of_reach).map(|ending| {
-            let was_listening = ending.listen.is_some_and(is_in_use);
-            (ending, was_listening)
-        }));
-        self.0.iter().for_each(|ending| ending.target.kill());
+        let mut suspects = Vec::new();
+        for ending in &self.0 {
+            if ending.target.subject.reach.get() != Reach::Direct {
+                let was_listening = ending.listen.is_some_and(is_in_use);
+                suspects.push((ending, was_listening));
+            }
+        }
+
+        for ending in &self.0 {
+            ending.target.kill();
+        }
+
         let deadline = Instant::now() + RELEASE_TIMEOUT;
         for (ending, was_listening) in suspects {
             let subject = &ending.target.subject;
-            if was_listening && ending.listen.is_some_and(|it| stays_in_use(it, deadline)) {
+            if was_listening && ending.listen.is_some_and(|listen| stays_in_use(listen, deadline)) {
                 subject.warn_still_running();
             } else if !was_listening && ending.stage != Stage::Exited {
                 subject.warn_killed();

@@ -49,11 +49,13 @@ impl Watchdog {
 
     /// Replaces the list of groups.
     pub(super) fn guard<'a>(&mut self, targets: impl Iterator<Item = &'a Target>) {
-        let (mut groups, mut clients) = (Vec::new(), Vec::new());
+        let mut groups = Vec::new();
+        let mut clients = Vec::new();
         for target in targets {
             let list = if target.is_client() { &mut clients } else { &mut groups };
             list.push(target.id().to_string());
         }
+
         let line = format!("{}:{}\n", groups.join(" "), clients.join(" "));
         if let Some(pipe) = &mut self.0.stdin {
             // If the watchdog was killed, the suite still cleans up when it exits normally.

@@ -25,18 +25,23 @@ pub(super) fn of(jdk: &Jdk, jar: &Path, node: &CommandLine) -> Option<PathBuf> {
     if !cfg!(unix) {
         return None;
     }
+
     let _lock = build::lock(jar.parent()?).ok()?;
     let version = jdk.release("JAVA_VERSION").unwrap_or_default();
     let archive = jar.with_file_name(format!("classes-{version}.jsa"));
     let modified = |path: &Path| path.metadata().and_then(|data| data.modified()).ok();
     // Java ignores the archive of an earlier jar. The adapter's jar refers to that of the node.
-    if modified(&archive) > modified(jar).max(modified(&jar.with_file_name("mumbai-gossip.jar"))) {
+    let last_build = modified(jar).max(modified(&jar.with_file_name("mumbai-gossip.jar")));
+    if modified(&archive) > last_build {
         return Some(archive);
     }
+
     eprintln!("running two Java nodes to record their classes, which speeds up later starts");
     let scratch = tempfile::tempdir_in(jar.parent()?).ok()?;
-    let (list, unfinished) = (scratch.path().join("classes"), scratch.path().join("archive"));
+    let list = scratch.path().join("classes");
+    let unfinished = scratch.path().join("archive");
     record_classes(jdk, jar, node, &list)?;
+
     // Nodes start faster from this static archive than from one of `-XX:ArchiveClassesAtExit`.
     let mut dump = Command::new(jdk.java());
     dump.arg("-Xshare:dump")
@@ -67,8 +72,10 @@ fn record_classes(jdk: &Jdk, jar: &Path, node: &CommandLine, list: &Path) -> Opt
             ProcessLauncher::new(command, Limits::default().start, SetupClock::default());
         launcher.ok()?.launch(&settings).ok()
     };
+
     let mut program = jdk.program(jar, None);
     let peer = launch("peer", &program, Vec::new())?;
+
     program.push(format!("-XX:DumpLoadedClassList={}", list.display()));
     let mut recorded = launch("recorded", &program, vec![peer.address()])?;
     std::thread::sleep(TRAFFIC_TIME);

@@ -50,27 +50,16 @@ fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
     let project = build::checkout().map_err(|error| error.to_string())?.join("java-node");
     let target = project.join("target");
     let _lock = build::lock(&target).map_err(|error| error.to_string())?;
+
     let jars = ["mumbai-gossip-adapter.jar", "mumbai-gossip.jar"].map(|name| target.join(name));
     let stamp = target.join("mumbai-gossip.sources");
     let sources = hash_sources(&project).map_err(|error| error.to_string())?;
+
     // The stamp covers the jars too, because Maven can replace them with those of other sources.
     let describe = || hash_files(&project, &jars).map(|jars| format!("{sources} {jars}"));
     let recorded = std::fs::read_to_string(&stamp).unwrap_or_default();
     if describe() != Ok(recorded) {
-        jdk.check_compiler().map_err(|error| error.to_string())?;
-        check_maven(jdk, &project)?;
-        eprintln!(
-            "building the Java node with Maven; the first build also downloads its libraries"
-        );
-        // Maven would keep the classes of other sources if those classes are newer than today's sources.
-        for classes in ["classes", "test-classes"] {
-            let _ = std::fs::remove_dir_all(target.join(classes));
-        }
-        // If Maven skips a jar, the old jar must not be stamped as current.
-        for jar in &jars {
-            let _ = std::fs::remove_file(jar);
-        }
-        package(jdk, &project)?;
+        rebuild(jdk, &project, &jars)?;
         let built = describe().map_err(|error| error.to_string())?;
         std::fs::write(&stamp, built)
             .map_err(|error| BuildError::at(&stamp, &error).to_string())?;
@@ -79,17 +68,38 @@ fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
     Ok(adapter)
 }
 
+/// Builds the jars from scratch.
+fn rebuild(jdk: &Jdk, project: &Path, jars: &[PathBuf]) -> Result<(), String> {
+    jdk.check_compiler().map_err(|error| error.to_string())?;
+    check_maven(jdk, project)?;
+    eprintln!("building the Java node with Maven; the first build also downloads its libraries");
+
+    // Maven would keep the classes of other sources if those classes are newer than today's
+    // sources.
+    for classes in ["classes", "test-classes"] {
+        let _ = std::fs::remove_dir_all(project.join("target").join(classes));
+    }
+    // If Maven skips a jar, the old jar must not be stamped as current.
+    for jar in jars {
+        let _ = std::fs::remove_file(jar);
+    }
+
+    package(jdk, project)
+}
+
 fn package(jdk: &Jdk, project: &Path) -> Result<(), String> {
     let mut command = maven(jdk, project);
     // `--quiet` would hide the compiler's warnings, which a user's settings can turn into errors.
     command.args(["--no-transfer-progress", "-DskipTests", "package"]);
     // A user's settings can skip compiling, especially of the tests, which include the adapter.
     command.args(["-Dmaven.main.skip=false", "-Dmaven.test.skip=false"]);
+
     let output = spawn::output(&mut command)
         .map_err(|error| format!("cannot run `mvn package`: {error}"))?;
     if output.status.success() {
         return Ok(());
     }
+
     let log = [output.stdout, output.stderr].concat();
     Err(format!(
         "`mvn package` in java-node failed ({}) on the JDK in {}:\n{}\n\
@@ -104,8 +114,10 @@ fn package(jdk: &Jdk, project: &Path) -> Result<(), String> {
 /// Returns the first warnings and the first errors of Maven's log. Its end has only general advice.
 fn first_problems(log: &str) -> String {
     let log = console::strip_ansi_codes(log);
-    let problems = log.lines().filter(|it| !it.trim().is_empty() && !it.starts_with("[INFO]"));
+    let problems =
+        log.lines().filter(|line| !line.trim().is_empty() && !line.starts_with("[INFO]"));
     let problems: Vec<&str> = problems.collect();
+
     let first_error = problems.iter().position(|line| line.starts_with("[ERROR]"));
     let (warnings, errors) = problems.split_at(first_error.unwrap_or(0));
     let shown = warnings.iter().take(SHOWN_LINES).chain(errors.iter().take(SHOWN_LINES));
@@ -144,7 +156,8 @@ fn check_maven(jdk: &Jdk, project: &Path) -> Result<(), String> {
 
 fn maven_version(output: &str) -> Option<[u32; 3]> {
     let (_, version) = output.split_once("Apache Maven ")?;
-    let mut numbers = version.split(|c: char| !c.is_ascii_digit()).map(|it| it.parse().ok());
+    let mut numbers =
+        version.split(|c: char| !c.is_ascii_digit()).map(|number| number.parse().ok());
     Some([numbers.next()??, numbers.next()??, numbers.next()??])
 }
 

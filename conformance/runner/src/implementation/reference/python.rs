@@ -136,6 +136,7 @@ fn find() -> Result<InterpreterInfo, String> {
             None => {}
         }
     }
+
     let problem = too_old.unwrap_or_else(|| "there is no working `python3` on PATH".to_owned());
     let (major, minor) = OLDEST_VERSION;
     Err(format!(
@@ -151,6 +152,7 @@ fn versioned_interpreters(path: &OsStr) -> Vec<PathBuf> {
         let name = file.file_name()?.to_str()?;
         name.strip_suffix(std::env::consts::EXE_SUFFIX)?.strip_prefix("python3.")?.parse().ok()
     };
+
     let files = std::env::split_paths(path).flat_map(std::fs::read_dir).flatten().flatten();
     let mut found = Vec::from_iter(files.map(|file| file.path()));
     found.retain(|file| minor_version(file).is_some_and(|minor| (3, minor) >= OLDEST_VERSION));
@@ -172,6 +174,7 @@ fn provide_cryptography(python: &InterpreterInfo) -> Result<PathBuf, BuildError>
     let parent = target.join("python-packages");
     let _lock = build::lock(&parent)?;
     let packages = parent.join(&python.abi);
+
     let is_usable = || {
         probe(Command::new(&python.executable).env("PYTHONPATH", &packages))
             .is_some_and(|python| python.has_cryptography)

@@ -1,0 +1,118 @@
+//! Updates the known failures in the text of an implementation file, and keeps the rest of the text
+//! as it is.
+//!
+//! A file has its entries either *inline*, as in `known_failures = [{ … }]`, or as
+//! `[[known_failures]]` tables.
+
+use toml::Spanned;
+
+use super::{Fields, Known, Source};
+use crate::implementation::KnownFailure;
+
+/// The field `known_failures`, with the places of the list and of each entry.
+type KnownList = Spanned<Vec<Spanned<Known>>>;
+
+/// Gives each known failure in the text of an implementation file the revision that `revise` returns.
+pub(crate) fn set_revisions(
+    text: &str,
+    revise: impl Fn(&KnownFailure) -> Option<u32>,
+) -> Result<String, String> {
+    let source = Source { newlines: Vec::new(), file: "" };
+    let mut changed = text.to_owned();
+    let entries = fields_of(text)?.known_failures.map(Spanned::into_inner).unwrap_or_default();
+
+    // The last entry comes first, so that the offsets of the earlier entries stay valid.
+    for known in entries.into_iter().rev() {
+        let is_inline = text[known.span()].starts_with('{');
+        let number = known.get_ref().revision.as_ref().map(Spanned::span);
+        let before_reason = &text[..known.get_ref().reason.span().start];
+        let entry = source.known_failure(known).map_err(|mistake| mistake.what)?;
+        let Some(revision) = revise(&entry) else { continue };
+        if entry.revision == Some(revision) {
+            continue;
+        }
+
+        if let Some(number) = number {
+            changed.replace_range(number, &revision.to_string());
+        } else if is_inline {
+            let at = before_reason.rfind([',', '{', '\n']).map_or(0, |separator| separator + 1);
+            changed.insert_str(at, &format!(" revision = {revision},"));
+        } else {
+            let at = before_reason.rfind('\n').map_or(0, |line_feed| line_feed + 1);
+            changed.insert_str(at, &format!("revision = {revision}{}", newline(text)));
+        }
+    }
+    Ok(changed)
+}
+
+fn fields_of(text: &str) -> Result<Fields, String> {
+    toml::from_str(text).map_err(|error| error.message().to_owned())
+}
+
+fn newline(text: &str) -> &'static str {
+    if text.contains("\r\n") { "\r\n" } else { "\n" }
+}
+
+/// Adds known failures to the text of an implementation file, in the form that the file already
+/// uses. The function only inserts text, so comments and layout survive.
+pub(crate) fn add_known_failures(text: &str, entries: &[KnownFailure]) -> Result<String, String> {
+    if entries.is_empty() {
+        return fields_of(text).map(|_| text.to_owned());
+    }
+
+    let is_inline = |list: &KnownList| {
+        list.get_ref().first().is_none_or(|first| text[first.span()].starts_with('{'))
+    };
+    let changed = match fields_of(text)?.known_failures.filter(is_inline) {
+        Some(list) => add_inline(text, &list, entries),
+        None => add_tables(text, entries),
+    };
+
+    // Never return a text that cannot be read back.
+    fields_of(&changed).map(|_| changed)
+}
+
+/// Inserts one line for each entry before the closing bracket of `list`.
+fn add_inline(text: &str, list: &KnownList, entries: &[KnownFailure]) -> String {
+    let bracket = list.span().end - 1;
+    let line_start = if text[..bracket].ends_with('\n') { "" } else { "\n" };
+    let lines = entries.iter().map(|entry| format!("  {{ {} }},\n", fields(entry).join(", ")));
+    let added = line_start.to_owned() + &lines.collect::<String>();
+    let mut changed = text.to_owned();
+    changed.insert_str(bracket, &added.replace('\n', newline(text)));
+
+    // The entry that was the last needs a comma now.
+    if let Some(end) = list.get_ref().last().map(|last| last.span().end) {
+        let has_comma = |line: &str| line.trim_start().starts_with(',');
+        if !text[end..bracket].lines().any(has_comma) {
+            changed.insert(end, ',');
+        }
+    }
+    changed
+}
+
+/// Appends one table for each entry.
+fn add_tables(text: &str, entries: &[KnownFailure]) -> String {
+    let line_start = if text.ends_with('\n') { "" } else { "\n" };
+    let tables =
+        entries.iter().map(|entry| format!("\n[[known_failures]]\n{}\n", fields(entry).join("\n")));
+    let added = line_start.to_owned() + &tables.collect::<String>();
+    text.to_owned() + &added.replace('\n', newline(text))
+}
+
+/// Returns the `key = value` pairs of a known failure.
+fn fields(entry: &KnownFailure) -> Vec<String> {
+    let pair = |key: &str, value: &str| format!("{key} = {}", toml::Value::from(value));
+    let mut pairs = vec![pair("case", &entry.case)];
+    if let Some(id) = &entry.requirement {
+        pairs.push(pair("requirement", id));
+    }
+    if entry.crashes || entry.requirement.is_none() {
+        pairs.push(format!("crashes = {}", entry.crashes));
+    }
+    if let Some(revision) = entry.revision {
+        pairs.push(format!("revision = {revision}"));
+    }
+    pairs.push(pair("reason", &entry.reason));
+    pairs
+}
