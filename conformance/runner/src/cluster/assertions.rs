@@ -43,7 +43,8 @@ impl<'a> Cluster<'a> {
         key: &str,
         value: Value,
     ) -> Result<(), CaseError> {
-        self.expect_convergence_within(Micros(3 * self.detection_time().0), requirement, key, value)
+        let within = Micros(3 * self.detection_time().0);
+        self.expect_convergence_within(within, requirement, key, value)
     }
 
     /// Like [`Cluster::expect_convergence`], with a time limit of the caller's choice.
@@ -56,6 +57,7 @@ impl<'a> Cluster<'a> {
     ) -> Result<(), CaseError> {
         let has_converged =
             self.run_until(within, |cluster| cluster.all_have(key, &value))?.is_some();
+
         let describe = |value: &Value| match value {
             Value::Null => "no value".to_owned(),
             value => value.to_string(),
@@ -65,6 +67,7 @@ impl<'a> Cluster<'a> {
             let seen = describe(&self.get(node, key)?["value"]);
             held.push(format!("{} has {seen}", self.nodes[node].id));
         }
+
         let expected = format!("{} for {key:?} at all nodes within {within}", describe(&value));
         let result = expect(requirement, expected).that(has_converged, held.join(", "));
         result.map_err(|error| self.explain(error, Some(key)))

@@ -10,10 +10,25 @@ use super::Cluster;
 use crate::spec::message::{entry, envelope};
 use crate::verdict::CaseError;
 
-/// Kinds of forged datagrams.
+/// The number of kinds of forged datagrams.
 pub const FORGERIES: u32 = 8;
 
-/// A forged datagram for one node of the cluster, and its UDP source.
+/// The greatest integer that a JSON number holds exactly.
+const MAX_SAFE_INTEGER: u64 = (1 << 53) - 1;
+
+/// Returns a forged datagram for one node of the cluster, and its UDP source. The *victim* is
+/// another node, and an *arbitrary* number is an extreme one or the current time.
+///
+/// | `kind` | Claimed sender | Message |
+/// |---|---|---|
+/// | 0 | the attacker | GOSSIP with arbitrary heartbeats for all nodes |
+/// | 1 | the attacker | GOSSIP with an entry |
+/// | 2 | an invented address | GOSSIP with a `pingId`, and a heartbeat for that address |
+/// | 3 | the victim's id at an invented address | PING |
+/// | 4 | the victim with an arbitrary `updated` | empty GOSSIP |
+/// | 5 | the victim | MEMBERSHIP |
+/// | 6 | the victim with an arbitrary `updated` | PONG with fresh heartbeats for all nodes |
+/// | 7 | the victim | like 0, with an arbitrary timestamp |
 pub(crate) fn forgery(
     cluster: &Cluster<'_>,
     kind: u32,
@@ -25,32 +40,36 @@ pub(crate) fn forgery(
     let attacker = SocketAddr::from(([10, 9, 0, 1], 9_100));
     let invented = SocketAddr::from(([10, 9, 1, 1], 1_024 + random.below(60_000) as u16));
     let wall = cluster.wall();
-    let any = [0, 1, wall, (1 << 53) - 1][random.below(4) as usize];
-    let all = |age: u64| {
+    let arbitrary = [0, 1, wall, MAX_SAFE_INTEGER][random.below(4) as usize];
+    let heartbeats = |age: u64| {
         nodes.iter().map(|node| (node.address.to_string(), json!(age))).collect::<Value>()
     };
     let token = format!("{:016x}", random.bits());
     let victim_id = victim.id.as_str();
+
     let (address, id, updated) = match kind {
         0 | 1 => (attacker, "x", 0),
         2 => (invented, "x", 0),
-        3 => (invented, victim_id, any),
-        4 | 6 => (victim.address, victim_id, any),
+        3 => (invented, victim_id, arbitrary),
+        4 | 6 => (victim.address, victim_id, arbitrary),
         _ => (victim.address, victim_id, victim.updated),
     };
+
     let (name, data) = match kind {
         1 => ("GOSSIP", json!({"localData": {"key": entry(json!("forged"), wall, "x")}})),
         2 => ("GOSSIP", json!({"pingId": token, "heartbeats": {invented.to_string(): 1}})),
         3 => ("PING", json!({"pingId": token})),
         4 => ("GOSSIP", json!({})),
         5 => ("MEMBERSHIP", json!({})),
-        6 => ("PONG", json!({"pingId": token, "heartbeats": all(1)})),
-        _ => ("GOSSIP", json!({"heartbeats": all(any.max(1))})),
+        6 => ("PONG", json!({"pingId": token, "heartbeats": heartbeats(1)})),
+        _ => ("GOSSIP", json!({"heartbeats": heartbeats(arbitrary.max(1))})),
     };
-    let timestamp = if kind == 7 { any } else { wall };
+    let timestamp = if kind == 7 { arbitrary } else { wall };
     let text = envelope(name, id, address, updated, timestamp, data).to_string();
+
     // Half of the UDP sources are forged, too.
-    (if random.below(2) == 0 { address } else { attacker }, text.into_bytes())
+    let source = if random.below(2) == 0 { address } else { attacker };
+    (source, text.into_bytes())
 }
 
 /// Sends `count` forged datagrams to the nodes in turn, evenly distributed over `time`. `kind`

@@ -33,6 +33,7 @@ impl Cluster<'_> {
         let missing = pairs.filter(|(node, other)| {
             node.address != other.address && !node.lists_as_alive(other.address)
         });
+
         let lines =
             missing.take(SHOWN).map(|(node, other)| match node.members.get(&other.address) {
                 Some(state) => format!("{} lists {} as {state}", node.id, other.id),
@@ -71,12 +72,10 @@ impl Cluster<'_> {
     /// Whether all running nodes hold the same entries, tombstones included.
     pub fn all_equal(&mut self) -> Result<bool, CaseError> {
         let mut first = None;
-        for node in 0..self.nodes.len() {
-            if self.nodes[node].is_up() {
-                let entries = self.state(node)?["entries"].take();
-                if !json_equal(first.get_or_insert_with(|| entries.clone()), &entries) {
-                    return Ok(false);
-                }
+        for node in self.up() {
+            let entries = self.state(node)?["entries"].take();
+            if !json_equal(first.get_or_insert_with(|| entries.clone()), &entries) {
+                return Ok(false);
             }
         }
         Ok(true)
@@ -99,6 +98,7 @@ impl Cluster<'_> {
             (0..self.nodes.len()).filter(|node| *node != writer && self.nodes[*node].is_up());
         let mut missing: BTreeSet<(usize, &str)> =
             others.flat_map(|node| keys.iter().map(move |key| (node, key.as_str()))).collect();
+
         let mut later = self.reports.iter().filter(|report| report.at >= at);
         let mut latest = at;
         while !missing.is_empty() {

@@ -46,6 +46,7 @@ impl Setup {
             lease: Micros::ZERO,
             saves_state: false,
         };
+
         // Larger clusters work with the defaults too, but scenario files of earlier releases were
         // written for these longer timeouts.
         let (suspect, failure) = match nodes {

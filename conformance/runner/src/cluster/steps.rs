@@ -38,7 +38,8 @@ impl Cluster<'_> {
     }
 
     pub(super) fn log_write(&mut self, node: usize, verb: &str, key: &str) {
-        let (at, write) = (self.now, format!("{} {verb}", self.nodes[node].id));
+        let at = self.now;
+        let write = format!("{} {verb}", self.nodes[node].id);
         match self.actions.last_mut() {
             Some(last) if last.at == at && last.write.as_ref() == Some(&write) => {
                 last.further_keys += 1;
@@ -64,14 +65,22 @@ impl Cluster<'_> {
         };
         let reports = self.reports.iter().filter(is_relevant);
         let reports: Vec<_> = reports.filter_map(|report| self.report_line(report)).collect();
-        let actions: Vec<_> =
-            self.actions.iter().filter(|it| it.at <= at).map(RecordedAction::line).collect();
-        let omitted = [&actions, &reports].map(|all| all.len().saturating_sub(EXCERPT_LENGTH));
-        let mut lines = in_order(
-            actions.into_iter().skip(omitted[0]).chain(reports.into_iter().skip(omitted[1])),
-        );
-        if omitted != [0, 0] {
-            lines.insert(0, format!("({} earlier steps are not shown)", omitted[0] + omitted[1]));
+        let actions: Vec<_> = self
+            .actions
+            .iter()
+            .filter(|action| action.at <= at)
+            .map(RecordedAction::line)
+            .collect();
+
+        let omitted_actions = actions.len().saturating_sub(EXCERPT_LENGTH);
+        let omitted_reports = reports.len().saturating_sub(EXCERPT_LENGTH);
+        let last_actions = actions.into_iter().skip(omitted_actions);
+        let last_reports = reports.into_iter().skip(omitted_reports);
+        let mut lines = in_order(last_actions.chain(last_reports));
+
+        let omitted = omitted_actions + omitted_reports;
+        if omitted > 0 {
+            lines.insert(0, format!("({omitted} earlier steps are not shown)"));
         }
         lines
     }

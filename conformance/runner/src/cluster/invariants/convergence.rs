@@ -1,4 +1,7 @@
 //! Checks, key by key, that all running nodes end up with the same members and entries.
+//!
+//! A cluster is *split* if its nodes have an excuse for not listing each other as ALIVE. A key is
+//! *disputed* if the nodes hold different entries for it.
 
 use std::collections::BTreeSet;
 
@@ -16,19 +19,7 @@ impl InvariantChecker<'_> {
         cluster: &mut Cluster<'_>,
         has_lost_seeds: bool,
     ) -> Result<FinalState, CaseError> {
-        let now = cluster.now();
-        let is_cut_for_good = cluster.is_separated() || self.has_sealed_partition(cluster, now);
-        let split = match cluster.all_alive() {
-            true => None,
-            false if is_cut_for_good => Some(Exemption::PermanentFault),
-            false => has_lost_seeds.then_some(Exemption::SeedsGone),
-        };
-        let members = match split {
-            Some(exemption) => CheckResult::Exempt(exemption),
-            None if cluster.all_alive() => CheckResult::Held,
-            None => CheckResult::Violated("MGP1-LIV-017", cluster.missing_members()),
-        };
-        self.record(now, Invariant::Convergence, None, members);
+        let split = self.check_member_lists(cluster, has_lost_seeds);
 
         let mut stores = Vec::new();
         for node in cluster.up() {
@@ -40,6 +31,7 @@ impl InvariantChecker<'_> {
             return Ok(FinalState { store: Snapshot::new(), disputed: disputed.collect() });
         };
         let mut state = FinalState { store: first.clone(), ..FinalState::default() };
+
         // A node that is paused for good keeps to itself what only it holds.
         let mut paused = Vec::new();
         for node in cluster.running() {
@@ -47,32 +39,69 @@ impl InvariantChecker<'_> {
                 paused.push(store_of(cluster, node)?);
             }
         }
+
         let all = stores.iter().map(|(_, store)| store).chain(&paused);
         for key in all.flat_map(Snapshot::keys).collect::<BTreeSet<_>>() {
             let ours = first.get(key);
-            if stores.iter().all(|(_, store)| store.get(key) == ours) {
-                self.record(now, Invariant::Convergence, Some(key), CheckResult::Held);
-                let mut frozen = paused.iter().filter_map(|store| store.get(key));
-                if frozen.any(|it| ours.is_none_or(|ours| it.order(ours, key).is_gt())) {
-                    state.disputed.insert(key.clone(), Some(Exemption::PermanentFault));
-                }
+            if stores.iter().any(|(_, store)| store.get(key) != ours) {
+                let exemption = self.check_disputed_key(cluster, key, &stores, split);
+                state.disputed.insert(key.clone(), exemption);
                 continue;
             }
-            let outcome = match self.dispute(cluster, key, &stores, split.is_some()) {
-                Some(actual) => self.explain_dispute(cluster, key, &stores, actual),
-                None => split.map_or(CheckResult::Held, CheckResult::Exempt),
-            };
-            let exemption = match &outcome {
-                CheckResult::Exempt(exemption) => Some(*exemption),
-                _ => None,
-            };
-            let failures = self.failed.len();
-            self.record(now, Invariant::Convergence, Some(key), outcome);
-            let is_unclaimed = self.failed.len() == failures;
-            let exemption = exemption.or(is_unclaimed.then_some(Exemption::ProfileNotClaimed));
-            state.disputed.insert(key.clone(), exemption);
+
+            self.record(cluster.now(), Invariant::Convergence, Some(key), CheckResult::Held);
+            let is_newer = |entry: &Entry| ours.is_none_or(|ours| entry.order(ours, key).is_gt());
+            if paused.iter().filter_map(|store| store.get(key)).any(is_newer) {
+                state.disputed.insert(key.clone(), Some(Exemption::PermanentFault));
+            }
         }
         Ok(state)
+    }
+
+    /// Checks that all nodes list each other as ALIVE. Returns the excuse if the cluster is split.
+    fn check_member_lists(
+        &mut self,
+        cluster: &Cluster<'_>,
+        has_lost_seeds: bool,
+    ) -> Option<Exemption> {
+        let now = cluster.now();
+        let is_cut_for_good = cluster.is_separated() || self.has_sealed_partition(cluster, now);
+        let outcome = if cluster.all_alive() {
+            CheckResult::Held
+        } else if is_cut_for_good {
+            CheckResult::Exempt(Exemption::PermanentFault)
+        } else if has_lost_seeds {
+            CheckResult::Exempt(Exemption::SeedsGone)
+        } else {
+            CheckResult::Violated("MGP1-LIV-017", cluster.missing_members())
+        };
+
+        let split = outcome.exemption();
+        self.record(now, Invariant::Convergence, None, outcome);
+        split
+    }
+
+    /// Records the check of a disputed key. Returns its exemption, or `None` if the check failed.
+    fn check_disputed_key(
+        &mut self,
+        cluster: &Cluster<'_>,
+        key: &str,
+        stores: &[(usize, Snapshot)],
+        split: Option<Exemption>,
+    ) -> Option<Exemption> {
+        let outcome = match self.dispute(cluster, key, stores, split.is_some()) {
+            Some(actual) => self.explain_dispute(cluster, key, stores, actual),
+            None => split.map_or(CheckResult::Held, CheckResult::Exempt),
+        };
+        let exemption = outcome.exemption();
+
+        // `record` does not count a violation that concerns an unclaimed profile.
+        let failures = self.failed.len();
+        self.record(cluster.now(), Invariant::Convergence, Some(key), outcome);
+        if self.failed.len() > failures {
+            return None;
+        }
+        Some(exemption.unwrap_or(Exemption::ProfileNotClaimed))
     }
 
     /// Describes two nodes that should agree on a key but do not. In a split cluster, these must be
@@ -89,19 +118,29 @@ impl InvariantChecker<'_> {
             self.history.may_have_expired(key, entry, cluster.now())
                 || entry.registered && entry.timestamp + MARGIN > cluster.wall()
         };
-        let mut pairs = stores.iter().flat_map(|a| stores.iter().map(move |b| (a, b)));
-        pairs.find_map(|((a, ours), (b, theirs))| {
-            let (a, b) = (&cluster.nodes()[*a], &cluster.nodes()[*b]);
-            let (ours, theirs) = (ours.get(key), theirs.get(key));
-            let must_agree = !is_split
-                || a.lists_as_alive(b.address)
-                    && b.lists_as_alive(a.address)
-                    && !ours.into_iter().chain(theirs).any(is_changing);
-            (must_agree && ours != theirs).then(|| {
-                let (ours, theirs) = (describe(key, ours), describe(key, theirs));
-                format!("{} holds {ours}, but {} holds {theirs}", a.id, b.id)
-            })
-        })
+
+        for (our_number, our_store) in stores {
+            for (their_number, their_store) in stores {
+                let node = &cluster.nodes()[*our_number];
+                let peer = &cluster.nodes()[*their_number];
+                let ours = our_store.get(key);
+                let theirs = their_store.get(key);
+
+                let is_same_side =
+                    || node.lists_as_alive(peer.address) && peer.lists_as_alive(node.address);
+                let is_settled = || !ours.into_iter().chain(theirs).any(is_changing);
+                let must_agree = !is_split || (is_same_side() && is_settled());
+                if must_agree && ours != theirs {
+                    let ours = describe(key, ours);
+                    let theirs = describe(key, theirs);
+                    return Some(format!(
+                        "{} holds {ours}, but {} holds {theirs}",
+                        node.id, peer.id
+                    ));
+                }
+            }
+        }
+        None
     }
 
     /// Whether clocks are too far apart for encrypted datagrams at that time.
@@ -118,25 +157,30 @@ impl InvariantChecker<'_> {
         stores: &[(usize, Snapshot)],
         actual: String,
     ) -> CheckResult {
-        let (history, now) = (&self.history, cluster.now());
+        let history = &self.history;
+        let now = cluster.now();
         let held = || {
             stores
                 .iter()
                 .filter_map(|(node, store)| Some((&cluster.nodes()[*node].id, store.get(key)?)))
         };
+
         let spread = history.clock_spread(now, now);
         let latest_valid = history.earliest_clock(now, now).saturating_add(history.max_future_skew);
         let future: Vec<_> = held().filter(|(_, entry)| entry.timestamp > latest_valid).collect();
-        let is_expired_for_some = held().any(|(_, it)| history.may_have_expired(key, it, now));
+        let is_expired_for_some =
+            held().any(|(_, entry)| history.may_have_expired(key, entry, now));
         if spread > 0 && (is_expired_for_some || !future.is_empty()) {
             return CheckResult::Exempt(Exemption::PermanentFault);
         }
+
         // A node may hold a relayed entry until its next tick applies the limit (MGP1-STO-012).
         if history.eviction(key) == Some(Exemption::StoreFull)
             && stores.iter().any(|(_, store)| store.contains_key(key) && history.is_overfull(store))
         {
             return CheckResult::Exempt(Exemption::StoreFull);
         }
+
         let requirement = match future.iter().find(|(id, entry)| entry.source_node == **id) {
             Some((_, own)) if own.registered => "MGP1-STO-017",
             Some(_) => "MGP1-REC-007",

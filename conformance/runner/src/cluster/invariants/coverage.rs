@@ -47,8 +47,9 @@ impl Coverage {
 
     /// The numbers of checked and of exempted checks over all invariants.
     pub fn totals(&self) -> (u64, u64) {
-        let exempted = self.0.values().flat_map(|counts| counts.exempt.values());
-        (self.0.values().map(|counts| counts.decided).sum(), exempted.sum())
+        let checked = self.0.values().map(|counts| counts.decided).sum();
+        let exempted = self.0.values().flat_map(|counts| counts.exempt.values()).sum();
+        (checked, exempted)
     }
 }
 
@@ -65,6 +66,7 @@ impl fmt::Display for Coverage {
                 start.clear();
             }
         }
+
         let (checked, exempted) = self.totals();
         writeln!(f, "{:<16}{checked:>8}{exempted:>10}", "total")
     }

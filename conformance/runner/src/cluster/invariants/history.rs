@@ -17,8 +17,25 @@ pub(super) const MARGIN: u64 = 10_000;
 /// A node's entries by key.
 pub(super) type Snapshot = BTreeMap<String, Entry>;
 
-/// One run of a node: the node's number, and how often it had started.
-pub(super) type NodeRun = (usize, u64);
+/// One run of a node, from a start to the next exit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NodeRun {
+    pub(super) node: usize,
+    /// How often the node had started.
+    starts: u64,
+}
+
+impl NodeRun {
+    /// Returns the node's current run, or its last run if it is down.
+    pub(super) fn latest(cluster: &Cluster<'_>, node: usize) -> Self {
+        Self { node, starts: cluster.nodes()[node].starts }
+    }
+
+    /// Whether the node has started again since this run.
+    pub(super) fn has_restarted(self, cluster: &Cluster<'_>) -> bool {
+        self != Self::latest(cluster, self.node)
+    }
+}
 
 /// A write or deletion that the scenario requested and a node accepted.
 #[derive(Debug, Clone)]
@@ -58,6 +75,7 @@ pub(super) struct ClusterHistory {
     /// The periods in which a node is down that will restart.
     outages: Vec<Range<Micros>>,
     clocks: Vec<ClockPeriod>,
+    /// How many restarts the scenario still has for each node.
     restarts_left: Vec<usize>,
     /// What the state directories of nodes that will restart must contain.
     saved: BTreeMap<usize, Snapshot>,
@@ -86,6 +104,7 @@ fn clock_periods(scenario: &Scenario) -> Vec<ClockPeriod> {
     let mut steps: Vec<_> =
         scenario.events.iter().filter_map(|event| Some((event.at, event.clock?))).collect();
     steps.sort_by_key(|(at, _)| *at);
+
     let mut errors = vec![0_i64; scenario.nodes];
     let mut periods = Vec::new();
     let mut period = ClockPeriod { time: Micros::ZERO..Micros::MAX, slowest: 0, fastest: 0 };
@@ -109,24 +128,30 @@ fn wall(at: Micros, error: i64) -> u64 {
 impl ClusterHistory {
     pub(super) fn new(scenario: &Scenario, cluster: &Cluster<'_>) -> Self {
         let clocks = clock_periods(scenario);
-        let (mut disruptions, mut outages) = (Vec::new(), Vec::new());
+        let mut disruptions = Vec::new();
+        let mut outages = Vec::new();
         let mut restarts_left = vec![0; scenario.nodes];
         for event in &scenario.events {
             let end = event.until.map(|until| until.min(scenario.duration));
             if !event.cut.is_empty() || !event.pause.is_empty() {
                 disruptions.push(event.at..end.unwrap_or(Micros::MAX));
             }
-            for node in event.kill.iter().chain(&event.leave) {
-                outages.extend(end.map(|end| event.at..end));
-                restarts_left[*node] += usize::from(end.is_some());
+            if let Some(end) = end {
+                for node in event.kill.iter().chain(&event.leave) {
+                    outages.push(event.at..end);
+                    restarts_left[*node] += 1;
+                }
             }
         }
+
         if scenario.encrypted {
             // Nodes reject each other's datagrams while their clocks are too far apart.
             let window = cluster.parameter("sealWindow");
-            let apart = clocks.iter().filter(|it| it.fastest.abs_diff(it.slowest) > window);
+            let apart =
+                clocks.iter().filter(|period| period.fastest.abs_diff(period.slowest) > window);
             disruptions.extend(apart.map(|period| period.time.clone()));
         }
+
         Self {
             writes: BTreeMap::new(),
             stopped_runs: BTreeSet::new(),
@@ -146,6 +171,7 @@ impl ClusterHistory {
         self.writes.get(key).map_or(&[], Vec::as_slice)
     }
 
+    /// Notes that a node is about to restart, and takes its saved entries back.
     pub(super) fn restarts(&mut self, node: usize) {
         self.restarts_left[node] -= 1;
         self.saved.remove(&node);
@@ -158,12 +184,13 @@ impl ClusterHistory {
         node: usize,
         key: &str,
     ) -> Result<(), CaseError> {
-        let run = (node, cluster.nodes()[node].starts);
+        let run = NodeRun::latest(cluster, node);
         let Some(writes) = self.writes.get_mut(key) else { return Ok(()) };
-        let has_registered = writes.iter().any(|it| it.run == run && it.entry.registered);
+
+        let has_registered = writes.iter().any(|write| write.run == run && write.entry.registered);
         if has_registered && cluster.nodes()[node].is_up() {
             let held = Entry::read(&cluster.state(node)?["entries"][key]);
-            for write in writes.iter_mut().filter(|it| Some(&it.entry) == held.as_ref()) {
+            for write in writes.iter_mut().filter(|write| Some(&write.entry) == held.as_ref()) {
                 write.seen_by.insert(run);
             }
         }
@@ -184,10 +211,12 @@ impl ClusterHistory {
             saved.retain(|_, entry| !entry.registered);
             self.saved.insert(node, saved);
         }
+
         let mut survivors: Vec<Snapshot> = self.saved.values().cloned().collect();
         for other in cluster.running().into_iter().filter(|other| *other != node) {
             survivors.push(store_of(cluster, other)?);
         }
+
         let latest_valid = cluster.wall().saturating_add(self.max_future_skew);
         for (key, ours) in store {
             let is_skewed = self.is_skewed(key, cluster.now());
@@ -222,6 +251,7 @@ impl ClusterHistory {
         let faults = self.disruptions.iter().chain(&self.outages);
         let away = faults.map(|time| time.end.min(now).since(time.start.max(deletion.at)));
         let away: u64 = away.map(Micros::as_millis).sum();
+
         let own_error = deletion.entry.timestamp.abs_diff(wall(deletion.at, 0));
         let clock_error = own_error.saturating_add(self.clock_spread(deletion.at, now));
         (away + CATCH_UP).saturating_add(clock_error) > self.retention
@@ -241,13 +271,16 @@ impl ClusterHistory {
     /// The earliest time that any wall clock showed in this period.
     pub(super) fn earliest_clock(&self, from: Micros, to: Micros) -> u64 {
         let periods = self.clocks_between(from, to);
-        periods.map(|it| wall(it.time.start.max(from), it.slowest)).min().unwrap_or(0)
+        periods.map(|period| wall(period.time.start.max(from), period.slowest)).min().unwrap_or(0)
     }
 
     /// The latest time that any wall clock showed in this period.
     pub(super) fn latest_clock(&self, from: Micros, to: Micros) -> u64 {
         let periods = self.clocks_between(from, to);
-        periods.map(|it| wall(it.time.end.min(to), it.fastest)).max().unwrap_or(u64::MAX)
+        periods
+            .map(|period| wall(period.time.end.min(to), period.fastest))
+            .max()
+            .unwrap_or(u64::MAX)
     }
 
     /// Whether a node can have seen an entry of this key as future-dated. Last-writer-wins does not
@@ -278,8 +311,10 @@ impl ClusterHistory {
                 return Some(Exemption::StoreFull);
             }
         }
-        (count > self.max_tombstones && self.may_lose_tombstone(key))
-            .then_some(Exemption::TombstonesFull)
+        if count > self.max_tombstones && self.may_lose_tombstone(key) {
+            return Some(Exemption::TombstonesFull);
+        }
+        None
     }
 
     /// Whether a store holds more entries than MGP1-STO-012 lets it keep.
@@ -288,12 +323,15 @@ impl ClusterHistory {
         entries as u64 > self.max_entries.saturating_mul(2)
     }
 
+    /// Whether `maxTombstones` other keys can have a tombstone that is at least as new as this
+    /// key's.
     fn may_lose_tombstone(&self, key: &str) -> bool {
         let ends = |write: &&Accepted| write.entry.deleted || write.entry.registered;
         let own = self.writes_of(key).iter().filter(ends).map(|write| write.entry.timestamp).min();
         let Some(own) = own else { return false };
+
         // The tombstone that ends a registration can have any later timestamp.
-        let is_newer = |it: &Accepted| it.entry.registered || it.entry.timestamp >= own;
+        let is_newer = |write: &Accepted| write.entry.registered || write.entry.timestamp >= own;
         let others = self.writes.iter().filter(|(other, _)| *other != key);
         let newer = others.filter(|(_, writes)| writes.iter().filter(ends).any(is_newer));
         newer.count() as u64 >= self.max_tombstones
@@ -306,21 +344,23 @@ impl ClusterHistory {
         let mut rivals = writes.iter().filter(|rival| {
             rival.entry.registered && rival.run != write.run && !write.seen_by.contains(&rival.run)
         });
+
         rivals.any(|Accepted { entry, run, at, .. }| {
             let renewal = entry.timestamp.saturating_add(self.retention / 2);
+            let may_be_renewed = self.latest_clock(*at, now) >= renewal;
             // MGP1-STO-016 repairs a registration that an entry of an earlier run, or of another
             // process with the same id, has replaced.
             let is_repaired = writes.iter().any(|other| {
-                (other.run.0 != run.0 || other.run.1 < run.1)
+                (other.run.node != run.node || other.run.starts < run.starts)
                     && other.entry.source_node == entry.source_node
                     && other.entry.timestamp >= entry.timestamp
             });
-            self.latest_clock(*at, now) >= renewal
-                || is_repaired
-                // A stopping node deletes its registrations, but not after its own next start.
-                || self.stopped_runs.contains(run) && run.0 != write.run.0
-                // The tombstone of MGP1-REC-005 is one millisecond newer than the registration.
-                || write.entry.timestamp.abs_diff(entry.timestamp) <= 1
+            // A stopping node deletes its registrations, but not after its own next start.
+            let is_deleted_at_stop = self.stopped_runs.contains(run) && run.node != write.run.node;
+            // The tombstone of MGP1-REC-005 is one millisecond newer than the registration.
+            let is_adjacent = write.entry.timestamp.abs_diff(entry.timestamp) <= 1;
+
+            may_be_renewed || is_repaired || is_deleted_at_stop || is_adjacent
         })
     }
 }

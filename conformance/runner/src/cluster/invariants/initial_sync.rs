@@ -29,15 +29,18 @@ impl InvariantChecker<'_> {
         if peers.contains(&node) {
             return Ok(());
         }
+
         // Nodes that start together can sync with each other, and then load nothing.
-        let is_concurrent = peers.iter().any(|peer| !cluster.nodes()[*peer].is_synchronized);
-        let abandoned = std::mem::take(&mut self.baselines).len() + usize::from(is_concurrent);
-        for _ in 0..abandoned {
+        let abandoned = std::mem::take(&mut self.baselines);
+        for _ in 0..abandoned.len() {
             self.coverage.count_exempt(Invariant::InitialSync, Exemption::ConcurrentStart);
         }
-        let Some((first, others)) = peers.split_first().filter(|_| !is_concurrent) else {
+        if peers.iter().any(|peer| !cluster.nodes()[*peer].is_synchronized) {
+            self.coverage.count_exempt(Invariant::InitialSync, Exemption::ConcurrentStart);
             return Ok(());
-        };
+        }
+
+        let Some((first, others)) = peers.split_first() else { return Ok(()) };
         let mut entries = store_of(cluster, *first)?;
         for peer in others {
             let theirs = store_of(cluster, *peer)?;
@@ -48,6 +51,7 @@ impl InvariantChecker<'_> {
                 }
             }
         }
+
         self.baselines.insert(node, Baseline { started_at: cluster.now(), entries });
         Ok(())
     }
@@ -61,6 +65,7 @@ impl InvariantChecker<'_> {
         if !cluster.nodes()[node].is_up() {
             return Ok(());
         }
+
         let store = store_of(cluster, node)?;
         for (key, entry) in &baseline.entries {
             let outcome = match store.get(key) {
@@ -72,6 +77,7 @@ impl InvariantChecker<'_> {
         Ok(())
     }
 
+    /// Excuses or blames a node that has `held` although all its peers had `entry`.
     fn explain_gap(
         &self,
         cluster: &Cluster<'_>,
@@ -81,11 +87,13 @@ impl InvariantChecker<'_> {
         entry: &Entry,
         held: Option<&Entry>,
     ) -> CheckResult {
-        let (history, now) = (&self.history, cluster.now());
+        let history = &self.history;
+        let now = cluster.now();
         let writes = history.writes_of(key);
         let clock_of =
             |node: usize| cluster.wall().saturating_add_signed(cluster.nodes()[node].clock);
         let latest_valid = clock_of(node).saturating_add(history.max_future_skew);
+
         // A node whose own clock is slow must not report the end of its sync (MGP1-REC-006).
         let is_skipped_by_slow_clock = held.is_none()
             && (latest_valid + 1..=cluster.wall() + MARGIN).contains(&entry.timestamp)
@@ -96,6 +104,7 @@ impl InvariantChecker<'_> {
                 (write.at >= started_at || covers(&write.entry, entry, key))
                     && history.may_have_expired(key, &write.entry, now)
             });
+
         let exemption = if is_forgotten || history.may_have_expired(key, entry, now) {
             Some(Exemption::Expired)
         } else if history.is_skewed(key, now) && !is_skipped_by_slow_clock {
@@ -108,11 +117,14 @@ impl InvariantChecker<'_> {
         if let Some(exemption) = exemption {
             return CheckResult::Exempt(exemption);
         }
+
         let mut peers = cluster.running().into_iter().filter(|peer| *peer != node);
-        let requirement = match is_skipped_by_slow_clock {
-            true if peers.all(|peer| clock_of(peer) > latest_valid) => "MGP1-REC-006",
-            true => "MGP1-REC-011",
-            false => "MGP1-SYN-007",
+        let requirement = if !is_skipped_by_slow_clock {
+            "MGP1-SYN-007"
+        } else if peers.all(|peer| clock_of(peer) > latest_valid) {
+            "MGP1-REC-006"
+        } else {
+            "MGP1-REC-011"
         };
         let actual = format!(
             "{} reports that it is synchronized with {}, but all of its peers held {}",

@@ -34,13 +34,17 @@ impl InvariantChecker<'_> {
         if !node.has_lease {
             return Ok(());
         }
-        let (run, address) = ((writer, node.starts), node.address);
+
+        let run = NodeRun::latest(cluster, writer);
+        let address = node.address;
         let knows_writer = |other: &usize| cluster.nodes()[*other].lists_as_alive(address);
         let others = cluster.running().into_iter().filter(|other| *other != writer);
         let was_known_to_all = others.clone().all(|other| knows_writer(&other));
         let observers: Vec<usize> = others.filter(knows_writer).collect();
+
         for (key, writes) in &self.history.writes {
-            let Some(write) = writes.last().filter(|it| it.run == run && it.entry.registered)
+            let Some(write) =
+                writes.last().filter(|write| write.run == run && write.entry.registered)
             else {
                 continue;
             };
@@ -51,7 +55,7 @@ impl InvariantChecker<'_> {
                         key: key.clone(),
                         entry,
                         writer: run,
-                        observer: (*observer, cluster.nodes()[*observer].starts),
+                        observer: NodeRun::latest(cluster, *observer),
                         exited_at: cluster.now(),
                         was_known_to_all,
                         has_started_with_peer: false,
@@ -67,7 +71,7 @@ impl InvariantChecker<'_> {
         let is_syncing = |other: &usize| !cluster.nodes()[*other].is_synchronized;
         let syncing: Vec<usize> = cluster.running().into_iter().filter(is_syncing).collect();
         for watch in &mut self.lease_watches {
-            let (writer, _) = watch.writer;
+            let writer = watch.writer.node;
             watch.has_started_with_peer |=
                 if node == writer { !syncing.is_empty() } else { syncing.contains(&writer) };
         }
@@ -80,19 +84,22 @@ impl InvariantChecker<'_> {
         only: Option<(usize, &str)>,
     ) -> Result<(), CaseError> {
         for watch in std::mem::take(&mut self.lease_watches) {
-            let (number, run) = watch.observer;
+            let number = watch.observer.node;
             let observer = &cluster.nodes()[number];
-            if only.is_some_and(|only| only != (number, &watch.key)) || observer.is_paused() {
+            let is_selected = only.is_none_or(|only| only == (number, &watch.key));
+            if !is_selected || observer.is_paused() {
                 self.lease_watches.push(watch);
                 continue;
             }
-            if !observer.is_up() || observer.starts != run {
+            // The watch ends with the observer's run.
+            if !observer.is_up() || watch.observer.has_restarted(cluster) {
                 continue;
             }
+
             let outcome = if cluster.now() >= watch.exited_at + self.scenario.lease {
                 CheckResult::Held
             } else if cluster.get(number, &watch.key)?.is_null() {
-                let writer = watch.writer.0;
+                let writer = watch.writer.node;
                 let writer_has_deleted =
                     cluster.nodes()[writer].is_up() && cluster.get(writer, &watch.key)?.is_null();
                 self.explain_early_end(cluster, &watch, writer_has_deleted)
@@ -112,7 +119,8 @@ impl InvariantChecker<'_> {
         writer_has_deleted: bool,
     ) -> CheckResult {
         let LeaseWatch { key, entry, exited_at, .. } = watch;
-        let (history, now) = (&self.history, cluster.now());
+        let history = &self.history;
+        let now = cluster.now();
         let writes = history.writes_of(key);
         let is_contested = writes.last().is_some_and(|own| {
             // A write that was requested earlier can still be on its way, with a later timestamp.
@@ -121,8 +129,9 @@ impl InvariantChecker<'_> {
             writes.iter().any(|other| is_newer(&other.entry))
                 || history.may_be_crossed(key, own, now)
         });
-        let has_restarted = cluster.nodes()[watch.writer.0].starts != watch.writer.1;
-        let exemption = if cluster.has_shared_id(watch.writer.0) {
+        let has_restarted = watch.writer.has_restarted(cluster);
+
+        let exemption = if cluster.has_shared_id(watch.writer.node) {
             Some(Exemption::SharedId)
         } else if history.is_skewed(key, now) {
             Some(Exemption::FutureDated)
@@ -141,13 +150,15 @@ impl InvariantChecker<'_> {
         if let Some(exemption) = exemption {
             return CheckResult::Exempt(exemption);
         }
+
         let actual = format!(
             "{} stopped showing {} only {:.3} s after its writer exited; the lease is {}",
-            cluster.nodes()[watch.observer.0].id,
+            cluster.nodes()[watch.observer.node].id,
             entry.canonical(key),
             now.since(*exited_at).as_seconds(),
             self.scenario.lease,
         );
-        CheckResult::Violated(if has_restarted { "MGP1-LEA-002" } else { "MGP1-LEA-001" }, actual)
+        let requirement = if has_restarted { "MGP1-LEA-002" } else { "MGP1-LEA-001" };
+        CheckResult::Violated(requirement, actual)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::history::{Accepted, Snapshot, read_store, store_of};
+use super::history::{Accepted, NodeRun, Snapshot, read_store, store_of};
 use super::{CheckResult, Invariant, InvariantChecker, describe};
 use crate::cluster::{Cluster, Write};
 use crate::oracle::json_equal;
@@ -35,7 +35,8 @@ impl InvariantChecker<'_> {
         cluster: &mut Cluster<'_>,
         Batch { request, before, results }: Batch<'_>,
     ) -> Result<(), CaseError> {
-        let after = match cluster.departures.iter().rfind(|it| it.node == request.node) {
+        let departure = cluster.departures.iter().rfind(|departed| departed.node == request.node);
+        let after = match departure {
             // A stopping node can leave in the same call.
             Some(departure) if !cluster.nodes()[request.node].is_up() => {
                 read_store(&departure.entries)
@@ -45,15 +46,18 @@ impl InvariantChecker<'_> {
         let tombstones = after.values().filter(|entry| entry.deleted).count() as u64;
         let is_full = after.len() as u64 - tombstones >= self.history.max_entries;
         let may_drop_tombstone = tombstones >= self.history.max_tombstones;
+
         let node = &cluster.nodes()[request.node];
-        let (id, run) = (&node.id, (request.node, node.starts));
+        let run = NodeRun::latest(cluster, request.node);
         let wall = cluster.wall().saturating_add_signed(node.clock);
+
         for (key, refusal) in results {
-            let (old, new) = (before.get(&key), after.get(&key));
+            let old = before.get(&key);
+            let new = after.get(&key);
             let wanted = Entry {
                 value: request.value.clone().unwrap_or_default(),
                 timestamp: new.map_or(wall, |entry| entry.timestamp),
-                source_node: id.clone(),
+                source_node: node.id.clone(),
                 deleted: request.value.is_none(),
                 registered: request.registered && request.value.is_some(),
             };
@@ -63,9 +67,15 @@ impl InvariantChecker<'_> {
                 None => self.check_stored(&key, &wanted, old, new, wall, node.updated),
             };
             self.record(cluster.now(), Invariant::LocalWrite, Some(&key), outcome);
+
             if refusal.is_none() {
-                let (at, seen_by) = (cluster.now(), BTreeSet::new());
-                let accepted = Accepted { entry: wanted, run, at, loss: None, seen_by };
+                let accepted = Accepted {
+                    entry: wanted,
+                    run,
+                    at: cluster.now(),
+                    loss: None,
+                    seen_by: BTreeSet::new(),
+                };
                 self.lease_watches.retain(|watch| watch.key != key);
                 self.history.writes.entry(key).or_default().push(accepted);
             }
@@ -73,6 +83,8 @@ impl InvariantChecker<'_> {
         Ok(())
     }
 
+    /// Checks the content and timestamp of `new`, which an accepted write has put in place of
+    /// `old`. `wall` and `updated` belong to the writer.
     fn check_stored(
         &self,
         key: &str,
@@ -88,13 +100,15 @@ impl InvariantChecker<'_> {
             return CheckResult::Violated("MGP1-STO-009", actual);
         }
         if !new.is_some_and(|new| same_content(new, wanted) && new.source_node == *id) {
-            let (requirement, what) = match wanted.deleted {
-                true => ("MGP1-STO-009", format!("the deletion of {key:?}")),
-                false => ("MGP1-STO-008", format!("the value {} for {key:?}", wanted.value)),
+            let (requirement, what) = if wanted.deleted {
+                ("MGP1-STO-009", format!("the deletion of {key:?}"))
+            } else {
+                ("MGP1-STO-008", format!("the value {} for {key:?}", wanted.value))
             };
             let actual = format!("{id} accepted {what}, but holds {}", describe(key, new));
             return CheckResult::Violated(requirement, actual);
         }
+
         let latest_valid = wall.saturating_add(self.history.max_future_skew);
         let replaced = old.filter(|old| old.timestamp <= latest_valid);
         let due = replaced.map_or(wall, |old| wall.max(old.timestamp + 1));
@@ -123,14 +137,16 @@ fn check_refusal(
     reason: &str,
 ) -> CheckResult {
     let is_new_key = old.is_none_or(|old| old.deleted);
-    let is_justified = match wanted.deleted {
+    let is_justified = if wanted.deleted {
         // A registration can be hidden from readers.
-        true => is_new_key || old.is_some_and(|old| old.registered),
-        false => is_new_key && is_full,
+        is_new_key || old.is_some_and(|old| old.registered)
+    } else {
+        is_new_key && is_full
     };
     if is_justified || Entry::check(key, &wanted.to_value()).is_err() {
         return CheckResult::Held;
     }
+
     let (requirement, what) =
         if wanted.deleted { ("MGP1-STO-009", "deletion") } else { ("MGP1-STO-005", "write") };
     let id = &wanted.source_node;

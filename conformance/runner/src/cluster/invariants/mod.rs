@@ -25,9 +25,9 @@ use std::fmt;
 
 use simulation::time::Micros;
 
-use self::history::{ClusterHistory, Loss, Snapshot, read_store, store_of};
+use self::history::{ClusterHistory, Loss, NodeRun, Snapshot, read_store, store_of};
 use self::leases::LeaseWatch;
-use super::{Cluster, Scenario};
+use super::{Cluster, DepartedNode, Scenario};
 use crate::spec::requirements::{RequirementId, reason_not_to_judge};
 use crate::verdict::{CaseError, Violation};
 
@@ -160,6 +160,15 @@ enum CheckResult {
     Violated(&'static str, String),
 }
 
+impl CheckResult {
+    fn exemption(&self) -> Option<Exemption> {
+        match self {
+            Self::Exempt(exemption) => Some(*exemption),
+            Self::Held | Self::Violated(..) => None,
+        }
+    }
+}
+
 /// Follows a scenario as it runs, and checks the invariants.
 pub(super) struct InvariantChecker<'s> {
     scenario: &'s Scenario,
@@ -200,7 +209,8 @@ impl<'s> InvariantChecker<'s> {
         loop {
             cluster.run_until(end.since(cluster.now()).min(POLL_INTERVAL), |cluster| {
                 on_report(cluster);
-                self.observe(cluster).map(|()| false)
+                self.observe(cluster)?;
+                Ok(false)
             })?;
             self.check_leases(cluster, None)?;
             if cluster.now() >= end {
@@ -224,27 +234,29 @@ impl<'s> InvariantChecker<'s> {
                 _ => {}
             }
         }
+
         for departure in std::mem::take(&mut cluster.departures) {
-            let others = cluster.running();
-            let can_hand_off =
-                !self.history.was_disrupted(departure.told_at.since(UNSETTLED), cluster.now())
-                    && others.len() + 1 == cluster.nodes().len()
-                    && others.iter().all(|number| {
-                        cluster.nodes()[*number].is_synchronized && !cluster.is_stopping(*number)
-                    });
-            let loss = match can_hand_off {
-                true => Loss::NotHandedOff,
-                false => Loss::Excused(Exemption::StoppedWhilePeersAway),
+            let loss = if self.could_hand_off(cluster, &departure) {
+                Loss::NotHandedOff
+            } else {
+                Loss::Excused(Exemption::StoppedWhilePeersAway)
             };
-            self.history.run_ended(
-                cluster,
-                departure.node,
-                &read_store(&departure.entries),
-                loss,
-            )?;
+            let store = read_store(&departure.entries);
+            self.history.run_ended(cluster, departure.node, &store, loss)?;
             self.watch_leases(cluster, departure.node)?;
         }
         Ok(())
+    }
+
+    /// Whether all peers were ready to take the writes of a node that has just left.
+    fn could_hand_off(&self, cluster: &Cluster<'_>, departure: &DepartedNode) -> bool {
+        if self.history.was_disrupted(departure.told_at.since(UNSETTLED), cluster.now()) {
+            return false;
+        }
+        let peers = cluster.running();
+        let is_ready =
+            |peer: &usize| cluster.nodes()[*peer].is_synchronized && !cluster.is_stopping(*peer);
+        peers.len() + 1 == cluster.nodes().len() && peers.iter().all(is_ready)
     }
 
     /// Call this before a node is killed.
@@ -263,7 +275,7 @@ impl<'s> InvariantChecker<'s> {
 
     /// Call this when a node is told to stop.
     pub(super) fn before_stop(&mut self, cluster: &Cluster<'_>, node: usize) {
-        self.history.stopped_runs.insert((node, cluster.nodes()[node].starts));
+        self.history.stopped_runs.insert(NodeRun::latest(cluster, node));
     }
 
     /// Call this before each restart that the scenario asks for.
@@ -288,16 +300,20 @@ impl<'s> InvariantChecker<'s> {
         if has_converged {
             self.check_quiet(cluster)?;
         }
+
         self.wait_for_registrations_to_end(cluster)?;
         self.check_deaths(cluster);
         let state = self.check_convergence(cluster, has_lost_seeds)?;
         self.check_provenance(cluster, &state);
         self.check_survival(cluster, &state);
         self.check_registrations(cluster, &state)?;
+
+        // These checks write a key and break links, so they come after all comparisons.
         if has_converged {
             self.check_spread(cluster)?;
             self.check_detours(cluster)?;
         }
+
         self.failed.sort_by_key(|check| !check.is_absolute());
         Ok((self.failed, self.coverage))
     }
@@ -325,7 +341,8 @@ impl<'s> InvariantChecker<'s> {
             }
             CheckResult::Violated(id, actual) => {
                 self.coverage.count_decided(invariant);
-                let (requirement, key) = (RequirementId::new(id), key.map(str::to_owned));
+                let requirement = RequirementId::new(id);
+                let key = key.map(str::to_owned);
                 self.failed.push(FailedCheck { invariant, requirement, at, key, actual });
             }
         }

@@ -26,6 +26,7 @@ impl InvariantChecker<'_> {
         for _ in 0..cluster.excused_deaths {
             self.coverage.count_exempt(invariant, Exemption::RecentFault);
         }
+
         for death in &cluster.wrong_deaths {
             let since = death.at.since(cluster.detection_time());
             let outcome = if self.has_sealed_partition(cluster, since) {
@@ -43,6 +44,7 @@ impl InvariantChecker<'_> {
         let before = cluster.datagrams;
         self.run(cluster, Micros::seconds(IDLE_SECONDS), |_| ())?;
         let rate = (cluster.datagrams - before) / IDLE_SECONDS / cluster.nodes().len() as u64;
+
         let may_evict =
             |limit| self.history.writes.keys().any(|key| self.history.eviction(key) == Some(limit));
         let outcome = if rate <= MAX_IDLE_RATE {
@@ -65,12 +67,17 @@ impl InvariantChecker<'_> {
         let is_swift = scenario.loss == 0.0
             && scenario.latency <= Micros::millis(30)
             && scenario.parameters.keys().all(|name| name == "fanout");
+        let is_disrupted_for_good =
+            self.history.was_disrupted(Micros::MAX.since(Micros(1)), Micros::MAX);
+
         if !self.is_claimed(invariant) {
             Some(Exemption::ProfileNotClaimed)
-        } else if self.history.was_disrupted(Micros::MAX.since(Micros(1)), Micros::MAX) {
+        } else if is_disrupted_for_good {
             Some(Exemption::PermanentFault)
+        } else if !is_swift {
+            Some(Exemption::SlowNetwork)
         } else {
-            (!is_swift).then_some(Exemption::SlowNetwork)
+            None
         }
     }
 
@@ -85,12 +92,17 @@ impl InvariantChecker<'_> {
             self.coverage.count_exempt(Invariant::Spread, exemption);
             return Ok(());
         }
+
         cluster.set(nodes[0], KEY, 1)?;
         cluster.run_for(SPREAD_TIME)?;
         let mut reached = 0;
         for node in &nodes {
-            reached += usize::from(!cluster.get(*node, KEY)?.is_null());
+            if !cluster.get(*node, KEY)?.is_null() {
+                reached += 1;
+            }
         }
+
+        // Three quarters of the nodes are enough.
         let outcome = if reached * 4 >= nodes.len() * 3 {
             CheckResult::Held
         } else {
@@ -119,6 +131,7 @@ impl InvariantChecker<'_> {
     }
 }
 
+/// Checks that no node is marked DEAD while two nodes cannot reach each other.
 fn break_link(cluster: &mut Cluster<'_>, [a, b]: [usize; 2]) -> Result<CheckResult, CaseError> {
     let time = cluster.detection_time();
     for _ in 0..DETOUR_ATTEMPTS {
@@ -128,11 +141,13 @@ fn break_link(cluster: &mut Cluster<'_>, [a, b]: [usize; 2]) -> Result<CheckResu
         cluster.run_for(time)?;
         cluster.network().heal(&[a], &[b]);
         cluster.network().heal(&[b], &[a]);
+
         if cluster.reports.drain(seen..).all(|report| report.event["to"] != "DEAD") {
             return Ok(CheckResult::Held);
         }
         cluster.run_for(time)?;
     }
+
     let [a, b] = [a, b].map(|node| &cluster.nodes()[node].id);
     let actual = format!("without the link between {a} and {b}, a member is marked DEAD");
     Ok(CheckResult::Violated("MGP1-LIV-011", actual))

@@ -12,24 +12,33 @@ use crate::verdict::CaseError;
 
 /// Whether the run that made a write is still going on.
 fn is_running(cluster: &Cluster<'_>, write: &Accepted) -> bool {
-    let node = &cluster.nodes()[write.run.0];
-    node.starts == write.run.1 && (node.is_up() || node.is_paused())
+    let node = &cluster.nodes()[write.run.node];
+    !write.run.has_restarted(cluster) && (node.is_up() || node.is_paused())
 }
 
 fn is_same_registration(held: &Entry, write: &Accepted) -> bool {
     held.source_node == write.entry.source_node && same_content(held, &write.entry)
 }
 
-/// The ids of those `nodes` whose readers see a key (`is_visible`) or do not.
+/// Whether the readers of a node see a key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Visibility {
+    Visible,
+    Hidden,
+}
+
+/// The ids of those `nodes` at which a key has this visibility.
 fn readers(
     cluster: &mut Cluster<'_>,
     nodes: Vec<usize>,
     key: &str,
-    is_visible: bool,
+    wanted: Visibility,
 ) -> Result<Vec<String>, CaseError> {
     let mut ids = Vec::new();
     for node in nodes {
-        if cluster.get(node, key)?.is_null() != is_visible {
+        let entry = cluster.get(node, key)?;
+        let visibility = if entry.is_null() { Visibility::Hidden } else { Visibility::Visible };
+        if visibility == wanted {
             ids.push(cluster.nodes()[node].id.clone());
         }
     }
@@ -44,6 +53,7 @@ impl InvariantChecker<'_> {
     ) -> Result<(), CaseError> {
         let patience = self.scenario.lease + cluster.detection_time();
         let end = cluster.now() + patience + patience + Micros::millis(3 * MARGIN);
+
         while let Some(first) = cluster.up().first().copied()
             && cluster.now() < end
         {
@@ -70,16 +80,20 @@ impl InvariantChecker<'_> {
             for (index, write) in writes.iter().enumerate() {
                 let is_current = write.entry.registered
                     && is_running(cluster, write)
-                    && cluster.nodes()[write.run.0].is_up()
+                    && cluster.nodes()[write.run.node].is_up()
                     && writes[index + 1..].iter().all(|later| later.run != write.run);
-                if is_current {
-                    let outcome = self.live_registration(cluster, key, write, &state.store)?;
-                    outcomes.extend(outcome.map(|outcome| (key.clone(), outcome)));
+                if is_current
+                    && let Some(outcome) =
+                        self.live_registration(cluster, key, write, &state.store)?
+                {
+                    outcomes.push((key.clone(), outcome));
                 }
             }
         }
+
         for (key, outcome) in outcomes {
             let outcome = match state.disputed.get(&key) {
+                // The check of convergence has reported this key.
                 Some(None) => continue,
                 Some(Some(exemption)) => CheckResult::Exempt(*exemption),
                 None => outcome,
@@ -97,31 +111,21 @@ impl InvariantChecker<'_> {
         write: &Accepted,
         store: &Snapshot,
     ) -> Result<Option<CheckResult>, CaseError> {
-        let (history, now, held) = (&self.history, cluster.now(), store.get(key));
-        let own = write.entry.canonical(key);
+        let held = store.get(key);
         if held.is_some_and(|held| is_same_registration(held, write)) {
-            // A node on the other side of a partition is right to hide the registration.
-            let (writer, mut peers) = (write.run.0, cluster.up());
-            let address = cluster.nodes()[writer].address;
-            peers.retain(|node| *node == writer || cluster.nodes()[*node].lists_as_alive(address));
-            let blind = readers(cluster, peers, key, false)?;
-            return Ok(Some(match blind.is_empty() {
-                true => CheckResult::Held,
-                false if cluster.has_shared_id(write.run.0) => {
-                    CheckResult::Exempt(Exemption::SharedId)
-                }
-                false => {
-                    let actual = format!("{own} is hidden at {}", blind.join(", "));
-                    CheckResult::Violated("MGP1-STO-014", actual)
-                }
-            }));
+            return check_visibility(cluster, key, write).map(Some);
         }
+
+        let history = &self.history;
+        let now = cluster.now();
         let writes = history.writes_of(key);
-        let mut rivals = writes.iter().filter(|it| it.entry.source_node != write.entry.source_node);
+        let mut rivals =
+            writes.iter().filter(|other| other.entry.source_node != write.entry.source_node);
         if rivals.clone().any(|rival| covers(&rival.entry, &write.entry, key)) {
             return Ok(None);
         }
-        let exemption = if cluster.has_shared_id(write.run.0) {
+
+        let exemption = if cluster.has_shared_id(write.run.node) {
             Some(Exemption::SharedId)
         } else if rivals.next().is_some() && history.is_skewed(key, now) {
             Some(Exemption::FutureDated)
@@ -133,12 +137,15 @@ impl InvariantChecker<'_> {
         if let Some(exemption) = exemption {
             return Ok(Some(CheckResult::Exempt(exemption)));
         }
+
         let requirement = match held {
             Some(held) if held.source_node == write.entry.source_node => "MGP1-STO-016",
-            _ => overwritten_by_registration(cluster, history, key, held)
-                .filter(|_| rivals_registered(writes, write))
-                .unwrap_or("MGP1-STO-017"),
+            _ if rivals_registered(writes, write) => {
+                overwritten_by_registration(cluster, history, key, held).unwrap_or("MGP1-STO-017")
+            }
+            _ => "MGP1-STO-017",
         };
+        let own = write.entry.canonical(key);
         let actual = format!("{own} is lost; the nodes end up with {}", describe(key, held));
         Ok(Some(CheckResult::Violated(requirement, actual)))
     }
@@ -151,12 +158,12 @@ impl InvariantChecker<'_> {
     ) -> Result<Vec<(String, CheckResult)>, CaseError> {
         let mut outcomes = Vec::new();
         for (key, writes) in &self.history.writes {
-            if !writes.iter().any(|it| it.entry.registered && !is_running(cluster, it)) {
+            if !writes.iter().any(|write| write.entry.registered && !is_running(cluster, write)) {
                 continue;
             }
             let held = store.get(key).filter(|held| held.registered);
-            let origin =
-                held.and_then(|held| writes.iter().rfind(|it| is_same_registration(held, it)));
+            let origin = held
+                .and_then(|held| writes.iter().rfind(|write| is_same_registration(held, write)));
             let outcome = match origin.filter(|origin| !is_running(cluster, origin)) {
                 Some(origin) => self.stale_registration(cluster, key, origin)?,
                 None => CheckResult::Held,
@@ -173,7 +180,8 @@ impl InvariantChecker<'_> {
         key: &str,
         write: &Accepted,
     ) -> Result<CheckResult, CaseError> {
-        let (writer, entry) = (write.run.0, write.entry.canonical(key));
+        let writer = write.run.node;
+        let entry = write.entry.canonical(key);
         if cluster.has_shared_id(writer) {
             return Ok(CheckResult::Exempt(Exemption::SharedId));
         }
@@ -186,7 +194,8 @@ impl InvariantChecker<'_> {
                 }
             });
         }
-        let seeing = readers(cluster, cluster.up(), key, true)?;
+
+        let seeing = readers(cluster, cluster.up(), key, Visibility::Visible)?;
         if seeing.is_empty() {
             return Ok(CheckResult::Held);
         }
@@ -195,7 +204,32 @@ impl InvariantChecker<'_> {
     }
 }
 
+/// Checks that readers see a registration that the nodes hold, and whose writer is up.
+fn check_visibility(
+    cluster: &mut Cluster<'_>,
+    key: &str,
+    write: &Accepted,
+) -> Result<CheckResult, CaseError> {
+    // A node on the other side of a partition is right to hide the registration.
+    let writer = write.run.node;
+    let address = cluster.nodes()[writer].address;
+    let mut peers = cluster.up();
+    peers.retain(|node| *node == writer || cluster.nodes()[*node].lists_as_alive(address));
+
+    let blind = readers(cluster, peers, key, Visibility::Hidden)?;
+    if blind.is_empty() {
+        return Ok(CheckResult::Held);
+    }
+    if cluster.has_shared_id(writer) {
+        return Ok(CheckResult::Exempt(Exemption::SharedId));
+    }
+    let actual = format!("{} is hidden at {}", write.entry.canonical(key), blind.join(", "));
+    Ok(CheckResult::Violated("MGP1-STO-014", actual))
+}
+
 /// Whether a node with another id than the writer's has registered the same key.
 fn rivals_registered(writes: &[Accepted], write: &Accepted) -> bool {
-    writes.iter().any(|it| it.entry.registered && it.entry.source_node != write.entry.source_node)
+    writes
+        .iter()
+        .any(|other| other.entry.registered && other.entry.source_node != write.entry.source_node)
 }

@@ -25,14 +25,15 @@ impl InvariantChecker<'_> {
                 same_content(entry, &write.entry) || entry.deleted && write.entry.registered
             };
             let is_request = |write: &Accepted| write.entry.canonical(key) == entry.canonical(key);
-            let is_requested = writes.iter().any(|it| is_request(it) || continues(entry, it))
-                || self.history.is_skewed(key, now) && writes.iter().any(is_repair);
-            let outcome = match is_requested {
-                true => CheckResult::Held,
-                false => {
-                    let actual = format!("nobody wrote {}", entry.canonical(key));
-                    CheckResult::Violated("MGP1-STO-006", actual)
-                }
+            let is_requested =
+                writes.iter().any(|write| is_request(write) || continues(entry, write))
+                    || self.history.is_skewed(key, now) && writes.iter().any(is_repair);
+
+            let outcome = if is_requested {
+                CheckResult::Held
+            } else {
+                let actual = format!("nobody wrote {}", entry.canonical(key));
+                CheckResult::Violated("MGP1-STO-006", actual)
             };
             self.record(now, Invariant::Provenance, Some(key), outcome);
         }
@@ -57,6 +58,7 @@ impl InvariantChecker<'_> {
                 has_failed |= is_failure;
             }
         }
+
         for (key, outcome) in outcomes {
             self.record(cluster.now(), Invariant::Survival, Some(&key), outcome);
         }
@@ -69,33 +71,22 @@ impl InvariantChecker<'_> {
         write: &Accepted,
         held: Option<&Entry>,
     ) -> CheckResult {
-        let (history, now) = (&self.history, cluster.now());
-        let writes = history.writes_of(key);
-        let is_skewed = history.is_skewed(key, now);
-        let has_survived = held.is_some_and(|held| {
-            let accounts_for = |it: &Accepted| same_content(held, &it.entry) || continues(held, it);
-            match is_skewed {
-                true => writes.iter().any(|it| it.at >= write.at && accounts_for(it)),
-                false => {
-                    let is_newer = |it: &&Accepted| covers(&it.entry, &write.entry, key);
-                    let mut newer = writes.iter().filter(is_newer);
-                    covers(held, &write.entry, key)
-                        && newer.any(|it| accounts_for(it) || it.entry != write.entry)
-                }
-            }
-        });
-        if has_survived {
+        let history = &self.history;
+        if held.is_some_and(|held| has_survived(history, key, write, held, cluster.now())) {
             return CheckResult::Held;
         }
         if let Some(exemption) = self.excuse_loss(cluster, key, write, held) {
             return CheckResult::Exempt(exemption);
         }
+
         let Accepted { entry, at, loss, .. } = write;
         let is_future_dated = entry.timestamp > EPOCH + at.as_millis() + history.max_future_skew;
-        let requirement = match held {
-            _ if is_future_dated => "MGP1-REC-007",
-            _ if *loss == Some(Loss::NotHandedOff) => "MGP1-REC-002",
-            _ => overwritten_by_registration(cluster, history, key, held).unwrap_or("MGP1-STO-006"),
+        let requirement = if is_future_dated {
+            "MGP1-REC-007"
+        } else if *loss == Some(Loss::NotHandedOff) {
+            "MGP1-REC-002"
+        } else {
+            overwritten_by_registration(cluster, history, key, held).unwrap_or("MGP1-STO-006")
         };
         let actual = format!(
             "{} accepted {} at {:.3} s, but the nodes end up with {}",
@@ -114,25 +105,55 @@ impl InvariantChecker<'_> {
         write: &Accepted,
         held: Option<&Entry>,
     ) -> Option<Exemption> {
-        let (history, now) = (&self.history, cluster.now());
+        let history = &self.history;
+        let now = cluster.now();
         let writes = history.writes_of(key);
         if let Some(Loss::Excused(exemption)) = write.loss {
             return Some(exemption);
         }
+
         // Another write of the key can replace a future-dated one, whatever their order.
-        let can_vanish = |it: &Accepted| it.entry.deleted || it.entry.registered;
+        let can_vanish = |other: &Accepted| other.entry.deleted || other.entry.registered;
         if history.is_skewed(key, now) && (held.is_some() || writes.iter().any(can_vanish)) {
             return Some(Exemption::FutureDated);
         }
+
         if is_explained_by_expiry(history, key, write, held, now) {
             return Some(Exemption::Expired);
         }
-        let has_shared_id = |it: &Accepted| it.entry.registered && cluster.has_shared_id(it.run.0);
-        history
-            .eviction(key)
-            .or(history.may_be_crossed(key, write, now).then_some(Exemption::RenewalCrossedWrite))
-            .or(writes.iter().any(has_shared_id).then_some(Exemption::SharedId))
+        if let Some(exemption) = history.eviction(key) {
+            return Some(exemption);
+        }
+        if history.may_be_crossed(key, write, now) {
+            return Some(Exemption::RenewalCrossedWrite);
+        }
+
+        let has_shared_id =
+            |other: &Accepted| other.entry.registered && cluster.has_shared_id(other.run.node);
+        writes.iter().any(has_shared_id).then_some(Exemption::SharedId)
     }
+}
+
+/// Whether the final entry `held` is the write, or has replaced it rightly.
+fn has_survived(
+    history: &ClusterHistory,
+    key: &str,
+    write: &Accepted,
+    held: &Entry,
+    now: Micros,
+) -> bool {
+    let writes = history.writes_of(key);
+    let accounts_for =
+        |other: &Accepted| same_content(held, &other.entry) || continues(held, other);
+
+    // Timestamps do not order the writes of a skewed key, so the times of the requests do.
+    if history.is_skewed(key, now) {
+        return writes.iter().any(|other| other.at >= write.at && accounts_for(other));
+    }
+
+    let mut newer = writes.iter().filter(|other| covers(&other.entry, &write.entry, key));
+    covers(held, &write.entry, key)
+        && newer.any(|other| accounts_for(other) || other.entry != write.entry)
 }
 
 /// Whether the write, or a later one, has expired, and what the nodes hold is consistent with that.
@@ -158,16 +179,18 @@ pub(super) fn overwritten_by_registration(
     key: &str,
     held: Option<&Entry>,
 ) -> Option<&'static str> {
-    let mut registrations = history.writes_of(key).iter().filter(|it| it.entry.registered);
-    let has_restarted = |it: &Accepted| cluster.nodes()[it.run.0].starts != it.run.1;
-    registrations.find_map(|it| match held {
-        Some(held) if !continues(held, it) || *held == it.entry => None,
-        Some(held) if held.registered => Some("MGP1-STO-017"),
-        Some(_) => has_restarted(it).then_some("MGP1-REC-005"),
-        // The tombstone that replaced the write is gone too.
-        None if history.may_have_expired(key, &it.entry, cluster.now()) => {
-            has_restarted(it).then_some("MGP1-REC-005")
+    let mut registrations = history.writes_of(key).iter().filter(|write| write.entry.registered);
+    registrations.find_map(|registration| {
+        let rule_after_restart = registration.run.has_restarted(cluster).then_some("MGP1-REC-005");
+        match held {
+            Some(held) if !continues(held, registration) || *held == registration.entry => None,
+            Some(held) if held.registered => Some("MGP1-STO-017"),
+            Some(_) => rule_after_restart,
+            // The tombstone that replaced the write is gone too.
+            None if history.may_have_expired(key, &registration.entry, cluster.now()) => {
+                rule_after_restart
+            }
+            None => None,
         }
-        None => None,
     })
 }

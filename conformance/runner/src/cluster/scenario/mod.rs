@@ -166,8 +166,10 @@ pub struct Write {
 impl Write {
     /// The keys that are written.
     fn keys(&self) -> Vec<String> {
-        let numbered = |count| (0..count).map(|number| format!("{}-{number}", self.key)).collect();
-        self.keys.map_or_else(|| vec![self.key.clone()], numbered)
+        match self.keys {
+            Some(count) => (0..count).map(|number| format!("{}-{number}", self.key)).collect(),
+            None => vec![self.key.clone()],
+        }
     }
 }
 
@@ -176,19 +178,26 @@ impl Scenario {
     pub fn read(file: &Path) -> Result<Self, String> {
         let in_file = |error: &dyn fmt::Display| format!("{}: {error}", file.display());
         let text = crate::read_text(file).map_err(|error| in_file(&error))?;
+
         let is_json = file.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("json"));
         let scenario: Self = if is_json {
             serde_json::from_str(&text).map_err(|error| in_file(&error))?
         } else {
             misplaced::warn::<Self>(&file.display().to_string(), &text, &["parameters", "value"]);
-            let scenario: Self = toml::from_str(&text).map_err(|error| {
-                let before = error.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
-                in_file(&format!("line {}: {}", before.matches('\n').count() + 1, error.message()))
-            })?;
-            scenario.check_toml_values().map_err(|error| in_file(&error))?;
-            scenario
+            Self::parse_toml(&text).map_err(|error| in_file(&error))?
         };
+
         scenario.check().map_err(|error| in_file(&error))?;
+        Ok(scenario)
+    }
+
+    fn parse_toml(text: &str) -> Result<Self, String> {
+        let scenario: Self = toml::from_str(text).map_err(|error| {
+            let before = error.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
+            let line = before.matches('\n').count() + 1;
+            format!("line {line}: {}", error.message())
+        })?;
+        scenario.check_toml_values()?;
         Ok(scenario)
     }
 }
@@ -202,10 +211,13 @@ mod tests {
     fn a_mistake_is_reported_with_its_place() {
         let error = toml::from_str::<Scenario>("nodes = 3\n[[events]]\nkil = [1]").unwrap_err();
         assert!(error.to_string().contains("unknown field `kil`"), "{error}");
+
         let error = toml::from_str::<Scenario>("duration = \"5 weeks\"").unwrap_err();
         assert!(error.to_string().contains("line 1"), "{error}");
+
         let scenario: Scenario = toml::from_str("duration = \"0s\"").unwrap();
         assert!(scenario.check().unwrap_err().starts_with("`duration` is 0"));
+
         let scenario: Scenario =
             serde_json::from_value(json!({"events": [{"kill": [7]}]})).unwrap();
         assert_eq!(scenario.check().unwrap_err(), "event 1: it names node 7; there are 0 to 4");
@@ -281,7 +293,8 @@ mod tests {
             ("parameters = { fanOut = 4 }".to_owned(), "there is no parameter `fanOut`"),
         ] {
             let fault = read("a.toml", text.as_bytes()).unwrap_err();
-            assert!(fault.contains(why) && !fault.contains('\n'), "{fault}");
+            assert!(fault.contains(why), "{fault}");
+            assert!(!fault.contains('\n'), "{fault}");
         }
     }
 }

@@ -41,38 +41,51 @@ impl ScenarioResult {
         let first = self.failed.first()?;
         Some(Violation { steps: self.explanation.clone(), ..first.into() })
     }
+
+    /// Prints how many writes reached all nodes, and how fast.
+    fn fmt_writes(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let times: Vec<f64> =
+            self.writes.iter().flatten().map(|time| time.as_seconds() * 1e3).collect();
+        write!(f, "  writes everywhere   {} of {}", times.len(), self.writes.len())?;
+        if let Some(most) = times.iter().copied().reduce(f64::max) {
+            let mean = times.iter().sum::<f64>() / times.len() as f64;
+            write!(f, ", in {mean:.0} ms, {most:.0} at most")?;
+        }
+        writeln!(f)
+    }
 }
 
 impl fmt::Display for ScenarioResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         /// One bug can fail the checks of many keys.
         const SHOWN: usize = 10;
+
         let Scenario { nodes, mix, seed, duration, loss, .. } = &self.scenario;
         let after = |time: Option<Micros>| {
             time.map_or("never".to_owned(), |time| format!("after {:.1} s", time.as_seconds()))
         };
+
         // Rounding turns 7.000000000000001 into 7.
         let loss = (loss * 1e8).round() / 1e6;
         writeln!(f, "{nodes} nodes ({}), {loss} % loss, seed {seed}, {duration}", mix.join(", "))?;
         writeln!(f, "  member lists full   {}", after(self.joined))?;
-        let times: Vec<f64> =
-            self.writes.iter().flatten().map(|time| time.as_seconds() * 1e3).collect();
         if !self.writes.is_empty() {
-            write!(f, "  writes everywhere   {} of {}", times.len(), self.writes.len())?;
-            if let Some(most) = times.iter().copied().reduce(f64::max) {
-                let mean = times.iter().sum::<f64>() / times.len() as f64;
-                write!(f, ", in {mean:.0} ms, {most:.0} at most")?;
-            }
-            writeln!(f)?;
+            self.fmt_writes(f)?;
         }
-        self.notes.iter().try_for_each(|note| writeln!(f, "  {note}"))?;
+        for note in &self.notes {
+            writeln!(f, "  {note}")?;
+        }
+
         let rate = self.bytes as f64 / *nodes as f64 / duration.as_seconds();
         writeln!(f, "  traffic             {rate:.0} bytes per node and second")?;
         writeln!(f, "  live members DEAD   {}", self.wrong_deaths)?;
         writeln!(f, "  same state          {} without more events", after(self.converged))?;
         let (checked, exempted) = self.coverage.totals();
         writeln!(f, "  invariants          {checked} checked, {exempted} exempted")?;
-        self.failed.iter().take(SHOWN).try_for_each(|check| writeln!(f, "{check}"))?;
+
+        for check in self.failed.iter().take(SHOWN) {
+            writeln!(f, "{check}")?;
+        }
         match self.failed.len().saturating_sub(SHOWN) {
             0 => Ok(()),
             more => writeln!(f, "and {more} more"),

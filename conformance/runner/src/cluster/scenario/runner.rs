@@ -48,11 +48,13 @@ impl Scenario {
         {
             last.id.clone_from(&first.id);
         }
+
         let result =
             ScenarioPlayer::new(self, &cluster).and_then(|runner| runner.play(&mut cluster));
         if let Some(steps) = &mut steps {
             **steps = cluster.steps();
         }
+
         // Without this, a search would fill the adapter's memory.
         let cleanup = (0..self.nodes).try_for_each(|node| cluster.kill(node));
         let profiles = cluster.support.profiles();
@@ -76,6 +78,7 @@ impl Scenario {
         let mut setup = Setup::new(self.nodes, self.seed);
         setup.link =
             Link { latency, loss: probability(self.loss), duplicate: probability(self.duplicate) };
+
         if !checks_datagrams {
             // Compression takes time, and the nodes exchange the same content without it.
             setup = setup.with("compressionThreshold", 1_100);
@@ -84,6 +87,7 @@ impl Scenario {
             setup = setup.with("keys", key_line(0));
         }
         setup.config.extend(self.parameters.clone());
+
         Setup {
             is_checked: checks_datagrams,
             in_order: self.in_order,
@@ -98,22 +102,38 @@ impl Scenario {
         let mut steps = Vec::new();
         for event in &self.events {
             steps.push((event.at, PlannedStep::Begin(event)));
-            steps.extend(event.until.map(|until| (until, PlannedStep::End(event))));
+            if let Some(until) = event.until {
+                steps.push((until, PlannedStep::End(event)));
+            }
         }
-        for (old, rotation) in (0..=u8::MAX).cycle().zip(self.rotations()) {
-            // Each node adds the new key, then each encrypts with it, then each drops the old key.
-            let (old, new) = (key_line(old), key_line(old.wrapping_add(1)));
-            let files = [format!("{old}{new}"), format!("{new}{old}"), new];
-            let Micros(length) = rotation.until.unwrap_or_default().since(rotation.at);
-            let interval = length / (files.len() * self.nodes) as u64;
-            let changes =
-                files.iter().flat_map(|text| (0..self.nodes).map(move |node| (node, text)));
-            for (index, (node, text)) in (0..).zip(changes) {
-                let at = rotation.at + Micros(index * interval);
+        for (old_key, rotation) in (0..=u8::MAX).cycle().zip(self.rotations()) {
+            steps.extend(self.plan_rotation(rotation, old_key));
+        }
+
+        steps.sort_by_key(|(at, _)| *at);
+        steps
+    }
+
+    /// Spreads a key rotation evenly over its event. Each node adds the new key, then each encrypts
+    /// with it, then each drops the old key.
+    fn plan_rotation(
+        &self,
+        rotation: &ScenarioEvent,
+        old_key: u8,
+    ) -> Vec<(Micros, PlannedStep<'_>)> {
+        let old = key_line(old_key);
+        let new = key_line(old_key.wrapping_add(1));
+        let files = [format!("{old}{new}"), format!("{new}{old}"), new];
+        let Micros(length) = rotation.until.unwrap_or_default().since(rotation.at);
+        let interval = length / (files.len() * self.nodes) as u64;
+
+        let mut steps = Vec::new();
+        for text in &files {
+            for node in 0..self.nodes {
+                let at = rotation.at + Micros(steps.len() as u64 * interval);
                 steps.push((at, PlannedStep::KeyFile { node, text: text.clone() }));
             }
         }
-        steps.sort_by_key(|(at, _)| *at);
         steps
     }
 }
@@ -137,22 +157,27 @@ impl<'s> ScenarioPlayer<'s> {
             let error = "`encrypted` needs nodes that claim the profile `sealed`";
             return Err(CaseError::Invalid(error.to_owned()));
         }
+
         let mut notes = Vec::new();
         for (field, is_set, capability) in [
             ("lease", scenario.lease > Micros::ZERO, "lease"),
             ("state_dirs", scenario.state_dirs, "save"),
         ] {
-            if is_set && !support.any_offers(capability) {
+            if !is_set {
+                continue;
+            }
+            if !support.any_offers(capability) {
                 let error =
                     format!("`{field}` needs an adapter with the capability `{capability}`");
                 return Err(CaseError::Invalid(error));
             }
-            for name in support.lacking(capability).into_iter().filter(|_| is_set) {
+            for name in support.lacking(capability) {
                 notes.push(format!(
                     "`{field}` does not apply to {name}: its adapter lacks `{capability}`"
                 ));
             }
         }
+
         let checker = InvariantChecker::new(scenario, cluster);
         Ok(Self {
             scenario,
@@ -175,21 +200,21 @@ impl<'s> ScenarioPlayer<'s> {
             }
         }
         self.pass(cluster, scenario.duration.since(cluster.now()))?;
+
+        // Measure first, because the final checks add traffic and writes of their own.
         let bytes = cluster.bytes;
-        let mut converged = None;
-        for second in 0..CONVERGE_WITHIN {
-            if cluster.all_alive() && cluster.all_equal()? {
-                converged = Some(Micros::seconds(second));
-                break;
+        let converged = self.wait_for_convergence(cluster)?;
+        let mut writes = Vec::new();
+        for event in &scenario.events {
+            if let Some(write) = &event.write {
+                writes.push(cluster.spread_of_all(event.at, write.node, &write.keys()));
             }
-            self.pass(cluster, Micros::seconds(1))?;
         }
-        let writes = scenario.events.iter().filter_map(|it| Some((it.at, it.write.as_ref()?)));
-        let writes = writes.map(|(at, write)| cluster.spread_of_all(at, write.node, &write.keys()));
-        let writes = writes.collect();
         let wrong_deaths = cluster.wrong_deaths.len();
+
         let (failed, coverage) = self.checker.finish(cluster, self.has_lost_seeds)?;
-        let explanation = failed.first().map(|it| cluster.steps_before(it.at, it.key.as_deref()));
+        let explanation =
+            failed.first().map(|check| cluster.steps_before(check.at, check.key.as_deref()));
         Ok(ScenarioResult {
             failed,
             coverage,
@@ -204,6 +229,21 @@ impl<'s> ScenarioPlayer<'s> {
         })
     }
 
+    /// Returns after how many whole seconds all nodes have the same members and entries.
+    fn wait_for_convergence(
+        &mut self,
+        cluster: &mut Cluster<'_>,
+    ) -> Result<Option<Micros>, CaseError> {
+        for second in 0..CONVERGE_WITHIN {
+            if cluster.all_alive() && cluster.all_equal()? {
+                return Ok(Some(Micros::seconds(second)));
+            }
+            self.pass(cluster, Micros::seconds(1))?;
+        }
+        Ok(None)
+    }
+
+    /// Lets time pass while the checker observes, and notes when the cluster has formed.
     fn pass(&mut self, cluster: &mut Cluster<'_>, time: Micros) -> Result<(), CaseError> {
         self.checker.run(cluster, time, |cluster| {
             if self.joined.is_none() && cluster.is_started() && cluster.all_alive() {
@@ -216,16 +256,13 @@ impl<'s> ScenarioPlayer<'s> {
         if !event.cut.is_empty() {
             cluster.separate(&event.cut);
         }
-        event.pause.iter().for_each(|node| cluster.pause(*node));
-        if event.until.is_none() || event.new_address {
-            self.gone.extend(event.kill.iter().chain(&event.leave));
-            // The remaining nodes may not have learned of each other yet.
-            self.has_lost_seeds |= !(event.kill.is_empty() && event.leave.is_empty())
-                && (0..SEEDS.min(self.scenario.nodes)).all(|seed| self.gone.contains(&seed))
-                && (self.joined.is_none()
-                    || event.new_address
-                    || cluster.was_disturbed_since(cluster.detection_time(), usize::MAX));
+        for node in &event.pause {
+            cluster.pause(*node);
         }
+        if event.until.is_none() || event.new_address {
+            self.note_abandoned_addresses(cluster, event);
+        }
+
         for node in &event.kill {
             self.checker.before_kill(cluster, *node)?;
             cluster.kill(*node)?;
@@ -234,10 +271,30 @@ impl<'s> ScenarioPlayer<'s> {
             self.checker.before_stop(cluster, *node);
             cluster.stop(*node)?;
         }
+
         if let Some(clock) = event.clock {
             cluster.step_clock(clock.node, clock.by_ms);
         }
-        event.write.as_ref().map_or(Ok(()), |write| self.write(cluster, write))
+        if let Some(write) = &event.write {
+            self.write(cluster, write)?;
+        }
+        Ok(())
+    }
+
+    /// Notes the nodes that an event removes from their addresses for good.
+    fn note_abandoned_addresses(&mut self, cluster: &Cluster<'_>, event: &ScenarioEvent) {
+        if event.kill.is_empty() && event.leave.is_empty() {
+            return;
+        }
+        self.gone.extend(event.kill.iter().chain(&event.leave));
+
+        let are_seeds_gone =
+            (0..SEEDS.min(self.scenario.nodes)).all(|seed| self.gone.contains(&seed));
+        // The remaining nodes may not have learned of each other yet.
+        let may_be_strangers = self.joined.is_none()
+            || event.new_address
+            || cluster.was_disturbed_since(cluster.detection_time(), usize::MAX);
+        self.has_lost_seeds |= are_seeds_gone && may_be_strangers;
     }
 
     fn write(&mut self, cluster: &mut Cluster<'_>, write: &Write) -> Result<(), CaseError> {
@@ -251,6 +308,7 @@ impl<'s> ScenarioPlayer<'s> {
                 ));
                 break;
             }
+
             let batch = match &mut batch {
                 Some(batch) => batch,
                 None => batch.insert(Batch::begin(cluster, write)?),
@@ -262,29 +320,39 @@ impl<'s> ScenarioPlayer<'s> {
                 }
                 None => cluster.command(node, "delete", json!({"key": key}))?,
             };
-            self.notes
-                .extend(refusal.iter().map(|it| format!("node {node} refused {key:?}: {it}")));
+            if let Some(reason) = &refusal {
+                self.notes.push(format!("node {node} refused {key:?}: {reason}"));
+            }
             batch.results.push((key, refusal));
         }
-        batch.map_or(Ok(()), |batch| self.checker.after_writes(cluster, batch))
+
+        match batch {
+            Some(batch) => self.checker.after_writes(cluster, batch),
+            None => Ok(()),
+        }
     }
 
     fn end(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), CaseError> {
         if !event.cut.is_empty() {
             cluster.rejoin(&event.cut);
         }
-        event.pause.iter().try_for_each(|node| cluster.resume(*node))?;
+        for node in &event.pause {
+            cluster.resume(*node)?;
+        }
+
         for node in event.kill.iter().chain(&event.leave) {
             // The checker has to see a departure before the node starts again.
             self.pass(cluster, Micros::ZERO)?;
             while cluster.is_stopping(*node) && !cluster.nodes()[*node].is_paused() {
                 self.pass(cluster, Micros::millis(100))?;
             }
+
             self.checker.before_restart(cluster, *node)?;
             if event.new_address {
                 cluster.relocate(*node);
             }
             cluster.start(*node)?;
+
             // Without a state directory, a node that starts knows only its seeds.
             let mut seeds = (0..SEEDS.min(self.scenario.nodes)).filter(|seed| seed != node);
             self.has_lost_seeds |= seeds.all(|seed| self.gone.contains(&seed));

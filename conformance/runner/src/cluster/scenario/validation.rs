@@ -36,6 +36,7 @@ impl Scenario {
         let writes = self.events.iter().filter_map(|event| event.write.as_ref());
         let writes = writes.map(|write| write.keys.unwrap_or(1)).fold(0, usize::saturating_add);
         Self::check_size(self.nodes, writes)?;
+
         if self.duration == Micros::ZERO {
             return Err("`duration` is 0; write a time such as \"30s\"".to_owned());
         }
@@ -47,27 +48,36 @@ impl Scenario {
                 return Err(format!("`{name}` is {share}; it must be from 0 to below 1"));
             }
         }
-        let is_known =
-            |name: &str| parameters::all().iter().any(|parameter| parameter.name == name);
-        let mut numbers = self.parameters.iter().filter(|(_, value)| value.is_number());
-        if let Some((name, _)) = numbers.find(|(name, _)| !is_known(name)) {
-            return Err(format!(
-                "there is no parameter `{name}`; see `mumbai-conformance spec 11`"
-            ));
-        }
-        let mut others = self.parameters.iter().filter(|(_, value)| !value.is_number());
-        if let Some((name, value)) = others.find(|(name, _)| is_known(name)) {
-            return Err(format!(
-                "the parameter `{name}` is {value}; write a number without a unit, in milliseconds \
-                 for a time"
-            ));
-        }
+        self.check_parameters()?;
+
         for (number, event) in self.events.iter().enumerate() {
             event.check(self).map_err(|error| format!("event {}: {error}", number + 1))?;
         }
         let rotations = self.rotations();
         if rotations.windows(2).any(|pair| pair[0].until >= Some(pair[1].at)) {
             return Err("two key rotations overlap; start each after the previous one".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Checks that each number is a parameter of chapter 11, and that each parameter is a number.
+    fn check_parameters(&self) -> Result<(), String> {
+        let is_known =
+            |name: &str| parameters::all().iter().any(|parameter| parameter.name == name);
+
+        let mut numbers = self.parameters.iter().filter(|(_, value)| value.is_number());
+        if let Some((name, _)) = numbers.find(|(name, _)| !is_known(name)) {
+            return Err(format!(
+                "there is no parameter `{name}`; see `mumbai-conformance spec 11`"
+            ));
+        }
+
+        let mut others = self.parameters.iter().filter(|(_, value)| !value.is_number());
+        if let Some((name, value)) = others.find(|(name, _)| is_known(name)) {
+            return Err(format!(
+                "the parameter `{name}` is {value}; write a number without a unit, in milliseconds \
+                 for a time"
+            ));
         }
         Ok(())
     }
@@ -110,20 +120,23 @@ impl Scenario {
 
 impl ScenarioEvent {
     fn check(&self, scenario: &Scenario) -> Result<(), String> {
-        let (nodes, duration) = (scenario.nodes, scenario.duration);
+        let nodes = scenario.nodes;
+        let duration = scenario.duration;
         let groups = [&self.cut, &self.pause, &self.kill, &self.leave];
-        let single = self.clock.iter().map(|clock| &clock.node);
-        let single = single.chain(self.write.iter().map(|write| &write.node));
-        if let Some(node) = groups.into_iter().flatten().chain(single).find(|node| **node >= nodes)
-        {
+        let clock_node = self.clock.iter().map(|clock| &clock.node);
+        let writer = self.write.iter().map(|write| &write.node);
+        let mut named = groups.into_iter().flatten().chain(clock_node).chain(writer);
+        if let Some(node) = named.find(|node| **node >= nodes) {
             return Err(format!("it names node {node}; there are 0 to {}", nodes - 1));
         }
+
         if (0..nodes).all(|node| self.cut.contains(&node)) {
             return Err("`cut` has all nodes, so it separates none; name one side".to_owned());
         }
         if self.clock.is_some_and(|step| step.by_ms == 0) {
             return Err("`by_ms` is 0, so the clock does not jump".to_owned());
         }
+
         let restarts = self.until.is_some() && !(self.kill.is_empty() && self.leave.is_empty());
         if self.new_address && !restarts {
             return Err("`new_address` needs `until`, and `kill` or `leave`".to_owned());
@@ -141,6 +154,7 @@ impl ScenarioEvent {
             return Err("it does nothing; add `cut`, `pause`, `kill`, `leave`, `clock` or `write`"
                 .to_owned());
         }
+
         if self.at > duration {
             return Err(format!("it is at {}, after the end at {duration}", self.at));
         }
@@ -166,14 +180,17 @@ impl Write {
         if self.keys == Some(0) {
             return Err("it writes 0 `keys`".to_owned());
         }
-        let is_inexact =
-            |value: &Value| value.as_i64().is_some_and(|it| it as f64 as i128 != i128::from(it));
+
+        let is_inexact = |value: &Value| {
+            value.as_i64().is_some_and(|integer| integer as f64 as i128 != i128::from(integer))
+        };
         if self.value.as_ref().is_some_and(|value| contains(value, is_inexact)) {
             return Err(
                 "an integer has more digits than a JSON number keeps; write it as a string"
                     .to_owned(),
             );
         }
+
         let entry = json!({
             "value": self.value, "timestamp": EPOCH, "sourceNode": "n", "registered": self.registered,
         });

@@ -1,0 +1,224 @@
+//! The event loop: advances virtual time, calls the nodes, and carries out their effects.
+
+use std::net::SocketAddr;
+use std::rc::Rc;
+
+use simulation::time::Micros;
+
+use super::{Cluster, ClusterNode, DatagramInFlight, EPOCH, Event, Recorded, Report};
+use crate::implementation::Adapter;
+use crate::verdict::CaseError;
+use crate::virtual_time::{AdapterNode, Effects, Now, SentDatagram};
+
+impl Cluster<'_> {
+    /// Lets time pass.
+    pub fn run_for(&mut self, time: Micros) -> Result<(), CaseError> {
+        self.run_until(time, |_| Ok(false)).map(drop)
+    }
+
+    /// Lets time pass until `goal` holds. Returns how long that took, or `None` after `limit`. The
+    /// goal is checked after each report of a node, and at the end, because a node need not report a
+    /// change that readers cannot see.
+    pub fn run_until(
+        &mut self,
+        limit: Micros,
+        mut goal: impl FnMut(&mut Self) -> Result<bool, CaseError>,
+    ) -> Result<Option<Micros>, CaseError> {
+        let began = self.now;
+        let mut has_changed = true;
+        loop {
+            if has_changed && goal(self)? {
+                return Ok(Some(self.now.since(began)));
+            }
+            if self.queue.next_at().is_none_or(|at| at > began + limit) {
+                self.now = began + limit;
+                return Ok(goal(self)?.then_some(limit));
+            }
+            has_changed = self.step()?;
+        }
+    }
+
+    /// Handles the next event. Returns whether a node reported something.
+    fn step(&mut self) -> Result<bool, CaseError> {
+        let Some((at, event)) = self.queue.pop() else {
+            return Ok(false);
+        };
+        self.now = at;
+
+        let before = self.changes;
+        match event {
+            Event::Start(node) => self.start(node)?,
+            Event::Wake(node) => {
+                self.nodes[node].wake = None;
+                self.wake(node)?;
+            }
+            // The node has moved since the datagram was sent.
+            Event::Arrive(_, to, DatagramInFlight::FromNode(sent))
+                if sent.to != self.nodes[to].address => {}
+            Event::Arrive(from, to, datagram) => self.arrive(from, to, datagram)?,
+        }
+        Ok(self.changes != before)
+    }
+
+    /// Delivers a datagram. It waits if the node is paused, and is lost if the node is down.
+    pub(super) fn arrive(
+        &mut self,
+        from: SocketAddr,
+        to: usize,
+        datagram: DatagramInFlight,
+    ) -> Result<(), CaseError> {
+        match &mut self.nodes[to] {
+            ClusterNode { paused: Some(waiting), .. } => waiting.push((from, datagram)),
+            ClusterNode { machine: None, .. } => {}
+            _ => {
+                self.call(to, |machine, adapter, now| match &datagram {
+                    DatagramInFlight::FromNode(sent) => {
+                        machine.datagram_of(adapter, now, from, sent)
+                    }
+                    DatagramInFlight::Foreign(bytes) => machine.datagram(adapter, now, from, bytes),
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ticks a node if it runs and a tick is due.
+    pub(super) fn wake(&mut self, number: usize) -> Result<(), CaseError> {
+        let node = &self.nodes[number];
+        if !node.is_up() {
+            return Ok(());
+        }
+
+        let due = node.machine.as_ref().and_then(|machine| machine.wake);
+        if due.is_some_and(|due| due <= self.now.as_millis()) {
+            self.call(number, |machine, adapter, now| machine.tick(adapter, now))?;
+        } else {
+            self.schedule_wake(number);
+            self.depart(number)?;
+        }
+        Ok(())
+    }
+
+    /// Returns what the two clocks of a node show.
+    pub(super) fn clocks(&self, number: usize) -> Now {
+        let mono = self.now.as_millis();
+        Now { wall: (EPOCH + mono).saturating_add_signed(self.nodes[number].clock), mono }
+    }
+
+    /// Calls a node and handles its effects. Returns the reason of a refusal.
+    pub(super) fn call(
+        &mut self,
+        number: usize,
+        run: impl FnOnce(&mut AdapterNode, &mut dyn Adapter, Now) -> Result<Effects, CaseError>,
+    ) -> Result<Option<String>, CaseError> {
+        let now = self.clocks(number);
+        let node = &mut self.nodes[number];
+        let Some(machine) = &mut node.machine else {
+            return Err(CaseError::Invalid(format!("{} is down", node.id)));
+        };
+        let mut effects = run(machine, self.adapter, now).map_err(|error| {
+            error.map_actual(|actual| {
+                format!("{} at {:.3} s: {actual}", node.id, self.now.as_seconds())
+            })
+        })?;
+
+        let refused = effects.refused.take();
+        if refused.is_none() {
+            self.handle(number, effects);
+        }
+        if self.nodes[number].leaves_by.is_some() {
+            self.depart(number)?;
+        }
+        Ok(refused)
+    }
+
+    /// Carries out the effects of a call.
+    pub(super) fn handle(&mut self, number: usize, effects: Effects) {
+        for event in effects.events {
+            self.note(Report { at: self.now, node: number, event });
+        }
+        for sent in effects.sent {
+            self.transmit(number, sent);
+        }
+        self.schedule_wake(number);
+    }
+
+    /// Counts a node's datagram, and queues each of its arrivals.
+    fn transmit(&mut self, number: usize, sent: SentDatagram) {
+        self.bytes += sent.bytes.len() as u64;
+        self.datagrams += 1;
+        let Some(&to) = self.hosts.get(&sent.to) else {
+            *self.bytes_to_others.entry(sent.to.ip()).or_default() += sent.bytes.len() as u64;
+            return;
+        };
+
+        let from = self.nodes[number].address;
+        let arrivals = self.draw_arrivals(number, to);
+        if self.setup.is_recorded {
+            self.recorded.push(Recorded {
+                at: self.now,
+                arrivals: arrivals.clone(),
+                from,
+                to: sent.to,
+                bytes: sent.bytes.clone(),
+            });
+        }
+
+        let sent = Rc::new(sent);
+        for at in arrivals {
+            let datagram = DatagramInFlight::FromNode(Rc::clone(&sent));
+            self.queue.push(at, Event::Arrive(from, to, datagram));
+        }
+    }
+
+    /// Returns the times at which a datagram that is sent now arrives: none if it is lost.
+    fn draw_arrivals(&mut self, from: usize, to: usize) -> Vec<Micros> {
+        let delays = self.network.send(from, to);
+        let mut arrivals: Vec<Micros> = delays.into_iter().map(|delay| self.now + delay).collect();
+
+        if self.setup.in_order {
+            let last = self.last_arrivals.entry((from, to)).or_default();
+            for at in &mut arrivals {
+                *last = (*last).max(*at);
+                *at = *last;
+            }
+        }
+        arrivals
+    }
+
+    /// Queues the tick that a node has asked for, unless an earlier tick is already queued.
+    fn schedule_wake(&mut self, number: usize) {
+        let node = &mut self.nodes[number];
+        let Some(wanted) = node.machine.as_ref().and_then(|machine| machine.wake) else { return };
+        if node.wake.is_none_or(|queued| wanted < queued) {
+            node.wake = Some(wanted);
+            self.queue.push(Micros::millis(wanted).max(self.now), Event::Wake(number));
+        }
+    }
+
+    /// Updates what the cluster knows about a node from one of the node's events.
+    fn note(&mut self, report: Report) {
+        self.changes += 1;
+
+        if report.event["event"] == "member" {
+            let address = report.event["address"].as_str().and_then(|text| text.parse().ok());
+            let Some(address) = address else { return };
+            let members = &mut self.nodes[report.node].members;
+            match report.event["to"].as_str() {
+                Some(state) => members.insert(address, state.to_owned()),
+                None => members.remove(&address),
+            };
+
+            if report.event["to"] == "SUSPECT" {
+                self.suspicions += 1;
+            }
+            if report.event["to"] != "DEAD" {
+                return;
+            }
+            self.classify_death(&report, address);
+        }
+
+        self.nodes[report.node].is_synchronized |= report.event["event"] == "synchronized";
+        self.reports.push(report);
+    }
+}
