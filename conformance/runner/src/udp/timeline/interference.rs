@@ -22,6 +22,7 @@ impl Script {
                 for a real result, turn those changes off";
             return Some(reason.to_owned());
         }
+
         let (key, _) = own.entries.iter().find(|(key, entry)| {
             let limit = if entry.deleted { "maxTombstones" } else { "maxEntries" };
             self.json["config"].get(limit).is_some() || self.depends_on_key(expect, key)
@@ -37,6 +38,7 @@ impl Script {
             let message = &pattern["message"];
             message.get("updated").is_some() || message["data"].get("metadata").is_some()
         });
+
         // `updated` decides who holds an id (MGP1-LIV-022), and who has run longer (MGP1-REC-014).
         let is_compared = items(&self.json["peers"])
             .any(|peer| peer["id"] == "iut" || peer.get("updated").is_some());
@@ -51,10 +53,12 @@ impl Script {
         patterns(expect).any(|pattern| {
             let data = &pattern["message"]["data"];
             if pattern["message"]["type"] == "SYNC" {
-                let names_digests =
-                    data["digests"].as_object().is_some_and(|it| !it.contains_key("$any"));
+                let names_digests = data["digests"]
+                    .as_object()
+                    .is_some_and(|digests| !digests.contains_key("$any"));
                 return names_digests || self.requests(key);
             }
+
             let is_broadcast = data.get("pingId") == Some(&Value::Null);
             if is_broadcast {
                 // A pattern that names no entry also counts the broadcasts of the key.
@@ -75,7 +79,7 @@ impl Script {
 
     fn size_of_entries(&self) -> usize {
         let entries = self.received_data().filter_map(|data| data.get("localData"));
-        entries.map(|it| it.to_string().len()).sum()
+        entries.map(|entries| entries.to_string().len()).sum()
     }
 
     fn received_data(&self) -> impl Iterator<Item = &Value> {
@@ -106,9 +110,11 @@ mod tests {
             {"expect": {"counts": {"entries": 0}}},
             {"expect": {"notSent": [{"message": {"updated": {"$gt": 1}}}]}},
         ]}));
+
         let excused = |own| [0, 1, 2].map(|step| script.interference(step, &own).is_some());
         let entries = [("own".to_owned(), Entry::read(&entry(json!(1), 1, "iut")).unwrap())].into();
         let idle = OwnActivity::default;
+
         assert_eq!(excused(idle()), [false, false, false]);
         assert_eq!(excused(OwnActivity { entries, ..idle() }), [false, true, false]);
         assert_eq!(

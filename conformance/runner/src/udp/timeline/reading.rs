@@ -2,6 +2,9 @@
 //!
 //! A peer sees only a part of the state. A reading therefore yields every state that the node can be
 //! in, and an expectation fails only if it matches none of them.
+//!
+//! A reading asks its questions from one or more *sources*, which are addresses of peers. The
+//! *witness* is a source that should be a verified member, and so can request the node's entries.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -32,25 +35,29 @@ pub(super) enum Subject {
 
 /// Returns the expectations of a step about the node's state, each with its pattern.
 pub(super) fn expectations(expect: &Expect) -> Vec<(Subject, Value)> {
-    let members = expect.members.iter().filter_map(|(address, wanted)| {
+    let mut all = Vec::new();
+    for (address, wanted) in &expect.members {
+        let Ok(address) = address.parse() else { continue };
         // A peer sees the state of a member, but none of its other fields.
-        let visible = wanted.get("state").map_or(json!({}), |state| json!({"state": state}));
-        Some((
-            Subject::Member(address.parse().ok()?),
-            if wanted.is_null() { Value::Null } else { visible },
-        ))
-    });
-    let counts = expect.counts.iter().map(|(table, wanted)| {
-        (
-            if table == "members" { Subject::MemberCount } else { Subject::EntryCount },
-            wanted.clone(),
-        )
-    });
-    let stored =
-        expect.entries.iter().map(|(key, it)| (Subject::StoredEntry(key.clone()), it.clone()));
-    let visible =
-        expect.reads.iter().map(|(key, it)| (Subject::VisibleEntry(key.clone()), it.clone()));
-    members.chain(counts).chain(stored).chain(visible).collect()
+        let visible = match wanted.get("state") {
+            Some(state) => json!({"state": state}),
+            None if wanted.is_null() => Value::Null,
+            None => json!({}),
+        };
+        all.push((Subject::Member(address), visible));
+    }
+
+    for (table, wanted) in &expect.counts {
+        let subject = if table == "members" { Subject::MemberCount } else { Subject::EntryCount };
+        all.push((subject, wanted.clone()));
+    }
+    for (key, wanted) in &expect.entries {
+        all.push((Subject::StoredEntry(key.clone()), wanted.clone()));
+    }
+    for (key, wanted) in &expect.reads {
+        all.push((Subject::VisibleEntry(key.clone()), wanted.clone()));
+    }
+    all
 }
 
 /// What a reading says about an expectation.
@@ -68,6 +75,12 @@ pub(super) enum Observation {
     },
 }
 
+impl Observation {
+    pub(super) fn contradicts(&self) -> bool {
+        matches!(self, Self::Contradicts { .. })
+    }
+}
+
 /// What a reading may do to the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Intrusion {
@@ -81,12 +94,19 @@ pub(super) enum Intrusion {
 
 /// The replies to one round of questions.
 struct Reading {
-    /// The heartbeats in the answer to each source, and whether that source is a verified member.
-    sources: BTreeMap<SocketAddr, (SentDatagram, bool)>,
+    sources: BTreeMap<SocketAddr, SourceReply>,
     /// The responses by prefix.
     responses: BTreeMap<String, SentDatagram>,
     /// Whether a verified member's answer has the heartbeats of all ALIVE members.
     is_complete: bool,
+}
+
+/// How the node has treated one source.
+struct SourceReply {
+    /// The answer to the source's GOSSIP.
+    answer: SentDatagram,
+    /// Whether the source's SYNC request got a response, which shows that it is a verified member.
+    is_verified: bool,
 }
 
 /// Reads all subjects at once, and returns an observation for each expectation.
@@ -105,36 +125,15 @@ pub(super) fn read(
             sources.push(*address);
         }
     }
+
     let prefixes = expectations.iter().flat_map(|(subject, _)| prefixes(subject));
-    let reading = ask(stage, &sources, witness.map(|it| (it, prefixes.collect())))?;
+    let reading = ask(stage, &sources, witness.map(|witness| (witness, prefixes.collect())))?;
     stage.measure_delay();
-    let find = |(subject, wanted): &(Subject, Value)| {
-        // A node that leaves during a reading seems to ignore some of its members.
-        let values = reading.possible_values(stage, subject).filter(|_| !stage.is_gone());
-        let Some((possible, evidence)) = values else {
-            return Observation::Invisible;
-        };
-        let is_match = |value: &Value| {
-            pattern::matches(wanted, Some(value).filter(|it| !it.is_null()), "").is_ok()
-        };
-        // Nothing shows whether a member that gets no GOSSIP is still listed.
-        let is_exact = possible
-            .iter()
-            .all(|it| is_match(it) || matches!(subject, Subject::Member(_)) && !is_live(it));
-        match possible.iter().any(is_match) {
-            true if is_exact => Observation::Holds,
-            true => Observation::Open,
-            false => Observation::Contradicts {
-                expected: match wanted["state"].as_str() {
-                    Some(state) => format!("{} to be {state}", subject.name()),
-                    None => format!("{} to be {}", subject.name(), pattern::describe(wanted)),
-                },
-                actual: describe(subject, &possible),
-                evidence,
-            },
-        }
-    };
-    Ok(expectations.iter().map(find).collect())
+
+    Ok(expectations
+        .iter()
+        .map(|(subject, wanted)| reading.observe(stage, subject, wanted))
+        .collect())
 }
 
 fn is_live(member: &Value) -> bool {
@@ -146,6 +145,7 @@ fn witness(stage: &mut Stage<'_>, intrusion: Intrusion) -> Result<Option<SocketA
     let find = |stage: &Stage<'_>| {
         stage.answering_peers.difference(&stage.uncertain_peers).next().copied()
     };
+
     if find(stage).is_none()
         && intrusion == Intrusion::Join
         && let Some(observer) = stage.layout.observer
@@ -195,45 +195,106 @@ fn ask(
     sources: &[SocketAddr],
     requests: Option<(SocketAddr, Vec<String>)>,
 ) -> Result<Reading, CaseError> {
-    let (mut probes, mut tests) = (Vec::new(), Vec::new());
+    let mut probes = Vec::new();
+    let mut membership_tests = Vec::new();
     for source in sources {
         // Only a verified member gets a response (MGP1-SYN-002).
         let prefix = stage.new_id();
-        tests.push(stage.request(*source, prefix));
+        membership_tests.push(stage.request(*source, prefix));
         probes.push(stage.probe(*source, "GOSSIP"));
     }
+
     let mut asked: BTreeMap<String, SentQuestion> = BTreeMap::new();
     if let Some((witness, prefixes)) = requests {
         for prefix in prefixes {
             asked.entry(prefix.clone()).or_insert_with(|| stage.request(witness, prefix));
         }
     }
+
     stage.wait_for_replies(&probes)?;
-    let has_heartbeats =
-        |probe| stage.reply(probe).is_some_and(|it| it.message["data"]["heartbeats"].is_object());
-    let (due, doubtful): (Vec<_>, Vec<_>) =
-        probes.iter().zip(&tests).partition(|(probe, _)| has_heartbeats(probe));
-    stage.wait_for_replies(&Vec::from_iter(due.into_iter().map(|(_, test)| test.clone())))?;
-    if !doubtful.is_empty() {
-        stage.wait_for_handling();
-    }
-    if tests.first().is_some_and(|witness| stage.reply(witness).is_some()) {
+    wait_for_membership_tests(stage, &probes, &membership_tests)?;
+    // The witness is the first source.
+    if membership_tests.first().is_some_and(|witness| stage.reply(witness).is_some()) {
         stage.wait_for_replies(&Vec::from_iter(asked.values().cloned()))?;
     }
-    let answer = |((source, probe), test): ((&SocketAddr, &SentQuestion), &SentQuestion)| {
-        Some((*source, (stage.reply(probe)?.clone(), stage.reply(test).is_some())))
-    };
-    let response = |(prefix, it): (String, SentQuestion)| Some((prefix, stage.reply(&it)?.clone()));
-    let reading = Reading {
-        sources: sources.iter().zip(&probes).zip(&tests).filter_map(answer).collect(),
-        responses: asked.into_iter().filter_map(response).collect(),
+
+    let mut reading = Reading {
+        sources: BTreeMap::new(),
+        responses: BTreeMap::new(),
         is_complete: stage.layout.addresses < MAX_COMPLETE,
     };
+    for ((source, probe), test) in sources.iter().zip(&probes).zip(&membership_tests) {
+        if let Some(answer) = stage.reply(probe) {
+            let is_verified = stage.reply(test).is_some();
+            reading.sources.insert(*source, SourceReply { answer: answer.clone(), is_verified });
+        }
+    }
+    for (prefix, request) in asked {
+        if let Some(response) = stage.reply(&request) {
+            reading.responses.insert(prefix, response.clone());
+        }
+    }
+
     stage.close_questions();
     Ok(reading)
 }
 
+/// Waits for the response to each source whose answer had heartbeats. The other sources probably
+/// get none, so the node only has the usual handling time for them.
+fn wait_for_membership_tests(
+    stage: &mut Stage<'_>,
+    probes: &[SentQuestion],
+    tests: &[SentQuestion],
+) -> Result<(), CaseError> {
+    let mut due = Vec::new();
+    for (probe, test) in probes.iter().zip(tests) {
+        if stage.reply(probe).is_some_and(|answer| answer.message["data"]["heartbeats"].is_object())
+        {
+            due.push(test.clone());
+        }
+    }
+
+    stage.wait_for_replies(&due)?;
+    if due.len() < tests.len() {
+        stage.wait_for_handling();
+    }
+    Ok(())
+}
+
 impl Reading {
+    /// Compares the values that a subject can have with the wanted pattern.
+    fn observe(&self, stage: &Stage<'_>, subject: &Subject, wanted: &Value) -> Observation {
+        let Some((possible, evidence)) = self.possible_values(stage, subject) else {
+            return Observation::Invisible;
+        };
+        // A node that leaves during a reading seems to ignore some of its members.
+        if stage.is_gone() {
+            return Observation::Invisible;
+        }
+
+        let is_match = |value: &Value| {
+            let present = (!value.is_null()).then_some(value);
+            pattern::matches(wanted, present, "").is_ok()
+        };
+        if !possible.iter().any(is_match) {
+            let expected = match wanted["state"].as_str() {
+                Some(state) => format!("{} to be {state}", subject.name()),
+                None => format!("{} to be {}", subject.name(), pattern::describe(wanted)),
+            };
+            return Observation::Contradicts {
+                expected,
+                actual: describe(subject, &possible),
+                evidence,
+            };
+        }
+
+        // Nothing shows whether a member that gets no GOSSIP is still listed.
+        let is_member = matches!(subject, Subject::Member(_));
+        let is_exact =
+            possible.iter().all(|value| is_match(value) || (is_member && !is_live(value)));
+        if is_exact { Observation::Holds } else { Observation::Open }
+    }
+
     /// Returns the values that a subject can have, and the datagrams that show it. Null stands for
     /// no member or no entry.
     fn possible_values(
@@ -242,28 +303,34 @@ impl Reading {
         subject: &Subject,
     ) -> Option<(Vec<Value>, Vec<LoggedDatagram>)> {
         let responses = || {
-            prefixes(subject).iter().map(|it| self.responses.get(it)).collect::<Option<Vec<_>>>()
+            prefixes(subject)
+                .iter()
+                .map(|prefix| self.responses.get(prefix))
+                .collect::<Option<Vec<_>>>()
         };
+        let is_whole = |response: &&SentDatagram| response.message["data"]["more"] == "";
+
         match subject {
             Subject::Member(address) if may_be_legacy(stage, *address) => None,
             Subject::Member(address) => self.states(*address),
             Subject::MemberCount => {
                 let answer = self.full_answers().next()?;
-                let observer = stage.layout.observer.map(|it| it.to_string());
+                let observer = stage.layout.observer.map(|address| address.to_string());
                 let listed = answer.message["data"]["heartbeats"].as_object()?.keys();
                 let alive = listed.filter(|address| Some(*address) != observer.as_ref()).count();
                 let possible = alive..=alive.max(stage.layout.addresses);
                 Some((possible.map(Value::from).collect(), answer.datagrams()))
             }
             Subject::EntryCount => {
-                let responses = responses()
-                    .filter(|all| all.iter().all(|it| it.message["data"]["more"] == ""))?;
-                let entries =
-                    responses.iter().filter_map(|it| it.message["data"]["localData"].as_object());
-                Some((vec![json!(entries.map(|it| it.len()).sum::<usize>())], Vec::new()))
+                let responses = responses().filter(|all| all.iter().all(is_whole))?;
+                let entries = responses
+                    .iter()
+                    .filter_map(|response| response.message["data"]["localData"].as_object());
+                let count: usize = entries.map(|entries| entries.len()).sum();
+                Some((vec![json!(count)], Vec::new()))
             }
             Subject::StoredEntry(key) | Subject::VisibleEntry(key) => {
-                let response = responses()?.pop().filter(|it| it.message["data"]["more"] == "")?;
+                let response = responses()?.pop().filter(is_whole)?;
                 let entry = &response.message["data"]["localData"][key];
                 let possible = match subject {
                     Subject::VisibleEntry(_) => views(stage, entry, response),
@@ -275,9 +342,10 @@ impl Reading {
     }
 
     fn full_answers(&self) -> impl Iterator<Item = &SentDatagram> {
-        self.sources.values().filter(|(_, is_verified)| *is_verified).map(|(answer, _)| answer)
+        self.sources.values().filter(|reply| reply.is_verified).map(|reply| &reply.answer)
     }
 
+    /// Works like [`Self::possible_values`] for a member. The empty state stands for no member.
     fn states(&self, address: SocketAddr) -> Option<(Vec<Value>, Vec<LoggedDatagram>)> {
         let lists = |answer: &&SentDatagram| {
             answer.message["data"]["heartbeats"].get(address.to_string()).is_some()
@@ -285,13 +353,14 @@ impl Reading {
         let own = self.sources.get(&address);
         let (states, answer): (&[&str], _) = match (self.full_answers().find(lists), own) {
             (Some(answer), _) => (&["ALIVE"], answer),
-            (None, Some((answer, false))) => (&["DEAD", ""], answer),
-            (None, Some((answer, true))) if self.is_complete => (&["SUSPECT"], answer),
-            (None, Some((answer, true))) => (&["ALIVE", "SUSPECT"], answer),
+            (None, Some(own)) if !own.is_verified => (&["DEAD", ""], &own.answer),
+            (None, Some(own)) if self.is_complete => (&["SUSPECT"], &own.answer),
+            (None, Some(own)) => (&["ALIVE", "SUSPECT"], &own.answer),
             (None, None) => {
                 (&["SUSPECT", "DEAD", ""], self.full_answers().next().filter(|_| self.is_complete)?)
             }
         };
+
         let member =
             |state: &&str| if state.is_empty() { Value::Null } else { json!({"state": state}) };
         Some((states.iter().map(member).collect(), answer.datagrams()))
@@ -306,13 +375,14 @@ fn views(stage: &Stage<'_>, entry: &Value, response: &SentDatagram) -> Vec<Value
     } else if entry["registered"] != true || response.message["senderId"] == writer {
         return vec![entry.clone()];
     }
+
     // `leases` says how the node shows the registrations of a writer with a lease (MGP1-LEA-004).
     let item = response.extensions.leases.get(writer);
     let is_shown =
-        item.is_some_and(|it| it.time > 0 && entry["timestamp"].as_u64() >= Some(it.cutoff));
+        item.is_some_and(|item| item.time > 0 && entry["timestamp"].as_u64() >= Some(item.cutoff));
     let is_described = stage.layout.has_leases
         && !stage.without_lease.contains(writer)
-        && item.is_none_or(|it| it.time > 0);
+        && item.is_none_or(|item| item.time > 0);
     match (is_shown, is_described) {
         (true, _) => vec![entry.clone()],
         (false, true) => vec![Value::Null],

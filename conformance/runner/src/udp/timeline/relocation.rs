@@ -19,9 +19,10 @@ impl Script {
     /// Returns every address that the timeline names, including the node's.
     pub(super) fn addresses(&self) -> BTreeSet<SocketAddr> {
         let mut addresses = BTreeSet::from([NODE]);
-        addresses.extend(
-            one_peer().iter().map(|peer| peer.address).filter(|_| self.json.get("peers").is_none()),
-        );
+        if self.json.get("peers").is_none() {
+            addresses.extend(one_peer().iter().map(|peer| peer.address));
+        }
+
         let mut add = |text: &str| addresses.extend(address_in(text));
         visit_texts(&self.json, &mut add);
         for datagram in self.steps().filter_map(raw_datagram) {
@@ -32,7 +33,11 @@ impl Script {
 
     /// Returns the loopback host that stands for each host of the timeline.
     pub(super) fn hosts(&self) -> Option<BTreeMap<IpAddr, IpAddr>> {
-        let addresses = Some(self.addresses()).filter(|all| all.len() <= MAX_ADDRESSES)?;
+        let addresses = self.addresses();
+        if addresses.len() > MAX_ADDRESSES {
+            return None;
+        }
+
         let mut hosts = BTreeMap::new();
         for address in addresses {
             let IpAddr::V4(host) = address.ip() else { return None };
@@ -43,11 +48,15 @@ impl Script {
             {
                 return None;
             }
-            let [a, _, c, d] = host.octets();
-            let moved = if host.is_loopback() { host } else { Ipv4Addr::new(127, a, c, d) };
+
+            let [first, _, third, fourth] = host.octets();
+            let moved =
+                if host.is_loopback() { host } else { Ipv4Addr::new(127, first, third, fourth) };
             hosts.insert(address.ip(), IpAddr::V4(moved));
         }
-        Some(hosts).filter(|all| BTreeSet::from_iter(all.values()).len() == all.len())
+
+        let are_distinct = BTreeSet::from_iter(hosts.values()).len() == hosts.len();
+        are_distinct.then_some(hosts)
     }
 
     /// Returns the timeline with other addresses.
@@ -55,11 +64,13 @@ impl Script {
         let mut script = self.json.clone();
         if script.get("peers").is_none() {
             let peers =
-                one_peer().into_iter().map(|it| json!({"id": it.id, "address": it.address}));
+                one_peer().into_iter().map(|peer| json!({"id": peer.id, "address": peer.address}));
             script["peers"] = peers.collect();
         }
-        let text =
-            |text: &str| address_in(text).and_then(|it| moved.get(&it)).map(ToString::to_string);
+
+        let text = |text: &str| {
+            address_in(text).and_then(|address| moved.get(&address)).map(ToString::to_string)
+        };
         Self { json: rewrite(&script, &text, &|_| None), notes: self.notes.clone() }
     }
 
@@ -67,8 +78,9 @@ impl Script {
     pub(super) fn at_time(&self, updated: u64, origin: u64) -> Self {
         let wall = self.json["wall"].as_u64().unwrap_or_default();
         let number = |time: u64| {
-            let offset =
-                time.checked_signed_diff(wall).filter(|it| self.notes.timestamps.contains(it))?;
+            let offset = time
+                .checked_signed_diff(wall)
+                .filter(|offset| self.notes.timestamps.contains(offset))?;
             let start = if NEAR_START.contains(&offset) { updated } else { origin };
             Some(start.saturating_add_signed(offset))
         };
@@ -95,14 +107,17 @@ type NewNumber<'a> = &'a dyn Fn(u64) -> Option<u64>;
 /// Replaces strings, names and integers, including those inside a `datagram`.
 fn rewrite(value: &Value, text: NewText<'_>, number: NewNumber<'_>) -> Value {
     let field = |(name, field): (&String, &Value)| {
-        let datagram =
-            field.as_str().filter(|_| name == "datagram").and_then(|it| hex::decode(it).ok());
+        let datagram = match field.as_str() {
+            Some(digits) if name == "datagram" => hex::decode(digits).ok(),
+            _ => None,
+        };
         let field = match datagram {
             Some(datagram) => json!(hex::encode(rewrite_datagram(&datagram, text, number))),
             None => rewrite(field, text, number),
         };
         (text(name).unwrap_or_else(|| name.clone()), field)
     };
+
     match value {
         Value::Array(items) => items.iter().map(|item| rewrite(item, text, number)).collect(),
         Value::Object(fields) => fields.iter().map(field).collect(),
@@ -118,8 +133,10 @@ fn rewrite_datagram(datagram: &[u8], text: NewText<'_>, number: NewNumber<'_>) -
     };
     let parts = datagram.split(|byte| *byte == b'"').map(|part| replaced(part, text));
     let datagram = Vec::from_iter(parts).join(&b'"');
+
     let runs = datagram.chunk_by(|one, next| one.is_ascii_digit() == next.is_ascii_digit());
-    runs.flat_map(|run| replaced(run, &|it| Some(number(it.parse().ok()?)?.to_string()))).collect()
+    let new_number = |digits: &str| Some(number(digits.parse().ok()?)?.to_string());
+    runs.flat_map(|run| replaced(run, &new_number)).collect()
 }
 
 #[cfg(test)]
@@ -133,6 +150,7 @@ mod tests {
         let receive = json!({"from": "127.0.0.1:9001", "datagram": hex::encode(text)});
         let json = json!({"wall": 1_760_000_000_000_u64, "steps": [{"at": 0, "receive": receive}]});
         let script = Script { json, notes: Notes { timestamps: vec![1_000], ..Notes::default() } };
+
         let moved = [(one_peer()[0].address, "127.0.0.1:21000".parse().unwrap())].into();
         let script = script.at_addresses(&moved).at_time(1_800_000_000_000, 1_800_000_000_007);
         assert_eq!(

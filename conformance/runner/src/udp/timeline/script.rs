@@ -55,6 +55,7 @@ impl From<Value> for Script {
 pub(super) fn load() -> Vec<Vector<Script>> {
     let notes = serde_json::from_str(include_str!("../../../../../fixtures/over-udp.json"));
     let mut notes: BTreeMap<String, Notes> = notes.expect("cannot read fixtures/over-udp.json");
+
     let mut vectors = fixtures::all::<Script>();
     for vector in &mut vectors {
         vector.data.notes = notes.remove(&vector.id).unwrap_or_default();
@@ -107,6 +108,7 @@ impl Script {
         let seeds = peers.filter_map(|peer| address_in(peer["address"].as_str()?)).collect();
         let mut settings = NodeSettings { listen, seeds, ..NodeSettings::default() };
         let mut timing = Timing::scaled(1_000);
+
         for (name, value) in self.json["config"].as_object().into_iter().flatten() {
             match name.as_str() {
                 "gossipInterval" => timing.gossip_interval = value.as_u64()?,
@@ -127,14 +129,17 @@ impl Script {
                 "seeds" => settings.seeds = Vec::deserialize(value).ok()?,
                 "metadata" => settings.metadata = value.as_object()?.clone().into_iter().collect(),
                 _ => {
-                    let (_, placeholder) = LIMITS.iter().find(|(it, _)| it == name)?;
+                    let (_, placeholder) =
+                        LIMITS.iter().find(|(parameter, _)| parameter == name)?;
                     settings.limits.push((placeholder, value.as_u64()?));
                 }
             }
         }
+
         for write in self.steps().filter_map(|step| step.get("set")) {
             let LocalWrite { key, value, registered } = LocalWrite::deserialize(write).ok()?;
-            if registered { &mut settings.register } else { &mut settings.set }.push((key, value));
+            let writes = if registered { &mut settings.register } else { &mut settings.set };
+            writes.push((key, value));
         }
         if self.notes.needs_dead_retention {
             settings.limits.push(("dead_retention_ms", timing.dead_retention));

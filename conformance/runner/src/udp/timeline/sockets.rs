@@ -58,8 +58,10 @@ pub(super) fn with_node<T>(
     if cfg!(not(unix)) && vector.data.needs_signals() {
         return Err(CaseError::Skipped("this system has no signals".to_owned()));
     }
+
     // Only a node that has started needs a pause after it.
     let pause = permit.set_pause(Duration::ZERO);
+
     let no_socket = |error| no_socket(&error);
     let moved = choose_addresses(&vector.data)?;
     let mut sockets = Sockets::new(moved[&NODE], harness.log()).map_err(no_socket)?;
@@ -68,9 +70,11 @@ pub(super) fn with_node<T>(
     }
     let barrier = sockets.bind((LOCALHOST, 0).into()).map_err(no_socket)?;
     let observer = sockets.bind((observer_host(), 0).into()).map_err(no_socket)?;
+
     let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer)?;
     let settings = NodeSettings { readiness_address: Some(barrier_address(barrier)), ..settings };
     let process = Arc::clone(&sockets.process);
+
     std::thread::scope(|scope| {
         // The peers must answer the node's first probes, which can come before the node is ready.
         let start = move || {
@@ -81,9 +85,11 @@ pub(super) fn with_node<T>(
             node.map(drop)
         };
         let start = std::thread::Builder::new().spawn_scoped(scope, start).map_err(no_socket)?;
+
         while !layout.seeds.is_empty() && !start.is_finished() && sockets.early.is_none() {
             sockets.early = sockets.receive(wall_ms() + START_CHECK_INTERVAL);
         }
+
         let finish = |start: std::thread::ScopedJoinHandle<'_, _>| {
             start.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         };
@@ -136,28 +142,30 @@ fn not_started(error: NotLaunched, script: &Script) -> CaseError {
 /// Returns a free address for each address of a timeline. It keeps their order, which decides about
 /// neighbors and holders, and which of them share a host.
 fn choose_addresses(script: &Script) -> Result<BTreeMap<SocketAddr, SocketAddr>, CaseError> {
-    let (addresses, hosts) = (script.addresses(), script.hosts().unwrap_or_default());
-    if let Some(host) =
-        hosts.values().find(|it| **it != LOCALHOST && !can_send_from(**it).unwrap_or(false))
-    {
+    let addresses = script.addresses();
+    let hosts = script.hosts().unwrap_or_default();
+    let is_missing =
+        |host: &&IpAddr| **host != LOCALHOST && !can_send_from(**host).unwrap_or(false);
+    if let Some(host) = hosts.values().find(is_missing) {
         return Err(CaseError::Skipped(format!("this system does not send from {host}")));
     }
-    let written = BTreeSet::from_iter(addresses.iter().map(|it| it.port().to_string()));
+
+    let written = BTreeSet::from_iter(addresses.iter().map(|address| address.port().to_string()));
     // These ports all have five digits, so they have the same order as numbers and as text.
     let free = written.iter().map(|_| free_port((LOCALHOST, 0).into()));
     let free: BTreeSet<u16> = free.collect::<Result<_, _>>().map_err(CaseError::Suite)?;
     let ports = BTreeMap::from_iter(written.into_iter().zip(free));
-    let moved = |address: SocketAddr| {
-        Some((
-            address,
-            SocketAddr::new(*hosts.get(&address.ip())?, *ports.get(&address.port().to_string())?),
-        ))
-    };
-    addresses
-        .into_iter()
-        .map(moved)
-        .collect::<Option<_>>()
-        .ok_or_else(|| CaseError::disturbed("enough free ports"))
+
+    let mut moved = BTreeMap::new();
+    for address in addresses {
+        let host = hosts.get(&address.ip());
+        let port = ports.get(&address.port().to_string());
+        let (Some(host), Some(port)) = (host, port) else {
+            return Err(CaseError::disturbed("enough free ports"));
+        };
+        moved.insert(address, SocketAddr::new(*host, *port));
+    }
+    Ok(moved)
 }
 
 /// The sockets of all peers. One thread serves them, because many timelines run at once.
@@ -176,7 +184,8 @@ struct Sockets {
 
 impl Sockets {
     fn new(node: SocketAddr, log: DatagramLog) -> io::Result<Self> {
-        let (poll, events) = (Poll::new()?, Events::with_capacity(1));
+        let poll = Poll::new()?;
+        let events = Events::with_capacity(1);
         Ok(Self {
             node,
             process: Arc::default(),
@@ -250,25 +259,27 @@ impl Link for Sockets {
         if self.early.is_some() {
             return self.early.take();
         }
+
         loop {
             if let Some((to, datagram)) = self.next_datagram() {
-                self.log.sent(
-                    self.node,
-                    to,
-                    &datagram,
-                    &oracle::decode(&sealed::readable(&datagram)),
-                );
+                let decoded = oracle::decode(&sealed::readable(&datagram));
+                self.log.sent(self.node, to, &datagram, &decoded);
                 return Some((to, datagram));
             }
-            let left =
-                until.checked_sub(wall_ms()).filter(|left| *left > 0 && !self.is_blocked())?;
-            let left = left.min(BLOCKER_CHECK_INTERVAL);
+
+            let left = until.saturating_sub(wall_ms()).min(BLOCKER_CHECK_INTERVAL);
+            if left == 0 || self.is_blocked() {
+                return None;
+            }
+
             // An interrupted wait is simply repeated.
             let _ = self.poll.poll(&mut self.events, Some(Duration::from_millis(left)));
             if let Some(delay) = wall_ms().checked_sub(until) {
                 let mut wakeups = lock(&WAKEUPS);
                 wakeups.all += 1;
-                wakeups.late += u64::from(delay > LATE_WAKEUP);
+                if delay > LATE_WAKEUP {
+                    wakeups.late += 1;
+                }
             }
         }
     }

@@ -1,5 +1,9 @@
 //! The peers of a timeline in real time. They reply to the node, keep what it sends, and measure
 //! how late they are.
+//!
+//! The stage sends two kinds of datagrams besides the peers' replies. An *input* comes from the
+//! script. A *question* is a probe or a SYNC request with which the stage itself reads the node's
+//! state. The replies to questions are kept apart, so that no expectation of the script sees them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -86,6 +90,7 @@ pub(super) fn decode(to: SocketAddr, bytes: Vec<u8>, origin: u64) -> Option<Sent
     else {
         return None;
     };
+
     let at = message["timestamp"].as_u64()?.saturating_sub(origin);
     let frame = frame::text_of(&opened).ok()?.0;
     Some(SentDatagram { at, to, bytes, frame, message, extensions })
@@ -147,7 +152,11 @@ impl<'a> Stage<'a> {
 
     /// Returns whether the node has left or exited after SIGTERM.
     pub(super) fn is_gone(&self) -> bool {
-        self.state == NodeState::Left || self.state == NodeState::Stopping && self.link.has_exited()
+        match self.state {
+            NodeState::Running => false,
+            NodeState::Stopping => self.link.has_exited(),
+            NodeState::Left => true,
+        }
     }
 
     /// Lets the peers work until a time, or until `is_done`.
@@ -156,7 +165,9 @@ impl<'a> Stage<'a> {
             && let Some((to, bytes)) =
                 self.link.receive(self.clock.origin() + self.assumed_lag + time)
         {
-            decode(to, bytes, self.clock.origin()).into_iter().for_each(|sent| self.receive(sent));
+            if let Some(sent) = decode(to, bytes, self.clock.origin()) {
+                self.receive(sent);
+            }
             if self.now() > time + REPLY_TIMEOUT {
                 // The node sends faster than the peers can read.
                 break;
@@ -191,11 +202,15 @@ impl<'a> Stage<'a> {
     /// Lets the last datagram of the script [settle](crate::udp::order), along with the peers' replies
     /// to what it caused.
     pub(super) fn settle(&mut self) -> Result<(), CaseError> {
-        let (asked_at, barrier) = (self.now(), self.probe(self.layout.barrier, "PING"));
+        let asked_at = self.now();
+        let barrier = self.probe(self.layout.barrier, "PING");
         self.wait_for_replies(std::slice::from_ref(&barrier))?;
-        let lag = self.reply(&barrier).map(|answer| asked_at.saturating_sub(answer.at));
-        self.further_lag = self.further_lag.into_iter().chain(lag).min();
+        if let Some(answer) = self.reply(&barrier) {
+            let lag = asked_at.saturating_sub(answer.at);
+            self.further_lag = Some(self.further_lag.map_or(lag, |least| least.min(lag)));
+        }
         self.questions.clear();
+
         self.wait_for_handling();
         self.let_replies_settle();
         self.measure_delay();
@@ -207,9 +222,11 @@ impl<'a> Stage<'a> {
         self.wait_for_warm_up();
         // A node with many members never stops getting replies.
         let limit = self.now() + 2 * HANDLING;
-        while let Some(end) =
-            self.last_reply.map(|time| limit.min(time + HANDLING)).filter(|end| *end > self.now())
-        {
+        while let Some(last_reply) = self.last_reply {
+            let end = limit.min(last_reply + HANDLING);
+            if end <= self.now() {
+                break;
+            }
             self.run_until(end, |_| false);
         }
     }
@@ -228,28 +245,37 @@ impl<'a> Stage<'a> {
     pub(super) fn deliver(&mut self, from: SocketAddr, bytes: Vec<u8>) {
         self.note_kind(&bytes);
         self.link.send(from, &bytes);
-        let (at_ms, direction) = (self.now(), Direction::Received);
+        let at_ms = self.now();
+        let direction = Direction::Received;
         self.evidence.push(LoggedDatagram { at_ms, direction, peer: Some(from), bytes });
     }
 
+    /// Extends a patient stage's warm-up if the node has got no such message before.
     fn note_kind(&mut self, datagram: &[u8]) {
         let decoded = oracle::decode(&sealed::readable(datagram));
         let message = decoded.message().unwrap_or(&Value::Null);
-        let (data, known) = (&message["data"], self.delivered_kinds.len());
+        let data = &message["data"];
+        let known = self.delivered_kinds.len();
+
         self.delivered_kinds.insert(format!("{} {}", message["type"], data["digests"].is_null()));
-        let has_items = |name: &&str| data[name].as_object().is_some_and(|it| !it.is_empty());
-        self.delivered_kinds
-            .extend(["heartbeats", "localData"].into_iter().filter(has_items).map(str::to_owned));
-        if self.delivered_kinds.len() > known {
-            self.warm_up_until = self.warm_up_until.map(|_| self.now() + FIRST_HANDLING);
+        for field in ["heartbeats", "localData"] {
+            if data[field].as_object().is_some_and(|items| !items.is_empty()) {
+                self.delivered_kinds.insert(field.to_owned());
+            }
+        }
+
+        let is_patient = self.warm_up_until.is_some();
+        if is_patient && self.delivered_kinds.len() > known {
+            self.warm_up_until = Some(self.now() + FIRST_HANDLING);
         }
     }
 
     /// A concurrent node can answer a barrier while it is still loading the code for an earlier
     /// message.
     fn wait_for_warm_up(&mut self) {
-        while let Some(end) =
-            self.warm_up_until.filter(|end| *end > self.now() && !self.link.is_blocked())
+        while let Some(end) = self.warm_up_until
+            && end > self.now()
+            && !self.link.is_blocked()
         {
             self.clock.plan(self.clock.planned() + end.saturating_sub(self.now()));
             self.run_until(end, |_| false);
@@ -271,45 +297,54 @@ impl<'a> Stage<'a> {
         if is_leave {
             self.state = NodeState::Left;
         }
+
         let data = &sent.message["data"];
-        let is_reply = sent.kind() == "PONG" || sent.kind() == "SYNC" && !sent.is_request();
+        let is_reply = sent.kind() == "PONG" || (sent.kind() == "SYNC" && !sent.is_request());
         let id = data["pingId"].as_str().or(data["prefix"].as_str()).unwrap_or_default();
         if is_reply && let Some(reply) = self.questions.get_mut(&(sent.to, id.to_owned())) {
             *reply = Some(sent);
             return;
         }
+
         // The node probes the sender of a question unless it is a live member. The script must
         // neither see nor answer that probe.
         let is_asking = self.questions.keys().any(|(source, _)| *source == sent.to);
         let is_observer = Some(sent.to) == self.layout.observer;
         let is_late_reply = is_reply && id.starts_with(QUESTION_PREFIX);
-        if is_late_reply
-            || sent.to == self.layout.barrier
-            || is_asking && !is_observer && sent.kind() == "PING"
-        {
+        let is_caused_by_question = is_asking && !is_observer && sent.kind() == "PING";
+        if is_late_reply || is_caused_by_question || sent.to == self.layout.barrier {
             return;
         }
-        // The node measures clock skew with the reply's timestamp, which must not include delays.
-        if let Some((from, reply)) = self.peers.receive(&sent, self.clock.origin() + sent.at) {
-            let datagram = self.layout.datagram(&reply);
-            self.link.send(from, &datagram);
-            self.note_kind(&datagram);
-            self.last_reply = Some(self.now());
-            if sent.is_probe() {
-                self.note_answer(sent.to, &reply);
-                self.uncertain_peers.remove(&sent.to);
-                self.answering_peers.insert(sent.to);
-            }
-        }
+
+        self.let_peer_reply(&sent);
+
         // Timers send probes to peers, and they can fire just as a step begins.
         let is_first_probe = sent.kind() == "PING"
             && self.sender == Some(sent.to)
             && self.peers.get(sent.to).is_none();
         let is_broadcast = sent.kind() == "GOSSIP" && !sent.is_probe();
         let is_reaction =
-            is_leave || self.sender.is_some() && (is_reply || is_first_probe || is_broadcast);
+            is_leave || (self.sender.is_some() && (is_reply || is_first_probe || is_broadcast));
         if !is_observer {
             self.seen.push(Seen { datagram: sent, is_reaction });
+        }
+    }
+
+    /// Sends the reply of the peer that a datagram is for, if that peer has one.
+    fn let_peer_reply(&mut self, sent: &SentDatagram) {
+        // The node measures clock skew with the reply's timestamp, which must not include delays.
+        let Some((from, reply)) = self.peers.receive(sent, self.clock.origin() + sent.at) else {
+            return;
+        };
+        let datagram = self.layout.datagram(&reply);
+        self.link.send(from, &datagram);
+        self.note_kind(&datagram);
+        self.last_reply = Some(self.now());
+
+        if sent.is_probe() {
+            self.note_answer(sent.to, &reply);
+            self.uncertain_peers.remove(&sent.to);
+            self.answering_peers.insert(sent.to);
         }
     }
 
@@ -337,7 +372,9 @@ impl<'a> Stage<'a> {
             Some(answer) => with(with(answer.clone(), "type", json!(kind)), "data", data),
             None => self.layout.own_message(source, kind, self.wall(), data),
         };
-        let (question, datagram) = ((source, id), self.layout.datagram(&message));
+        let question = (source, id);
+        let datagram = self.layout.datagram(&message);
+
         self.note_kind(&datagram);
         self.link.send(source, &datagram);
         self.questions.insert(question.clone(), None);
@@ -349,22 +386,30 @@ impl<'a> Stage<'a> {
     /// # Errors
     /// The node has ignored a probe, although nothing had been late until then.
     pub(super) fn wait_for_replies(&mut self, asked: &[SentQuestion]) -> Result<(), CaseError> {
-        let (asked_at, mut is_on_time) = (self.now(), !self.clock.is_late());
-        let is_open = |stage: &Self, it: &SentQuestion| stage.reply(it).is_none();
+        let asked_at = self.now();
+        let mut is_on_time = !self.clock.is_late();
+        let is_open = |stage: &Self, question: &SentQuestion| stage.reply(question).is_none();
+
         loop {
             let next = self.now() + REPEAT_AFTER;
-            self.run_until(next, |stage| !asked.iter().any(|it| is_open(stage, it)));
+            self.run_until(next, |stage| !asked.iter().any(|question| is_open(stage, question)));
             if self.link.is_blocked() {
                 return Err(CaseError::disturbed("the time to finish"));
             }
             is_on_time &= self.now() <= next + MAX_LATENESS;
-            let open = Vec::from_iter(asked.iter().filter(|it| is_open(self, it)));
+
+            let open = Vec::from_iter(asked.iter().filter(|question| is_open(self, question)));
             if open.is_empty() || self.is_gone() || self.now() >= asked_at + REPLY_TIMEOUT {
                 let must_answer = is_on_time && self.state == NodeState::Running;
-                let probe = open.iter().find(|it| it.is_probe && must_answer);
-                return probe.map_or(Ok(()), |probe| Err(probe.ignored(asked_at).into()));
+                return match open.iter().find(|question| question.is_probe) {
+                    Some(probe) if must_answer => Err(probe.ignored(asked_at).into()),
+                    _ => Ok(()),
+                };
             }
-            open.into_iter().for_each(|it| self.link.send(it.question.0, &it.datagram));
+
+            for SentQuestion { question: (source, _), datagram, .. } in open {
+                self.link.send(*source, datagram);
+            }
         }
     }
 
@@ -391,7 +436,8 @@ pub(super) struct SentQuestion {
 
 impl SentQuestion {
     fn ignored(&self, at_ms: u64) -> Violation {
-        let (peer, bytes) = (Some(self.question.0), self.datagram.clone());
+        let peer = Some(self.question.0);
+        let bytes = self.datagram.clone();
         let probe = LoggedDatagram { at_ms, direction: Direction::Received, peer, bytes };
         let actual = format!("none, although the probe was repeated for {REPLY_TIMEOUT} ms");
         let violation = Violation::new("MGP1-LIV-001", "an answer to each probe", actual);

@@ -115,17 +115,23 @@ impl Link for VirtualLink<'_> {
         let is_lost = match self.fault {
             Fault::None => false,
             Fault::Stall(time) | Fault::StallAndDropEntries(time) => {
-                let has_entries = datagram.windows(10).any(|it| it == b"sourceNode");
-                self.warm_up = self.warm_up.max(self.mono + time * u64::from(has_entries));
+                let has_entries = datagram.windows(10).any(|bytes| bytes == b"sourceNode");
+                let stall = if has_entries { time } else { 0 };
+                self.warm_up = self.warm_up.max(self.mono + stall);
                 has_entries && self.fault != Fault::Stall(time)
             }
-            Fault::DropFirst => std::mem::replace(&mut self.fault, Fault::None) != Fault::None,
+            Fault::DropFirst => {
+                self.fault = Fault::None;
+                true
+            }
             Fault::DropFrom(time) => self.mono >= time,
             Fault::DropAnswersUntil(time) => {
                 let decoded = oracle::decode(&sealed::readable(datagram));
-                self.mono < time && decoded.message().is_some_and(|it| it["type"] == "PONG")
+                self.mono < time
+                    && decoded.message().is_some_and(|message| message["type"] == "PONG")
             }
         };
+
         if !is_lost && self.process != ProcessState::Paused {
             self.post(Event::ToNode(from, datagram.to_vec()));
         }
@@ -155,6 +161,7 @@ impl Link for VirtualLink<'_> {
             let wake = self.node.wake.filter(|_| is_running).unwrap_or(u64::MAX);
             let end = self.mono.max(until.saturating_sub(START));
             self.mono = self.mono.max(arrival.min(wake).min(end));
+
             let now = self.now();
             let effects = if wake <= self.mono {
                 self.node.tick(self.adapter, now)
@@ -177,12 +184,15 @@ impl Link for VirtualLink<'_> {
 fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOptions) -> Play {
     let Delays { max_delay, seed } = delays;
     let adapter = &mut RustInProcess::default();
-    let moved = BTreeMap::from_iter(vector.data.addresses().into_iter().map(|it| (it, it)));
+    let moved =
+        BTreeMap::from_iter(vector.data.addresses().into_iter().map(|address| (address, address)));
     let [barrier, observer] =
-        ["127.0.0.1:50000", "127.0.0.253:50000"].map(|it| it.parse().unwrap());
+        ["127.0.0.1:50000", "127.0.0.253:50000"].map(|text| text.parse().unwrap());
     let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer).unwrap();
+
     let mut config = json!({"nodeId": "iut", "host": "127.0.0.1", "port": 9000, "randomSeed": seed, "seeds": settings.seeds});
     config.as_object_mut().unwrap().extend(script.parse().unwrap().timeline.config);
+
     // A process takes a while from reading its clock to sending, and the suite to notice the process.
     let start_time = max_delay * 20 * (seed % 4);
     let created = Now { wall: START - start_time, mono: 0 };
@@ -193,11 +203,13 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
             effects.sent.extend(node.command(adapter, created, "set", write).unwrap().sent);
         }
     }
+
     for sent in &mut effects.sent {
         let text = frame::text_of(&sealed::readable(&sent.bytes)).unwrap().1.to_vec();
         let message = serde_json::from_slice(&text).unwrap();
         sent.bytes = layout.datagram(&with(message, "timestamp", json!(START)));
     }
+
     let addresses = moved.into_keys().chain([barrier, observer]).collect();
     let random = ChaCha8Rng::seed_from_u64(seed);
     let mut link = VirtualLink {
@@ -217,40 +229,50 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
     if layout.seeds.is_empty() {
         link.receive(START + start_time);
     }
+
     let play =
         player::play(&script, &vector.requirements[0], &|_| true, &layout, &mut link, options);
     link.node.destroy(link.adapter).unwrap();
     play
 }
 
+/// Returns what is wrong with an attempt of a correct node.
+fn problem_with(play: Play, max_delay: u64) -> Option<String> {
+    match play.result {
+        Err(error) if play.punctuality == Punctuality::OnTime || max_delay == 0 => {
+            Some(format!("with delays of {max_delay} ms: {error}"))
+        }
+        _ if max_delay > 0 => None,
+        _ if play.punctuality != Punctuality::OnTime => {
+            Some("the player is late by itself".to_owned())
+        }
+        _ => (play.checks == 0).then(|| "no expectation is visible".to_owned()),
+    }
+}
+
 /// A timeline that fails here needs `udp=not_over_udp(…)` in its script, or wider margins.
 #[test]
 fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
-    let (mut problems, mut measured) = (Vec::new(), BTreeSet::new());
+    let mut problems = Vec::new();
+    let mut measured = BTreeSet::new();
     let vectors = playable();
     for vector in &vectors {
-        let problem = [(0, 0), (8, 1), (2, 3)].into_iter().find_map(|(max_delay, seed)| {
+        let delays = [NO_DELAY, Delays { max_delay: 8, seed: 1 }, Delays { max_delay: 2, seed: 3 }];
+        let problem = delays.into_iter().find_map(|Delays { max_delay, seed }| {
             let play =
                 play(vector, Delays { max_delay, seed }, Fault::None, PlayOptions::default());
             if max_delay > 0 && play.punctuality == Punctuality::OnTime {
                 measured.insert(&vector.id);
             }
-            match play.result {
-                Err(error) if play.punctuality == Punctuality::OnTime || max_delay == 0 => {
-                    Some(format!("with delays of {max_delay} ms: {error}"))
-                }
-                _ if max_delay > 0 => None,
-                _ if play.punctuality != Punctuality::OnTime => {
-                    Some("the player is late by itself".to_owned())
-                }
-                _ => (play.checks == 0).then(|| "no expectation is visible".to_owned()),
-            }
+            problem_with(play, max_delay)
         });
         problems.extend(problem.map(|problem| format!("{}: {problem}", vector.id)));
     }
+
     assert!(problems.is_empty(), "{}", problems.join("\n"));
     // A late attempt cannot fail, so this test would prove nothing if all delays made it late.
-    let (measured, all) = (measured.len(), vectors.len());
+    let measured = measured.len();
+    let all = vectors.len();
     assert!(2 * measured > all, "only {measured} of {all} timelines were on time with delays");
 }
 
@@ -258,7 +280,7 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
 /// the expected 2,000 and 4,000 ms. Returns a result for each phase of the node's probes.
 fn play_with_retention(dead: u64, remembered: u64) -> [Result<(), CaseError>; 4] {
     let id = "MGP1-LIV-016/remembered-retention";
-    let mut vector = playable().into_iter().find(|it| it.id == id).unwrap();
+    let mut vector = playable().into_iter().find(|vector| vector.id == id).unwrap();
     vector.data.json["config"]["deadRetention"] = json!(dead);
     vector.data.json["config"]["rememberedRetention"] = json!(remembered);
 
@@ -288,11 +310,10 @@ fn a_hidden_removal_does_not_excuse_a_wrong_retention() {
 
 #[test]
 fn a_node_that_hangs_fails_instead_of_counting_as_late() {
-    let vector = playable().into_iter().find(|it| it.id == "MGP1-LIV-008/suspect").unwrap();
+    let vector = playable().into_iter().find(|vector| vector.id == "MGP1-LIV-008/suspect").unwrap();
     let play = play(&vector, NO_DELAY, Fault::DropFrom(1_000), PlayOptions::default());
-    assert!(
-        matches!(play.result, Err(CaseError::Violated(it)) if it.requirement == "MGP1-LIV-001")
-    );
+    let Err(CaseError::Violated(violation)) = &play.result else { panic!("{:?}", play.result) };
+    assert_eq!(violation.requirement, "MGP1-LIV-001");
     assert!(play.punctuality == Punctuality::OnTime);
 }
 
@@ -314,7 +335,7 @@ fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
 #[test]
 fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
     let id = "MGP1-LIV-008/heartbeat-in-an-answer";
-    let vector = playable().into_iter().find(|it| it.id == id).unwrap();
+    let vector = playable().into_iter().find(|vector| vector.id == id).unwrap();
     let play = play(&vector, NO_DELAY, Fault::DropFirst, PlayOptions::default());
     let Err(CaseError::Violated(violation)) = play.result else { panic!("{:?}", play.result) };
     assert_eq!(violation.requirement, "MGP1-LIV-012");
@@ -322,13 +343,14 @@ fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
 
 #[test]
 fn no_stall_or_delay_makes_a_correct_node_fail_an_untimed_step() {
-    let untimed = Vec::from_iter(playable().into_iter().filter(|it| it.data.untimed_steps() > 0));
+    let untimed =
+        Vec::from_iter(playable().into_iter().filter(|vector| vector.data.untimed_steps() > 0));
     println!("{} timelines have untimed steps", untimed.len());
     assert!(untimed.len() > 10);
+
+    let delays_and_stalls = [(0, 150), (0, 400), (3, 4_000), (100, 0), (900, 0), (3_000, 7_000)];
     for vector in untimed {
-        for (seed, (max_delay, stall)) in
-            (0..).zip([(0, 150), (0, 400), (3, 4_000), (100, 0), (900, 0), (3_000, 7_000)])
-        {
+        for (seed, (max_delay, stall)) in (0..).zip(delays_and_stalls) {
             let play = play(
                 &vector,
                 Delays { max_delay, seed },
@@ -346,7 +368,8 @@ fn no_stall_or_delay_makes_a_correct_node_fail_an_untimed_step() {
 
 #[test]
 fn a_node_cannot_void_a_wrong_entry_by_stalling() {
-    let vector = playable().into_iter().find(|it| it.id == "MGP1-STO-006/changes-of-kind").unwrap();
+    let vector =
+        playable().into_iter().find(|vector| vector.id == "MGP1-STO-006/changes-of-kind").unwrap();
     for stall in [100, 400, 2_000] {
         let result =
             play(&vector, NO_DELAY, Fault::StallAndDropEntries(stall), PlayOptions::default())

@@ -17,6 +17,7 @@ impl Player<'_> {
             if index >= self.untimed_steps {
                 break;
             }
+
             self.step = index;
             self.stage.run_until(step.at, |_| false);
             self.give_input(step, step.at)?;
@@ -33,6 +34,7 @@ impl Player<'_> {
         if entries.is_empty() || !(self.first_read..self.untimed_steps).contains(&self.step) {
             return Ok(());
         }
+
         for observation in self.read_once_caught_up(&entries)? {
             if let Observation::Contradicts { expected, actual, evidence } = observation {
                 let actual = format!("{actual}, even after the node had time to catch up");
@@ -52,7 +54,7 @@ impl Player<'_> {
         loop {
             let is_last = self.stage.now() >= end;
             let seen = reading::read(&mut self.stage, wanted, Intrusion::None)?;
-            if is_last || !seen.iter().any(|it| matches!(it, Observation::Contradicts { .. })) {
+            if is_last || !seen.iter().any(Observation::contradicts) {
                 return Ok(seen);
             }
             self.stage.run_until(self.stage.now() + SLACK, |_| false);
