@@ -29,11 +29,22 @@ impl Blockers {
 
     /// Returns why an attempt that sends this datagram is held back.
     pub(super) fn of_input(&self, datagram: &[u8]) -> Option<&String> {
-        let (requests, entries) = (self.of(Scope::SyncRequests), self.of(Scope::Entries));
-        requests.or(entries)?;
+        let requests = self.of(Scope::SyncRequests);
+        let entries = self.of(Scope::Entries);
+        if requests.is_none() && entries.is_none() {
+            return None;
+        }
+
         let decoded = oracle::decode(&sealed::readable(datagram));
         let data = &decoded.message()?["data"];
-        let has_entries = data["localData"].as_object().is_some_and(|it| !it.is_empty());
-        requests.filter(|_| data["digests"].is_object()).or(entries.filter(|_| has_entries))
+        let is_request = data["digests"].is_object();
+        let has_entries = data["localData"].as_object().is_some_and(|sent| !sent.is_empty());
+        if is_request && requests.is_some() {
+            requests
+        } else if has_entries {
+            entries
+        } else {
+            None
+        }
     }
 }

@@ -13,6 +13,7 @@ use crate::spec::parameters;
 const TIMERS: [&str; 4] =
     ["gossip_interval_ms", "suspect_timeout_ms", "failure_timeout_ms", "verify_timeout_ms"];
 
+/// Creates the traffic checker for a node that starts with these settings.
 pub(super) fn of(launcher: &dyn Launcher, settings: &NodeSettings) -> TrafficChecker {
     let sender = Sender {
         id: Some(settings.id.clone()),
@@ -21,17 +22,20 @@ pub(super) fn of(launcher: &dyn Launcher, settings: &NodeSettings) -> TrafficChe
         keyring: settings.keyring(),
         ..Sender::default()
     };
+
     // The checker allows 10% of slack, because timestamps are rounded to milliseconds and nodes
     // schedule their probes with the monotonic clock.
     let interval = launcher.timing(settings).gossip_interval * 9 / 10;
     // The suite does not know the node's default interval, so no rate limit can be checked.
     let interval = if settings.has_default_timing { 0 } else { interval };
+
     // A running node has a past, and the history does not read version 0.
     let has_history = launcher.running().is_none() && !settings.legacy;
     let application = Application::new(
         settings.metadata.iter().cloned().collect(),
         written_keys(settings).collect(),
     );
+
     let checker = TrafficChecker::new(sender, settings.seeds.clone(), interval, settings.legacy)
         .with_broadcast_interval(parameters::default("broadcastInterval"))
         .with_history(has_history.then(|| history(launcher, settings)))
@@ -46,7 +50,9 @@ fn written_keys(settings: &NodeSettings) -> impl Iterator<Item = String> {
 
 fn history(launcher: &dyn Launcher, settings: &NodeSettings) -> History {
     let timing = launcher.timing(settings);
-    let limit = |name| settings.limits.iter().find(|it| it.0 == name).map(|it| it.1);
+    let limit =
+        |name| settings.limits.iter().find(|(limit, _)| *limit == name).map(|(_, value)| *value);
+
     History::new(Process {
         config: json!({
             "nodeId": settings.id, "cluster": settings.cluster, "seeds": settings.seeds,

@@ -1,5 +1,9 @@
 //! What one case saw: the datagrams of all its peers in order, and the requirements that they
 //! break.
+//!
+//! Directions are those of the node: a datagram is *sent* by a node, and *received* from a peer.
+//! The *focus* is the last few datagrams that the case itself has sent or waited for. They become
+//! the evidence of a violation whose assertion names none.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -172,51 +176,56 @@ impl DatagramLog {
     ) -> LoggedDatagram {
         let logged = self.write(Direction::Sent, peer, bytes);
         lock(&self.kept).last_heard.insert(node, Instant::now());
+
         let timestamp = decoded.message().and_then(|message| message["timestamp"].as_u64());
         let now = wall_ms();
+        let Some(checker) = self.checkers.of(node) else { return logged };
+        let checker = &mut *lock(&checker);
         let wall = now.saturating_sub(OLDEST)..=now + 1;
-        if let Some(checker) = self.checkers.of(node) {
-            let checker = &mut *lock(&checker);
-            let result = checker.sent(peer, bytes, timestamp.unwrap_or(now), Some(wall));
-            let (result, checked) = checks::record(|| checks::of_traffic(checker, result));
-            lock(&self.kept).checked.merge(&checked);
-            let in_history = checker.check_history(peer, bytes, now);
-            if let Err(mut violation) = result {
-                if lock(&self.checkers.reused).contains(&node)
-                    && violation_of_any_sender(bytes).is_none()
-                {
-                    violation.doubt();
-                }
-                let evidence = [logged.clone()].into_iter().chain(self.probes_of(peer, decoded));
-                let violation = Violation { evidence: evidence.collect(), ..violation };
-                let violation = blame_acceptance(violation, &lock(&self.checkers.invalid_inputs));
-                self.add_violation(violation);
+        let result = checker.sent(peer, bytes, timestamp.unwrap_or(now), Some(wall));
+        let (result, checked) = checks::record(|| checks::of_traffic(checker, result));
+        lock(&self.kept).checked.merge(&checked);
+        let in_history = checker.check_history(peer, bytes, now);
+
+        if let Err(mut violation) = result {
+            if lock(&self.checkers.reused).contains(&node)
+                && violation_of_any_sender(bytes).is_none()
+            {
+                violation.doubt();
             }
-            if let Err(mut violation) = in_history {
-                for datagram in &mut violation.evidence {
-                    datagram.at_ms = (datagram.at_ms + logged.at_ms).saturating_sub(now);
-                }
-                self.add_violation(violation);
+            let mut evidence = vec![logged.clone()];
+            evidence.extend(self.probes_of(peer, decoded));
+            let violation = Violation { evidence, ..violation };
+            let violation = blame_acceptance(violation, &lock(&self.checkers.invalid_inputs));
+            self.add_violation(violation);
+        }
+
+        if let Err(mut violation) = in_history {
+            // The history has wall-clock times, but the log counts from the start of the case.
+            for datagram in &mut violation.evidence {
+                datagram.at_ms = (datagram.at_ms + logged.at_ms).saturating_sub(now);
             }
+            self.add_violation(violation);
         }
         logged
     }
 
     /// Returns the last probes with the `pingId` of a PONG. Those from its recipient come first.
     fn probes_of(&self, recipient: SocketAddr, answer: &Decoded) -> Vec<LoggedDatagram> {
-        let Some(answer) = answer.message().filter(|it| it["type"] == "PONG") else {
+        let Some(answer) = answer.message().filter(|message| message["type"] == "PONG") else {
             return Vec::new();
         };
         let has_same_id = |logged: &LoggedDatagram| {
             let probe = oracle::decode(&sealed::readable(&logged.bytes));
-            probe.message().is_some_and(|it| it["data"]["pingId"] == answer["data"]["pingId"])
+            probe.message().is_some_and(|probe| probe["data"]["pingId"] == answer["data"]["pingId"])
         };
+
         let mut probes = self.datagrams();
-        probes.retain(|it| it.direction == Direction::Received);
+        probes.retain(|logged| logged.direction == Direction::Received);
         // A node that answers every probe wrongly must not keep the peers' threads busy.
         let latest = probes.into_iter().rev().take(SEARCHED_FOR_PROBES);
         let mut probes: Vec<_> = latest.filter(has_same_id).collect();
-        probes.sort_by_key(|it| it.peer != Some(recipient));
+        probes.sort_by_key(|probe| probe.peer != Some(recipient));
         probes.truncate(IN_FOCUS);
         probes
     }
@@ -258,13 +267,17 @@ impl DatagramLog {
 
     /// Whether the nodes claim this profile. Nodes whose profiles are unknown claim all of them.
     pub fn claims(&self, profile: &str) -> bool {
-        self.checkers.profiles.as_ref().is_none_or(|all| all.iter().any(|it| it == profile))
+        self.checkers
+            .profiles
+            .as_ref()
+            .is_none_or(|all| all.iter().any(|claimed| claimed == profile))
     }
 
     /// Whether a violation is about a requirement that applies to the nodes.
     pub(super) fn judges(&self, violation: &Violation) -> bool {
         let profiles = self.checkers.profiles.as_deref();
-        profiles.is_none_or(|it| reason_not_to_judge(&violation.requirement, it).is_none())
+        profiles
+            .is_none_or(|claimed| reason_not_to_judge(&violation.requirement, claimed).is_none())
     }
 
     /// Logs a datagram that a peer is about to send to a node.
@@ -318,7 +331,8 @@ impl DatagramLog {
         violations.retain(|violation| self.judges(violation));
         let vectors = lock(&self.checkers.vectors);
         for violation in &mut violations {
-            if let Some(vector) = violation.evidence.first().and_then(|it| vectors.get(&it.bytes)) {
+            let first_datagram = violation.evidence.first();
+            if let Some(vector) = first_datagram.and_then(|datagram| vectors.get(&datagram.bytes)) {
                 violation.expected += &format!(" ({vector})");
             }
         }
@@ -354,9 +368,11 @@ mod tests {
         let datagram = |sender, (kind, data): (&str, Value)| {
             envelope(kind, "n", sender, 1, wall_ms(), data).to_string().into_bytes()
         };
+
         let checkers = TrafficCheckers::default();
         checkers.add(node, TrafficChecker::new(Sender::default(), [], 100, false));
         let log = DatagramLog::new(Arc::new(checkers));
+
         let request = log.received(node, peer, &datagram(peer, request));
         log.note_input(&request);
         for reply in replies.iter().map(|reply| datagram(node, reply.clone())) {
@@ -382,7 +398,7 @@ mod tests {
     fn a_wrong_answer_is_shown_with_its_probe() {
         let pong = ("PONG", json!({"pingId": "q"}));
         let evidence = violation(("PING", json!({"pingId": "q"})), &[pong.clone(), pong]).evidence;
-        let directions = Vec::from_iter(evidence.iter().map(|it| it.direction));
+        let directions = Vec::from_iter(evidence.iter().map(|datagram| datagram.direction));
         assert_eq!(directions, [Direction::Sent, Direction::Received]);
     }
 

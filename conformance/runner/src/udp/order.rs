@@ -92,7 +92,8 @@ mod tests {
 
     #[test]
     fn one_visible_effect_does_not_settle_two_inputs() {
-        let (order, node) = (InputOrder::new(1), SocketAddr::from(([127, 0, 0, 1], 1)));
+        let order = InputOrder::new(1);
+        let node = SocketAddr::from(([127, 0, 0, 1], 1));
         for (inputs, is_unsettled) in [(1, false), (2, true)] {
             (0..inputs).for_each(|_| order.add_input(node));
             order.confirm_only_input(node);

@@ -13,6 +13,7 @@ use crate::verdict::CaseError;
 /// machine makes a deadline longer instead of making the node miss it.
 pub struct Pacer {
     peer: UdpPeer,
+    /// The pause between two PINGs.
     step: Duration,
     timeout: Duration,
 }
@@ -33,15 +34,19 @@ impl Pacer {
     ) -> Result<bool, CaseError> {
         let mut left = Duration::from_millis(millis);
         let mut silence = Timeout::after(2 * self.timeout);
+
         while !condition() {
             if left.is_zero() {
                 return Ok(false);
             }
-            let (began, seen) = (Instant::now(), self.peer.received_count());
+            let began = Instant::now();
+            let seen = self.peer.received_count();
             self.peer.send_probe("PING", json!({}));
+
             let is_answer = |received: &ReceivedDatagram| received.kind() == "PONG";
             if self.peer.wait_within(seen, 4 * self.step, is_answer).is_some() {
                 std::thread::sleep(self.step);
+                // A late answer counts as little more than a prompt one.
                 left = left.saturating_sub(began.elapsed().min(self.step * 3 / 2));
                 silence = Timeout::after(2 * self.timeout);
             } else if silence.is_over() || self.peer.is_blocked() {

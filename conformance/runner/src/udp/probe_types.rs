@@ -28,6 +28,7 @@ pub(crate) fn excused_if_members_get_pings(
         if !matches!(result, Err(CaseError::Violated(_) | CaseError::Disturbed(_))) {
             return result;
         }
+
         match harness.control_run(check_probe_types) {
             Err(CaseError::Violated(violation)) if violation.requirement == RULE => {
                 let why = "the node sends PINGs to live members";
@@ -55,7 +56,7 @@ pub(crate) fn check_probe_types(harness: &UdpHarness<'_>) -> Result<(), CaseErro
     let ping = first_ping(&left, seen, since + node.timing.verify_timeout);
     let answer = ping.as_ref().map(|_| watcher.fetch_heartbeats()).transpose()?;
     expect(RULE, expected).showing(&ping).showing(&answer).that(
-        answer.as_ref().is_none_or(|it| it.heartbeat(left.address()).is_none()),
+        answer.as_ref().is_none_or(|answer| answer.heartbeat(left.address()).is_none()),
         "a PING to an unverified member that the node still lists as ALIVE",
     )?;
 
@@ -65,7 +66,7 @@ pub(crate) fn check_probe_types(harness: &UdpHarness<'_>) -> Result<(), CaseErro
     let ping = first_ping(&silent, seen, since + node.timing.failure_timeout);
     let answer = ping.as_ref().map(|_| silent.fetch_heartbeats()).transpose()?;
     expect(RULE, expected).showing(&ping).showing(&answer).that(
-        answer.as_ref().is_none_or(|it| it.get("data/heartbeats").is_null()),
+        answer.as_ref().is_none_or(|answer| answer.get("data/heartbeats").is_null()),
         "a PING to a silent member that the node still treats as verified",
     )
 }
@@ -80,5 +81,6 @@ fn stop_answering(member: &UdpPeer) -> Result<usize, CaseError> {
 /// Waits for a PING that the node sends before `deadline`, when the member may become DEAD.
 fn first_ping(member: &UdpPeer, seen: usize, deadline: u64) -> Option<ReceivedDatagram> {
     let timeout = Duration::from_millis(deadline.saturating_sub(wall_ms()));
-    member.wait_within(seen, timeout, |it| it.kind() == "PING").filter(|it| it.sent_at() < deadline)
+    let ping = member.wait_within(seen, timeout, |received| received.kind() == "PING")?;
+    (ping.sent_at() < deadline).then_some(ping)
 }

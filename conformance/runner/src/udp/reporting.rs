@@ -23,13 +23,20 @@ impl Reporters {
     /// precedence, and the case must then report or [release](Self::release) it.
     pub(super) fn assign(&self, case: &str, violations: &[Violation]) -> Option<Violation> {
         let mut reporters = lock(&self.0);
-        let count = |id| violations.iter().filter(|it| it.requirement == id).count();
+        let count = |id| violations.iter().filter(|other| other.requirement == id).count();
+        let is_free = |violation: &&Violation| {
+            reporters.get(&violation.requirement).is_none_or(|reporter| reporter == case)
+        };
+        let is_frequent_enough = |violation: &&Violation| {
+            violation.basis != Basis::Rate || count(violation.requirement) >= MIN_RATE_VIOLATIONS
+        };
+
         let chosen = violations
             .iter()
-            .filter(|it| reporters.get(&it.requirement).is_none_or(|reporter| reporter == case))
-            .filter(|it| it.basis != Basis::Rate || count(it.requirement) >= MIN_RATE_VIOLATIONS)
+            .filter(is_free)
+            .filter(is_frequent_enough)
             // A datagram that is wrong in itself can be the cause of a wrong history.
-            .min_by_key(|it| (!it.is_certain(), it.history_check.is_some()))?;
+            .min_by_key(|violation| (!violation.is_certain(), violation.history_check.is_some()))?;
         if chosen.is_certain() {
             reporters.insert(chosen.requirement, case.to_owned());
         }
@@ -51,18 +58,23 @@ impl Reporters {
 /// valid reply too. The case that waited for the reply reports it, even if another case does too.
 pub(super) fn invalid_reply_to(request: &LoggedDatagram, log: &DatagramLog) -> Option<Violation> {
     let id = reply_id(&request.bytes).filter(|id| !id.is_null())?;
-    let may_be_reply = |it: &LoggedDatagram| {
-        (it.direction, it.peer) == (Direction::Sent, request.peer)
-            && it.at_ms >= request.at_ms
-            && reply_id(&it.bytes).is_none_or(|other| other == id)
+    let may_be_reply = |datagram: &LoggedDatagram| {
+        (datagram.direction, datagram.peer) == (Direction::Sent, request.peer)
+            && datagram.at_ms >= request.at_ms
+            && reply_id(&datagram.bytes).is_none_or(|other| other == id)
     };
-    let is_valid =
-        |it: &LoggedDatagram| oracle::decode(&sealed::readable(&it.bytes)).message().is_some();
-    if log.datagrams().iter().any(|it| may_be_reply(it) && is_valid(it)) {
+    let is_valid = |datagram: &LoggedDatagram| {
+        oracle::decode(&sealed::readable(&datagram.bytes)).message().is_some()
+    };
+
+    if log.datagrams().iter().any(|datagram| may_be_reply(datagram) && is_valid(datagram)) {
         return None;
     }
     log.violations().into_iter().find(|violation| {
-        violation.evidence.first().is_some_and(|it| may_be_reply(it) && !is_valid(it))
+        violation
+            .evidence
+            .first()
+            .is_some_and(|datagram| may_be_reply(datagram) && !is_valid(datagram))
     })
 }
 
@@ -70,5 +82,6 @@ pub(super) fn invalid_reply_to(request: &LoggedDatagram, log: &DatagramLog) -> O
 fn reply_id(datagram: &[u8]) -> Option<serde_json::Value> {
     let (_, text) = oracle::frame::text_of(&sealed::readable(datagram)).ok()?;
     let message: serde_json::Value = serde_json::from_slice(&text).ok()?;
-    Some(message["data"][if message["type"] == "SYNC" { "prefix" } else { "pingId" }].clone())
+    let field = if message["type"] == "SYNC" { "prefix" } else { "pingId" };
+    Some(message["data"][field].clone())
 }

@@ -1,5 +1,6 @@
 //! `smoke` for nodes: a few steps that show how far the suite gets.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,11 +19,14 @@ use crate::verdict::CaseError;
 /// Time limit of a step, in addition to the intervals of the node.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+const HOUR_MS: u64 = 3_600_000;
+/// How many GOSSIPs a peer sends to be noticed by a node that has no seed.
+const INTRODUCTIONS: usize = 20;
 
 /// Whether that is a time within the last or next hour; seconds instead of milliseconds are not.
 fn is_now(sent: u64) -> Result<(String, ()), Problem> {
     let now = message::wall_ms();
-    if sent.abs_diff(now) < 3_600_000 {
+    if sent.abs_diff(now) < HOUR_MS {
         return Ok((format!("{sent}"), ()));
     }
     let expected = format!("about {now}: milliseconds since 1970");
@@ -35,18 +39,207 @@ fn describe(datagram: &ReceivedDatagram) -> String {
 
 /// Describes a datagram that receivers reject.
 fn invalid(datagram: &ReceivedDatagram) -> Option<Problem> {
-    let violation = violation_of_any_sender(&datagram.bytes);
-    let it = violation.filter(|_| datagram.decoded.message().is_none())?;
-    Some(Problem::new(it.actual, &it.expected, it.requirement.as_str()))
+    if datagram.decoded.message().is_some() {
+        return None;
+    }
+    let violation = violation_of_any_sender(&datagram.bytes)?;
+    Some(Problem::new(violation.actual, &violation.expected, violation.requirement.as_str()))
+}
+
+/// Describes a failure to get a node running.
+fn failed(why: String) -> Problem {
+    Problem::new(
+        why,
+        "a node on {host}:{port} that answers PINGs and runs until it gets SIGTERM",
+        "`mumbai-conformance run --help`, placeholders",
+    )
+}
+
+/// Starts a node with the suite as its seed, waits for its rounds, sends it an entry and an invalid
+/// datagram, and ends it.
+pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Result<(), SmokeStep> {
+    let mut steps = Steps::new(report);
+    let bound = bind_peer().map(|peer| (peer.address().to_string(), peer));
+    let peer = steps.step("the suite has a UDP port", bound)?;
+
+    let mut settings = NodeSettings {
+        listen: peer.node(),
+        seeds: vec![peer.address()],
+        ..NodeSettings::default()
+    };
+    let mut launched = launcher.launch(&settings);
+    if matches!(launched, Err(NotLaunched::NotOffered(_))) {
+        // Without {seed}, a node learns of the suite by its first message.
+        settings.seeds.clear();
+        launched = launcher.launch(&settings);
+    }
+    let node = steps.step(
+        "a node starts and answers a PING",
+        launched
+            .map(|node| (format!("a PONG from {}", node.address()), node))
+            .map_err(|why| failed(why.to_string())),
+    )?;
+
+    let interval = launcher.timing(&settings).gossip_interval;
+    let mut steps = NodeSteps { steps, node, peer: &peer, interval };
+    steps.check_answer()?;
+    if settings.seeds.is_empty() {
+        steps.check_probe_to_new_sender()?;
+    } else {
+        steps.expect_datagram("it probes its seed", "a PING to {seed}", "MGP1-LIV-014", is_ping)?;
+    }
+    steps.check_gossip()?;
+    steps.check_sync()?;
+    steps.check_exit()
+}
+
+/// Creates the suite's peer for a node on a free port.
+fn bind_peer() -> Result<UdpPeer, Problem> {
+    let any_port = SocketAddr::from((LOCALHOST, 0));
+    let node = SocketAddr::from((LOCALHOST, free_port(any_port).map_err(failed)?));
+
+    let log = DatagramLog::new(Arc::default());
+    let mut peer = UdpPeer::bind("p1", any_port, node, STEP_TIMEOUT, log)
+        .map_err(|error| failed(error.to_string()))?;
+    peer.follow(&Arc::new(InputOrder::new(1)));
+    Ok(peer)
+}
+
+fn is_ping(received: &ReceivedDatagram) -> bool {
+    received.kind() == "PING"
 }
 
 /// The steps after the node has started.
-struct NodeSteps<'a> {
+struct NodeSteps<'a, 'p> {
     steps: Steps<'a>,
     node: Box<dyn NodeProcess>,
+    peer: &'p UdpPeer,
+    /// The node's `gossipInterval`.
+    interval: u64,
 }
 
-impl NodeSteps<'_> {
+impl NodeSteps<'_, '_> {
+    fn check_answer(&mut self) -> Result<(), SmokeStep> {
+        let answered = self.peer.probe_and_wait("PING", json!({})).map_err(|error| match error {
+            CaseError::Violated(failure) => Problem::new(
+                failure.actual,
+                &failure.expected,
+                "`mumbai-conformance spec MGP1-LIV-001`",
+            ),
+            other => failed(other.to_string()),
+        });
+        let answer = self.step(
+            "the PONG has the pingId of the PING",
+            answered.map(|answer| (describe(&answer), answer)),
+        )?;
+        self.step("its `timestamp` is the time of this host", is_now(answer.sent_at()))
+    }
+
+    fn check_probe_to_new_sender(&mut self) -> Result<(), SmokeStep> {
+        // The limits on probes (MGP1-DIS-006) can delay the PING.
+        let pause = Duration::from_millis(self.interval / 4);
+        for _ in 0..INTRODUCTIONS {
+            self.peer.send_probe("GOSSIP", json!({}));
+            if self.peer.wait_within(0, pause, is_ping).is_some() {
+                break;
+            }
+        }
+        self.expect_datagram(
+            "it probes a new sender",
+            "a PING after its GOSSIP",
+            "MGP1-LIV-005",
+            is_ping,
+        )
+    }
+
+    fn check_gossip(&mut self) -> Result<(), SmokeStep> {
+        self.expect_datagram(
+            "it gossips with a member",
+            "a GOSSIP with a pingId in each round",
+            "MGP1-DIS-001",
+            |received| received.kind() == "GOSSIP" && received.is_probe(),
+        )?;
+
+        let entry =
+            json!({"localData": {"smoke": message::entry(json!(1), message::wall_ms(), "p1")}});
+        self.peer.send_frame(b"not a message");
+        self.peer.send("GOSSIP", entry);
+        self.expect_datagram(
+            "it relays an entry, even after an invalid datagram",
+            "a GOSSIP with the entry `smoke`",
+            "MGP1-DIS-002",
+            |received| received.entry("smoke").is_some(),
+        )
+    }
+
+    fn check_sync(&mut self) -> Result<(), SmokeStep> {
+        self.peer.send("SYNC", json!({"prefix": "", "digests": {}}));
+        self.expect_datagram(
+            "it responds to SYNC",
+            "a SYNC with the entry `smoke` and without `digests`",
+            "MGP1-SYN-002",
+            |received| received.kind() == "SYNC" && received.get("data/digests").is_null(),
+        )?;
+
+        // Many JSON libraries write an empty map as `[]` or `null`.
+        let prefix = self.peer.send_entry_request("nothing");
+        self.expect_datagram(
+            "it responds for a prefix without entries",
+            "a SYNC with the `prefix` of the request",
+            "MGP1-SYN-002",
+            |received| received.get("data/prefix") == &*prefix,
+        )
+    }
+
+    fn check_exit(&mut self) -> Result<(), SmokeStep> {
+        let address = self.peer.node();
+        let status = if cfg!(unix) { self.node.terminate(STEP_TIMEOUT) } else { Some(0) };
+
+        let documented = "`mumbai-conformance spec MGP1-LIV-020`";
+        let ended = if status.is_none() {
+            let read = format!("it still runs {} s after SIGTERM", STEP_TIMEOUT.as_secs());
+            Err(Problem::new(read, "the end of the process", documented))
+        } else if cfg!(unix) && still_answers(address) {
+            let read = format!("the started process has ended, but {address} still answers");
+            Err(Problem::new(read, NO_SIGNAL, documented))
+        } else {
+            Ok((format!("nothing answers on {address}"), ()))
+        };
+
+        self.node.kill();
+        self.step("it exits on SIGTERM", ended)
+    }
+
+    /// Reports a step that waits for a datagram. The step fails at once on an invalid datagram, or
+    /// if the node exits.
+    fn expect_datagram(
+        &mut self,
+        name: &'static str,
+        expected: &str,
+        documented: &'static str,
+        is_wanted: impl Fn(&ReceivedDatagram) -> bool,
+    ) -> Result<(), SmokeStep> {
+        let timeout = Timeout::after(STEP_TIMEOUT + Duration::from_millis(4 * self.interval));
+        let mut seen = None;
+        while seen.is_none() && !timeout.is_over() && self.node.unexpected_exit().is_none() {
+            seen = self.peer.wait_within(0, EXIT_CHECK_INTERVAL, |received| {
+                is_wanted(received) || received.decoded.message().is_none()
+            });
+        }
+
+        let result = match seen {
+            Some(datagram) => match invalid(&datagram) {
+                Some(problem) => Err(problem),
+                None => Ok((describe(&datagram), ())),
+            },
+            None => {
+                let read = format!("{} other datagrams", self.peer.received_count());
+                Err(Problem::new(read, expected, documented))
+            }
+        };
+        self.step(name, result)
+    }
+
     /// Reports a step. A failure shows the node's log, and blames the node's exit if there was one.
     fn step<T>(
         &mut self,
@@ -62,131 +255,4 @@ impl NodeSteps<'_> {
         problem.read = format!("{}; {}", problem.read, self.node.log_tail());
         self.steps.step(name, Err(problem))
     }
-}
-
-/// Starts a node with the suite as its seed, waits for its rounds, sends it an entry and an invalid
-/// datagram, and ends it.
-pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Result<(), SmokeStep> {
-    let mut steps = Steps::new(report);
-    let failed = |why: String| {
-        Problem::new(
-            why,
-            "a node on {host}:{port} that answers PINGs and runs until it gets SIGTERM",
-            "`mumbai-conformance run --help`, placeholders",
-        )
-    };
-    let port = free_port((LOCALHOST, 0).into()).map_err(&failed);
-    let bound = port.and_then(|port| {
-        let (peer, node) = ((LOCALHOST, 0).into(), (LOCALHOST, port).into());
-        let peer = UdpPeer::bind("p1", peer, node, STEP_TIMEOUT, DatagramLog::new(Arc::default()));
-        let mut peer = peer.map_err(|error| failed(error.to_string()))?;
-        peer.follow(&Arc::new(InputOrder::new(1)));
-        Ok((node, peer))
-    });
-    let bound = bound.map(|(node, peer)| (peer.address().to_string(), (node, peer)));
-    let (address, peer) = steps.step("the suite has a UDP port", bound)?;
-    let mut settings =
-        NodeSettings { listen: address, seeds: vec![peer.address()], ..NodeSettings::default() };
-    let mut launched = launcher.launch(&settings);
-    if matches!(launched, Err(NotLaunched::NotOffered(_))) {
-        // Without {seed}, a node learns of the suite by its first message.
-        settings.seeds.clear();
-        launched = launcher.launch(&settings);
-    }
-    let node = steps.step(
-        "a node starts and answers a PING",
-        launched
-            .map(|node| (format!("a PONG from {}", node.address()), node))
-            .map_err(|why| failed(why.to_string())),
-    )?;
-    let mut steps = NodeSteps { steps, node };
-    let answered = peer.probe_and_wait("PING", json!({})).map_err(|error| match error {
-        CaseError::Violated(failure) => Problem::new(
-            failure.actual,
-            &failure.expected,
-            "`mumbai-conformance spec MGP1-LIV-001`",
-        ),
-        other => failed(other.to_string()),
-    });
-    let answer = steps.step(
-        "the PONG has the pingId of the PING",
-        answered.map(|answer| (describe(&answer), answer)),
-    )?;
-    steps.step("its `timestamp` is the time of this host", is_now(answer.sent_at()))?;
-    let interval = launcher.timing(&settings).gossip_interval;
-    let mut saw = |name,
-                   expected: &str,
-                   documented,
-                   predicate: &dyn Fn(&ReceivedDatagram) -> bool| {
-        let timeout = Timeout::after(STEP_TIMEOUT + Duration::from_millis(4 * interval));
-        let mut seen = None;
-        while seen.is_none() && !timeout.is_over() && steps.node.unexpected_exit().is_none() {
-            seen = peer.wait_within(0, EXIT_CHECK_INTERVAL, |it| {
-                predicate(it) || it.decoded.message().is_none()
-            });
-        }
-        if let Some(problem) = seen.as_ref().and_then(invalid) {
-            return steps.step(name, Err(problem));
-        }
-        let got = || {
-            Problem::new(format!("{} other datagrams", peer.received_count()), expected, documented)
-        };
-        steps.step(name, seen.map(|seen| (describe(&seen), ())).ok_or_else(got))
-    };
-    let is_ping = |received: &ReceivedDatagram| received.kind() == "PING";
-    if settings.seeds.is_empty() {
-        let is_probed = || {
-            peer.send_probe("GOSSIP", json!({}));
-            let pause = Duration::from_millis(interval / 4);
-            peer.wait_within(0, pause, is_ping).is_some()
-        };
-        // The limits on probes (MGP1-DIS-006) can delay it.
-        let _ = (0..20).any(|_| is_probed());
-        saw("it probes a new sender", "a PING after its GOSSIP", "MGP1-LIV-005", &is_ping)?;
-    } else {
-        saw("it probes its seed", "a PING to {seed}", "MGP1-LIV-014", &is_ping)?;
-    }
-    saw(
-        "it gossips with a member",
-        "a GOSSIP with a pingId in each round",
-        "MGP1-DIS-001",
-        &|received| received.kind() == "GOSSIP" && received.is_probe(),
-    )?;
-    let entry = json!({"localData": {"smoke": message::entry(json!(1), message::wall_ms(), "p1")}});
-    peer.send_frame(b"not a message");
-    peer.send("GOSSIP", entry);
-    saw(
-        "it relays an entry, even after an invalid datagram",
-        "a GOSSIP with the entry `smoke`",
-        "MGP1-DIS-002",
-        &|received| received.entry("smoke").is_some(),
-    )?;
-    peer.send("SYNC", json!({"prefix": "", "digests": {}}));
-    saw(
-        "it responds to SYNC",
-        "a SYNC with the entry `smoke` and without `digests`",
-        "MGP1-SYN-002",
-        &|received| received.kind() == "SYNC" && received.get("data/digests").is_null(),
-    )?;
-    // Many JSON libraries write an empty map as `[]` or `null`.
-    let prefix = peer.send_entry_request("nothing");
-    saw(
-        "it responds for a prefix without entries",
-        "a SYNC with the `prefix` of the request",
-        "MGP1-SYN-002",
-        &|received| received.get("data/prefix") == &*prefix,
-    )?;
-    let status = if cfg!(unix) { steps.node.terminate(STEP_TIMEOUT) } else { Some(0) };
-    let documented = "`mumbai-conformance spec MGP1-LIV-020`";
-    let ended = if status.is_none() {
-        let read = format!("it still runs {} s after SIGTERM", STEP_TIMEOUT.as_secs());
-        Err(Problem::new(read, "the end of the process", documented))
-    } else if cfg!(unix) && still_answers(address) {
-        let read = format!("the started process has ended, but {address} still answers");
-        Err(Problem::new(read, NO_SIGNAL, documented))
-    } else {
-        Ok((format!("nothing answers on {address}"), ()))
-    };
-    steps.node.kill();
-    steps.step("it exits on SIGTERM", ended)
 }

@@ -105,12 +105,16 @@ pub fn processor_share() -> f64 {
     // A longer gap between two readings of the clock means that the thread was not running. Counting
     // loop iterations instead would not work, because the speed of an idle CPU varies.
     const GAP: Duration = Duration::from_micros(200);
+
     let started = Instant::now();
-    let (mut passed, mut ran) = (Duration::ZERO, Duration::ZERO);
+    let mut passed = Duration::ZERO;
+    let mut ran = Duration::ZERO;
     while passed < MEASURED {
         let step = started.elapsed().saturating_sub(passed);
         passed += step;
-        ran += if step < GAP { step } else { Duration::ZERO };
+        if step < GAP {
+            ran += step;
+        }
     }
     ran.div_duration_f64(passed)
 }
@@ -127,6 +131,7 @@ mod tests {
         for wakeup in [5, 910, 915, 1_020, 1_025] {
             stalls.note_wakeup(at(wakeup));
         }
+
         let longest = |since, now| stalls.longest(at(since), at(now)).as_millis();
         assert_eq!([0, 912, 1_022].map(|since| longest(since, 1_026)), [900, 100, 0]);
         assert_eq!(longest(1_022, 5_030), 4_000);

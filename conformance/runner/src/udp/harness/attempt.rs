@@ -100,6 +100,7 @@ impl UdpHarness<'_> {
         let load = Timeout::after(Duration::ZERO);
         let (result, mut checked) = checks::record(|| procedure(self));
         checked.merge(&self.log.checked());
+
         let mut attempt = Attempt {
             checked,
             was_machine_busy: load.was_machine_busy(),
@@ -111,6 +112,7 @@ impl UdpHarness<'_> {
         } else if self.has_hung() {
             attempt.was_machine_busy = false;
         }
+
         self.observe_processes(&mut attempt);
         self.observe_own_violation(&mut attempt);
         self.observe_traffic(&mut attempt);
@@ -132,8 +134,11 @@ impl UdpHarness<'_> {
         let used = self.used_nodes();
         let own = Vec::from_iter(used.iter().filter(|node| !self.nodes.is_shared(node)));
         if self.blocker().is_none() {
-            own.iter().for_each(|node| node.await_late_exit());
+            for node in &own {
+                node.await_late_exit();
+            }
         }
+
         // The cleanup below is no part of the case, so only a crash counts there.
         if self.applies("MGP1-LIV-020") {
             attempt.failed_stop = self.exit_of_kind(ExitKind::FailedStop);
@@ -142,13 +147,17 @@ impl UdpHarness<'_> {
         // The node of `--target` has no exit that the suite could see, and only stops answering.
         let disappearance = used.iter().find_map(|node| node.process().unexpected_exit());
 
-        own.iter().for_each(|node| node.process().shut_down());
+        for node in &own {
+            node.process().shut_down();
+        }
+
         let crash = self.exits().into_iter().find(|exit| exit.is_crash());
         attempt.is_crash_during_stop = crash.as_ref().is_some_and(|exit| exit.is_during_stop());
         attempt.ended = crash.map(|exit| exit.to_string()).or(disappearance);
         let has_own_crash = own.iter().any(|node| node.process().has_crashed())
             || lock(&self.failed_starts).iter().any(|exit| exit.is_crash());
         attempt.is_crash_shared = attempt.ended.is_some() && !has_own_crash;
+
         attempt.has_written_key =
             used.iter().any(|node| node.key_file.is_some() && node.process().has_logged_key());
     }
@@ -182,6 +191,7 @@ impl UdpHarness<'_> {
 
     fn observe_own_violation(&self, attempt: &mut Attempt) {
         let Err(CaseError::Violated(own)) = &mut attempt.result else { return };
+
         if own.evidence.is_empty() {
             own.evidence = self.log.in_focus();
         }
@@ -189,10 +199,13 @@ impl UdpHarness<'_> {
             attempt.is_result_unclaimed = true;
             return;
         }
+
         if own.is_certain() && attempt.obstacle.is_none() {
             attempt.proofs.push((**own).clone());
         }
-        if let Some(request) = own.evidence.iter().rfind(|it| it.direction == Direction::Received) {
+        let last_input =
+            own.evidence.iter().rfind(|datagram| datagram.direction == Direction::Received);
+        if let Some(request) = last_input {
             attempt.invalid_reply = invalid_reply_to(request, &self.log);
         }
     }
@@ -203,9 +216,11 @@ impl UdpHarness<'_> {
         if has_lost_port || attempt.ended.is_some() {
             return;
         }
+
         for node in self.used_nodes() {
             let answer = node.process().invalid_answer();
-            if let Some(violation) = answer.and_then(|it| violation_of_any_sender(&it)) {
+            if let Some(violation) = answer.and_then(|datagram| violation_of_any_sender(&datagram))
+            {
                 self.log.add_violation(violation);
             }
         }

@@ -1,5 +1,6 @@
-//! A scripted peer on a UDP socket of its own. This file sends datagrams and waits for them.
+//! A scripted peer on a UDP socket of its own. This file creates peers and sends their datagrams.
 
+mod inbox;
 mod queries;
 mod received;
 mod responder;
@@ -8,7 +9,7 @@ mod settling;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -18,7 +19,7 @@ pub use self::received::ReceivedDatagram;
 pub use self::responder::Behaviour;
 use self::responder::PeerState;
 use super::order::InputOrder;
-use super::{DatagramLog, Node, Timeout};
+use super::{DatagramLog, Node};
 use crate::checks::Evidence;
 use crate::lock;
 use crate::oracle::OwnActivity;
@@ -30,9 +31,6 @@ pub const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// The size of a peer's send buffer in bytes, with room for several of the largest datagrams.
 const SEND_BUFFER: usize = 256 << 10;
-
-/// Interval at which a wait checks its timeout.
-const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A peer shows the last datagram that the case sent from it, and the last three that it received.
 impl Evidence for UdpPeer {
@@ -59,6 +57,7 @@ pub struct UdpPeer {
     shared: Arc<PeerState>,
     receiver: Option<JoinHandle<()>>,
     timeout: Duration,
+    /// How many entries the peer has requested.
     requests: AtomicUsize,
     last_sent: Mutex<Option<LoggedDatagram>>,
     /// The node whose exit ends every wait.
@@ -89,6 +88,7 @@ impl UdpPeer {
         // If the system refuses the size, sending a large datagram reports the problem.
         let _ = socket2::SockRef::from(&socket).set_send_buffer_size(SEND_BUFFER);
         let address = socket.local_addr()?;
+
         let behaviour = Behaviour {
             id: id.to_owned(),
             address,
@@ -114,6 +114,7 @@ impl UdpPeer {
             barriers: Mutex::default(),
             arrived: Condvar::new(),
         });
+
         let receiver = std::thread::Builder::new().name(format!("peer {id}")).spawn({
             let shared = Arc::clone(&shared);
             move || shared.receive_until_stopped()
@@ -153,42 +154,6 @@ impl UdpPeer {
     /// Whether its node has keys.
     pub fn has_keys(&self) -> bool {
         self.shared.log.key(self.node()).is_some()
-    }
-
-    /// Returns whether the node sent an entry with that message. It waits only for a node with
-    /// keys, which sends the entry in a follow-up (MGP1-SEA-002).
-    pub fn wait_for_entry_with(&self, message: &ReceivedDatagram, key: &str) -> bool {
-        let find_follow_up = |inbox: &[ReceivedDatagram]| {
-            let place = inbox.iter().position(|it| it.bytes == message.bytes)?;
-            // Two datagrams that the node has sent together can arrive in either order.
-            let early = inbox[..place]
-                .iter()
-                .filter(|it| it.is_broadcast() && it.sent_at() >= message.sent_at());
-            (self.count_broadcasts(early.chain(&inbox[place + 1..]), key) > 0).then_some(())
-        };
-        message.entry(key).is_some()
-            || self.has_keys() && self.wait_on_inbox(self.timeout / 4, find_follow_up).is_some()
-    }
-
-    /// Counts the broadcasts of a key among these messages, except for one follow-up of each probe
-    /// or answer among them. Only the order counts, because a follow-up has no deadline.
-    pub(crate) fn count_broadcasts<'a>(
-        &self,
-        messages: impl IntoIterator<Item = &'a ReceivedDatagram>,
-        key: &str,
-    ) -> usize {
-        let has_keys = self.has_keys();
-        let (mut broadcasts, mut follow_ups_due) = (0, 0);
-        for message in messages {
-            if has_keys && message.can_have_follow_up() {
-                follow_ups_due += 1;
-            } else if message.is_broadcast_of(key) && follow_ups_due > 0 {
-                follow_ups_due -= 1;
-            } else if message.is_broadcast_of(key) {
-                broadcasts += 1;
-            }
-        }
-        broadcasts
     }
 
     /// A copy of its current behaviour.
@@ -278,105 +243,8 @@ impl UdpPeer {
         self.send("GOSSIP", json!({"localData": entries}));
     }
 
-    /// The number of datagrams received so far. Pass it as `seen` to ignore these datagrams.
-    pub fn received_count(&self) -> usize {
-        lock(&self.shared.inbox).len()
-    }
-
-    /// Waits for a datagram that satisfies the predicate. It may have arrived already.
-    pub(crate) fn wait_for(
-        &self,
-        predicate: impl FnMut(&ReceivedDatagram) -> bool,
-    ) -> Option<ReceivedDatagram> {
-        self.wait_since(0, predicate)
-    }
-
-    /// Waits like [`UdpPeer::wait_for`], but ignores the datagrams that have arrived so far.
-    pub(crate) fn wait_for_next(
-        &self,
-        predicate: impl FnMut(&ReceivedDatagram) -> bool,
-    ) -> Option<ReceivedDatagram> {
-        self.wait_since(self.received_count(), predicate)
-    }
-
-    /// Waits for a datagram that satisfies the predicate, and ignores the first `seen` datagrams.
-    pub fn wait_since(
-        &self,
-        seen: usize,
-        predicate: impl FnMut(&ReceivedDatagram) -> bool,
-    ) -> Option<ReceivedDatagram> {
-        self.wait_within(seen, self.timeout, predicate)
-    }
-
-    /// Waits like [`UdpPeer::wait_since`], but with this timeout.
-    pub fn wait_within(
-        &self,
-        seen: usize,
-        timeout: Duration,
-        mut predicate: impl FnMut(&ReceivedDatagram) -> bool,
-    ) -> Option<ReceivedDatagram> {
-        let mut next = seen;
-        let found = self.wait_on_inbox(timeout, |inbox| {
-            let unseen = &inbox[next.min(inbox.len())..];
-            next = next.max(inbox.len());
-            unseen.iter().find(|received| predicate(received)).cloned()
-        })?;
-        found.datagrams().into_iter().for_each(|it| self.shared.log.focus_on(it));
-        Some(found)
-    }
-
-    /// Calls `find` with the inbox after each datagram, until it finds something.
-    fn wait_on_inbox<T>(
-        &self,
-        timeout: Duration,
-        mut find: impl FnMut(&[ReceivedDatagram]) -> Option<T>,
-    ) -> Option<T> {
-        let (timeout, mut is_quiet) = (Timeout::after(timeout), false);
-        let mut inbox = lock(&self.shared.inbox);
-        while !self.is_blocked() {
-            let found = find(&inbox);
-            let is_gone = || self.watched.upgrade().is_some_and(|node| node.is_gone());
-            if found.is_some() || timeout.is_over() || is_quiet && is_gone() {
-                return found;
-            }
-            let waited = self.shared.arrived.wait_timeout(inbox, CHECK_INTERVAL);
-            let result;
-            (inbox, result) = waited.unwrap_or_else(PoisonError::into_inner);
-            is_quiet = result.timed_out();
-        }
-        drop(inbox);
-        // A case that waits in a loop must not flood the node.
-        std::thread::sleep(CHECK_INTERVAL / 4);
-        None
-    }
-
     pub(super) fn is_blocked(&self) -> bool {
         self.shared.log.blocker().is_some()
-    }
-
-    /// All datagrams that were received so far.
-    pub(crate) fn all_received(&self) -> Vec<ReceivedDatagram> {
-        self.received_since(0)
-    }
-
-    /// All probes that were received so far.
-    pub(crate) fn all_probes(&self) -> Vec<ReceivedDatagram> {
-        self.probes_since(0)
-    }
-
-    /// The probes that were received after the first `seen` datagrams.
-    pub fn probes_since(&self, seen: usize) -> Vec<ReceivedDatagram> {
-        self.received_since(seen).into_iter().filter(ReceivedDatagram::is_probe).collect()
-    }
-
-    /// Empties the inbox, so that a long case needs little memory. Earlier counts become invalid.
-    pub(crate) fn take_received(&self) -> Vec<ReceivedDatagram> {
-        std::mem::take(&mut lock(&self.shared.inbox))
-    }
-
-    /// All datagrams that were received after the first `seen` datagrams.
-    pub fn received_since(&self, seen: usize) -> Vec<ReceivedDatagram> {
-        lock(&self.shared.inbox)[seen..].to_vec()
     }
 }
 
@@ -385,7 +253,7 @@ impl Drop for UdpPeer {
         self.shared.stop.store(true, Ordering::Relaxed);
         // Wakes the thread. If this cannot be sent, the thread ends with the next datagram.
         let is_woken = self.shared.socket.send_to(&[], self.shared.address).is_ok();
-        if let Some(receiver) = self.receiver.take().filter(|_| is_woken) {
+        if is_woken && let Some(receiver) = self.receiver.take() {
             // A panic of that thread has already been printed.
             let _ = receiver.join();
         }
@@ -410,6 +278,7 @@ mod tests {
             let ping = message::envelope("PING", "n", address, 1, 1, json!({"pingId": "q"}));
             node.send_to(ping.to_string().as_bytes(), peer.address()).unwrap();
         };
+
         probe();
         let mut buffer = [0; 1_400];
         let length = node.recv(&mut buffer).unwrap();

@@ -16,6 +16,9 @@ use crate::verdict::CaseError;
 /// [`UdpPeer::send_probe`] sends.
 pub(super) const PROBE_PREFIX: &str = "peer-";
 
+/// How often a request waits for a quarter of the timeout, before a last one waits for all of it.
+const QUICK_ATTEMPTS: usize = 3;
+
 impl UdpPeer {
     /// Sends a message that only reads the node's state, so that later datagrams need not wait.
     fn send_read(&self, kind: &str, data: Value) {
@@ -39,10 +42,15 @@ impl UdpPeer {
             received.kind() == "PONG" && received.get("data/pingId") == id
         };
         let answer = self.wait_since(0, is_answer);
-        let other = lock(&self.shared.inbox).iter().rfind(|it| it.kind() == "PONG").cloned();
-        let actual = other.as_ref().map_or("no answer".to_owned(), |other| {
-            format!("no such answer; the last PONG has the pingId {}", other.get("data/pingId"))
-        });
+
+        let other =
+            lock(&self.shared.inbox).iter().rfind(|received| received.kind() == "PONG").cloned();
+        let actual = match &other {
+            Some(other) => {
+                format!("no such answer; the last PONG has the pingId {}", other.get("data/pingId"))
+            }
+            None => "no answer".to_owned(),
+        };
         let expected = format!("a PONG with the pingId {id:?} within {:?}", self.timeout);
         expect("MGP1-LIV-001", expected)
             .showing(&self.last_sent())
@@ -63,8 +71,10 @@ impl UdpPeer {
             }
             id
         };
-        for _ in 0..3 {
-            let (seen, id) = (self.received_count(), send());
+
+        for _ in 0..QUICK_ATTEMPTS {
+            let seen = self.received_count();
+            let id = send();
             let is_answer = |received: &ReceivedDatagram| {
                 received.kind() == "PONG" && received.get("data/pingId") == &*id
             };
@@ -101,7 +111,8 @@ impl UdpPeer {
         // No other key has such a long prefix in common with this key. Each request uses another
         // length, so that the prefix identifies the response.
         let count = self.requests.fetch_add(1, Ordering::Relaxed);
-        self.send_sync_request(&store::path(key)[..16 + count % 48], &json!({}))
+        let length = 16 + count % 48;
+        self.send_sync_request(&store::path(key)[..length], &json!({}))
     }
 
     /// Sends a SYNC request, and returns its prefix for [`UdpPeer::fetch_sync_response`].
@@ -142,13 +153,16 @@ impl UdpPeer {
         &self,
         request: impl Fn() -> String,
     ) -> Result<ReceivedDatagram, CaseError> {
-        for _ in 0..3 {
-            let (seen, prefix) = (self.received_count(), request());
+        for _ in 0..QUICK_ATTEMPTS {
+            let seen = self.received_count();
+            let prefix = request();
             if let Some(response) = self.wait_for_sync_response(&prefix, seen, self.timeout / 4) {
                 return self.expect_response(&prefix, Some(response));
             }
         }
-        let (seen, prefix) = (self.received_count(), request());
+
+        let seen = self.received_count();
+        let prefix = request();
         self.expect_response(&prefix, self.wait_for_sync_response(&prefix, seen, self.timeout))
     }
 

@@ -25,8 +25,12 @@ pub struct ReceivedDatagram {
 
 impl Evidence for ReceivedDatagram {
     fn datagrams(&self) -> Vec<LoggedDatagram> {
-        let (at_ms, peer, bytes) = (self.at_ms, Some(self.peer), self.bytes.clone());
-        vec![LoggedDatagram { at_ms, direction: Direction::Sent, peer, bytes }]
+        vec![LoggedDatagram {
+            at_ms: self.at_ms,
+            direction: Direction::Sent,
+            peer: Some(self.peer),
+            bytes: self.bytes.clone(),
+        }]
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::ReceivedDatagram;
 use crate::lock;
-use crate::oracle::{self, sealed};
+use crate::oracle::{self, Decoded, sealed};
 use crate::spec::message::{self, wall_ms};
 use crate::udp::DatagramLog;
 use crate::udp::order::BARRIER_PREFIX;
@@ -88,7 +88,8 @@ impl PeerState {
 
     pub(super) fn transmit(&self, bytes: &[u8]) {
         if let Err(error) = self.socket.send_to(bytes, self.node) {
-            let (length, node) = (bytes.len(), self.node);
+            let length = bytes.len();
+            let node = self.node;
             self.log.add_send_error(format!("cannot send {length} bytes to {node}: {error}"));
         }
     }
@@ -110,24 +111,46 @@ impl PeerState {
         }
     }
 
+    /// Logs a datagram, replies to it if necessary, and only then shows it to the case.
     fn take(&self, bytes: Vec<u8>, from: SocketAddr) {
         let frame = sealed::readable(&bytes);
         let (decoded, extensions) = oracle::decode_with_extensions(&frame);
         if from != self.node {
-            // Nodes of other cases may send to this address, too.
-            if decoded.message().is_some_and(|message| message["address"] == self.node.to_string())
-            {
-                let expected = format!("all datagrams of {0} from {0}", self.node);
-                let actual = format!("one from {from}");
-                self.log.add_violation(Violation::proven("MGP1-ENV-002", expected, actual));
-            }
+            self.check_foreign_source(&decoded, from);
             return;
         }
+
         let at_ms = self.log.sent(self.node, self.address, &bytes, &decoded).at_ms;
         let received = ReceivedDatagram { bytes, decoded, extensions, at_ms, peer: self.address };
         let mut inbox = lock(&self.inbox);
+        self.respond_to(&received);
+
+        if received.kind() == "PONG" && received.has_ping_id_with(BARRIER_PREFIX) {
+            lock(&self.barriers).push(received.get("data/pingId").clone());
+        } else {
+            inbox.push(received);
+        }
+        self.arrived.notify_all();
+    }
+
+    /// Reports a datagram from another source that has the node's `address`. Nodes of other cases
+    /// may send to this peer too, so any other datagram is ignored.
+    fn check_foreign_source(&self, decoded: &Decoded, from: SocketAddr) {
+        if decoded.message().is_some_and(|message| message["address"] == self.node.to_string()) {
+            let expected = format!("all datagrams of {0} from {0}", self.node);
+            let actual = format!("one from {from}");
+            self.log.add_violation(Violation::proven("MGP1-ENV-002", expected, actual));
+        }
+    }
+
+    /// Sends the automatic reply to a probe or a SYNC request.
+    fn respond_to(&self, received: &ReceivedDatagram) {
         let Behaviour { answers, heartbeats, clock, sync, .. } = lock(&self.behaviour).clone();
-        if received.is_probe() && answers {
+        if !answers {
+            return;
+        }
+
+        if received.is_probe() {
             let mut data = json!({"pingId": received.get("data/pingId"), "metadata": {}});
             if received.kind() == "GOSSIP" && !heartbeats.is_null() {
                 data["heartbeats"] = heartbeats;
@@ -137,15 +160,12 @@ impl PeerState {
             let answer = message::with(self.message("PONG", data), "timestamp", timestamp);
             self.reply(&answer);
         }
-        if let Some(data) = sync.filter(|_| answers && received.get("data/digests").is_object()) {
+
+        if let Some(data) = sync
+            && received.get("data/digests").is_object()
+        {
             let data = message::with(data, "prefix", received.get("data/prefix").clone());
             self.reply(&self.message("SYNC", data));
         }
-        if received.kind() == "PONG" && received.has_ping_id_with(BARRIER_PREFIX) {
-            lock(&self.barriers).push(received.get("data/pingId").clone());
-        } else {
-            inbox.push(received);
-        }
-        self.arrived.notify_all();
     }
 }

@@ -25,20 +25,24 @@ impl UdpPeer {
     /// by themselves, so a case needs it only before it reads a clock or looks at the inbox.
     pub(crate) fn wait_until_handled(&self) {
         const BARRIERS: u32 = 4;
-        let Some(order) = self.order.as_ref().filter(|it| it.take_inputs(self.node())) else {
+        let Some(order) = &self.order else { return };
+        if !order.take_inputs(self.node()) {
             return;
-        };
+        }
+
         // If the node answers no barrier, the case's next read reports that.
         if (0..BARRIERS).any(|_| self.passes_barrier(self.timeout / 4 / BARRIERS)) {
             Timeout::after(order.handling_time).wait();
         }
     }
 
+    /// Sends a barrier, and returns whether the node answers it in time.
     fn passes_barrier(&self, timeout: Duration) -> bool {
         let id = json!(format!("{BARRIER_PREFIX}{:016x}", rand::random::<u64>()));
         let ping = message::without(self.build_message("PING", json!({"pingId": id})), "run");
         let address = barrier_address(self.address()).to_string();
         self.shared.reply(&message::with(ping, "address", json!(address)));
+
         self.wait_on_inbox(timeout, |_| lock(&self.shared.barriers).contains(&id).then_some(()))
             .is_some()
     }
