@@ -22,17 +22,18 @@ impl Cluster<'_> {
         let reporter = &self.nodes[report.node];
         let is_long_ago = |at: Micros, now: Micros| now.since(at) > self.detection_time;
         // The reporter noticed nothing while it was paused, so judge it as of the start of the pause.
-        let was_awake = if is_long_ago(reporter.disturbed_at, self.now) {
+        let last_awake = if is_long_ago(reporter.disturbed_at, self.now) {
             self.now
         } else {
             reporter.paused_at
         };
-        let can_hear = reporter.is_up() && is_long_ago(reporter.separated_at, was_awake);
+        let can_hear = reporter.is_up() && is_long_ago(reporter.separated_at, last_awake);
+
         let member_number = self.hosts[&address];
         let separates_them =
             |island: &Vec<usize>| island.contains(&report.node) != island.contains(&member_number);
 
-        if can_hear && is_long_ago(member.disturbed_at, was_awake) {
+        if can_hear && is_long_ago(member.disturbed_at, last_awake) {
             self.wrong_deaths.push(report.clone());
         } else if self.islands.iter().any(separates_them) {
             self.true_deaths += 1;

@@ -1,4 +1,8 @@
 //! The event loop: advances virtual time, calls the nodes, and carries out their effects.
+//!
+//! Every input of a node goes through `call`. The node returns *effects*: datagrams, which are
+//! queued for the times of their arrival, events, which become [`Report`]s, and the time at which
+//! the node wants its next tick.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -53,9 +57,9 @@ impl Cluster<'_> {
                 self.wake(node)?;
             }
             // The node has moved since the datagram was sent.
-            Event::Arrive(_, to, DatagramInFlight::FromNode(sent))
+            Event::Arrive { to, datagram: DatagramInFlight::FromNode(sent), .. }
                 if sent.to != self.nodes[to].address => {}
-            Event::Arrive(from, to, datagram) => self.arrive(from, to, datagram)?,
+            Event::Arrive { from, to, datagram } => self.arrive(from, to, datagram)?,
         }
         Ok(self.changes != before)
     }
@@ -82,7 +86,8 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Ticks a node if it runs and a tick is due.
+    /// Ticks a node if it is up and a tick is due. Otherwise the wake-up is outdated, or is the
+    /// deadline of a stopping node.
     pub(super) fn wake(&mut self, number: usize) -> Result<(), CaseError> {
         let node = &self.nodes[number];
         if !node.is_up() {
@@ -124,7 +129,7 @@ impl Cluster<'_> {
 
         let refused = effects.refused.take();
         if refused.is_none() {
-            self.handle(number, effects);
+            self.apply_effects(number, effects);
         }
         if self.nodes[number].leaves_by.is_some() {
             self.depart(number)?;
@@ -133,9 +138,9 @@ impl Cluster<'_> {
     }
 
     /// Carries out the effects of a call.
-    pub(super) fn handle(&mut self, number: usize, effects: Effects) {
+    pub(super) fn apply_effects(&mut self, number: usize, effects: Effects) {
         for event in effects.events {
-            self.note(Report { at: self.now, node: number, event });
+            self.note_report(Report { at: self.now, node: number, event });
         }
         for sent in effects.sent {
             self.transmit(number, sent);
@@ -167,7 +172,7 @@ impl Cluster<'_> {
         let sent = Rc::new(sent);
         for at in arrivals {
             let datagram = DatagramInFlight::FromNode(Rc::clone(&sent));
-            self.queue.push(at, Event::Arrive(from, to, datagram));
+            self.queue.push(at, Event::Arrive { from, to, datagram });
         }
     }
 
@@ -177,6 +182,7 @@ impl Cluster<'_> {
         let mut arrivals: Vec<Micros> = delays.into_iter().map(|delay| self.now + delay).collect();
 
         if self.setup.in_order {
+            // No datagram may arrive before an earlier one on the same link.
             let last = self.last_arrivals.entry((from, to)).or_default();
             for at in &mut arrivals {
                 *last = (*last).max(*at);
@@ -197,28 +203,35 @@ impl Cluster<'_> {
     }
 
     /// Updates what the cluster knows about a node from one of the node's events.
-    fn note(&mut self, report: Report) {
+    fn note_report(&mut self, report: Report) {
         self.changes += 1;
 
-        if report.event["event"] == "member" {
-            let address = report.event["address"].as_str().and_then(|text| text.parse().ok());
-            let Some(address) = address else { return };
-            let members = &mut self.nodes[report.node].members;
-            match report.event["to"].as_str() {
-                Some(state) => members.insert(address, state.to_owned()),
-                None => members.remove(&address),
-            };
-
-            if report.event["to"] == "SUSPECT" {
-                self.suspicions += 1;
+        match report.event["event"].as_str() {
+            Some("member") => self.note_member_change(report),
+            Some("synchronized") => {
+                self.nodes[report.node].is_synchronized = true;
+                self.reports.push(report);
             }
-            if report.event["to"] != "DEAD" {
-                return;
-            }
-            self.classify_death(&report, address);
+            _ => self.reports.push(report),
         }
+    }
 
-        self.nodes[report.node].is_synchronized |= report.event["event"] == "synchronized";
-        self.reports.push(report);
+    /// Updates the reporter's member list. The report is kept only if the member is now DEAD.
+    fn note_member_change(&mut self, report: Report) {
+        let address = report.event["address"].as_str().and_then(|text| text.parse().ok());
+        let Some(address) = address else { return };
+
+        let members = &mut self.nodes[report.node].members;
+        match report.event["to"].as_str() {
+            Some(state) => members.insert(address, state.to_owned()),
+            None => members.remove(&address),
+        };
+
+        if report.event["to"] == "SUSPECT" {
+            self.suspicions += 1;
+        } else if report.event["to"] == "DEAD" {
+            self.classify_death(&report, address);
+            self.reports.push(report);
+        }
     }
 }

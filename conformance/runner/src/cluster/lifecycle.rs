@@ -15,25 +15,27 @@ use crate::verdict::CaseError;
 use crate::virtual_time::AdapterNode;
 
 /// How long a stopping node waits for its peers to have its entries (MGP1-REC-002).
-const LAST_ENTRIES: Micros = Micros::seconds(5);
+const HANDOFF_TIMEOUT: Micros = Micros::seconds(5);
 
 impl Cluster<'_> {
-    /// Adds and starts a node, and returns its number. `id` can be that of another node.
+    /// Adds and starts a node, and returns its number. `id` can be that of another node, and
+    /// `clock` is the error of the node's wall clock in milliseconds.
     pub fn join(&mut self, id: Option<&str>, clock: i64) -> Result<usize, CaseError> {
-        let node = self.place(id, clock);
+        let node = self.add_node(id, clock);
         self.log(node, &format!("joins with a clock error of {clock} ms"));
         self.start(node)?;
         Ok(node)
     }
 
     /// Adds a node without starting it, and returns its number.
-    pub(super) fn place(&mut self, id: Option<&str>, clock: i64) -> usize {
+    pub(super) fn add_node(&mut self, id: Option<&str>, clock: i64) -> usize {
         let number = self.nodes.len();
+        // In a mixed cluster, the implementations take turns, and the id selects the adapter.
         let names = &self.support.names;
-        let kind = names.get(number % names.len().max(1)).map_or("n", String::as_str);
-        let id = id.map_or_else(|| format!("{kind}-{number}"), str::to_owned);
+        let prefix = names.get(number % names.len().max(1)).map_or("n", String::as_str);
+        let id = id.map_or_else(|| format!("{prefix}-{number}"), str::to_owned);
 
-        let address = address(number);
+        let address = initial_address(number);
         self.hosts.insert(address, number);
         self.nodes.push(ClusterNode::new(id, address, clock, self.now));
         number
@@ -51,16 +53,19 @@ impl Cluster<'_> {
         let now = self.clocks(number);
         let node = &mut self.nodes[number];
         node.starts += 1;
+        // With saved state, `updated` grows even if the node's clock has gone back.
         node.updated = if node.saved.is_some() { now.wall.max(node.updated + 1) } else { now.wall };
         node.has_lease =
             self.setup.lease > Micros::ZERO && self.support.node_offers(&node.id, "lease");
         node.saves_state = self.setup.saves_state && self.support.node_offers(&node.id, "save");
+
+        // Forget the previous run.
         node.disturbed_at = self.now;
         node.separated_at = self.now;
         node.members.clear();
         node.is_synchronized = false;
         node.leaves_by = None;
-        node.is_told = false;
+        node.has_stop_signal = false;
 
         let saved = node.saved.take();
         let config = self.config_of(number, saved);
@@ -70,7 +75,7 @@ impl Cluster<'_> {
             AdapterNode::create_unchecked(self.adapter, &config, now)?
         };
         self.nodes[number].machine = Some(machine);
-        self.handle(number, effects);
+        self.apply_effects(number, effects);
         Ok(())
     }
 
@@ -80,6 +85,7 @@ impl Cluster<'_> {
         // Seeds are resolved at each start, as DNS names would be.
         let seeds = (0..SEEDS.min(self.setup.nodes)).filter(|seed| *seed != number);
         let seeds: Vec<_> = seeds.map(|seed| self.nodes[seed].address.to_string()).collect();
+
         let random =
             Stream::indexed(self.setup.seed, &node.address.to_string(), node.starts).bits();
         // A JSON number holds 53 bits exactly.
@@ -120,10 +126,11 @@ impl Cluster<'_> {
         let old = node.address;
         let is_lower = Stream::indexed(self.setup.seed, "moves", node.starts).bits() & 1 == 0;
         node.address = match old.ip() {
-            IpAddr::V4(host) if !is_lower => SocketAddr::from((
-                Ipv4Addr::from(u32::from(host).wrapping_add(1 << 16)),
-                old.port(),
-            )),
+            IpAddr::V4(host) if !is_lower => {
+                // For example, 10.0.0.1 becomes 10.1.0.1.
+                let higher_host = Ipv4Addr::from(u32::from(host).wrapping_add(1 << 16));
+                SocketAddr::from((higher_host, old.port()))
+            }
             host => SocketAddr::new(host, old.port().saturating_sub(1)),
         };
 
@@ -176,8 +183,8 @@ impl Cluster<'_> {
     pub fn stop(&mut self, number: usize) -> Result<(), CaseError> {
         let node = &mut self.nodes[number];
         if node.machine.is_some() && node.leaves_by.is_none() {
-            node.leaves_by = Some(self.now + LAST_ENTRIES);
-            self.queue.push(self.now + LAST_ENTRIES, Event::Wake(number));
+            node.leaves_by = Some(self.now + HANDOFF_TIMEOUT);
+            self.queue.push(self.now + HANDOFF_TIMEOUT, Event::Wake(number));
             self.log(number, "is told to stop");
             self.wake(number)?;
         }
@@ -198,8 +205,8 @@ impl Cluster<'_> {
             return Ok(());
         }
 
-        if !node.is_told {
-            node.is_told = true;
+        if !node.has_stop_signal {
+            node.has_stop_signal = true;
             // `call` runs this function again, which takes the next step.
             self.call(number, |machine, adapter, now| machine.stop(adapter, now))?;
             return Ok(());
@@ -214,7 +221,7 @@ impl Cluster<'_> {
         let entries = self.state(number)?["entries"].take();
         self.departures.push(DepartedNode {
             node: number,
-            told_at: Micros(deadline.0 - LAST_ENTRIES.0),
+            told_at: Micros(deadline.0 - HANDOFF_TIMEOUT.0),
             entries,
         });
         self.changes += 1;
@@ -237,6 +244,7 @@ impl Cluster<'_> {
 
         let was_awake = node.paused.is_none();
         node.paused.get_or_insert_default();
+        // A pause soon after a disturbance does not begin a new series of pauses.
         if was_awake && self.now.since(node.disturbed_at) > self.detection_time {
             node.paused_at = self.now;
         }
@@ -264,13 +272,14 @@ impl Cluster<'_> {
     }
 }
 
-/// The address of the node with that number. Each has its own host.
-fn address(number: usize) -> SocketAddr {
+/// Returns the address at which a node first starts. Each node has its own host.
+fn initial_address(number: usize) -> SocketAddr {
     const FIRST_HOST: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
     const HOSTS_PER_SUBNET: u32 = 250;
+    const PORT: u16 = 9_100;
 
     let number = u32::try_from(number).unwrap_or(u32::MAX);
     let offset = number / HOSTS_PER_SUBNET * 256 + number % HOSTS_PER_SUBNET;
     let ip = Ipv4Addr::from(u32::from(FIRST_HOST) + offset);
-    SocketAddr::from((ip, 9_100))
+    SocketAddr::from((ip, PORT))
 }

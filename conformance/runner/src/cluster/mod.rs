@@ -1,8 +1,8 @@
 //! Clusters of state machines in virtual time, on the seeded network of `simulation`. The same seed
 //! gives the same run.
 //!
-//! A [`Cluster`] drives the nodes of one adapter. [`Mixed`] combines several implementations to one
-//! adapter. The oracle checks every datagram.
+//! A [`Cluster`] drives the nodes of one adapter. [`Mixed`] combines several implementations into
+//! one adapter. The oracle checks every datagram.
 //!
 //! Nodes are numbered from 0. The cluster's methods are grouped by topic: `lifecycle` starts and
 //! stops nodes, `partitions` separates them, `requests` writes and reads, `events` lets time pass,
@@ -55,7 +55,7 @@ pub use self::{
 
 /// True time at the start, in milliseconds since 1970.
 pub const EPOCH: u64 = 1_767_225_600_000;
-/// The first nodes are the seeds of all.
+/// How many nodes, starting with node 0, are the seed nodes of the cluster.
 const SEEDS: usize = 3;
 
 /// An event that a node reported. Changes to ALIVE and SUSPECT are not kept.
@@ -98,7 +98,9 @@ pub struct DepartedNode {
 /// A datagram on its way.
 #[derive(Debug, Clone)]
 enum DatagramInFlight {
+    /// A node of the cluster has sent it. Duplicates share the data.
     FromNode(Rc<SentDatagram>),
+    /// The test case has made it up.
     Foreign(Vec<u8>),
 }
 
@@ -106,8 +108,7 @@ enum DatagramInFlight {
 enum Event {
     Start(usize),
     Wake(usize),
-    /// The source, the receiving node and the datagram.
-    Arrive(SocketAddr, usize, DatagramInFlight),
+    Arrive { from: SocketAddr, to: usize, datagram: DatagramInFlight },
 }
 
 /// Nodes, the network between them, and a queue of events.
@@ -127,7 +128,7 @@ pub struct Cluster<'a> {
     last_arrivals: BTreeMap<(usize, usize), Micros>,
     /// After this time without a disturbance, no node may call another one DEAD.
     detection_time: Micros,
-    /// Number of reports so far.
+    /// Counts the reports and departures. [`Self::run_until`] checks its goal whenever it grows.
     changes: u64,
     /// What was done to the cluster, oldest first.
     actions: Vec<steps::RecordedAction>,
@@ -189,7 +190,7 @@ impl<'a> Cluster<'a> {
 
         let mut random = Stream::new(cluster.setup.seed, "starts");
         for node in 0..cluster.setup.nodes {
-            cluster.place(None, 0);
+            cluster.add_node(None, 0);
             let at = Micros(random.below_u64(Micros::seconds(1).0));
             cluster.queue.push(at, Event::Start(node));
         }
@@ -232,9 +233,11 @@ impl<'a> Cluster<'a> {
         &mut self.network
     }
 
-    /// Whether any other node was recently started, paused, resumed or partitioned.
-    fn was_disturbed_since(&self, time: Micros, except: usize) -> bool {
-        let is_recent = |node: &ClusterNode| self.now.since(node.disturbed_at) < time;
-        self.nodes.iter().enumerate().any(|(number, node)| number != except && is_recent(node))
+    /// Whether a node other than `except` was started, paused, resumed or partitioned within the
+    /// last `period`.
+    fn was_disturbed_within(&self, period: Micros, except: Option<usize>) -> bool {
+        let mut others =
+            self.nodes.iter().enumerate().filter(|(number, _)| Some(*number) != except);
+        others.any(|(_, node)| self.now.since(node.disturbed_at) < period)
     }
 }

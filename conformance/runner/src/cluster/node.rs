@@ -41,8 +41,10 @@ pub struct ClusterNode {
     /// When it leaves at the latest, if it was told to stop.
     pub(super) leaves_by: Option<Micros>,
     /// Whether it has received the stop signal. A paused node receives the signal when it resumes.
-    pub(super) is_told: bool,
+    pub(super) has_stop_signal: bool,
+    /// Whether its current run has a lease (chapter 18).
     pub(super) has_lease: bool,
+    /// Whether its current run has a state directory.
     pub(super) saves_state: bool,
     /// The content of its state directory.
     pub(super) saved: Option<Value>,
@@ -67,7 +69,7 @@ impl ClusterNode {
             separated_at: now,
             paused_at: now,
             leaves_by: None,
-            is_told: false,
+            has_stop_signal: false,
             has_lease: false,
             saves_state: false,
             saved: None,

@@ -28,18 +28,21 @@ impl Cluster<'_> {
     /// Describes the first few running nodes that some other node does not list as ALIVE.
     pub(super) fn missing_members(&self) -> String {
         const SHOWN: usize = 6;
+
         let up = || self.nodes.iter().filter(|node| node.is_up());
         let pairs = up().flat_map(|node| up().map(move |other| (node, other)));
         let missing = pairs.filter(|(node, other)| {
             node.address != other.address && !node.lists_as_alive(other.address)
         });
 
-        let lines =
-            missing.take(SHOWN).map(|(node, other)| match node.members.get(&other.address) {
+        let mut lines = Vec::new();
+        for (node, other) in missing.take(SHOWN) {
+            lines.push(match node.members.get(&other.address) {
                 Some(state) => format!("{} lists {} as {state}", node.id, other.id),
                 None => format!("{} does not list {}", node.id, other.id),
             });
-        lines.collect::<Vec<_>>().join("; ")
+        }
+        lines.join("; ")
     }
 
     /// Whether all running nodes list each other as ALIVE.
@@ -48,6 +51,7 @@ impl Cluster<'_> {
         let sees = |node: &ClusterNode, other: &ClusterNode| {
             node.address == other.address || node.lists_as_alive(other.address)
         };
+
         // Compare the sizes first, because that is fast and they differ until the cluster has
         // formed.
         up.iter().all(|node| node.members.len() + 1 >= up.len())
@@ -94,6 +98,7 @@ impl Cluster<'_> {
         writer: usize,
         keys: &[String],
     ) -> Option<Micros> {
+        // Each other node has to report each key.
         let others =
             (0..self.nodes.len()).filter(|node| *node != writer && self.nodes[*node].is_up());
         let mut missing: BTreeSet<(usize, &str)> =

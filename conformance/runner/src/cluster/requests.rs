@@ -18,7 +18,7 @@ impl Cluster<'_> {
         key: &str,
         value: impl Into<Value>,
     ) -> Result<(), CaseError> {
-        self.accepted(node, "set", json!({"key": key, "value": value.into()}))
+        self.expect_accepted(node, "set", json!({"key": key, "value": value.into()}))
     }
 
     /// Registers a key at a node.
@@ -29,16 +29,16 @@ impl Cluster<'_> {
         value: impl Into<Value>,
     ) -> Result<(), CaseError> {
         let body = json!({"key": key, "value": value.into(), "registered": true});
-        self.accepted(node, "set", body)
+        self.expect_accepted(node, "set", body)
     }
 
     /// Deletes a key at a node.
     pub fn delete(&mut self, node: usize, key: &str) -> Result<(), CaseError> {
-        self.accepted(node, "delete", json!({"key": key}))
+        self.expect_accepted(node, "delete", json!({"key": key}))
     }
 
     /// Works like [`Self::command`], but a refusal violates MGP1-STO-005.
-    fn accepted(&mut self, node: usize, op: &str, body: Value) -> Result<(), CaseError> {
+    fn expect_accepted(&mut self, node: usize, op: &str, body: Value) -> Result<(), CaseError> {
         match self.command(node, op, body.clone())? {
             None => Ok(()),
             Some(reason) => {

@@ -14,16 +14,24 @@ pub(super) struct RecordedAction {
     text: String,
     /// For a write, its subject and verb. Writes that share them and the time form one action.
     write: Option<String>,
+    /// How many keys the action has written besides the key in `text`.
     further_keys: usize,
 }
 
+/// An action or a report, as one line of text.
+struct Step {
+    at: Micros,
+    text: String,
+}
+
 impl RecordedAction {
-    fn line(&self) -> (Micros, String) {
-        match self.further_keys {
-            0 => (self.at, self.text.clone()),
-            1 => (self.at, format!("{} and 1 more key", self.text)),
-            count => (self.at, format!("{} and {count} more keys", self.text)),
-        }
+    fn to_step(&self) -> Step {
+        let text = match self.further_keys {
+            0 => self.text.clone(),
+            1 => format!("{} and 1 more key", self.text),
+            count => format!("{} and {count} more keys", self.text),
+        };
+        Step { at: self.at, text }
     }
 }
 
@@ -53,8 +61,8 @@ impl Cluster<'_> {
 
     /// Every action and every report so far, one line each.
     pub fn steps(&self) -> Vec<String> {
-        let reports = self.reports.iter().filter_map(|report| self.report_line(report));
-        in_order(self.actions.iter().map(RecordedAction::line).chain(reports))
+        let reports = self.reports.iter().filter_map(|report| self.report_step(report));
+        format_in_order(self.actions.iter().map(RecordedAction::to_step).chain(reports))
     }
 
     /// The last steps up to the time of a failure. Reports about entries appear only for `key`.
@@ -64,19 +72,15 @@ impl Cluster<'_> {
                 && (report.event["event"] != "entry" || report.event["key"].as_str() == key)
         };
         let reports = self.reports.iter().filter(is_relevant);
-        let reports: Vec<_> = reports.filter_map(|report| self.report_line(report)).collect();
-        let actions: Vec<_> = self
-            .actions
-            .iter()
-            .filter(|action| action.at <= at)
-            .map(RecordedAction::line)
-            .collect();
+        let reports: Vec<_> = reports.filter_map(|report| self.report_step(report)).collect();
+        let actions = self.actions.iter().filter(|action| action.at <= at);
+        let actions: Vec<_> = actions.map(RecordedAction::to_step).collect();
 
         let omitted_actions = actions.len().saturating_sub(EXCERPT_LENGTH);
         let omitted_reports = reports.len().saturating_sub(EXCERPT_LENGTH);
         let last_actions = actions.into_iter().skip(omitted_actions);
         let last_reports = reports.into_iter().skip(omitted_reports);
-        let mut lines = in_order(last_actions.chain(last_reports));
+        let mut lines = format_in_order(last_actions.chain(last_reports));
 
         let omitted = omitted_actions + omitted_reports;
         if omitted > 0 {
@@ -85,7 +89,8 @@ impl Cluster<'_> {
         lines
     }
 
-    fn report_line(&self, Report { at, node, event }: &Report) -> Option<(Micros, String)> {
+    /// Describes a report, unless its kind of event explains no failure.
+    fn report_step(&self, Report { at, node, event }: &Report) -> Option<Step> {
         let text = |name: &str| event[name].as_str().unwrap_or_default().escape_debug();
         let what = match event["event"].as_str()? {
             "member" => format!("{} is {}", text("id"), event["to"].as_str()?),
@@ -94,12 +99,12 @@ impl Cluster<'_> {
             "synchronized" => "synchronized".to_owned(),
             _ => return None,
         };
-        Some((*at, format!("  {}: {what}", self.nodes[*node].id)))
+        Some(Step { at: *at, text: format!("  {}: {what}", self.nodes[*node].id) })
     }
 }
 
-fn in_order(steps: impl Iterator<Item = (Micros, String)>) -> Vec<String> {
+fn format_in_order(steps: impl Iterator<Item = Step>) -> Vec<String> {
     let mut steps: Vec<_> = steps.collect();
-    steps.sort_by_key(|(at, _)| *at);
-    steps.into_iter().map(|(at, what)| format!("{:>9.3} s  {what}", at.as_seconds())).collect()
+    steps.sort_by_key(|step| step.at);
+    steps.iter().map(|step| format!("{:>9.3} s  {}", step.at.as_seconds(), step.text)).collect()
 }

@@ -8,12 +8,13 @@ use std::collections::BTreeSet;
 use simulation::time::Micros;
 
 use super::history::{MARGIN, Snapshot, store_of};
-use super::{CheckResult, Exemption, FinalState, Invariant, InvariantChecker, describe};
+use super::{CheckResult, Dispute, Exemption, FinalState, Invariant, InvariantChecker, describe};
 use crate::cluster::Cluster;
 use crate::oracle::store::Entry;
 use crate::verdict::CaseError;
 
 impl InvariantChecker<'_> {
+    /// Compares the member lists and the stores. Returns the entries for the checks that follow.
     pub(super) fn check_convergence(
         &mut self,
         cluster: &mut Cluster<'_>,
@@ -26,13 +27,15 @@ impl InvariantChecker<'_> {
             stores.push((node, store_of(cluster, node)?));
         }
         let Some((_, first)) = stores.first() else {
+            // No node is up, so no write can be checked.
             let keys = self.history.writes.keys();
-            let disputed = keys.map(|key| (key.clone(), Some(Exemption::PermanentFault)));
+            let disputed =
+                keys.map(|key| (key.clone(), Dispute::Exempt(Exemption::PermanentFault)));
             return Ok(FinalState { store: Snapshot::new(), disputed: disputed.collect() });
         };
         let mut state = FinalState { store: first.clone(), ..FinalState::default() };
 
-        // A node that is paused for good keeps to itself what only it holds.
+        // A node that never resumes cannot pass on the entries that only it holds.
         let mut paused = Vec::new();
         for node in cluster.running() {
             if cluster.nodes()[node].is_paused() {
@@ -40,19 +43,20 @@ impl InvariantChecker<'_> {
             }
         }
 
-        let all = stores.iter().map(|(_, store)| store).chain(&paused);
-        for key in all.flat_map(Snapshot::keys).collect::<BTreeSet<_>>() {
+        let all_stores = stores.iter().map(|(_, store)| store).chain(&paused);
+        let keys: BTreeSet<_> = all_stores.flat_map(Snapshot::keys).collect();
+        for key in keys {
             let ours = first.get(key);
             if stores.iter().any(|(_, store)| store.get(key) != ours) {
-                let exemption = self.check_disputed_key(cluster, key, &stores, split);
-                state.disputed.insert(key.clone(), exemption);
+                let dispute = self.check_disputed_key(cluster, key, &stores, split);
+                state.disputed.insert(key.clone(), dispute);
                 continue;
             }
 
             self.record(cluster.now(), Invariant::Convergence, Some(key), CheckResult::Held);
             let is_newer = |entry: &Entry| ours.is_none_or(|ours| entry.order(ours, key).is_gt());
             if paused.iter().filter_map(|store| store.get(key)).any(is_newer) {
-                state.disputed.insert(key.clone(), Some(Exemption::PermanentFault));
+                state.disputed.insert(key.clone(), Dispute::Exempt(Exemption::PermanentFault));
             }
         }
         Ok(state)
@@ -81,15 +85,15 @@ impl InvariantChecker<'_> {
         split
     }
 
-    /// Records the check of a disputed key. Returns its exemption, or `None` if the check failed.
+    /// Records the check of a disputed key.
     fn check_disputed_key(
         &mut self,
         cluster: &Cluster<'_>,
         key: &str,
         stores: &[(usize, Snapshot)],
         split: Option<Exemption>,
-    ) -> Option<Exemption> {
-        let outcome = match self.dispute(cluster, key, stores, split.is_some()) {
+    ) -> Dispute {
+        let outcome = match self.find_disagreement(cluster, key, stores, split.is_some()) {
             Some(actual) => self.explain_dispute(cluster, key, stores, actual),
             None => split.map_or(CheckResult::Held, CheckResult::Exempt),
         };
@@ -99,14 +103,14 @@ impl InvariantChecker<'_> {
         let failures = self.failed.len();
         self.record(cluster.now(), Invariant::Convergence, Some(key), outcome);
         if self.failed.len() > failures {
-            return None;
+            return Dispute::Reported;
         }
-        Some(exemption.unwrap_or(Exemption::ProfileNotClaimed))
+        Dispute::Exempt(exemption.unwrap_or(Exemption::ProfileNotClaimed))
     }
 
     /// Describes two nodes that should agree on a key but do not. In a split cluster, these must be
     /// nodes on the same side.
-    fn dispute(
+    fn find_disagreement(
         &self,
         cluster: &Cluster<'_>,
         key: &str,
@@ -116,7 +120,7 @@ impl InvariantChecker<'_> {
         // A split cluster is examined at a fixed time, when a renewal or an expiry can be under way.
         let is_changing = |entry: &Entry| {
             self.history.may_have_expired(key, entry, cluster.now())
-                || entry.registered && entry.timestamp + MARGIN > cluster.wall()
+                || (entry.registered && entry.timestamp + MARGIN > cluster.wall())
         };
 
         for (our_number, our_store) in stores {
@@ -143,7 +147,7 @@ impl InvariantChecker<'_> {
         None
     }
 
-    /// Whether clocks are too far apart for encrypted datagrams at that time.
+    /// Whether the clocks have been too far apart for encrypted datagrams at any moment since then.
     pub(super) fn has_sealed_partition(&self, cluster: &Cluster<'_>, since: Micros) -> bool {
         self.scenario.encrypted
             && self.history.clock_spread(since, cluster.now()) > cluster.parameter("sealWindow")
@@ -165,12 +169,13 @@ impl InvariantChecker<'_> {
                 .filter_map(|(node, store)| Some((&cluster.nodes()[*node].id, store.get(key)?)))
         };
 
-        let spread = history.clock_spread(now, now);
+        // While clocks differ, an entry can be expired or future-dated for only some of the nodes.
+        let do_clocks_differ = history.clock_spread(now, now) > 0;
         let latest_valid = history.earliest_clock(now, now).saturating_add(history.max_future_skew);
         let future: Vec<_> = held().filter(|(_, entry)| entry.timestamp > latest_valid).collect();
         let is_expired_for_some =
             held().any(|(_, entry)| history.may_have_expired(key, entry, now));
-        if spread > 0 && (is_expired_for_some || !future.is_empty()) {
+        if do_clocks_differ && (is_expired_for_some || !future.is_empty()) {
             return CheckResult::Exempt(Exemption::PermanentFault);
         }
 
@@ -181,7 +186,8 @@ impl InvariantChecker<'_> {
             return CheckResult::Exempt(Exemption::StoreFull);
         }
 
-        let requirement = match future.iter().find(|(id, entry)| entry.source_node == **id) {
+        let held_by_its_writer = future.iter().find(|(id, entry)| entry.source_node == **id);
+        let requirement = match held_by_its_writer {
             Some((_, own)) if own.registered => "MGP1-STO-017",
             Some(_) => "MGP1-REC-007",
             None if !future.is_empty() => "MGP1-REC-012",

@@ -1,4 +1,14 @@
 //! What the scenario has done to the cluster: the requested writes, the faults and the clocks.
+//!
+//! The checks ask this history whether a fault can excuse what they see. They use these terms:
+//!
+//! - A *holder* of a write is a node whose store has the write or a newer entry of its key.
+//! - A key is *skewed* if some node can have seen one of its entries as future-dated.
+//! - A write is *crossed* if another run rewrites its own registration of the same key before it
+//!   has received the write.
+//!
+//! A time of type [`Micros`] is virtual time. A `u64` is a wall-clock time or a duration in
+//! milliseconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -65,6 +75,7 @@ struct ClockPeriod {
     fastest: i64,
 }
 
+/// The writes and faults of one scenario, and the parameters that decide their consequences.
 pub(super) struct ClusterHistory {
     /// The writes of each key, in the order of their requests.
     pub(super) writes: BTreeMap<String, Vec<Accepted>>,
@@ -74,11 +85,13 @@ pub(super) struct ClusterHistory {
     disruptions: Vec<Range<Micros>>,
     /// The periods in which a node is down that will restart.
     outages: Vec<Range<Micros>>,
+    /// The clock errors during the whole scenario, in order.
     clocks: Vec<ClockPeriod>,
     /// How many restarts the scenario still has for each node.
     restarts_left: Vec<usize>,
     /// What the state directories of nodes that will restart must contain.
     saved: BTreeMap<usize, Snapshot>,
+    /// `tombstoneRetention`.
     pub(super) retention: u64,
     pub(super) max_future_skew: u64,
     pub(super) max_entries: u64,
@@ -100,6 +113,7 @@ pub(super) fn store_of(cluster: &mut Cluster<'_>, node: usize) -> Result<Snapsho
     Ok(read_store(&cluster.state(node)?["entries"]))
 }
 
+/// Splits a scenario's time at each step of a clock.
 fn clock_periods(scenario: &Scenario) -> Vec<ClockPeriod> {
     let mut steps: Vec<_> =
         scenario.events.iter().filter_map(|event| Some((event.at, event.clock?))).collect();
@@ -112,6 +126,7 @@ fn clock_periods(scenario: &Scenario) -> Vec<ClockPeriod> {
         errors[step.node] = errors[step.node].saturating_add(step.by_ms);
         period.time.end = at;
         periods.push(period);
+
         // True time counts as a clock too, because timestamps are compared with it.
         let slowest = errors.iter().copied().fold(0, i64::min);
         let fastest = errors.iter().copied().fold(0, i64::max);
@@ -121,7 +136,8 @@ fn clock_periods(scenario: &Scenario) -> Vec<ClockPeriod> {
     periods
 }
 
-fn wall(at: Micros, error: i64) -> u64 {
+/// Returns what a wall clock with this error shows at a virtual time.
+fn wall_clock(at: Micros, error: i64) -> u64 {
     (EPOCH + at.as_millis()).saturating_add_signed(error)
 }
 
@@ -171,8 +187,8 @@ impl ClusterHistory {
         self.writes.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// Notes that a node is about to restart, and takes its saved entries back.
-    pub(super) fn restarts(&mut self, node: usize) {
+    /// Notes that a node is about to restart. Its state directory then stops counting as a holder.
+    pub(super) fn note_restart(&mut self, node: usize) {
         self.restarts_left[node] -= 1;
         self.saved.remove(&node);
     }
@@ -199,7 +215,7 @@ impl ClusterHistory {
 
     /// Marks each write that is left with no holder when a node exits with this store. An older
     /// write of the same key stays unmarked as long as another node holds it.
-    pub(super) fn run_ended(
+    pub(super) fn note_exit(
         &mut self,
         cluster: &mut Cluster<'_>,
         node: usize,
@@ -225,13 +241,17 @@ impl ClusterHistory {
                 if matches!(write.loss, Some(Loss::Excused(_))) {
                     continue;
                 }
+
                 // Timestamps of a skewed key change when nodes repair them, so any entry counts.
-                if is_skewed && theirs().all(|held| held.timestamp > latest_valid) {
-                    write.loss = Some(Loss::Excused(Exemption::FutureDated));
-                } else if !is_skewed
-                    && covers(ours, &write.entry, key)
-                    && !theirs().any(|held| covers(held, &write.entry, key))
-                {
+                if is_skewed {
+                    if theirs().all(|held| held.timestamp > latest_valid) {
+                        write.loss = Some(Loss::Excused(Exemption::FutureDated));
+                    }
+                    continue;
+                }
+
+                let is_holder = |held: &Entry| covers(held, &write.entry, key);
+                if is_holder(ours) && !theirs().any(is_holder) {
                     write.loss = Some(loss);
                 }
             }
@@ -247,14 +267,15 @@ impl ClusterHistory {
     /// Whether the nodes were kept apart for so long after a deletion that one can have missed it.
     pub(super) fn may_have_missed(&self, deletion: &Accepted, now: Micros) -> bool {
         /// Milliseconds that a returning node may need to find a peer that has the tombstone.
-        const CATCH_UP: u64 = 30_000;
+        const CATCH_UP_MS: u64 = 30_000;
+
         let faults = self.disruptions.iter().chain(&self.outages);
         let away = faults.map(|time| time.end.min(now).since(time.start.max(deletion.at)));
-        let away: u64 = away.map(Micros::as_millis).sum();
+        let away_ms: u64 = away.map(Micros::as_millis).sum();
 
-        let own_error = deletion.entry.timestamp.abs_diff(wall(deletion.at, 0));
+        let own_error = deletion.entry.timestamp.abs_diff(wall_clock(deletion.at, 0));
         let clock_error = own_error.saturating_add(self.clock_spread(deletion.at, now));
-        (away + CATCH_UP).saturating_add(clock_error) > self.retention
+        (away_ms + CATCH_UP_MS).saturating_add(clock_error) > self.retention
     }
 
     fn clocks_between(&self, from: Micros, to: Micros) -> impl Iterator<Item = &ClockPeriod> {
@@ -271,14 +292,17 @@ impl ClusterHistory {
     /// The earliest time that any wall clock showed in this period.
     pub(super) fn earliest_clock(&self, from: Micros, to: Micros) -> u64 {
         let periods = self.clocks_between(from, to);
-        periods.map(|period| wall(period.time.start.max(from), period.slowest)).min().unwrap_or(0)
+        periods
+            .map(|period| wall_clock(period.time.start.max(from), period.slowest))
+            .min()
+            .unwrap_or(0)
     }
 
     /// The latest time that any wall clock showed in this period.
     pub(super) fn latest_clock(&self, from: Micros, to: Micros) -> u64 {
         let periods = self.clocks_between(from, to);
         periods
-            .map(|period| wall(period.time.end.min(to), period.fastest))
+            .map(|period| wall_clock(period.time.end.min(to), period.fastest))
             .max()
             .unwrap_or(u64::MAX)
     }
@@ -303,15 +327,17 @@ impl ClusterHistory {
 
     /// Returns the limit, if any, because of which a node may drop this key.
     pub(super) fn eviction(&self, key: &str) -> Option<Exemption> {
-        let count = self.writes.len() as u64;
-        if count > self.max_entries.saturating_mul(2) {
-            let own = path(key);
-            let preferred = self.writes.keys().filter(|other| path(other) < own).count();
+        let key_count = self.writes.len() as u64;
+        if key_count > self.max_entries.saturating_mul(2) {
+            // A full store keeps the keys with the least paths (MGP1-STO-012).
+            let own_path = path(key);
+            let preferred = self.writes.keys().filter(|other| path(other) < own_path).count();
             if preferred as u64 >= 2 * self.max_entries {
                 return Some(Exemption::StoreFull);
             }
         }
-        if count > self.max_tombstones && self.may_lose_tombstone(key) {
+
+        if key_count > self.max_tombstones && self.may_lose_tombstone(key) {
             return Some(Exemption::TombstonesFull);
         }
         None
@@ -326,14 +352,17 @@ impl ClusterHistory {
     /// Whether `maxTombstones` other keys can have a tombstone that is at least as new as this
     /// key's.
     fn may_lose_tombstone(&self, key: &str) -> bool {
-        let ends = |write: &&Accepted| write.entry.deleted || write.entry.registered;
-        let own = self.writes_of(key).iter().filter(ends).map(|write| write.entry.timestamp).min();
-        let Some(own) = own else { return false };
+        let leaves_tombstone = |write: &&Accepted| write.entry.deleted || write.entry.registered;
+        let own_writes = self.writes_of(key).iter().filter(leaves_tombstone);
+        let Some(oldest) = own_writes.map(|write| write.entry.timestamp).min() else {
+            return false;
+        };
 
         // The tombstone that ends a registration can have any later timestamp.
-        let is_newer = |write: &Accepted| write.entry.registered || write.entry.timestamp >= own;
+        let is_newer = |write: &Accepted| write.entry.registered || write.entry.timestamp >= oldest;
         let others = self.writes.iter().filter(|(other, _)| *other != key);
-        let newer = others.filter(|(_, writes)| writes.iter().filter(ends).any(is_newer));
+        let newer =
+            others.filter(|(_, writes)| writes.iter().filter(leaves_tombstone).any(is_newer));
         newer.count() as u64 >= self.max_tombstones
     }
 

@@ -41,6 +41,7 @@ impl InvariantChecker<'_> {
         }
 
         let Some((first, others)) = peers.split_first() else { return Ok(()) };
+        // The node may sync with any peer, so only the oldest entry of each common key is certain.
         let mut entries = store_of(cluster, *first)?;
         for peer in others {
             let theirs = store_of(cluster, *peer)?;
@@ -56,6 +57,7 @@ impl InvariantChecker<'_> {
         Ok(())
     }
 
+    /// Compares the store of a node that has just finished its initial sync with its baseline.
     pub(super) fn check_initial_sync(
         &mut self,
         cluster: &mut Cluster<'_>,
@@ -109,7 +111,9 @@ impl InvariantChecker<'_> {
             Some(Exemption::Expired)
         } else if history.is_skewed(key, now) && !is_skipped_by_slow_clock {
             Some(Exemption::FutureDated)
-        } else if !self.scenario.in_order && cluster.was_disturbed_since(STALE_RESPONSES, node) {
+        } else if !self.scenario.in_order
+            && cluster.was_disturbed_within(STALE_RESPONSES, Some(node))
+        {
             Some(Exemption::StaleResponse)
         } else {
             history.eviction(key)

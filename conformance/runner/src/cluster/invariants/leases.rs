@@ -43,11 +43,11 @@ impl InvariantChecker<'_> {
         let observers: Vec<usize> = others.filter(knows_writer).collect();
 
         for (key, writes) in &self.history.writes {
-            let Some(write) =
-                writes.last().filter(|write| write.run == run && write.entry.registered)
-            else {
+            let Some(write) = writes.last() else { continue };
+            if write.run != run || !write.entry.registered {
                 continue;
-            };
+            }
+
             for observer in &observers {
                 let shown = Entry::read(&cluster.get(*observer, key)?);
                 if let Some(entry) = shown.filter(|shown| same_content(shown, &write.entry)) {
@@ -77,7 +77,8 @@ impl InvariantChecker<'_> {
         }
     }
 
-    /// Checks all watched registrations, or `only` the one that an observer has reported about.
+    /// Checks all watched registrations, or `only` the watch of this observer and key. A watch
+    /// ends with its lease, or when its registration disappears.
     pub(super) fn check_leases(
         &mut self,
         cluster: &mut Cluster<'_>,
@@ -112,6 +113,7 @@ impl InvariantChecker<'_> {
         Ok(())
     }
 
+    /// Excuses or blames an observer that has stopped showing a registration too early.
     fn explain_early_end(
         &self,
         cluster: &Cluster<'_>,
@@ -122,6 +124,7 @@ impl InvariantChecker<'_> {
         let history = &self.history;
         let now = cluster.now();
         let writes = history.writes_of(key);
+
         let is_contested = writes.last().is_some_and(|own| {
             // A write that was requested earlier can still be on its way, with a later timestamp.
             let is_newer =

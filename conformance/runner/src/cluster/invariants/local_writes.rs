@@ -99,6 +99,7 @@ impl InvariantChecker<'_> {
             let actual = format!("{id} accepted the deletion of {key:?}, which does not exist");
             return CheckResult::Violated("MGP1-STO-009", actual);
         }
+
         if !new.is_some_and(|new| same_content(new, wanted) && new.source_node == *id) {
             let (requirement, what) = if wanted.deleted {
                 ("MGP1-STO-009", format!("the deletion of {key:?}"))
@@ -109,13 +110,15 @@ impl InvariantChecker<'_> {
             return CheckResult::Violated(requirement, actual);
         }
 
+        // MGP1-STO-008 dates a write after the entry that it replaces, unless that is future-dated.
         let latest_valid = wall.saturating_add(self.history.max_future_skew);
         let replaced = old.filter(|old| old.timestamp <= latest_valid);
         let due = replaced.map_or(wall, |old| wall.max(old.timestamp + 1));
+
         // MGP1-LEA-003 dates a registration at its writer's start or later. A node also need not
         // write a registration again that it already has.
         let is_allowed = wanted.timestamp == due
-            || wanted.registered && (wanted.timestamp == due.max(updated) || old == new);
+            || (wanted.registered && (wanted.timestamp == due.max(updated) || old == new));
         if !is_allowed {
             let actual = format!("{id} stored {}; the timestamp must be {due}", describe(key, new));
             return CheckResult::Violated("MGP1-STO-008", actual);
@@ -129,6 +132,7 @@ pub(super) fn same_content(a: &Entry, b: &Entry) -> bool {
     a.deleted == b.deleted && a.registered == b.registered && json_equal(&a.value, &b.value)
 }
 
+/// Checks that a node had a reason to refuse a write. `old` is what the node held before.
 fn check_refusal(
     key: &str,
     wanted: &Entry,
@@ -150,8 +154,6 @@ fn check_refusal(
     let (requirement, what) =
         if wanted.deleted { ("MGP1-STO-009", "deletion") } else { ("MGP1-STO-005", "write") };
     let id = &wanted.source_node;
-    CheckResult::Violated(
-        requirement,
-        format!("{id} refused a valid {what} of {key:?} with {reason}"),
-    )
+    let actual = format!("{id} refused a valid {what} of {key:?} with {reason}");
+    CheckResult::Violated(requirement, actual)
 }

@@ -28,11 +28,12 @@ use simulation::time::Micros;
 use self::history::{ClusterHistory, Loss, NodeRun, Snapshot, read_store, store_of};
 use self::leases::LeaseWatch;
 use super::{Cluster, DepartedNode, Scenario};
+use crate::oracle::store::Entry;
 use crate::spec::requirements::{RequirementId, reason_not_to_judge};
 use crate::verdict::{CaseError, Violation};
 
 /// A node may lose its writes if it stops this soon after a partition or pause has ended.
-const UNSETTLED: Micros = Micros::seconds(2);
+const SETTLING_TIME: Micros = Micros::seconds(2);
 /// The checker looks at the cluster at least this often, even if no node reports an event.
 const POLL_INTERVAL: Micros = Micros::seconds(1);
 
@@ -177,6 +178,7 @@ pub(super) struct InvariantChecker<'s> {
     history: ClusterHistory,
     /// For each node in its initial sync, the entries that all of its peers held when it started.
     baselines: BTreeMap<usize, initial_sync::Baseline>,
+    /// The registrations of exited writers whose leases have not ended.
     lease_watches: Vec<LeaseWatch>,
     /// How many of the cluster's reports the checker has read.
     reports_read: usize,
@@ -242,7 +244,7 @@ impl<'s> InvariantChecker<'s> {
                 Loss::Excused(Exemption::StoppedWhilePeersAway)
             };
             let store = read_store(&departure.entries);
-            self.history.run_ended(cluster, departure.node, &store, loss)?;
+            self.history.note_exit(cluster, departure.node, &store, loss)?;
             self.watch_leases(cluster, departure.node)?;
         }
         Ok(())
@@ -250,7 +252,7 @@ impl<'s> InvariantChecker<'s> {
 
     /// Whether all peers were ready to take the writes of a node that has just left.
     fn could_hand_off(&self, cluster: &Cluster<'_>, departure: &DepartedNode) -> bool {
-        if self.history.was_disrupted(departure.told_at.since(UNSETTLED), cluster.now()) {
+        if self.history.was_disrupted(departure.told_at.since(SETTLING_TIME), cluster.now()) {
             return false;
         }
         let peers = cluster.running();
@@ -267,7 +269,7 @@ impl<'s> InvariantChecker<'s> {
     ) -> Result<(), CaseError> {
         if cluster.running().contains(&node) {
             let store = store_of(cluster, node)?;
-            self.history.run_ended(cluster, node, &store, Loss::Excused(Exemption::Crash))?;
+            self.history.note_exit(cluster, node, &store, Loss::Excused(Exemption::Crash))?;
             self.watch_leases(cluster, node)?;
         }
         Ok(())
@@ -285,7 +287,7 @@ impl<'s> InvariantChecker<'s> {
         node: usize,
     ) -> Result<(), CaseError> {
         self.note_concurrent_starts(cluster, node);
-        self.history.restarts(node);
+        self.history.note_restart(node);
         self.take_baseline(cluster, node)
     }
 
@@ -318,6 +320,7 @@ impl<'s> InvariantChecker<'s> {
         Ok((self.failed, self.coverage))
     }
 
+    /// Whether the nodes claim all profiles that an invariant needs.
     fn is_claimed(&self, invariant: Invariant) -> bool {
         invariant.profiles().iter().all(|needed| self.profiles.iter().any(|name| name == needed))
     }
@@ -353,11 +356,20 @@ impl<'s> InvariantChecker<'s> {
 #[derive(Default)]
 struct FinalState {
     store: Snapshot,
-    /// Keys on which the nodes disagree, with the exemption that allows this, if any.
-    disputed: BTreeMap<String, Option<Exemption>>,
+    /// The keys on which the nodes disagree.
+    disputed: BTreeMap<String, Dispute>,
+}
+
+/// How the check of convergence has ended for a key on which the nodes disagree.
+#[derive(Clone, Copy)]
+enum Dispute {
+    /// The check has failed, so no other check needs to report the key.
+    Reported,
+    /// The disagreement is allowed, and the other checks of the key get the same exemption.
+    Exempt(Exemption),
 }
 
 /// Describes the entry of a key in a message.
-fn describe(key: &str, entry: Option<&crate::oracle::store::Entry>) -> String {
+fn describe(key: &str, entry: Option<&Entry>) -> String {
     entry.map_or_else(|| format!("no entry for {key:?}"), |entry| entry.canonical(key))
 }

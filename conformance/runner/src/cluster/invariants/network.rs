@@ -16,8 +16,11 @@ const ONE_HOP: usize = 10;
 const SPREAD_TIME: Micros = Micros::millis(200);
 /// Heartbeats can arrive too late by chance, but not this often in a row.
 const DETOUR_ATTEMPTS: usize = 4;
+/// With a higher latency, correct nodes can miss the time limits of these checks.
+const MAX_LATENCY: Micros = Micros::millis(30);
 
 impl InvariantChecker<'_> {
+    /// Turns the cluster's counts of members that were marked DEAD into checks.
     pub(super) fn check_deaths(&mut self, cluster: &Cluster<'_>) {
         let invariant = Invariant::NoFalseDeath;
         for _ in 0..cluster.true_deaths {
@@ -40,6 +43,7 @@ impl InvariantChecker<'_> {
         }
     }
 
+    /// Measures the traffic of a cluster that has converged.
     pub(super) fn check_quiet(&mut self, cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
         let before = cluster.datagrams;
         self.run(cluster, Micros::seconds(IDLE_SECONDS), |_| ())?;
@@ -61,11 +65,11 @@ impl InvariantChecker<'_> {
         Ok(())
     }
 
-    /// Why the checks with a time limit cannot run, if they cannot.
-    fn untimed(&self, invariant: Invariant) -> Option<Exemption> {
+    /// Returns why a check with a time limit cannot run, if it cannot.
+    fn time_limit_exemption(&self, invariant: Invariant) -> Option<Exemption> {
         let scenario = self.scenario;
-        let is_swift = scenario.loss == 0.0
-            && scenario.latency <= Micros::millis(30)
+        let is_fast = scenario.loss == 0.0
+            && scenario.latency <= MAX_LATENCY
             && scenario.parameters.keys().all(|name| name == "fanout");
         let is_disrupted_for_good =
             self.history.was_disrupted(Micros::MAX.since(Micros(1)), Micros::MAX);
@@ -74,7 +78,7 @@ impl InvariantChecker<'_> {
             Some(Exemption::ProfileNotClaimed)
         } else if is_disrupted_for_good {
             Some(Exemption::PermanentFault)
-        } else if !is_swift {
+        } else if !is_fast {
             Some(Exemption::SlowNetwork)
         } else {
             None
@@ -84,11 +88,12 @@ impl InvariantChecker<'_> {
     /// Writes one more key in a cluster that needs several hops for it.
     pub(super) fn check_spread(&mut self, cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
         const KEY: &str = "spread";
+
         let nodes = cluster.up();
         if nodes.len() <= ONE_HOP {
             return Ok(());
         }
-        if let Some(exemption) = self.untimed(Invariant::Spread) {
+        if let Some(exemption) = self.time_limit_exemption(Invariant::Spread) {
             self.coverage.count_exempt(Invariant::Spread, exemption);
             return Ok(());
         }
@@ -120,8 +125,9 @@ impl InvariantChecker<'_> {
         if cluster.nodes().len() != 3 || cluster.up().len() != 3 {
             return Ok(());
         }
+
         for link in [[0, 1], [0, 2], [1, 2]] {
-            let outcome = match self.untimed(Invariant::Detour) {
+            let outcome = match self.time_limit_exemption(Invariant::Detour) {
                 Some(exemption) => CheckResult::Exempt(exemption),
                 None => break_link(cluster, link)?,
             };

@@ -5,7 +5,7 @@ use simulation::time::Micros;
 use super::history::{Accepted, MARGIN, Snapshot, covers, store_of};
 use super::local_writes::same_content;
 use super::survival::overwritten_by_registration;
-use super::{CheckResult, Exemption, FinalState, Invariant, InvariantChecker, describe};
+use super::{CheckResult, Dispute, Exemption, FinalState, Invariant, InvariantChecker, describe};
 use crate::cluster::Cluster;
 use crate::oracle::store::Entry;
 use crate::verdict::CaseError;
@@ -28,7 +28,7 @@ enum Visibility {
 }
 
 /// The ids of those `nodes` at which a key has this visibility.
-fn readers(
+fn ids_with_visibility(
     cluster: &mut Cluster<'_>,
     nodes: Vec<usize>,
     key: &str,
@@ -51,18 +51,22 @@ impl InvariantChecker<'_> {
         &mut self,
         cluster: &mut Cluster<'_>,
     ) -> Result<(), CaseError> {
-        let patience = self.scenario.lease + cluster.detection_time();
-        let end = cluster.now() + patience + patience + Micros::millis(3 * MARGIN);
+        let expiry_time = self.scenario.lease + cluster.detection_time();
+        let end = cluster.now() + expiry_time + expiry_time + Micros::millis(3 * MARGIN);
 
         while let Some(first) = cluster.up().first().copied()
             && cluster.now() < end
         {
             let store = store_of(cluster, first)?;
-            let ended = self.ended_registrations(cluster, &store)?;
+            let ended = self.check_ended_registrations(cluster, &store)?;
             let is_stopping = cluster.up().into_iter().any(|node| cluster.is_stopping(node));
-            let remains =
+            let has_stale_registration =
                 ended.iter().any(|(_, outcome)| matches!(outcome, CheckResult::Violated(..)));
-            if !remains && !is_stopping && cluster.all_alive() && cluster.all_equal()? {
+            if !has_stale_registration
+                && !is_stopping
+                && cluster.all_alive()
+                && cluster.all_equal()?
+            {
                 break;
             }
             self.run(cluster, Micros::seconds(1), |_| ())?;
@@ -70,21 +74,24 @@ impl InvariantChecker<'_> {
         Ok(())
     }
 
+    /// Checks the registrations of ended runs, and the latest registration of each run that is up.
     pub(super) fn check_registrations(
         &mut self,
         cluster: &mut Cluster<'_>,
         state: &FinalState,
     ) -> Result<(), CaseError> {
-        let mut outcomes = self.ended_registrations(cluster, &state.store)?;
+        let mut outcomes = self.check_ended_registrations(cluster, &state.store)?;
         for (key, writes) in &self.history.writes {
             for (index, write) in writes.iter().enumerate() {
                 let is_current = write.entry.registered
                     && is_running(cluster, write)
                     && cluster.nodes()[write.run.node].is_up()
                     && writes[index + 1..].iter().all(|later| later.run != write.run);
-                if is_current
-                    && let Some(outcome) =
-                        self.live_registration(cluster, key, write, &state.store)?
+                if !is_current {
+                    continue;
+                }
+                if let Some(outcome) =
+                    self.check_live_registration(cluster, key, write, &state.store)?
                 {
                     outcomes.push((key.clone(), outcome));
                 }
@@ -93,9 +100,8 @@ impl InvariantChecker<'_> {
 
         for (key, outcome) in outcomes {
             let outcome = match state.disputed.get(&key) {
-                // The check of convergence has reported this key.
-                Some(None) => continue,
-                Some(Some(exemption)) => CheckResult::Exempt(*exemption),
+                Some(Dispute::Reported) => continue,
+                Some(Dispute::Exempt(exemption)) => CheckResult::Exempt(*exemption),
                 None => outcome,
             };
             self.record(cluster.now(), Invariant::Registration, Some(&key), outcome);
@@ -104,7 +110,7 @@ impl InvariantChecker<'_> {
     }
 
     /// Checks a registration whose writer is up. Returns `None` if another write has replaced it.
-    fn live_registration(
+    fn check_live_registration(
         &self,
         cluster: &mut Cluster<'_>,
         key: &str,
@@ -150,8 +156,8 @@ impl InvariantChecker<'_> {
         Ok(Some(CheckResult::Violated(requirement, actual)))
     }
 
-    /// Checks each key that a run registered which has since ended.
-    fn ended_registrations(
+    /// Checks each key that was registered by a run that has since ended.
+    fn check_ended_registrations(
         &self,
         cluster: &mut Cluster<'_>,
         store: &Snapshot,
@@ -161,11 +167,12 @@ impl InvariantChecker<'_> {
             if !writes.iter().any(|write| write.entry.registered && !is_running(cluster, write)) {
                 continue;
             }
+
             let held = store.get(key).filter(|held| held.registered);
             let origin = held
                 .and_then(|held| writes.iter().rfind(|write| is_same_registration(held, write)));
             let outcome = match origin.filter(|origin| !is_running(cluster, origin)) {
-                Some(origin) => self.stale_registration(cluster, key, origin)?,
+                Some(origin) => self.check_stale_registration(cluster, key, origin)?,
                 None => CheckResult::Held,
             };
             outcomes.push((key.clone(), outcome));
@@ -174,7 +181,7 @@ impl InvariantChecker<'_> {
     }
 
     /// Checks a registration that the nodes still hold although the run that made it has ended.
-    fn stale_registration(
+    fn check_stale_registration(
         &self,
         cluster: &mut Cluster<'_>,
         key: &str,
@@ -195,7 +202,7 @@ impl InvariantChecker<'_> {
             });
         }
 
-        let seeing = readers(cluster, cluster.up(), key, Visibility::Visible)?;
+        let seeing = ids_with_visibility(cluster, cluster.up(), key, Visibility::Visible)?;
         if seeing.is_empty() {
             return Ok(CheckResult::Held);
         }
@@ -216,7 +223,7 @@ fn check_visibility(
     let mut peers = cluster.up();
     peers.retain(|node| *node == writer || cluster.nodes()[*node].lists_as_alive(address));
 
-    let blind = readers(cluster, peers, key, Visibility::Hidden)?;
+    let blind = ids_with_visibility(cluster, peers, key, Visibility::Hidden)?;
     if blind.is_empty() {
         return Ok(CheckResult::Held);
     }

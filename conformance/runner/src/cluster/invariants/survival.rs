@@ -4,7 +4,7 @@ use simulation::time::Micros;
 
 use super::history::{Accepted, ClusterHistory, Loss, covers};
 use super::local_writes::same_content;
-use super::{CheckResult, Exemption, FinalState, Invariant, InvariantChecker, describe};
+use super::{CheckResult, Dispute, Exemption, FinalState, Invariant, InvariantChecker, describe};
 use crate::cluster::{Cluster, EPOCH};
 use crate::oracle::store::Entry;
 
@@ -16,18 +16,19 @@ fn continues(entry: &Entry, write: &Accepted) -> bool {
 }
 
 impl InvariantChecker<'_> {
+    /// Checks that each final entry goes back to a requested write.
     pub(super) fn check_provenance(&mut self, cluster: &Cluster<'_>, state: &FinalState) {
         let now = cluster.now();
         for (key, entry) in &state.store {
             let writes = self.history.writes_of(key);
             // Nodes give future-dated entries a new timestamp and writer (MGP1-REC-012).
             let is_repair = |write: &Accepted| {
-                same_content(entry, &write.entry) || entry.deleted && write.entry.registered
+                same_content(entry, &write.entry) || (entry.deleted && write.entry.registered)
             };
             let is_request = |write: &Accepted| write.entry.canonical(key) == entry.canonical(key);
             let is_requested =
                 writes.iter().any(|write| is_request(write) || continues(entry, write))
-                    || self.history.is_skewed(key, now) && writes.iter().any(is_repair);
+                    || (self.history.is_skewed(key, now) && writes.iter().any(is_repair));
 
             let outcome = if is_requested {
                 CheckResult::Held
@@ -39,6 +40,7 @@ impl InvariantChecker<'_> {
         }
     }
 
+    /// Checks that each accepted write is in the final state, or was rightly replaced.
     pub(super) fn check_survival(&mut self, cluster: &Cluster<'_>, state: &FinalState) {
         let mut outcomes = Vec::new();
         for (key, writes) in &self.history.writes {
@@ -46,11 +48,11 @@ impl InvariantChecker<'_> {
             // Only the latest lost write of a key is reported.
             for write in writes.iter().rev() {
                 let outcome = match state.disputed.get(key) {
-                    Some(Some(exemption)) => CheckResult::Exempt(*exemption),
-                    // The check of convergence has reported this key.
-                    Some(None) => break,
-                    None => self.survival_of(cluster, key, write, state.store.get(key)),
+                    Some(Dispute::Exempt(exemption)) => CheckResult::Exempt(*exemption),
+                    Some(Dispute::Reported) => break,
+                    None => self.check_write(cluster, key, write, state.store.get(key)),
                 };
+
                 let is_failure = matches!(outcome, CheckResult::Violated(..));
                 if !(is_failure && has_failed) {
                     outcomes.push((key.clone(), outcome));
@@ -64,7 +66,8 @@ impl InvariantChecker<'_> {
         }
     }
 
-    fn survival_of(
+    /// Checks one write against `held`, the final entry of its key.
+    fn check_write(
         &self,
         cluster: &Cluster<'_>,
         key: &str,
@@ -98,6 +101,7 @@ impl InvariantChecker<'_> {
         CheckResult::Violated(requirement, actual)
     }
 
+    /// Returns the exemption, if any, that lets a write be missing from the final state.
     fn excuse_loss(
         &self,
         cluster: &Cluster<'_>,

@@ -18,10 +18,15 @@ use crate::verdict::CaseError;
 /// Seconds after the end of a scenario in which the nodes must converge.
 const CONVERGE_WITHIN: u64 = 120;
 
+/// Something that the runner does at a planned time.
 enum PlannedStep<'s> {
     Begin(&'s ScenarioEvent),
     End(&'s ScenarioEvent),
-    KeyFile { node: usize, text: String },
+    /// A step of a key rotation: one node gets a new key file.
+    KeyFile {
+        node: usize,
+        text: String,
+    },
 }
 
 impl Scenario {
@@ -50,7 +55,7 @@ impl Scenario {
         }
 
         let result =
-            ScenarioPlayer::new(self, &cluster).and_then(|runner| runner.play(&mut cluster));
+            ScenarioPlayer::new(self, &cluster).and_then(|player| player.play(&mut cluster));
         if let Some(steps) = &mut steps {
             **steps = cluster.steps();
         }
@@ -138,6 +143,7 @@ impl Scenario {
     }
 }
 
+/// One run of a scenario.
 struct ScenarioPlayer<'s> {
     scenario: &'s Scenario,
     checker: InvariantChecker<'s>,
@@ -147,6 +153,7 @@ struct ScenarioPlayer<'s> {
     gone: BTreeSet<usize>,
     /// Whether some node may have been left without an address at which to find the cluster.
     has_lost_seeds: bool,
+    /// What the scenario asked for but did not happen, one line each.
     notes: Vec<String>,
 }
 
@@ -192,14 +199,14 @@ impl<'s> ScenarioPlayer<'s> {
     fn play(mut self, cluster: &mut Cluster<'_>) -> Result<ScenarioResult, CaseError> {
         let scenario = self.scenario;
         for (at, step) in scenario.plan() {
-            self.pass(cluster, at.min(scenario.duration).since(cluster.now()))?;
+            self.advance(cluster, at.min(scenario.duration).since(cluster.now()))?;
             match step {
                 PlannedStep::Begin(event) => self.begin(cluster, event)?,
                 PlannedStep::End(event) => self.end(cluster, event)?,
                 PlannedStep::KeyFile { node, text } => cluster.set_keys(node, &text)?,
             }
         }
-        self.pass(cluster, scenario.duration.since(cluster.now()))?;
+        self.advance(cluster, scenario.duration.since(cluster.now()))?;
 
         // Measure first, because the final checks add traffic and writes of their own.
         let bytes = cluster.bytes;
@@ -238,13 +245,13 @@ impl<'s> ScenarioPlayer<'s> {
             if cluster.all_alive() && cluster.all_equal()? {
                 return Ok(Some(Micros::seconds(second)));
             }
-            self.pass(cluster, Micros::seconds(1))?;
+            self.advance(cluster, Micros::seconds(1))?;
         }
         Ok(None)
     }
 
     /// Lets time pass while the checker observes, and notes when the cluster has formed.
-    fn pass(&mut self, cluster: &mut Cluster<'_>, time: Micros) -> Result<(), CaseError> {
+    fn advance(&mut self, cluster: &mut Cluster<'_>, time: Micros) -> Result<(), CaseError> {
         self.checker.run(cluster, time, |cluster| {
             if self.joined.is_none() && cluster.is_started() && cluster.all_alive() {
                 self.joined = Some(cluster.now());
@@ -252,6 +259,7 @@ impl<'s> ScenarioPlayer<'s> {
         })
     }
 
+    /// Injects an event's faults, and then makes its write.
     fn begin(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), CaseError> {
         if !event.cut.is_empty() {
             cluster.separate(&event.cut);
@@ -293,10 +301,11 @@ impl<'s> ScenarioPlayer<'s> {
         // The remaining nodes may not have learned of each other yet.
         let may_be_strangers = self.joined.is_none()
             || event.new_address
-            || cluster.was_disturbed_since(cluster.detection_time(), usize::MAX);
+            || cluster.was_disturbed_within(cluster.detection_time(), None);
         self.has_lost_seeds |= are_seeds_gone && may_be_strangers;
     }
 
+    /// Writes or deletes each key for as long as the node is up, and has the results checked.
     fn write(&mut self, cluster: &mut Cluster<'_>, write: &Write) -> Result<(), CaseError> {
         let node = write.node;
         let mut batch = None;
@@ -332,6 +341,7 @@ impl<'s> ScenarioPlayer<'s> {
         }
     }
 
+    /// Ends an event's faults, and restarts the nodes that it has killed or stopped.
     fn end(&mut self, cluster: &mut Cluster<'_>, event: &ScenarioEvent) -> Result<(), CaseError> {
         if !event.cut.is_empty() {
             cluster.rejoin(&event.cut);
@@ -342,9 +352,9 @@ impl<'s> ScenarioPlayer<'s> {
 
         for node in event.kill.iter().chain(&event.leave) {
             // The checker has to see a departure before the node starts again.
-            self.pass(cluster, Micros::ZERO)?;
+            self.advance(cluster, Micros::ZERO)?;
             while cluster.is_stopping(*node) && !cluster.nodes()[*node].is_paused() {
-                self.pass(cluster, Micros::millis(100))?;
+                self.advance(cluster, Micros::millis(100))?;
             }
 
             self.checker.before_restart(cluster, *node)?;
