@@ -1,5 +1,5 @@
 //! What one case saw: the datagrams of all its peers in order, and the requirements that they
-//! break.
+//! violate.
 //!
 //! Directions are those of the node: a datagram is *sent* by a node, and *received* from a peer.
 //! The *focus* is the last few datagrams that the case itself has sent or waited for. They become
@@ -21,7 +21,7 @@ use crate::spec::requirements::reason_not_to_judge;
 use crate::verdict::{Direction, LoggedDatagram, Violation, push};
 
 /// How old a datagram may be when a peer reads it, in milliseconds. A busy machine delays them.
-const OLDEST: u64 = 10_000;
+const MAX_DATAGRAM_AGE: u64 = 10_000;
 
 /// How many datagrams are the evidence of a violation whose assertion names none.
 const IN_FOCUS: usize = 4;
@@ -85,13 +85,14 @@ pub struct DatagramLog {
     started: Instant,
     checkers: Arc<TrafficCheckers>,
     blockers: Arc<Blockers>,
-    kept: Arc<Mutex<Kept>>,
+    state: Arc<Mutex<LogState>>,
     /// Whether the datagrams of this clone never come into focus.
     is_background: bool,
 }
 
+/// What the clones of a log share.
 #[derive(Default)]
-struct Kept {
+struct LogState {
     datagrams: Vec<LoggedDatagram>,
     focus: VecDeque<LoggedDatagram>,
     violations: Vec<Violation>,
@@ -114,7 +115,7 @@ impl DatagramLog {
             started: Instant::now(),
             checkers,
             blockers: Arc::default(),
-            kept: Arc::default(),
+            state: Arc::default(),
             is_background: false,
         }
     }
@@ -125,7 +126,7 @@ impl DatagramLog {
 
     /// Returns why the attempt should end now. Every wait checks this.
     pub(super) fn blocker(&self) -> Option<String> {
-        self.blockers.of(Scope::All).cloned().or_else(|| lock(&self.kept).blocker.clone())
+        self.blockers.of(Scope::All).cloned().or_else(|| lock(&self.state).blocker.clone())
     }
 
     /// Returns the log for a peer whose datagrams explain no violation.
@@ -137,7 +138,7 @@ impl DatagramLog {
     /// Notes a datagram that the case itself has sent or waited for, unlike routine probes and their
     /// answers.
     pub fn focus_on(&self, datagram: LoggedDatagram) {
-        let focus = &mut lock(&self.kept).focus;
+        let focus = &mut lock(&self.state).focus;
         if !self.is_background && !focus.contains(&datagram) {
             focus.push_back(datagram);
             focus.drain(..focus.len().saturating_sub(IN_FOCUS));
@@ -146,7 +147,7 @@ impl DatagramLog {
 
     /// Returns the last datagrams that the case itself has sent or waited for, oldest first.
     pub fn in_focus(&self) -> Vec<LoggedDatagram> {
-        lock(&self.kept).focus.iter().cloned().collect()
+        lock(&self.state).focus.iter().cloned().collect()
     }
 
     /// The first key of a node, if it has keys.
@@ -174,25 +175,29 @@ impl DatagramLog {
         bytes: &[u8],
         decoded: &Decoded,
     ) -> LoggedDatagram {
-        let logged = self.write(Direction::Sent, peer, bytes);
-        lock(&self.kept).last_heard.insert(node, Instant::now());
+        let logged = self.append(Direction::Sent, peer, bytes);
+        lock(&self.state).last_heard.insert(node, Instant::now());
 
         let timestamp = decoded.message().and_then(|message| message["timestamp"].as_u64());
         let now = wall_ms();
         let Some(checker) = self.checkers.of(node) else { return logged };
+
+        // Check the datagram by itself, and then against the node's history.
         let checker = &mut *lock(&checker);
-        let wall = now.saturating_sub(OLDEST)..=now + 1;
-        let result = checker.sent(peer, bytes, timestamp.unwrap_or(now), Some(wall));
+        let valid_times = now.saturating_sub(MAX_DATAGRAM_AGE)..=now + 1;
+        let result = checker.sent(peer, bytes, timestamp.unwrap_or(now), Some(valid_times));
         let (result, checked) = checks::record(|| checks::of_traffic(checker, result));
-        lock(&self.kept).checked.merge(&checked);
+        lock(&self.state).checked.merge(&checked);
         let in_history = checker.check_history(peer, bytes, now);
 
         if let Err(mut violation) = result {
+            // The datagram may be a valid one of an earlier process at the same address.
             if lock(&self.checkers.reused).contains(&node)
                 && violation_of_any_sender(bytes).is_none()
             {
                 violation.doubt();
             }
+
             let mut evidence = vec![logged.clone()];
             evidence.extend(self.probes_of(peer, decoded));
             let violation = Violation { evidence, ..violation };
@@ -232,57 +237,54 @@ impl DatagramLog {
 
     /// Returns the requirements that the traffic checker has checked.
     pub fn checked(&self) -> CheckedRequirements {
-        lock(&self.kept).checked.clone()
+        lock(&self.state).checked.clone()
     }
 
     /// Adds a broken requirement that a peer found.
     pub fn add_violation(&self, violation: Violation) {
-        lock(&self.kept).violations.push(violation);
+        lock(&self.state).violations.push(violation);
     }
 
     /// Returns whether a peer has read a datagram of this node since that time.
     pub(super) fn has_heard(&self, node: SocketAddr, since: Instant) -> bool {
-        lock(&self.kept).last_heard.get(&node).is_some_and(|heard| *heard >= since)
+        lock(&self.state).last_heard.get(&node).is_some_and(|heard| *heard >= since)
     }
 
     /// Notes that a thread of the case was this late, through no fault of a node.
     pub(super) fn note_delay(&self, delay: Duration) {
-        let mut kept = lock(&self.kept);
-        kept.longest_delay = kept.longest_delay.max(delay);
+        let mut state = lock(&self.state);
+        state.longest_delay = state.longest_delay.max(delay);
     }
 
     pub(super) fn longest_delay(&self) -> Duration {
-        lock(&self.kept).longest_delay
+        lock(&self.state).longest_delay
     }
 
     /// Notes that a peer could not send a datagram.
     pub fn add_send_error(&self, error: String) {
-        lock(&self.kept).send_error.get_or_insert(error);
+        lock(&self.state).send_error.get_or_insert(error);
     }
 
     /// Why a peer could not send a datagram, if that has happened.
     pub fn send_error(&self) -> Option<String> {
-        lock(&self.kept).send_error.clone()
+        lock(&self.state).send_error.clone()
     }
 
     /// Whether the nodes claim this profile. Nodes whose profiles are unknown claim all of them.
     pub fn claims(&self, profile: &str) -> bool {
-        self.checkers
-            .profiles
-            .as_ref()
-            .is_none_or(|all| all.iter().any(|claimed| claimed == profile))
+        let Some(claimed) = &self.checkers.profiles else { return true };
+        claimed.iter().any(|name| name == profile)
     }
 
     /// Whether a violation is about a requirement that applies to the nodes.
     pub(super) fn judges(&self, violation: &Violation) -> bool {
-        let profiles = self.checkers.profiles.as_deref();
-        profiles
-            .is_none_or(|claimed| reason_not_to_judge(&violation.requirement, claimed).is_none())
+        let Some(claimed) = &self.checkers.profiles else { return true };
+        reason_not_to_judge(&violation.requirement, claimed).is_none()
     }
 
     /// Logs a datagram that a peer is about to send to a node.
     pub fn received(&self, node: SocketAddr, peer: SocketAddr, bytes: &[u8]) -> LoggedDatagram {
-        let logged = self.write(Direction::Received, peer, bytes);
+        let logged = self.append(Direction::Received, peer, bytes);
         if let Some(checker) = self.checkers.of(node) {
             lock(&checker).received(peer, bytes, wall_ms());
         }
@@ -292,7 +294,7 @@ impl DatagramLog {
     /// Notes a datagram that a case is about to send, in case it is held back or partly invalid.
     pub fn note_input(&self, datagram: &LoggedDatagram) {
         if let Some(reason) = self.blockers.of_input(&datagram.bytes) {
-            lock(&self.kept).blocker = Some(reason.clone());
+            lock(&self.state).blocker = Some(reason.clone());
         }
         if has_invalid_part(&datagram.bytes) {
             push(&mut lock(&self.checkers.invalid_inputs), datagram.clone());
@@ -307,28 +309,29 @@ impl DatagramLog {
         }
     }
 
-    fn write(&self, direction: Direction, peer: SocketAddr, bytes: &[u8]) -> LoggedDatagram {
+    fn append(&self, direction: Direction, peer: SocketAddr, bytes: &[u8]) -> LoggedDatagram {
         let at_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
         let logged = LoggedDatagram { at_ms, direction, peer: Some(peer), bytes: bytes.to_vec() };
-        push(&mut lock(&self.kept).datagrams, logged.clone());
+        push(&mut lock(&self.state).datagrams, logged.clone());
         logged
     }
 
     /// All datagrams that are kept, oldest first.
     pub fn datagrams(&self) -> Vec<LoggedDatagram> {
-        lock(&self.kept).datagrams.clone()
+        lock(&self.state).datagrams.clone()
     }
 
     /// Takes over the proven violations of another log.
     pub(super) fn adopt_proofs(&self, other: &Self) {
-        let violations = lock(&other.kept).violations.clone();
-        lock(&self.kept).violations.extend(violations.into_iter().filter(Violation::is_certain));
+        let violations = lock(&other.state).violations.clone();
+        lock(&self.state).violations.extend(violations.into_iter().filter(Violation::is_certain));
     }
 
     /// Returns the violations of requirements that apply to the nodes, oldest first.
     pub(super) fn violations(&self) -> Vec<Violation> {
-        let mut violations = lock(&self.kept).violations.clone();
+        let mut violations = lock(&self.state).violations.clone();
         violations.retain(|violation| self.judges(violation));
+
         let vectors = lock(&self.checkers.vectors);
         for violation in &mut violations {
             let first_datagram = violation.evidence.first();
@@ -389,9 +392,11 @@ mod tests {
             let log = conversation(("SYNC", json!({"prefix": "a", "digests": {}})), replies);
             crate::udp::reporting::invalid_reply_to(&log.datagrams()[0], &log).is_some()
         };
-        assert!(explains(&[invalid("a")]));
-        assert!(!explains(&[invalid("b")]));
-        assert!(!explains(&[invalid("a"), ("SYNC", json!({"prefix": "a"}))]));
+
+        let valid = ("SYNC", json!({"prefix": "a"}));
+        assert!(explains(&[invalid("a")]), "an invalid reply to this request");
+        assert!(!explains(&[invalid("b")]), "an invalid reply to another request");
+        assert!(!explains(&[invalid("a"), valid]), "a valid reply has arrived too");
     }
 
     #[test]
@@ -415,8 +420,10 @@ mod tests {
         let log = DatagramLog::new(Arc::default());
         log.add_violation(Violation::new("MGP1-ENV-001", "x", "late"));
         assert_eq!(log.violation("first").unwrap().actual, "late");
+
         log.add_violation(Violation::proven("MGP1-ENV-001", "x", "invalid"));
         assert_eq!(log.violation("second").unwrap().actual, "invalid");
+
         assert_eq!(log.violation("third"), None);
     }
 
@@ -425,9 +432,8 @@ mod tests {
         let log = DatagramLog::new(Arc::new(TrafficCheckers::of_profiles(&["core".to_owned()])));
         log.add_violation(Violation::new("MGP1-SYN-001", "x", "y"));
         log.add_violation(Violation::new("MGP1-JSN-009", "x", "y"));
-        assert_eq!(
-            log.violation("case").map(|violation| violation.requirement.as_str()),
-            Some("MGP1-JSN-009")
-        );
+
+        let reported = log.violation("case").map(|violation| violation.requirement.as_str());
+        assert_eq!(reported, Some("MGP1-JSN-009"));
     }
 }

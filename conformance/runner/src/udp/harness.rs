@@ -25,9 +25,12 @@ use crate::verdict::{CaseError, Violation};
 pub(crate) use peers::can_send_from;
 pub(crate) use starts::{crashed_at_start, unsupported_start};
 
-/// The longest that a loop waits before it checks its condition again.
-const RETRY: Duration = Duration::from_millis(50);
+/// The longest that a wait lasts before it checks whether it should end.
+const MAX_PAUSE: Duration = Duration::from_millis(50);
+/// The pause between two checks of a condition.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
+/// Converts the error of a peer's socket, which is never the node's fault.
 pub(super) fn no_socket(error: &io::Error) -> CaseError {
     shortage::note(error);
     CaseError::Suite(format!("no socket for a peer: {error}"))
@@ -50,6 +53,7 @@ pub struct UdpHarness<'a> {
     /// The node that stands for all others within [`Self::with_node`].
     only_node: Mutex<Option<Arc<Node>>>,
     timeout: Duration,
+    /// See [`Self::ignore_stalls`].
     ignores_stalls: AtomicBool,
 }
 
@@ -154,13 +158,13 @@ impl<'a> UdpHarness<'a> {
     /// Makes a control run. Its datagrams stay out of the case's report, but a crash or a proven
     /// violation counts like any other.
     pub(crate) fn control_run<T>(&self, control: impl FnOnce(&Self) -> T) -> T {
-        let aside = Self::new(self.case, self.nodes);
-        let result = control(&aside);
+        let side_harness = Self::new(self.case, self.nodes);
+        let result = control(&side_harness);
 
-        self.log.adopt_proofs(&aside.log);
+        self.log.adopt_proofs(&side_harness.log);
         let has_exited = |node: &Arc<Node>| node.process().has_exited_on_its_own();
-        lock(&self.used).extend(aside.used_nodes().into_iter().filter(has_exited));
-        lock(&self.failed_starts).append(&mut lock(&aside.failed_starts));
+        lock(&self.used).extend(side_harness.used_nodes().into_iter().filter(has_exited));
+        lock(&self.failed_starts).append(&mut lock(&side_harness.failed_starts));
         result
     }
 

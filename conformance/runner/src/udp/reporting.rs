@@ -70,12 +70,12 @@ pub(super) fn invalid_reply_to(request: &LoggedDatagram, log: &DatagramLog) -> O
     if log.datagrams().iter().any(|datagram| may_be_reply(datagram) && is_valid(datagram)) {
         return None;
     }
-    log.violations().into_iter().find(|violation| {
-        violation
-            .evidence
-            .first()
-            .is_some_and(|datagram| may_be_reply(datagram) && !is_valid(datagram))
-    })
+
+    let is_about_invalid_reply = |violation: &Violation| {
+        let first_datagram = violation.evidence.first();
+        first_datagram.is_some_and(|datagram| may_be_reply(datagram) && !is_valid(datagram))
+    };
+    log.violations().into_iter().find(is_about_invalid_reply)
 }
 
 /// Returns the field that a reply shares with its request, unless the datagram is not even JSON.

@@ -1,4 +1,6 @@
-//! `smoke` for nodes: a few steps that show how far the suite gets.
+//! The `smoke` command for nodes: a few steps that show how far the suite gets with a node.
+//!
+//! Each step yields a description of what it saw, or a [`Problem`]. The first problem ends the run.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,13 +20,14 @@ use crate::verdict::CaseError;
 
 /// Time limit of a step, in addition to the intervals of the node.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a waiting step checks whether the node has exited.
 const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const HOUR_MS: u64 = 3_600_000;
 /// How many GOSSIPs a peer sends to be noticed by a node that has no seed.
 const INTRODUCTIONS: usize = 20;
 
-/// Whether that is a time within the last or next hour; seconds instead of milliseconds are not.
-fn is_now(sent: u64) -> Result<(String, ()), Problem> {
+/// Checks that a timestamp is within an hour of now, which a time in seconds is not.
+fn check_timestamp(sent: u64) -> Result<(String, ()), Problem> {
     let now = message::wall_ms();
     if sent.abs_diff(now) < HOUR_MS {
         return Ok((format!("{sent}"), ()));
@@ -37,8 +40,8 @@ fn describe(datagram: &ReceivedDatagram) -> String {
     format!("a {} of {} bytes", datagram.kind(), datagram.bytes.len())
 }
 
-/// Describes a datagram that receivers reject.
-fn invalid(datagram: &ReceivedDatagram) -> Option<Problem> {
+/// Returns what is wrong with a datagram, if receivers reject it.
+fn problem_of_datagram(datagram: &ReceivedDatagram) -> Option<Problem> {
     if datagram.decoded.message().is_some() {
         return None;
     }
@@ -47,7 +50,7 @@ fn invalid(datagram: &ReceivedDatagram) -> Option<Problem> {
 }
 
 /// Describes a failure to get a node running.
-fn failed(why: String) -> Problem {
+fn start_problem(why: String) -> Problem {
     Problem::new(
         why,
         "a node on {host}:{port} that answers PINGs and runs until it gets SIGTERM",
@@ -73,12 +76,11 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
         settings.seeds.clear();
         launched = launcher.launch(&settings);
     }
-    let node = steps.step(
-        "a node starts and answers a PING",
-        launched
-            .map(|node| (format!("a PONG from {}", node.address()), node))
-            .map_err(|why| failed(why.to_string())),
-    )?;
+    let started = match launched {
+        Ok(node) => Ok((format!("a PONG from {}", node.address()), node)),
+        Err(why) => Err(start_problem(why.to_string())),
+    };
+    let node = steps.step("a node starts and answers a PING", started)?;
 
     let interval = launcher.timing(&settings).gossip_interval;
     let mut steps = NodeSteps { steps, node, peer: &peer, interval };
@@ -96,12 +98,13 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
 /// Creates the suite's peer for a node on a free port.
 fn bind_peer() -> Result<UdpPeer, Problem> {
     let any_port = SocketAddr::from((LOCALHOST, 0));
-    let node = SocketAddr::from((LOCALHOST, free_port(any_port).map_err(failed)?));
+    let node = SocketAddr::from((LOCALHOST, free_port(any_port).map_err(start_problem)?));
 
     let log = DatagramLog::new(Arc::default());
     let mut peer = UdpPeer::bind("p1", any_port, node, STEP_TIMEOUT, log)
-        .map_err(|error| failed(error.to_string()))?;
-    peer.follow(&Arc::new(InputOrder::new(1)));
+        .map_err(|error| start_problem(error.to_string()))?;
+    let slowdown = 1;
+    peer.follow(&Arc::new(InputOrder::new(slowdown)));
     Ok(peer)
 }
 
@@ -126,13 +129,14 @@ impl NodeSteps<'_, '_> {
                 &failure.expected,
                 "`mumbai-conformance spec MGP1-LIV-001`",
             ),
-            other => failed(other.to_string()),
+            other => start_problem(other.to_string()),
         });
+
         let answer = self.step(
             "the PONG has the pingId of the PING",
             answered.map(|answer| (describe(&answer), answer)),
         )?;
-        self.step("its `timestamp` is the time of this host", is_now(answer.sent_at()))
+        self.step("its `timestamp` is the time of this host", check_timestamp(answer.sent_at()))
     }
 
     fn check_probe_to_new_sender(&mut self) -> Result<(), SmokeStep> {
@@ -144,6 +148,7 @@ impl NodeSteps<'_, '_> {
                 break;
             }
         }
+
         self.expect_datagram(
             "it probes a new sender",
             "a PING after its GOSSIP",
@@ -193,6 +198,7 @@ impl NodeSteps<'_, '_> {
 
     fn check_exit(&mut self) -> Result<(), SmokeStep> {
         let address = self.peer.node();
+        // A system without SIGTERM passes this step.
         let status = if cfg!(unix) { self.node.terminate(STEP_TIMEOUT) } else { Some(0) };
 
         let documented = "`mumbai-conformance spec MGP1-LIV-020`";
@@ -228,7 +234,7 @@ impl NodeSteps<'_, '_> {
         }
 
         let result = match seen {
-            Some(datagram) => match invalid(&datagram) {
+            Some(datagram) => match problem_of_datagram(&datagram) {
                 Some(problem) => Err(problem),
                 None => Ok((describe(&datagram), ())),
             },

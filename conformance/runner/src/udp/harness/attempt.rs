@@ -32,7 +32,7 @@ pub struct Attempt {
     pub was_machine_busy: bool,
     /// The datagrams, oldest first.
     pub datagrams: Vec<LoggedDatagram>,
-    /// Whether only nodes have crashed that other cases can reach too.
+    /// Whether all crashed nodes were shared with other cases.
     pub(crate) is_crash_shared: bool,
     /// Whether the crash in `ended` followed a stop signal.
     pub(crate) is_crash_during_stop: bool,
@@ -97,6 +97,7 @@ impl Attempt {
 impl UdpHarness<'_> {
     /// Runs a case, stops the nodes that no other case shares, and notes what else the nodes did.
     pub fn run(&self, procedure: impl FnOnce(&Self) -> Result<(), CaseError>) -> Attempt {
+        // This timeout only measures how late the suite's threads are while the case runs.
         let load = Timeout::after(Duration::ZERO);
         let (result, mut checked) = checks::record(|| procedure(self));
         checked.merge(&self.log.checked());
@@ -130,6 +131,7 @@ impl UdpHarness<'_> {
         self.exits().iter().find(|exit| exit.kind() == kind).map(|exit| exit.to_string())
     }
 
+    /// Stops the case's own nodes, and notes the crashes and failed stops of all its nodes.
     fn observe_processes(&self, attempt: &mut Attempt) {
         let used = self.used_nodes();
         let own = Vec::from_iter(used.iter().filter(|node| !self.nodes.is_shared(node)));
@@ -189,6 +191,7 @@ impl UdpHarness<'_> {
         None
     }
 
+    /// Completes the violation that the body of the case has returned, if there is one.
     fn observe_own_violation(&self, attempt: &mut Attempt) {
         let Err(CaseError::Violated(own)) = &mut attempt.result else { return };
 
@@ -210,6 +213,7 @@ impl UdpHarness<'_> {
         }
     }
 
+    /// Notes the violations that the traffic checker has found.
     fn observe_traffic(&self, attempt: &mut Attempt) {
         // If a node has lost its port or crashed, datagrams from that port may be another process's.
         let has_lost_port = matches!(self.fatal_shortage(), Some(Shortage::Port(_)));
@@ -218,12 +222,12 @@ impl UdpHarness<'_> {
         }
 
         for node in self.used_nodes() {
-            let answer = node.process().invalid_answer();
-            if let Some(violation) = answer.and_then(|datagram| violation_of_any_sender(&datagram))
-            {
+            let Some(answer) = node.process().invalid_answer() else { continue };
+            if let Some(violation) = violation_of_any_sender(&answer) {
                 self.log.add_violation(violation);
             }
         }
+
         attempt.violation = self.log.violation(self.case);
         attempt.proofs.extend(self.log.violations().into_iter().filter(Violation::is_certain));
     }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{RETRY, UdpHarness, no_socket};
+use super::{MAX_PAUSE, POLL_INTERVAL, UdpHarness, no_socket};
 use crate::checks::expect;
 use crate::implementation::node::ready::host_toward;
 use crate::implementation::shortage;
@@ -121,8 +121,8 @@ impl UdpHarness<'_> {
         let timeout = Timeout::after(self.timeout());
         while !is_member && !timeout.is_over() {
             // The peer has answered a probe by the time the probe is visible here.
-            peer.wait_within(seen, RETRY, ReceivedDatagram::is_probe);
-            std::thread::sleep(RETRY / 10);
+            peer.wait_within(seen, MAX_PAUSE, ReceivedDatagram::is_probe);
+            std::thread::sleep(POLL_INTERVAL);
             is_member = peer.ask_if_member()?;
         }
 

@@ -1,7 +1,7 @@
 //! How a case gets a node: it shares one with other cases, or starts its own.
 //!
 //! The methods that start a node differ in what a failed start means for the case. They all build
-//! on `start`, which returns the launcher's error as it is. `keep` gives that error its usual
+//! on `start`, which returns the launcher's error as it is. `adopt` gives that error its usual
 //! meaning.
 
 use std::net::SocketAddr;
@@ -64,12 +64,12 @@ impl UdpHarness<'_> {
         name: &'static str,
         settings: NodeSettings,
     ) -> Result<Arc<Node>, CaseError> {
-        self.keep(self.timed(|| self.nodes.shared(name, settings)))
+        self.adopt(self.record_start(|| self.nodes.shared(name, settings)))
     }
 
     /// Starts a node for this case alone. That costs time, so share one where you can.
     pub fn start_node(&self, settings: NodeSettings) -> Result<Arc<Node>, CaseError> {
-        self.keep(self.start(settings))
+        self.adopt(self.start(settings))
     }
 
     /// Works like [`Self::start_node`], but lets the case decide what a failed start means.
@@ -87,7 +87,7 @@ impl UdpHarness<'_> {
     ) -> Result<Option<Arc<Node>>, CaseError> {
         match self.start(settings).map_err(NotLaunched::with_invalid_settings) {
             Err(NotLaunched::Ended(_)) => Ok(None),
-            result => self.keep(result).map(Some),
+            result => self.adopt(result).map(Some),
         }
     }
 
@@ -99,7 +99,7 @@ impl UdpHarness<'_> {
     ) -> Result<Option<Arc<Node>>, CaseError> {
         match self.start(settings) {
             Err(NotLaunched::Ended(_)) => Ok(None),
-            result => self.keep(result).map(Some),
+            result => self.adopt(result).map(Some),
         }
     }
 
@@ -110,7 +110,7 @@ impl UdpHarness<'_> {
         settings: NodeSettings,
         config: &Value,
     ) -> Result<Arc<Node>, CaseError> {
-        self.keep(self.start(settings).map_err(|error| error.with_config(config)))
+        self.adopt(self.start(settings).map_err(|error| error.with_config(config)))
     }
 
     /// Returns whether the node has exited without crashing. A case that asks this accepts such an
@@ -148,7 +148,7 @@ impl UdpHarness<'_> {
             Err(
                 error @ (NotLaunched::Ended(_) | NotLaunched::Crashed(_) | NotLaunched::Silent(_)),
             ) => Err(unsupported_start(&error, "start without its timing flags")),
-            result => self.keep(result),
+            result => self.adopt(result),
         }
     }
 
@@ -157,7 +157,7 @@ impl UdpHarness<'_> {
         match self.start(settings).map_err(NotLaunched::with_invalid_settings) {
             Err(NotLaunched::Ended(_)) => Ok(false),
             Err(NotLaunched::Silent(_)) => Ok(true),
-            result => self.keep(result).map(|_| true),
+            result => self.adopt(result).map(|_| true),
         }
     }
 
@@ -169,7 +169,7 @@ impl UdpHarness<'_> {
     fn start(&self, settings: NodeSettings) -> Result<Arc<Node>, NotLaunched> {
         let began = Instant::now();
         let has_seeds = !settings.seeds.is_empty();
-        let error = match self.timed(|| self.nodes.start(settings)) {
+        let error = match self.record_start(|| self.nodes.start(settings)) {
             Ok(node) => return Ok(node),
             Err(error) => error,
         };
@@ -185,7 +185,7 @@ impl UdpHarness<'_> {
     }
 
     /// Runs `start`, and records how long it took and whether its process exited.
-    fn timed(
+    fn record_start(
         &self,
         start: impl FnOnce() -> Result<Arc<Node>, NotLaunched>,
     ) -> Result<Arc<Node>, NotLaunched> {
@@ -211,7 +211,7 @@ impl UdpHarness<'_> {
     }
 
     /// Adds a node to the used nodes, or turns its failed start into the case's error.
-    fn keep(&self, started: Result<Arc<Node>, NotLaunched>) -> Result<Arc<Node>, CaseError> {
+    fn adopt(&self, started: Result<Arc<Node>, NotLaunched>) -> Result<Arc<Node>, CaseError> {
         let node = started.map_err(|error| match error {
             NotLaunched::NotOffered(what) => CaseError::Skipped(what),
             NotLaunched::Silent(why) if self.nodes.fails_only_with_keys() => {

@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use super::{RETRY, UdpHarness};
+use super::{MAX_PAUSE, POLL_INTERVAL, UdpHarness};
 use crate::spec::message::wall_ms;
 use crate::udp::Timeout;
 use crate::verdict::CaseError;
@@ -16,7 +16,7 @@ impl UdpHarness<'_> {
             if timeout.is_over() || self.blocker().is_some() {
                 return false;
             }
-            std::thread::sleep(RETRY / 10);
+            std::thread::sleep(POLL_INTERVAL);
         }
         true
     }
@@ -41,7 +41,7 @@ impl UdpHarness<'_> {
             if condition()? {
                 return Ok(true);
             }
-            std::thread::sleep(RETRY / 10);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(false)
     }
@@ -54,7 +54,7 @@ impl UdpHarness<'_> {
     /// Sleeps until the wall clock shows that many milliseconds.
     pub fn sleep_until(&self, wall: u64) {
         while wall_ms() < wall && self.blocker().is_none() {
-            let pause = RETRY.min(Duration::from_millis(wall.saturating_sub(wall_ms())));
+            let pause = MAX_PAUSE.min(Duration::from_millis(wall.saturating_sub(wall_ms())));
             let due = Instant::now() + pause;
             std::thread::sleep(pause);
             self.log.note_delay(due.elapsed());

@@ -108,10 +108,13 @@ impl UdpPeer {
     /// Requests the entry of one key by SYNC, and returns the prefix for
     /// [`UdpPeer::wait_for_entry`].
     pub fn send_entry_request(&self, key: &str) -> String {
-        // No other key has such a long prefix in common with this key. Each request uses another
-        // length, so that the prefix identifies the response.
+        // No other key's path has such a long prefix in common with this key's. Each request uses
+        // another length, so that the prefix identifies the response.
+        const SHORTEST_PREFIX: usize = 16;
+        const LENGTHS: usize = 48;
+
         let count = self.requests.fetch_add(1, Ordering::Relaxed);
-        let length = 16 + count % 48;
+        let length = SHORTEST_PREFIX + count % LENGTHS;
         self.send_sync_request(&store::path(key)[..length], &json!({}))
     }
 

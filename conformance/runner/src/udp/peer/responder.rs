@@ -55,10 +55,12 @@ pub(super) struct PeerState {
     pub(super) inbox: Mutex<Vec<ReceivedDatagram>>,
     /// The `pingId`s of the barriers that were answered. A case never sees those answers.
     pub(super) barriers: Mutex<Vec<Value>>,
+    /// Wakes the case after each datagram.
     pub(super) arrived: Condvar,
 }
 
 impl PeerState {
+    /// Builds a message with the envelope that the peer's behavior prescribes.
     pub(super) fn message(&self, kind: &str, data: Value) -> Value {
         let Behaviour { id, address, cluster, updated, clock, run, lease, .. } =
             lock(&self.behaviour).clone();
@@ -70,13 +72,15 @@ impl PeerState {
         message::with_extensions(message, &run, &lease)
     }
 
+    /// Returns the datagram for these bytes, which is encrypted if the peer has and uses a key.
     pub(super) fn seal(&self, bytes: &[u8]) -> Vec<u8> {
         let Behaviour { key, seals, .. } = *lock(&self.behaviour);
-        match key.map(sealed::own_key).or_else(|| self.log.key(self.node)).filter(|_| seals) {
+        let key = key.map(sealed::own_key).or_else(|| self.log.key(self.node));
+        match key {
             // The seal has the true time even if `clock` is wrong, or the node would reject the
             // datagram (MGP1-SEA-008).
-            Some(key) => key.seal(bytes, wall_ms()),
-            None => bytes.to_vec(),
+            Some(key) if seals => key.seal(bytes, wall_ms()),
+            _ => bytes.to_vec(),
         }
     }
 
@@ -104,7 +108,7 @@ impl PeerState {
             // An error is an ICMP message about an earlier datagram.
             if let Ok((length, from)) = received {
                 let began = Instant::now();
-                self.take(buffer[..length].to_vec(), from);
+                self.handle_datagram(buffer[..length].to_vec(), from);
                 // The node may have been waiting for an answer all that time.
                 self.log.note_delay(began.elapsed());
             }
@@ -112,7 +116,7 @@ impl PeerState {
     }
 
     /// Logs a datagram, replies to it if necessary, and only then shows it to the case.
-    fn take(&self, bytes: Vec<u8>, from: SocketAddr) {
+    fn handle_datagram(&self, bytes: Vec<u8>, from: SocketAddr) {
         let frame = sealed::readable(&bytes);
         let (decoded, extensions) = oracle::decode_with_extensions(&frame);
         if from != self.node {

@@ -94,7 +94,7 @@ fn play_from_first_datagram(
         vector: &vector,
         requirement,
         applies,
-        first_read: options.first_step,
+        first_checked_step: options.first_step,
         untimed_steps: script.untimed_steps(),
         postponed: 0,
         hidden_wait: 0,
@@ -154,6 +154,7 @@ impl From<CaseError> for Halt {
     }
 }
 
+/// One attempt at a timeline. Times are milliseconds since the first step.
 struct Player<'a> {
     stage: Stage<'a>,
     vector: &'a WaitingTimeline,
@@ -161,7 +162,7 @@ struct Player<'a> {
     /// Returns whether the node claims the profile of a requirement.
     applies: &'a dyn Fn(&str) -> bool,
     /// The first step that is checked.
-    first_read: usize,
+    first_checked_step: usize,
     /// Up to this step, no delay excuses a wrong entry.
     untimed_steps: usize,
     /// How long the steps with `within` have waited.
@@ -240,6 +241,7 @@ impl Player<'_> {
         self.vector.timeline.steps[step].requirement.as_deref().unwrap_or(self.requirement)
     }
 
+    /// Plays one step, and checks all of its expectations except for its window.
     fn play_step(&mut self, index: usize) -> Result<(), CaseError> {
         let vector = self.vector;
         let step = &vector.timeline.steps[index];
@@ -248,7 +250,7 @@ impl Player<'_> {
 
         self.confirmed = 0;
         let mut pending = step.expect.as_ref().map(reading::expectations).unwrap_or_default();
-        if index < self.first_read && within == 0 {
+        if index < self.first_checked_step && within == 0 {
             pending.clear();
         }
         self.look_ahead(&mut pending, at)?;
@@ -266,7 +268,7 @@ impl Player<'_> {
         self.checked = Mark { place: self.stage.seen.len(), time: at + waited };
         self.add_window(expect.clone(), start, self.checked);
 
-        if index >= self.first_read && !(self.applies)(self.requirement_of(index)) {
+        if index >= self.first_checked_step && !(self.applies)(self.requirement_of(index)) {
             self.confirm_precondition(expect)?;
         }
         if index + 1 == vector.waits.len() {
@@ -283,11 +285,8 @@ impl Player<'_> {
         self.checks += 1;
         if self.stage.is_gone() {
             let expected = "a node that is still waiting for an answer after SIGTERM";
-            return Err(CaseError::violated(
-                self.requirement_of(self.step),
-                expected,
-                "it has left",
-            ));
+            let requirement = self.requirement_of(self.step);
+            return Err(CaseError::violated(requirement, expected, "it has left"));
         }
         Ok(())
     }

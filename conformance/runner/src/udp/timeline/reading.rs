@@ -21,6 +21,8 @@ use crate::virtual_time::SentDatagram;
 
 /// With more addresses than this, an answer may have no room for all heartbeats.
 const MAX_COMPLETE: usize = 20;
+/// How many digits of a key's path a request has. No other key shares so long a prefix.
+const KEY_PREFIX_LENGTH: usize = 16;
 
 /// The part of the node's state that one expectation is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,6 +111,13 @@ struct SourceReply {
     is_verified: bool,
 }
 
+/// The values that a subject can have, and the datagrams that show it.
+struct Possibilities {
+    /// Null stands for no member or no entry.
+    values: Vec<Value>,
+    evidence: Vec<LoggedDatagram>,
+}
+
 /// Reads all subjects at once, and returns an observation for each expectation.
 pub(super) fn read(
     stage: &mut Stage<'_>,
@@ -127,13 +136,13 @@ pub(super) fn read(
     }
 
     let prefixes = expectations.iter().flat_map(|(subject, _)| prefixes(subject));
-    let reading = ask(stage, &sources, witness.map(|witness| (witness, prefixes.collect())))?;
+    let requests = witness.map(|witness| (witness, prefixes.collect()));
+    let reading = ask(stage, &sources, requests)?;
     stage.measure_delay();
 
-    Ok(expectations
-        .iter()
-        .map(|(subject, wanted)| reading.observe(stage, subject, wanted))
-        .collect())
+    let observations =
+        expectations.iter().map(|(subject, wanted)| reading.observe(stage, subject, wanted));
+    Ok(observations.collect())
 }
 
 fn is_live(member: &Value) -> bool {
@@ -161,6 +170,7 @@ fn may_be_legacy(stage: &Stage<'_>, address: SocketAddr) -> bool {
     stage.layout.has_legacy_members && !stage.answers.contains_key(&address)
 }
 
+/// Returns whether a question in the name of this member would leave the timeline undisturbed.
 fn can_ask_as(
     stage: &Stage<'_>,
     address: SocketAddr,
@@ -180,12 +190,15 @@ fn can_ask_as(
     is_live(wanted) || intrusion >= Intrusion::Probe
 }
 
+/// Returns the prefixes of the SYNC requests that show a subject.
 fn prefixes(subject: &Subject) -> Vec<String> {
     match subject {
         Subject::Member(_) | Subject::MemberCount => Vec::new(),
         // A request for the empty prefix could start an exchange (MGP1-REC-001).
         Subject::EntryCount => (0..16).map(|digit| format!("{digit:x}")).collect(),
-        Subject::StoredEntry(key) | Subject::VisibleEntry(key) => vec![path(key)[..16].to_owned()],
+        Subject::StoredEntry(key) | Subject::VisibleEntry(key) => {
+            vec![path(key)[..KEY_PREFIX_LENGTH].to_owned()]
+        }
     }
 }
 
@@ -248,8 +261,8 @@ fn wait_for_membership_tests(
 ) -> Result<(), CaseError> {
     let mut due = Vec::new();
     for (probe, test) in probes.iter().zip(tests) {
-        if stage.reply(probe).is_some_and(|answer| answer.message["data"]["heartbeats"].is_object())
-        {
+        let answer = stage.reply(probe);
+        if answer.is_some_and(|answer| answer.message["data"]["heartbeats"].is_object()) {
             due.push(test.clone());
         }
     }
@@ -264,7 +277,9 @@ fn wait_for_membership_tests(
 impl Reading {
     /// Compares the values that a subject can have with the wanted pattern.
     fn observe(&self, stage: &Stage<'_>, subject: &Subject, wanted: &Value) -> Observation {
-        let Some((possible, evidence)) = self.possible_values(stage, subject) else {
+        let Some(Possibilities { values: possible, evidence }) =
+            self.possible_values(stage, subject)
+        else {
             return Observation::Invisible;
         };
         // A node that leaves during a reading seems to ignore some of its members.
@@ -295,75 +310,81 @@ impl Reading {
         if is_exact { Observation::Holds } else { Observation::Open }
     }
 
-    /// Returns the values that a subject can have, and the datagrams that show it. Null stands for
-    /// no member or no entry.
-    fn possible_values(
-        &self,
-        stage: &Stage<'_>,
-        subject: &Subject,
-    ) -> Option<(Vec<Value>, Vec<LoggedDatagram>)> {
-        let responses = || {
-            prefixes(subject)
-                .iter()
-                .map(|prefix| self.responses.get(prefix))
-                .collect::<Option<Vec<_>>>()
-        };
-        let is_whole = |response: &&SentDatagram| response.message["data"]["more"] == "";
-
+    /// Returns the values that a subject can have, or `None` if the reading does not show it.
+    fn possible_values(&self, stage: &Stage<'_>, subject: &Subject) -> Option<Possibilities> {
         match subject {
             Subject::Member(address) if may_be_legacy(stage, *address) => None,
-            Subject::Member(address) => self.states(*address),
-            Subject::MemberCount => {
-                let answer = self.full_answers().next()?;
-                let observer = stage.layout.observer.map(|address| address.to_string());
-                let listed = answer.message["data"]["heartbeats"].as_object()?.keys();
-                let alive = listed.filter(|address| Some(*address) != observer.as_ref()).count();
-                let possible = alive..=alive.max(stage.layout.addresses);
-                Some((possible.map(Value::from).collect(), answer.datagrams()))
-            }
+            Subject::Member(address) => self.member_states(*address),
+            Subject::MemberCount => self.member_counts(stage),
             Subject::EntryCount => {
-                let responses = responses().filter(|all| all.iter().all(is_whole))?;
+                let responses = self.whole_responses(subject)?;
                 let entries = responses
                     .iter()
                     .filter_map(|response| response.message["data"]["localData"].as_object());
                 let count: usize = entries.map(|entries| entries.len()).sum();
-                Some((vec![json!(count)], Vec::new()))
+                Some(Possibilities { values: vec![json!(count)], evidence: Vec::new() })
             }
             Subject::StoredEntry(key) | Subject::VisibleEntry(key) => {
-                let response = responses()?.pop().filter(is_whole)?;
+                let response = self.whole_responses(subject)?.pop()?;
                 let entry = &response.message["data"]["localData"][key];
-                let possible = match subject {
+                let values = match subject {
                     Subject::VisibleEntry(_) => views(stage, entry, response),
                     _ => vec![entry.clone()],
                 };
-                Some((possible, response.datagrams()))
+                Some(Possibilities { values, evidence: response.datagrams() })
             }
         }
     }
 
+    /// Returns the responses about a subject, unless one is missing or has left out entries.
+    fn whole_responses(&self, subject: &Subject) -> Option<Vec<&SentDatagram>> {
+        let is_whole = |response: &&SentDatagram| response.message["data"]["more"] == "";
+        prefixes(subject).iter().map(|prefix| self.responses.get(prefix).filter(is_whole)).collect()
+    }
+
+    /// Returns the answers to verified members, because only those answers have heartbeats.
     fn full_answers(&self) -> impl Iterator<Item = &SentDatagram> {
         self.sources.values().filter(|reply| reply.is_verified).map(|reply| &reply.answer)
     }
 
-    /// Works like [`Self::possible_values`] for a member. The empty state stands for no member.
-    fn states(&self, address: SocketAddr) -> Option<(Vec<Value>, Vec<LoggedDatagram>)> {
-        let lists = |answer: &&SentDatagram| {
+    /// The heartbeats show only the ALIVE members, so any other address may be a member too.
+    fn member_counts(&self, stage: &Stage<'_>) -> Option<Possibilities> {
+        let answer = self.full_answers().next()?;
+        let observer = stage.layout.observer.map(|address| address.to_string());
+        let listed = answer.message["data"]["heartbeats"].as_object()?.keys();
+        let alive = listed.filter(|address| Some(*address) != observer.as_ref()).count();
+
+        let counts = alive..=alive.max(stage.layout.addresses);
+        let values = counts.map(Value::from).collect();
+        Some(Possibilities { values, evidence: answer.datagrams() })
+    }
+
+    /// Infers a member's state from the heartbeats, and from the replies to its own questions.
+    fn member_states(&self, address: SocketAddr) -> Option<Possibilities> {
+        const NO_MEMBER: &str = "";
+
+        let has_heartbeat = |answer: &&SentDatagram| {
             answer.message["data"]["heartbeats"].get(address.to_string()).is_some()
         };
+        let listing = self.full_answers().find(has_heartbeat);
         let own = self.sources.get(&address);
-        let (states, answer): (&[&str], _) = match (self.full_answers().find(lists), own) {
+        let (states, answer): (&[&str], _) = match (listing, own) {
             (Some(answer), _) => (&["ALIVE"], answer),
-            (None, Some(own)) if !own.is_verified => (&["DEAD", ""], &own.answer),
+            (None, Some(own)) if !own.is_verified => (&["DEAD", NO_MEMBER], &own.answer),
             (None, Some(own)) if self.is_complete => (&["SUSPECT"], &own.answer),
             (None, Some(own)) => (&["ALIVE", "SUSPECT"], &own.answer),
-            (None, None) => {
-                (&["SUSPECT", "DEAD", ""], self.full_answers().next().filter(|_| self.is_complete)?)
+            (None, None) if self.is_complete => {
+                (&["SUSPECT", "DEAD", NO_MEMBER], self.full_answers().next()?)
             }
+            (None, None) => return None,
         };
 
-        let member =
-            |state: &&str| if state.is_empty() { Value::Null } else { json!({"state": state}) };
-        Some((states.iter().map(member).collect(), answer.datagrams()))
+        let to_member = |state: &&str| match *state {
+            NO_MEMBER => Value::Null,
+            state => json!({"state": state}),
+        };
+        let values = states.iter().map(to_member).collect();
+        Some(Possibilities { values, evidence: answer.datagrams() })
     }
 }
 
@@ -372,7 +393,8 @@ fn views(stage: &Stage<'_>, entry: &Value, response: &SentDatagram) -> Vec<Value
     let writer = entry["sourceNode"].as_str().unwrap_or_default();
     if entry["deleted"] == true {
         return vec![Value::Null];
-    } else if entry["registered"] != true || response.message["senderId"] == writer {
+    }
+    if entry["registered"] != true || response.message["senderId"] == writer {
         return vec![entry.clone()];
     }
 
@@ -383,10 +405,13 @@ fn views(stage: &Stage<'_>, entry: &Value, response: &SentDatagram) -> Vec<Value
     let is_described = stage.layout.has_leases
         && !stage.without_lease.contains(writer)
         && item.is_none_or(|item| item.time > 0);
-    match (is_shown, is_described) {
-        (true, _) => vec![entry.clone()],
-        (false, true) => vec![Value::Null],
-        (false, false) => vec![entry.clone(), Value::Null],
+
+    if is_shown {
+        vec![entry.clone()]
+    } else if is_described {
+        vec![Value::Null]
+    } else {
+        vec![entry.clone(), Value::Null]
     }
 }
 
@@ -402,7 +427,8 @@ impl Subject {
     }
 }
 
-/// Says what the node did, which is all that a peer knows.
+/// Says what the node did, which is all that a peer knows. For a member, the first possible state
+/// and the number of states tell which arm of [`Reading::member_states`] has applied.
 fn describe(subject: &Subject, possible: &[Value]) -> String {
     let first = possible.first().unwrap_or(&Value::Null);
     match (subject, first["state"].as_str(), possible.len()) {

@@ -31,7 +31,8 @@ impl Script {
         addresses
     }
 
-    /// Returns the loopback host that stands for each host of the timeline.
+    /// Returns the loopback host that stands for each host of the timeline, or `None` if the
+    /// addresses cannot all be moved.
     pub(super) fn hosts(&self) -> Option<BTreeMap<IpAddr, IpAddr>> {
         let addresses = self.addresses();
         if addresses.len() > MAX_ADDRESSES {
@@ -93,15 +94,19 @@ fn visit_texts(value: &Value, visit: &mut dyn FnMut(&str)) {
     match value {
         Value::String(text) => visit(text),
         Value::Array(items) => items.iter().for_each(|item| visit_texts(item, visit)),
-        Value::Object(fields) => fields.iter().for_each(|(name, field)| {
-            visit(name);
-            visit_texts(field, visit);
-        }),
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                visit(name);
+                visit_texts(field, visit);
+            }
+        }
         _ => {}
     }
 }
 
+/// Returns the replacement for a string, or `None` to keep the string.
 type NewText<'a> = &'a dyn Fn(&str) -> Option<String>;
+/// Returns the replacement for an integer, or `None` to keep the integer.
 type NewNumber<'a> = &'a dyn Fn(u64) -> Option<u64>;
 
 /// Replaces strings, names and integers, including those inside a `datagram`.
@@ -126,11 +131,13 @@ fn rewrite(value: &Value, text: NewText<'_>, number: NewNumber<'_>) -> Value {
     }
 }
 
-/// Such a datagram is invalid JSON on purpose, so it cannot be parsed and written again.
+/// Replaces the text between quotes, and each run of digits. A raw datagram is invalid JSON on
+/// purpose, so it cannot be parsed and written again.
 fn rewrite_datagram(datagram: &[u8], text: NewText<'_>, number: NewNumber<'_>) -> Vec<u8> {
     let replaced = |part: &[u8], new: &dyn Fn(&str) -> Option<String>| {
         str::from_utf8(part).ok().and_then(new).map_or_else(|| part.to_vec(), String::into_bytes)
     };
+
     let parts = datagram.split(|byte| *byte == b'"').map(|part| replaced(part, text));
     let datagram = Vec::from_iter(parts).join(&b'"');
 

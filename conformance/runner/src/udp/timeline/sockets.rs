@@ -1,4 +1,4 @@
-//! Connects the player to a node's process.
+//! Connects the player to a node's process: starts the node, and gives each peer a UDP socket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -30,7 +30,8 @@ const START_CHECK_INTERVAL: u64 = 50;
 /// How often a waiting player checks whether its attempt is still needed, in milliseconds.
 const BLOCKER_CHECK_INTERVAL: u64 = 500;
 
-/// A player that wakes more milliseconds late has waited for a CPU. Other systems have coarser timers.
+/// A player that wakes more than this many milliseconds late has waited for a CPU. Systems other
+/// than Linux have coarser timers.
 const LATE_WAKEUP: u64 = if cfg!(target_os = "linux") { 3 } else { 20 };
 
 /// The counts are process-wide, because they measure the machine.
@@ -86,19 +87,22 @@ pub(super) fn with_node<T>(
         };
         let start = std::thread::Builder::new().spawn_scoped(scope, start).map_err(no_socket)?;
 
+        // A node with seeds speaks first. Any other node waits for the player's PING.
         while !layout.seeds.is_empty() && !start.is_finished() && sockets.early.is_none() {
             sockets.early = sockets.receive(wall_ms() + START_CHECK_INTERVAL);
         }
 
-        let finish = |start: std::thread::ScopedJoinHandle<'_, _>| {
+        let join_start = |start: std::thread::ScopedJoinHandle<'_, _>| {
             start.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         };
         if sockets.early.is_some() {
+            // The timeline has begun with that datagram, so the play cannot wait for the start.
             let result = play(&layout, &script, &mut sockets);
-            finish(start).map_err(|error| failed_after_first_datagram(error, &vector.data))?;
+            join_start(start).map_err(|error| failed_after_first_datagram(error, &vector.data))?;
             return Ok(result);
         }
-        match finish(start) {
+
+        match join_start(start) {
             Ok(()) => Ok(play(&layout, &script, &mut sockets)),
             Err(error) if sockets.receive(wall_ms()).is_some() => {
                 Err(failed_after_first_datagram(error, &vector.data))
@@ -123,7 +127,7 @@ fn failed_after_first_datagram(error: NotLaunched, script: &Script) -> CaseError
     }
 }
 
-/// Other cases report a node that does not start at all.
+/// Converts a failed start. Other cases report a node that does not start at all.
 fn not_started(error: NotLaunched, script: &Script) -> CaseError {
     let error = error.with_config(&script.config());
     match error {
@@ -139,8 +143,8 @@ fn not_started(error: NotLaunched, script: &Script) -> CaseError {
     }
 }
 
-/// Returns a free address for each address of a timeline. It keeps their order, which decides about
-/// neighbors and holders, and which of them share a host.
+/// Returns a free address for each address of a timeline. The new addresses share hosts as the old
+/// ones do, and have the same order, because the order decides about neighbors and holders.
 fn choose_addresses(script: &Script) -> Result<BTreeMap<SocketAddr, SocketAddr>, CaseError> {
     let addresses = script.addresses();
     let hosts = script.hosts().unwrap_or_default();
@@ -150,11 +154,11 @@ fn choose_addresses(script: &Script) -> Result<BTreeMap<SocketAddr, SocketAddr>,
         return Err(CaseError::Skipped(format!("this system does not send from {host}")));
     }
 
-    let written = BTreeSet::from_iter(addresses.iter().map(|address| address.port().to_string()));
-    // These ports all have five digits, so they have the same order as numbers and as text.
-    let free = written.iter().map(|_| free_port((LOCALHOST, 0).into()));
-    let free: BTreeSet<u16> = free.collect::<Result<_, _>>().map_err(CaseError::Suite)?;
-    let ports = BTreeMap::from_iter(written.into_iter().zip(free));
+    let old_ports = BTreeSet::from_iter(addresses.iter().map(|address| address.port().to_string()));
+    // The new ports all have five digits, so they have the same order as numbers and as text.
+    let new_ports = old_ports.iter().map(|_| free_port((LOCALHOST, 0).into()));
+    let new_ports: BTreeSet<u16> = new_ports.collect::<Result<_, _>>().map_err(CaseError::Suite)?;
+    let ports = BTreeMap::from_iter(old_ports.into_iter().zip(new_ports));
 
     let mut moved = BTreeMap::new();
     for address in addresses {
@@ -206,6 +210,7 @@ impl Sockets {
         Ok(address)
     }
 
+    /// Returns a datagram of the node that is waiting at any socket, with that socket's address.
     fn next_datagram(&mut self) -> Option<(SocketAddr, Vec<u8>)> {
         self.sockets.iter().find_map(|(address, socket)| {
             loop {

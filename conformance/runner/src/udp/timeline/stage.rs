@@ -26,6 +26,8 @@ const FIRST_HANDLING: u64 = 170;
 const REPLY_TIMEOUT: u64 = 5_000;
 /// After this many milliseconds, a question is sent again.
 const REPEAT_AFTER: u64 = 100;
+/// The start of the stage's own `pingId`s and prefixes. No path of a key in a timeline has it.
+const QUESTION_PREFIX: &str = "ffffffffffff";
 
 /// A datagram of the node that the timeline can have expectations about.
 pub(super) struct Seen {
@@ -44,8 +46,13 @@ enum NodeState {
     Left,
 }
 
-/// A probe or a SYNC request of the stage itself: its source, and its `pingId` or `prefix`.
-pub(super) type QuestionId = (SocketAddr, String);
+/// What tells the reply to one question from the other replies.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct QuestionId {
+    source: SocketAddr,
+    /// The `pingId` of a probe, or the `prefix` of a SYNC request.
+    id: String,
+}
 
 /// The peers of one attempt. Times are milliseconds since the first step, unless they say otherwise.
 pub(super) struct Stage<'a> {
@@ -55,10 +62,11 @@ pub(super) struct Stage<'a> {
     clock: Clock,
     /// How far the node's clock is behind the link's, according to earlier attempts.
     assumed_lag: u64,
-    /// The least by which a barrier's answer was dated before that barrier. No delay can cause
-    /// that.
+    /// How much further the node's clock is behind in this attempt: the least time by which an
+    /// answer was dated before its barrier was sent. No delay can cause such a date.
     pub(super) further_lag: Option<u64>,
     state: NodeState,
+    /// The node's datagrams that the script can have expectations about, in the order of arrival.
     pub(super) seen: Vec<Seen>,
     /// The last answer from each address, if the node can have accepted it.
     pub(super) answers: BTreeMap<SocketAddr, Value>,
@@ -72,6 +80,7 @@ pub(super) struct Stage<'a> {
     pub(super) sender: Option<SocketAddr>,
     /// The stage's open questions, and their replies.
     questions: BTreeMap<QuestionId, Option<SentDatagram>>,
+    /// The number in the latest result of [`Self::new_id`].
     last_id: u64,
     /// The types and the fields of the messages that the node has got.
     delivered_kinds: BTreeSet<String>,
@@ -92,7 +101,7 @@ pub(super) fn decode(to: SocketAddr, bytes: Vec<u8>, origin: u64) -> Option<Sent
     };
 
     let at = message["timestamp"].as_u64()?.saturating_sub(origin);
-    let frame = frame::text_of(&opened).ok()?.0;
+    let (frame, _) = frame::text_of(&opened).ok()?;
     Some(SentDatagram { at, to, bytes, frame, message, extensions })
 }
 
@@ -189,6 +198,7 @@ impl<'a> Stage<'a> {
         self.wait_for_warm_up();
     }
 
+    /// Tells the clock how far the real time is now behind the planned time.
     pub(super) fn measure_delay(&mut self) {
         if self.link.is_blocked() {
             self.clock.note_delay(u64::MAX);
@@ -245,12 +255,15 @@ impl<'a> Stage<'a> {
     pub(super) fn deliver(&mut self, from: SocketAddr, bytes: Vec<u8>) {
         self.note_kind(&bytes);
         self.link.send(from, &bytes);
-        let at_ms = self.now();
-        let direction = Direction::Received;
-        self.evidence.push(LoggedDatagram { at_ms, direction, peer: Some(from), bytes });
+        self.evidence.push(LoggedDatagram {
+            at_ms: self.now(),
+            direction: Direction::Received,
+            peer: Some(from),
+            bytes,
+        });
     }
 
-    /// Extends a patient stage's warm-up if the node has got no such message before.
+    /// Extends a patient stage's warm-up if this is the node's first message of its kind.
     fn note_kind(&mut self, datagram: &[u8]) {
         let decoded = oracle::decode(&sealed::readable(datagram));
         let message = decoded.message().unwrap_or(&Value::Null);
@@ -270,8 +283,8 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// A concurrent node can answer a barrier while it is still loading the code for an earlier
-    /// message.
+    /// Waits until the warm-up is over, because a concurrent node can answer a barrier while it is
+    /// still loading the code for an earlier message.
     fn wait_for_warm_up(&mut self) {
         while let Some(end) = self.warm_up_until
             && end > self.now()
@@ -301,14 +314,15 @@ impl<'a> Stage<'a> {
         let data = &sent.message["data"];
         let is_reply = sent.kind() == "PONG" || (sent.kind() == "SYNC" && !sent.is_request());
         let id = data["pingId"].as_str().or(data["prefix"].as_str()).unwrap_or_default();
-        if is_reply && let Some(reply) = self.questions.get_mut(&(sent.to, id.to_owned())) {
+        let question = QuestionId { source: sent.to, id: id.to_owned() };
+        if is_reply && let Some(reply) = self.questions.get_mut(&question) {
             *reply = Some(sent);
             return;
         }
 
         // The node probes the sender of a question unless it is a live member. The script must
         // neither see nor answer that probe.
-        let is_asking = self.questions.keys().any(|(source, _)| *source == sent.to);
+        let is_asking = self.questions.keys().any(|question| question.source == sent.to);
         let is_observer = Some(sent.to) == self.layout.observer;
         let is_late_reply = is_reply && id.starts_with(QUESTION_PREFIX);
         let is_caused_by_question = is_asking && !is_observer && sent.kind() == "PING";
@@ -365,14 +379,14 @@ impl<'a> Stage<'a> {
         format!("{QUESTION_PREFIX}{:x}", self.last_id)
     }
 
-    /// A question repeats the envelope of its source's last answer. The node then takes the source
-    /// for verified if it is a member, but sees no new sign of life.
+    /// Sends a question. It repeats the envelope of its source's last answer, so the node treats
+    /// the source as verified if it is a member, but sees no new sign of life.
     fn ask(&mut self, source: SocketAddr, kind: &str, id: String, data: Value) -> SentQuestion {
         let message = match self.answers.get(&source) {
             Some(answer) => with(with(answer.clone(), "type", json!(kind)), "data", data),
             None => self.layout.own_message(source, kind, self.wall(), data),
         };
-        let question = (source, id);
+        let question = QuestionId { source, id };
         let datagram = self.layout.datagram(&message);
 
         self.note_kind(&datagram);
@@ -407,8 +421,8 @@ impl<'a> Stage<'a> {
                 };
             }
 
-            for SentQuestion { question: (source, _), datagram, .. } in open {
-                self.link.send(*source, datagram);
+            for SentQuestion { question, datagram, .. } in open {
+                self.link.send(question.source, datagram);
             }
         }
     }
@@ -423,9 +437,6 @@ impl<'a> Stage<'a> {
     }
 }
 
-/// The start of the stage's own `pingId`s and prefixes. No path of a key in a timeline has it.
-const QUESTION_PREFIX: &str = "ffffffffffff";
-
 /// A question, with its datagram in case it has to be repeated.
 #[derive(Clone)]
 pub(super) struct SentQuestion {
@@ -435,10 +446,15 @@ pub(super) struct SentQuestion {
 }
 
 impl SentQuestion {
+    /// Describes a probe that the node has never answered.
     fn ignored(&self, at_ms: u64) -> Violation {
-        let peer = Some(self.question.0);
-        let bytes = self.datagram.clone();
-        let probe = LoggedDatagram { at_ms, direction: Direction::Received, peer, bytes };
+        let probe = LoggedDatagram {
+            at_ms,
+            direction: Direction::Received,
+            peer: Some(self.question.source),
+            bytes: self.datagram.clone(),
+        };
+
         let actual = format!("none, although the probe was repeated for {REPLY_TIMEOUT} ms");
         let violation = Violation::new("MGP1-LIV-001", "an answer to each probe", actual);
         Violation { evidence: vec![probe], ..violation }

@@ -31,6 +31,7 @@ struct Delays {
     seed: u64,
 }
 
+/// A datagram on its way, with the address of its peer.
 enum Event {
     ToNode(SocketAddr, Vec<u8>),
     FromNode(SocketAddr, Vec<u8>),
@@ -156,6 +157,7 @@ impl Link for VirtualLink<'_> {
 
     fn receive(&mut self, until: u64) -> Option<(SocketAddr, Vec<u8>)> {
         loop {
+            // Advance to the next arrival or tick, but not beyond the end of the wait.
             let arrival = self.queue.first_key_value().map_or(u64::MAX, |((time, _), _)| *time);
             let is_running = !matches!(self.process, ProcessState::Paused | ProcessState::Exited);
             let wake = self.node.wake.filter(|_| is_running).unwrap_or(u64::MAX);
@@ -181,6 +183,12 @@ impl Link for VirtualLink<'_> {
     }
 }
 
+/// Returns the playable timeline with this id.
+fn timeline(id: &str) -> Vector<Script> {
+    playable().into_iter().find(|vector| vector.id == id).unwrap()
+}
+
+/// Plays a timeline against the Rust node's state machine.
 fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOptions) -> Play {
     let Delays { max_delay, seed } = delays;
     let adapter = &mut RustInProcess::default();
@@ -190,7 +198,10 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
         ["127.0.0.1:50000", "127.0.0.253:50000"].map(|text| text.parse().unwrap());
     let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer).unwrap();
 
-    let mut config = json!({"nodeId": "iut", "host": "127.0.0.1", "port": 9000, "randomSeed": seed, "seeds": settings.seeds});
+    let mut config = json!({
+        "nodeId": "iut", "host": "127.0.0.1", "port": 9000,
+        "randomSeed": seed, "seeds": settings.seeds,
+    });
     config.as_object_mut().unwrap().extend(script.parse().unwrap().timeline.config);
 
     // A process takes a while from reading its clock to sending, and the suite to notice the process.
@@ -204,6 +215,7 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
         }
     }
 
+    // The first datagrams leave only at `START`, which becomes the time of the first step.
     for sent in &mut effects.sent {
         let text = frame::text_of(&sealed::readable(&sent.bytes)).unwrap().1.to_vec();
         let message = serde_json::from_slice(&text).unwrap();
@@ -279,12 +291,12 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
 /// Plays a timeline that counts from a member's removal, on a node with other retention times than
 /// the expected 2,000 and 4,000 ms. Returns a result for each phase of the node's probes.
 fn play_with_retention(dead: u64, remembered: u64) -> [Result<(), CaseError>; 4] {
-    let id = "MGP1-LIV-016/remembered-retention";
-    let mut vector = playable().into_iter().find(|vector| vector.id == id).unwrap();
+    let mut vector = timeline("MGP1-LIV-016/remembered-retention");
     vector.data.json["config"]["deadRetention"] = json!(dead);
     vector.data.json["config"]["rememberedRetention"] = json!(remembered);
 
     std::array::from_fn(|_| {
+        // Each attempt is a quarter of a round later than the previous one.
         for step in vector.data.json["steps"].as_array_mut().unwrap() {
             step["at"] = json!(step["at"].as_u64().unwrap() + 250);
         }
@@ -310,8 +322,9 @@ fn a_hidden_removal_does_not_excuse_a_wrong_retention() {
 
 #[test]
 fn a_node_that_hangs_fails_instead_of_counting_as_late() {
-    let vector = playable().into_iter().find(|vector| vector.id == "MGP1-LIV-008/suspect").unwrap();
+    let vector = timeline("MGP1-LIV-008/suspect");
     let play = play(&vector, NO_DELAY, Fault::DropFrom(1_000), PlayOptions::default());
+
     let Err(CaseError::Violated(violation)) = &play.result else { panic!("{:?}", play.result) };
     assert_eq!(violation.requirement, "MGP1-LIV-001");
     assert!(play.punctuality == Punctuality::OnTime);
@@ -328,15 +341,16 @@ fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
         (!has_passed)
             .then(|| format!("{}: {result:?}, {punctuality:?}, {checks} checks", vector.id))
     };
+
     let problems = Vec::from_iter(playable().into_iter().filter_map(problem));
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
 #[test]
 fn a_missing_datagram_is_reported_instead_of_a_later_consequence() {
-    let id = "MGP1-LIV-008/heartbeat-in-an-answer";
-    let vector = playable().into_iter().find(|vector| vector.id == id).unwrap();
+    let vector = timeline("MGP1-LIV-008/heartbeat-in-an-answer");
     let play = play(&vector, NO_DELAY, Fault::DropFirst, PlayOptions::default());
+
     let Err(CaseError::Violated(violation)) = play.result else { panic!("{:?}", play.result) };
     assert_eq!(violation.requirement, "MGP1-LIV-012");
 }
@@ -351,12 +365,8 @@ fn no_stall_or_delay_makes_a_correct_node_fail_an_untimed_step() {
     let delays_and_stalls = [(0, 150), (0, 400), (3, 4_000), (100, 0), (900, 0), (3_000, 7_000)];
     for vector in untimed {
         for (seed, (max_delay, stall)) in (0..).zip(delays_and_stalls) {
-            let play = play(
-                &vector,
-                Delays { max_delay, seed },
-                Fault::Stall(stall),
-                PlayOptions::default(),
-            );
+            let delays = Delays { max_delay, seed };
+            let play = play(&vector, delays, Fault::Stall(stall), PlayOptions::default());
             assert!(
                 !play.has_failed_regardless,
                 "{} {max_delay} {stall}: {:?}",
@@ -368,12 +378,10 @@ fn no_stall_or_delay_makes_a_correct_node_fail_an_untimed_step() {
 
 #[test]
 fn a_node_cannot_void_a_wrong_entry_by_stalling() {
-    let vector =
-        playable().into_iter().find(|vector| vector.id == "MGP1-STO-006/changes-of-kind").unwrap();
+    let vector = timeline("MGP1-STO-006/changes-of-kind");
     for stall in [100, 400, 2_000] {
-        let result =
-            play(&vector, NO_DELAY, Fault::StallAndDropEntries(stall), PlayOptions::default())
-                .into_result();
+        let fault = Fault::StallAndDropEntries(stall);
+        let result = play(&vector, NO_DELAY, fault, PlayOptions::default()).into_result();
         assert!(matches!(result, Err(CaseError::Violated(_))), "{stall}: {result:?}");
     }
 }

@@ -31,7 +31,8 @@ impl Player<'_> {
         let expect = self.vector.timeline.steps[self.step].expect.iter();
         let mut entries = Vec::from_iter(expect.flat_map(reading::expectations));
         entries.retain(|(subject, _)| matches!(subject, Subject::StoredEntry(_)));
-        if entries.is_empty() || !(self.first_read..self.untimed_steps).contains(&self.step) {
+        let is_checked = (self.first_checked_step..self.untimed_steps).contains(&self.step);
+        if entries.is_empty() || !is_checked {
             return Ok(());
         }
 

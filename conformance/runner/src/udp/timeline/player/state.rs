@@ -20,7 +20,7 @@ const WRITE_TIMEOUT: u64 = 500;
 type Pending = Vec<(Subject, Value)>;
 
 impl Player<'_> {
-    /// The timeline does not apply to a node that delays the writes of its command line.
+    /// Waits for the writes of the node's command line. Skips the timeline if the node delays them.
     pub(super) fn check_writes(&mut self) -> Result<(), CaseError> {
         let mut writes = self.vector.timeline.steps.iter().filter_map(|step| step.set.as_ref());
         let Some(last) = writes.next_back() else { return Ok(()) };
@@ -65,8 +65,9 @@ impl Player<'_> {
         at: u64,
         within: u64,
     ) -> Result<u64, CaseError> {
-        // Without a visible sign, the step has to allow for the slowest correct node.
+        // Without a visible sign of the event, the step has to allow for the slowest correct node.
         let has_sign = is_visible(&Expect { not_sent: Vec::new(), ..expect.clone() });
+
         // A slow reply must not be taken for a reply to the next input.
         let step = &self.vector.timeline.steps[self.step];
         let reply_time = if step.receive.is_some() || step.leave { self.slack_after() } else { 0 };
@@ -87,6 +88,7 @@ impl Player<'_> {
                             Violation::new(self.requirement_of(self.step), expected, actual);
                         return Err(Violation { evidence, ..violation }.into());
                     }
+                    // The node still has time to correct the contradiction.
                     Some(_) => {}
                     None => return Ok(within.min(time - at)),
                 }
@@ -132,9 +134,10 @@ impl Player<'_> {
             return Intrusion::None;
         }
 
+        let next_probe_at = step.at + self.stage.layout.probe_gap() + SLACK;
         match steps.get(self.step + 1) {
             None if !counts_datagrams => Intrusion::Join,
-            Some(next) if next.at < step.at + 3 * self.stage.layout.tick + SLACK => Intrusion::None,
+            Some(next) if next.at < next_probe_at => Intrusion::None,
             _ => Intrusion::Probe,
         }
     }

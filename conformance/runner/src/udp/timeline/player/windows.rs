@@ -1,4 +1,8 @@
 //! Checks a step's expectations about the datagrams that the node sends.
+//!
+//! A step's *window* reaches from the end of the previous `expect` to the end of its own. A
+//! reaction to an input belongs to the window in which it arrived. A timer can fire a little early
+//! or late, so its datagram is *certain* only well inside the window, and *possible* near an edge.
 
 use std::ops::Range;
 
@@ -12,6 +16,9 @@ use crate::udp::timeline::reading::{self, Subject};
 use crate::udp::timeline::stage::HANDLING;
 use crate::verdict::CaseError;
 use crate::virtual_time::{SentDatagram, Sighting, check_sent, flattened};
+
+/// The unit of a heartbeat's age, in milliseconds.
+const AGE_UNIT: i64 = 100;
 
 /// The edge of a window.
 #[derive(Clone, Copy)]
@@ -41,33 +48,34 @@ impl Window {
 impl Player<'_> {
     pub(super) fn add_window(&mut self, expect: Expect, start: Mark, end: Mark) {
         let has_patterns = !expect.sent.is_empty() || !expect.not_sent.is_empty();
-        if self.step >= self.first_read && has_patterns {
+        if self.step >= self.first_checked_step && has_patterns {
             self.windows.push(Window::between(self.step, expect, start, end));
         }
     }
 
-    /// A question cannot tell a DEAD member from an unverified one, but only the unverified member
-    /// gets GOSSIPs (MGP1-LIV-012).
+    /// Adds a window in which the members that should be DEAD must get no GOSSIP. A question cannot
+    /// tell a DEAD member from an unverified one, but only the unverified member gets GOSSIPs
+    /// (MGP1-LIV-012).
     pub(super) fn watch_dead_members(&mut self, expect: &Expect) {
         let is_hidden = |address| {
             self.stage.uncertain_peers.contains(address)
                 && self.stage.peers.get(*address).is_some_and(|peer| !peer.answers)
         };
+
+        let mut not_sent = Vec::new();
         let expectations = reading::expectations(expect);
-        let unwanted = expectations.iter().filter_map(|(subject, wanted)| match subject {
-            Subject::Member(address)
-                if (wanted.is_null() || wanted["state"] == "DEAD") && is_hidden(address) =>
-            {
-                Some(json!({"to": address, "message": {"type": "GOSSIP"}}))
+        for (subject, wanted) in &expectations {
+            let Subject::Member(address) = subject else { continue };
+            let should_be_gone = wanted.is_null() || wanted["state"] == "DEAD";
+            if should_be_gone && is_hidden(address) {
+                not_sent.push(json!({"to": address, "message": {"type": "GOSSIP"}}));
             }
-            _ => None,
-        });
-        let not_sent = Vec::from_iter(unwanted);
+        }
         if not_sent.is_empty() {
             return;
         }
 
-        let time = self.checked.time + 3 * self.stage.layout.tick + SLACK + self.slack_after();
+        let time = self.checked.time + self.stage.layout.probe_gap() + SLACK + self.slack_after();
         self.stage.wait_until(time);
         let end = Mark { place: self.stage.seen.len(), time };
         self.add_window(Expect { not_sent, ..Expect::default() }, self.checked, end);
@@ -97,7 +105,7 @@ impl Player<'_> {
         Ok(())
     }
 
-    /// A timer's datagram near an edge of the window may count or not.
+    /// Matches a window's patterns against the node's datagrams.
     pub(super) fn check_window(&self, window: &Window) -> Result<(), CaseError> {
         let Window { step, expect, places, times } = window;
         let after = self.slack_after();
@@ -111,11 +119,8 @@ impl Player<'_> {
             let is_certain = is_inside && (seen.is_reaction || surely.contains(&datagram.at));
             let is_possible = is_inside || (!seen.is_reaction && possibly.contains(&datagram.at));
             if is_possible {
-                sightings.push(Sighting {
-                    datagram,
-                    readings: readings(datagram, after),
-                    is_certain,
-                });
+                let readings = readings(datagram, after);
+                sightings.push(Sighting { datagram, readings, is_certain });
             }
         }
 
@@ -150,24 +155,31 @@ impl Player<'_> {
 /// Returns a datagram, followed by copies whose ages and countdowns differ by up to `slack`.
 fn readings(datagram: &SentDatagram, slack: u64) -> Vec<Value> {
     let exact = flattened(datagram);
-    let shifted = |by: i64| {
-        let mut reading = exact.clone();
-        let shift = |value: &mut Value, by: i64| {
-            *value = json!(value.as_u64().unwrap_or_default().saturating_add_signed(by))
-        };
-        if let Some(Value::Object(ages)) = reading.pointer_mut("/data/heartbeats") {
-            ages.values_mut().for_each(|age| shift(age, by / 100));
-        }
-        if let Some(Value::Object(items)) = reading.get_mut("leases") {
-            items.values_mut().filter_map(|item| item.get_mut(0)).for_each(|time| shift(time, by));
-        }
-        reading
-    };
 
-    let mut readings = vec![shifted(0)];
-    for tenths in 1..=slack.div_ceil(100).cast_signed() {
-        readings.push(shifted(-100 * tenths));
-        readings.push(shifted(100 * tenths));
+    let mut readings = vec![shifted(&exact, 0)];
+    for steps in 1..=slack.div_ceil(AGE_UNIT.cast_unsigned()).cast_signed() {
+        readings.push(shifted(&exact, -steps * AGE_UNIT));
+        readings.push(shifted(&exact, steps * AGE_UNIT));
     }
     readings
+}
+
+/// Returns a copy of a message whose heartbeats and leases are `millis` greater.
+fn shifted(message: &Value, millis: i64) -> Value {
+    let add = |value: &mut Value, amount: i64| {
+        *value = json!(value.as_u64().unwrap_or_default().saturating_add_signed(amount));
+    };
+
+    let mut copy = message.clone();
+    if let Some(Value::Object(heartbeats)) = copy.pointer_mut("/data/heartbeats") {
+        for age in heartbeats.values_mut() {
+            add(age, millis / AGE_UNIT);
+        }
+    }
+    if let Some(Value::Object(leases)) = copy.get_mut("leases") {
+        for time in leases.values_mut().filter_map(|item| item.get_mut(0)) {
+            add(time, millis);
+        }
+    }
+    copy
 }
