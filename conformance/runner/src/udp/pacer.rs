@@ -39,6 +39,7 @@ impl Pacer {
             if left.is_zero() {
                 return Ok(false);
             }
+
             let began = Instant::now();
             let seen = self.peer.received_count();
             self.peer.send_probe("PING", json!({}));
@@ -68,6 +69,7 @@ impl Pacer {
     /// Lets the node read the datagrams that were sent so far, and do what it may leave to its next
     /// tick (chapter 1).
     pub(crate) fn wait_for_tick(&self) -> Result<(), CaseError> {
-        self.wait(u64::try_from((2 * self.step).as_millis()).unwrap_or(u64::MAX))
+        let two_steps = (2 * self.step).as_millis();
+        self.wait(u64::try_from(two_steps).unwrap_or(u64::MAX))
     }
 }

@@ -62,6 +62,7 @@ pub struct UdpPeer {
     last_sent: Mutex<Option<LoggedDatagram>>,
     /// The node whose exit ends every wait.
     watched: Weak<Node>,
+    /// The order that the peer's inputs keep, unless the peer sends without waiting.
     order: Option<Arc<InputOrder>>,
 }
 
@@ -193,7 +194,7 @@ impl UdpPeer {
 
     /// Sends a JSON text or a zlib stream, sealed if the node has keys.
     pub fn send_frame(&self, bytes: &[u8]) {
-        // The seal has the time of sending.
+        // Wait before sealing, because the seal has the time of sending.
         self.wait_for_turn();
         self.send_raw(&self.shared.seal(bytes));
     }
@@ -228,7 +229,7 @@ impl UdpPeer {
 
     /// Sends a message of that type as JSON text.
     pub fn send(&self, kind: &str, data: Value) {
-        // The message has the time of sending.
+        // Wait before building, because the message has the time of sending.
         self.wait_for_turn();
         self.send_message(&self.build_message(kind, data));
     }
@@ -286,10 +287,11 @@ mod tests {
 
         // A peer answers a probe before it is visible here.
         assert!(peer.wait_since(0, ReceivedDatagram::is_probe).is_some());
+
         peer.stop_answering();
         let seen = peer.received_count();
         probe();
         assert!(peer.wait_since(seen, ReceivedDatagram::is_probe).is_some());
-        assert_eq!(log.datagrams().len(), 3);
+        assert_eq!(log.datagrams().len(), 3, "two probes, but only one answer");
     }
 }
