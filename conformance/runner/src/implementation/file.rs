@@ -150,7 +150,7 @@ fn misshapen_known_failures(text: &str) -> Option<Range<usize>> {
     entries.iter().find(|entry| !entry.get_ref().is_table()).map(Spanned::span)
 }
 
-/// Turns byte offsets in a file into line numbers.
+/// A file whose fields are being checked. It turns byte offsets into line numbers for errors.
 struct Source<'a> {
     /// The offset of each line feed.
     newlines: Vec<usize>,
@@ -166,6 +166,7 @@ impl Source<'_> {
         Mistake { file: self.file.to_owned(), line: Some(self.line(at)), what }
     }
 
+    /// Checks all fields, and builds the implementation that they describe.
     fn implementation(
         &self,
         fields: Fields,
@@ -222,31 +223,31 @@ impl Source<'_> {
             let command = CommandLine::parse(text.get_ref())
                 .map_err(|why| self.mistake(text.span(), format!("`{field}`: {why}")))?;
             if origin == Origin::User && command.starts_with(PROGRAM) {
-                return Err(self.mistake(
-                    text.span(),
-                    format!("`{field}`: {PROGRAM} is only for the implementations of the suite's repository"),
-                ));
+                let what = format!(
+                    "`{field}`: {PROGRAM} is only for the implementations of the suite's repository"
+                );
+                return Err(self.mistake(text.span(), what));
             }
             Ok(command.in_directory(directory.clone()).with_environment(fields.environment.clone()))
         };
 
         if let Some(wire) = &fields.wire {
-            let wired = command("wire", wire)?;
-            let own_program = [fields.name.get_ref().clone()];
-            placeholders::check(&wired.clone().with_program(&own_program))
+            let wire_command = command("wire", wire)?;
+            // `{program}` is no placeholder of a node, so any word must stand in for it.
+            let stand_in = [fields.name.get_ref().clone()];
+            placeholders::check(&wire_command.clone().with_program(&stand_in))
                 .map_err(|why| self.mistake(wire.span(), format!("`wire`: {why}")))?;
-            implementation.wire_command = Some(wired);
+            implementation.wire_command = Some(wire_command);
         }
 
         if let Some(adapter) = &fields.adapter {
-            let attached = command("adapter", adapter)?;
-            if let Some(name) = attached.placeholder().filter(|name| name != "program") {
-                return Err(self.mistake(
-                    adapter.span(),
-                    format!("`adapter`: {{{name}}}: the command of an adapter has no placeholders"),
-                ));
+            let adapter_command = command("adapter", adapter)?;
+            if let Some(name) = adapter_command.placeholder().filter(|name| name != "program") {
+                let what =
+                    format!("`adapter`: {{{name}}}: the command of an adapter has no placeholders");
+                return Err(self.mistake(adapter.span(), what));
             }
-            implementation.adapter_command = Some(attached);
+            implementation.adapter_command = Some(adapter_command);
         }
 
         if let Some(build) = &fields.build {
@@ -322,6 +323,7 @@ mod tests {
 
     const GOOD: &str = "name = \"n\"\nwire = \"./n {id} {port}\"\n";
 
+    /// Returns the error for a valid file of two lines that is followed by `more`.
     fn mistake(more: &str) -> String {
         parsed(&format!("{GOOD}{more}")).expect_err("a mistake")
     }
@@ -388,6 +390,7 @@ mod tests {
             let text = format!("{GOOD}[[known_failures]]\ncase = 'x'\n{fields}");
             parsed(&text).unwrap().known_failures[0].crashes
         };
+
         assert!(crashes("reason = 'ticket 12'"));
         assert!(!crashes("reason = 'ticket 12'\ncrashes = false"));
         assert!(!crashes("reason = 'ticket 12'\nrequirement = 'MGP1-JSN-004'"));

@@ -41,14 +41,12 @@ impl Jdk {
                 .map_err(|problem| NoJdk(format!("JAVA_HOME is not set, and {problem}")))?,
         };
 
-        match jdk.release("JAVA_VERSION") {
-            Some(version)
-                if feature_release(&version).is_some_and(|release| release < OLDEST_RELEASE) =>
-            {
-                Err(NoJdk(format!("{} is version {version}", jdk.home.display())))
-            }
-            _ => Ok(jdk),
+        if let Some(version) = jdk.release("JAVA_VERSION")
+            && feature_release(&version).is_some_and(|release| release < OLDEST_RELEASE)
+        {
+            return Err(NoJdk(format!("{} is version {version}", jdk.home.display())));
         }
+        Ok(jdk)
     }
 
     /// Returns the installation in `home`, or else the installation of `bin/java` there. Homebrew

@@ -134,12 +134,15 @@ pub(super) fn note_node_size(bytes: u64) {
 
 /// Returns the private memory of a process and its descendants, in bytes.
 pub(super) fn size_of_tree(process: u32) -> u64 {
-    let own = number(format!("/proc/{process}/status"), "RssAnon:").unwrap_or_default() << 10;
+    let own_kibibytes = number(format!("/proc/{process}/status"), "RssAnon:").unwrap_or_default();
+
+    // Each thread lists the child processes that it has started.
     let threads = read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
     let children = String::from_iter(
         threads.flat_map(|thread| read_to_string(thread.path().join("children"))),
     );
-    own + children.split_whitespace().flat_map(str::parse).map(size_of_tree).sum::<u64>()
+    let children = children.split_whitespace().flat_map(str::parse);
+    (own_kibibytes << 10) + children.map(size_of_tree).sum::<u64>()
 }
 
 /// Returns a count that grows whenever the kernel kills a process for lack of memory.

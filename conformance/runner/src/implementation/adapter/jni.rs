@@ -129,8 +129,8 @@ impl JavaClass {
 }
 
 /// The adapter class of `java-node`, called through JNI. All instances share one virtual machine
-/// and one table of nodes in it; each keeps its handles apart from those of the others, so that
-/// cases can run at once.
+/// and one table of nodes in it. Each instance prefixes its node handles with its own number, so
+/// that cases can run at once.
 pub struct JavaJni {
     adapter: JavaClass,
     /// The prefix of this instance's node handles.
@@ -140,14 +140,14 @@ pub struct JavaJni {
 }
 
 /// The number that the next [`JavaJni`] gets.
-static INSTANCES: AtomicU64 = AtomicU64::new(1);
+static NEXT_INSTANCE: AtomicU64 = AtomicU64::new(1);
 
 impl JavaJni {
     /// Attaches to the virtual machine, starting it on the first call.
     pub fn new() -> Result<Self, String> {
         Ok(Self {
             adapter: JavaClass::load("mumbai/gossip/adapter/Adapter")?,
-            instance: INSTANCES.fetch_add(1, Ordering::Relaxed),
+            instance: NEXT_INSTANCE.fetch_add(1, Ordering::Relaxed),
             next_id: 1,
         })
     }

@@ -1,4 +1,4 @@
-//! Combines the adapters of several implementations to one, for mixed clusters.
+//! Combines the adapters of several implementations into one, for mixed clusters.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::implementation::{Adapter, AdapterError, Implementation, built_in};
 /// Adapters by name. The id of a node, such as `java-4`, selects its adapter.
 pub struct Mixed {
     adapters: Vec<(String, Box<dyn Adapter>)>,
-    /// The adapter of each node handle.
+    /// The index of the adapter for each node handle.
     nodes: BTreeMap<String, usize>,
 }
 
@@ -54,8 +54,9 @@ impl Adapter for Mixed {
             self.nodes.insert(handle.clone(), self.adapter_for(id));
         }
 
-        let place = self.nodes.get(&handle).copied().unwrap_or_default();
-        let mut answer = self.adapters[place].1.request(body)?;
+        let index = self.nodes.get(&handle).copied().unwrap_or_default();
+        let (_, adapter) = &mut self.adapters[index];
+        let mut answer = adapter.request(body)?;
 
         if is_hello {
             self.complete_hello(&mut answer)?;
@@ -72,7 +73,7 @@ pub fn mixed(names: &[String]) -> Result<Mixed, String> {
     adapters(names, None)
 }
 
-/// Combines these adapters. `adapter` is the one that a command starts.
+/// Combines the adapters with these names. The name `adapter` stands for `command`.
 pub fn adapters(names: &[String], command: Option<&CommandLine>) -> Result<Mixed, String> {
     let mut known = built_in();
     if let Some(command) = command {
@@ -81,15 +82,16 @@ pub fn adapters(names: &[String], command: Option<&CommandLine>) -> Result<Mixed
         known.push(given);
     }
 
-    let adapter = |name: &String| {
-        let known = known.iter().find(|implementation| implementation.name == *name);
-        let known = known.ok_or_else(|| match name.as_str() {
+    let mut adapters = Vec::new();
+    for name in names {
+        let found = known.iter().find(|implementation| implementation.name == *name);
+        let implementation = found.ok_or_else(|| match name.as_str() {
             "adapter" => {
                 "this scenario needs --adapter, the command that starts its nodes".to_owned()
             }
             _ => format!("there is no implementation {name}"),
         })?;
-        Ok((name.clone(), known.adapter()?))
-    };
-    Ok(Mixed::new(names.iter().map(adapter).collect::<Result<_, String>>()?))
+        adapters.push((name.clone(), implementation.adapter()?));
+    }
+    Ok(Mixed::new(adapters))
 }

@@ -14,6 +14,7 @@ use crate::spec::message;
 #[doc(hidden)]
 pub use self::{AdapterInfo as Qualified, check as qualify};
 
+// Where a problem's rule is documented.
 const REQUESTS: &str = "`mumbai-conformance spec adapter`, section requests and responses";
 const STDIO: &str = "`mumbai-conformance spec adapter`, section stdio";
 const CODEC: &str = "`mumbai-conformance spec adapter`, section codec";
@@ -33,7 +34,7 @@ pub struct AdapterInfo {
 impl AdapterInfo {
     /// Returns whether the adapter offers what test cases with these needs require.
     pub fn offers(&self, needs: Needs) -> bool {
-        self.says(capability(needs)) || needs == Needs::Codec && self.says(DECODE)
+        self.says(capability(needs)) || (needs == Needs::Codec && self.says(DECODE))
     }
 
     /// Whether it encodes messages.
@@ -84,14 +85,14 @@ pub fn smoke(
     let info = first_steps(adapter, &mut steps)?;
 
     if info.offers(Needs::Codec) {
-        let incomplete = refused(adapter, json!({"op": "decode"}), "bad-request", REQUESTS);
+        let incomplete = expect_refusal(adapter, json!({"op": "decode"}), "bad-request", REQUESTS);
         steps.step("it refuses an incomplete request", incomplete)?;
         if info.encodes() {
-            steps.step("it encodes a message", encodes(adapter))?;
+            steps.step("it encodes a message", check_encoding(adapter))?;
         }
     }
     if info.offers(Needs::Core) {
-        steps.step("it creates, ticks, reads and destroys a node", machine(adapter))?;
+        steps.step("it creates, ticks, reads and destroys a node", check_node_life(adapter))?;
     }
 
     steps.step("the suite detects wrong answers", detects_wrong_answers(adapter, &info))?;
@@ -100,21 +101,25 @@ pub fn smoke(
 
 fn first_steps(adapter: &mut dyn Adapter, steps: &mut Steps<'_>) -> Result<AdapterInfo, SmokeStep> {
     let hello = steps.step("it answers hello", hello(adapter))?;
-    steps.step("it speaks version 1 of the adapter protocol", version(&hello))?;
-    let info = steps.step("it names its profiles and capabilities", claims(&hello))?;
-    let unknown = refused(adapter, json!({"op": "no-such-operation"}), "unknown-op", REQUESTS);
+    steps.step("it speaks version 1 of the adapter protocol", check_version(&hello))?;
+    let info = steps.step("it names its profiles and capabilities", read_claims(&hello))?;
+    let unknown =
+        expect_refusal(adapter, json!({"op": "no-such-operation"}), "unknown-op", REQUESTS);
     steps.step("it refuses an unknown operation", unknown)?;
     if info.offers(Needs::Codec) {
-        steps.step("it accepts a valid datagram and rejects an invalid one", decodes(adapter))?;
+        steps.step(
+            "it accepts a valid datagram and rejects an invalid one",
+            check_decoding(adapter),
+        )?;
     }
     Ok(info)
 }
 
 /// The result of a step: a description of what it saw, and a value for later steps.
-type Found<T> = Result<(String, T), Problem>;
+type StepResult<T> = Result<(String, T), Problem>;
 
 /// Converts an error of the adapter. `expected` and `documented` are used if the error has none.
-fn broke(error: AdapterError, expected: &str, documented: &'static str) -> Problem {
+fn problem_of(error: AdapterError, expected: &str, documented: &'static str) -> Problem {
     match error {
         AdapterError::NoAnswer { got, expected, .. } => {
             Problem { read: format!("{got} on standard output"), expected, documented: STDIO }
@@ -138,10 +143,10 @@ fn broke(error: AdapterError, expected: &str, documented: &'static str) -> Probl
     }
 }
 
-fn hello(adapter: &mut dyn Adapter) -> Found<Value> {
+fn hello(adapter: &mut dyn Adapter) -> StepResult<Value> {
     match adapter.request(json!({"op": "hello", "adapter": 1})) {
         Ok(hello) => Ok(("a valid response".to_owned(), hello)),
-        Err(error) => Err(broke(
+        Err(error) => Err(problem_of(
             error,
             r#"{"id":…,"ok":{"adapter":1,"name":…,"language":…,"version":…,"profiles":[…],"capabilities":[…]}}"#,
             REQUESTS,
@@ -149,7 +154,7 @@ fn hello(adapter: &mut dyn Adapter) -> Found<Value> {
     }
 }
 
-fn version(hello: &Value) -> Found<()> {
+fn check_version(hello: &Value) -> StepResult<()> {
     if hello.get("adapter") == Some(&json!(1)) {
         return Ok(("1".to_owned(), ()));
     }
@@ -160,7 +165,8 @@ fn version(hello: &Value) -> Found<()> {
     ))
 }
 
-fn claims(hello: &Value) -> Found<AdapterInfo> {
+/// Reads the profiles, capabilities and description from the response to `hello`.
+fn read_claims(hello: &Value) -> StepResult<AdapterInfo> {
     let text = |name: &str| {
         hello.get(name).and_then(Value::as_str).map(str::to_owned).ok_or_else(|| {
             Problem::new(
@@ -203,12 +209,12 @@ fn claims(hello: &Value) -> Found<AdapterInfo> {
 }
 
 /// Checks that the adapter refuses a request with that code.
-fn refused(
+fn expect_refusal(
     adapter: &mut dyn Adapter,
     request: Value,
     wanted: &str,
     documented: &'static str,
-) -> Found<()> {
+) -> StepResult<()> {
     let asked = request.to_string();
     let expected = format!(
         r#"{{"id":…,"error":{{"code":"{wanted}","message":…}}}}, and answers to later requests"#
@@ -217,7 +223,7 @@ fn refused(
         Err(AdapterError::Refused { code, .. }) if code == wanted => {
             Ok((format!("the code is {wanted}"), ()))
         }
-        Err(error) => Err(broke(error, &expected, documented)),
+        Err(error) => Err(problem_of(error, &expected, documented)),
         Ok(ok) => Err(Problem::new(format!("ok {ok} to {asked}"), &expected, documented)),
     }
 }
@@ -231,10 +237,10 @@ fn decode(adapter: &mut dyn Adapter, datagram: &[u8]) -> Result<Value, Problem> 
     adapter
         .request(json!({"op": "decode", "datagram": hex::encode(datagram)}))
         .map(without_unknown_fields)
-        .map_err(|error| broke(error, "the answer of chapter 10", CODEC))
+        .map_err(|error| problem_of(error, "the answer of chapter 10", CODEC))
 }
 
-fn decodes(adapter: &mut dyn Adapter) -> Found<()> {
+fn check_decoding(adapter: &mut dyn Adapter) -> StepResult<()> {
     for (datagram, expected) in
         [(ping().to_string().into_bytes(), "accepted"), (b"not a message".to_vec(), "rejected")]
     {
@@ -250,7 +256,7 @@ fn decodes(adapter: &mut dyn Adapter) -> Found<()> {
     Ok(("a PING is accepted, text is rejected".to_owned(), ()))
 }
 
-fn encodes(adapter: &mut dyn Adapter) -> Found<()> {
+fn check_encoding(adapter: &mut dyn Adapter) -> StepResult<()> {
     let wanted = oracle::decode(ping().to_string().as_bytes()).to_value();
     let expected = "`datagram` in lower-case hex, which decodes to the same meaning";
     let answer = match adapter.request(json!({"op": "encode", "message": wanted["message"]})) {
@@ -258,7 +264,7 @@ fn encodes(adapter: &mut dyn Adapter) -> Found<()> {
         Err(error) if error.is_unknown_op() => {
             return Ok(("not offered, so the cases that need it will be skipped".to_owned(), ()));
         }
-        Err(error) => return Err(broke(error, expected, CODEC)),
+        Err(error) => return Err(problem_of(error, expected, CODEC)),
     };
 
     let bytes = answer
@@ -278,7 +284,8 @@ fn encodes(adapter: &mut dyn Adapter) -> Found<()> {
     ))
 }
 
-fn machine(adapter: &mut dyn Adapter) -> Found<()> {
+/// Takes one node through its life, and checks only that each response has its fields.
+fn check_node_life(adapter: &mut dyn Adapter) -> StepResult<()> {
     let now = |mono: u64| json!({"wall": 1_760_000_000_000_u64 + mono, "mono": mono});
     let config = json!({"nodeId": "smoke", "host": "127.0.0.1", "port": 9000, "randomSeed": 1});
     let effects = "effects: `sent`, `events` and `wake`";
@@ -302,7 +309,7 @@ fn machine(adapter: &mut dyn Adapter) -> Found<()> {
 
     for (request, fields, expected) in exchanges {
         let asked = request.to_string();
-        let answer = adapter.request(request).map_err(|error| broke(error, expected, CORE))?;
+        let answer = adapter.request(request).map_err(|error| problem_of(error, expected, CORE))?;
         if let Some(missing) = fields.iter().find(|name| answer.get(**name).is_none()) {
             return Err(Problem::new(
                 format!("{answer} to {asked}, without `{missing}`"),
@@ -313,12 +320,12 @@ fn machine(adapter: &mut dyn Adapter) -> Found<()> {
     }
 
     let tick = json!({"op": "tick", "node": "smoke", "now": now(2_000)});
-    refused(adapter, tick, "unknown-node", CORE)?;
+    expect_refusal(adapter, tick, "unknown-node", CORE)?;
     Ok(("the node is gone afterward".to_owned(), ()))
 }
 
 /// Changes right answers and checks that the oracle notices.
-fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> Found<()> {
+fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> StepResult<()> {
     if !info.offers(Needs::Codec) {
         return Ok(("not checked without `codec`".to_owned(), ()));
     }

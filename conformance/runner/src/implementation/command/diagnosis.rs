@@ -9,7 +9,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 /// The number of bytes to read from a program. Kernels read fewer to find the interpreter.
-const HEAD: u64 = 512;
+const HEAD_BYTES: u64 = 512;
 
 /// A program as a command names it, and the places in which the system looks for it.
 pub(super) struct Program<'a> {
@@ -173,7 +173,7 @@ fn crlf_advice(script: &str) -> String {
 fn head(file: &Path) -> Vec<u8> {
     let mut head = Vec::new();
     if file.is_file() {
-        let _ = File::open(file).and_then(|file| file.take(HEAD).read_to_end(&mut head));
+        let _ = File::open(file).and_then(|file| file.take(HEAD_BYTES).read_to_end(&mut head));
     }
     head
 }

@@ -84,6 +84,7 @@ fn udp_sockets(port: u16) -> BTreeSet<String> {
     let tables = ["/proc/net/udp", "/proc/net/udp6"].map(read_to_string);
     let suffix = format!(":{port:04X}");
     let name = |line: &str| {
+        // proc(5) describes the columns.
         let fields = Vec::from_iter(line.split_whitespace());
         let local_address = fields.get(1)?;
         let inode = fields.get(9)?;

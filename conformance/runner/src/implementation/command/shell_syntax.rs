@@ -7,24 +7,29 @@ use crate::text::shorten;
 
 /// Longer operators come before their prefixes.
 const OPERATORS: [&str; 9] = ["&&", "||", "$(", "&", "|", ";", ">", "<", "`"];
+/// How much of a command's line the warning quotes.
+const QUOTED_LENGTH: usize = 60;
 
+/// Warns if the command has a shell operator, or a line that looks like a second command.
 pub(super) fn warn(command: &str) {
     let command = join_lines(command, !cfg!(windows));
     let (effect, alternative) = match (operator(&command), second_command(&command)) {
         (Some(operator), _) => (format!("`{operator}` is passed on as an argument"), ""),
         (None, Some(line)) => (
-            format!("the line `{}` is passed on as arguments", shorten(line, 60)),
+            format!("the line `{}` is passed on as arguments", shorten(line, QUOTED_LENGTH)),
             ", or end the previous line with a backslash if you meant arguments",
         ),
         (None, None) => return,
     };
 
-    let start = shorten(command.trim().lines().next().unwrap_or_default().trim_end(), 60);
+    let first_line = command.trim().lines().next().unwrap_or_default();
+    let start = shorten(first_line.trim_end(), QUOTED_LENGTH);
     crate::warnings::warn(&format!(
         "`{start}` runs without a shell, so {effect}; use `sh -c '…'` or a script{alternative}"
     ));
 }
 
+/// Returns the first shell operator outside of quotes.
 fn operator(command: &str) -> Option<&'static str> {
     unquoted(command)
         .find_map(|rest| OPERATORS.into_iter().find(|operator| rest.starts_with(operator)))

@@ -1,4 +1,8 @@
 //! Reads a process's output. Checks see every line, and reports get the first and last lines.
+//!
+//! The kept lines are shown in three forms. A *log* is long, and goes into a report. A
+//! *description* is short, and goes into an error message. A *crash message* comes from the last
+//! *burst* of lines, which the process wrote just before it exited.
 
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
@@ -20,7 +24,7 @@ const LINES: usize = 40;
 const LINES_BEFORE_MOMENT: usize = 20;
 /// The lines in a log from that moment on.
 const LINES_FROM_MOMENT: usize = 100;
-/// The first lines are kept too: some programs say there what is wrong, and their usage below.
+/// How many of the first lines are kept, because some programs print an error above their usage.
 const FIRST_LINES: usize = 3;
 /// The last lines in a description.
 const LAST_LINES: usize = 5;
@@ -63,11 +67,13 @@ pub struct Tail(Arc<Mutex<KeptLines>>);
 
 #[derive(Default)]
 struct KeptLines {
+    /// The first [`FIRST_LINES`] lines, which are never dropped.
     first: Vec<(Instant, String)>,
     /// The last lines, which come after `first`, each with the time at which it was read.
     lines: VecDeque<(Instant, String)>,
     /// The number of lines so far, including those that were dropped.
     count: u64,
+    /// Whether a thread is still reading the stream.
     is_open: bool,
     has_had_key: bool,
     counters: Vec<LineCounter>,
@@ -86,7 +92,8 @@ impl KeptLines {
         Excerpt::of(self.all().map(|(_, line)| line.as_str()))
     }
 
-    /// Some runtimes write an error below its stack trace, and some above it, so both ends stay.
+    /// Returns both ends of the last burst, because some runtimes write an error below its stack
+    /// trace, and some above it.
     fn last_burst(&self) -> Option<String> {
         let last = self.last_time()?;
         let start = self.all().take_while(|(at, _)| *at + BURST < last).count();
@@ -274,6 +281,7 @@ mod tests {
     #[test]
     fn a_key_is_found_and_hidden_anywhere_in_a_long_log() {
         let key = crate::oracle::sealed::key_line(0);
+        // The key has 64 digits. It lies in one piece of a line, or is cut after 63 digits or one.
         for indent in [0, LINE_BYTES - 64, LINE_BYTES - 63, LINE_BYTES - 1] {
             let tail = Tail::default();
             let hidden = LineCounter::new(|line| line.contains("[key]"));

@@ -210,6 +210,7 @@ impl<'a> Termination<'a> {
 
     /// Kills the groups, and warns about each application that may have survived its command.
     pub(super) fn finish(self) {
+        // Only an application that may run outside its group can survive the kill.
         let mut suspects = Vec::new();
         for ending in &self.0 {
             if ending.target.subject.reach.get() != Reach::Direct {

@@ -12,7 +12,7 @@ use crate::implementation::KnownFailure;
 /// The field `known_failures`, with the places of the list and of each entry.
 type KnownList = Spanned<Vec<Spanned<Known>>>;
 
-/// Gives each known failure in the text of an implementation file the revision that `revise` returns.
+/// Gives each known failure in the text of a file the revision that `revise` returns.
 pub(crate) fn set_revisions(
     text: &str,
     revise: impl Fn(&KnownFailure) -> Option<u32>,
@@ -24,7 +24,7 @@ pub(crate) fn set_revisions(
     // The last entry comes first, so that the offsets of the earlier entries stay valid.
     for known in entries.into_iter().rev() {
         let is_inline = text[known.span()].starts_with('{');
-        let number = known.get_ref().revision.as_ref().map(Spanned::span);
+        let old_revision_span = known.get_ref().revision.as_ref().map(Spanned::span);
         let before_reason = &text[..known.get_ref().reason.span().start];
         let entry = source.known_failure(known).map_err(|mistake| mistake.what)?;
         let Some(revision) = revise(&entry) else { continue };
@@ -32,8 +32,9 @@ pub(crate) fn set_revisions(
             continue;
         }
 
-        if let Some(number) = number {
-            changed.replace_range(number, &revision.to_string());
+        // A new `revision` goes just before `reason`.
+        if let Some(span) = old_revision_span {
+            changed.replace_range(span, &revision.to_string());
         } else if is_inline {
             let at = before_reason.rfind([',', '{', '\n']).map_or(0, |separator| separator + 1);
             changed.insert_str(at, &format!(" revision = {revision},"));

@@ -119,6 +119,7 @@ impl Ending {
         const FAULTS: [Signal; 6] =
             [Signal::ILL, Signal::TRAP, Signal::BUS, Signal::FPE, Signal::SEGV, Signal::SYS];
 
+        // The signal that has ended the process, or that a wrapper's status stands for.
         let number = match status.code() {
             Some(code) => Some(code - 128),
             None => std::os::unix::process::ExitStatusExt::signal(&status),
@@ -269,6 +270,7 @@ mod tests {
 
     #[test]
     fn every_way_to_exit_has_one_meaning_at_each_stage() {
+        // Each array of results has one column for each stage.
         let stages = [OptionalStart, Starting, Running, Stopping, Interrupting, BeingKilled];
         let orderly = [Refusal, Refusal, Crash, Requested, Requested, Requested];
         let error = [Refusal, Refusal, Crash, FailedStop, FailedStop, Requested];
@@ -309,6 +311,7 @@ mod tests {
         let memory = Shortage::Memory(1);
         let threads = Shortage::Threads;
 
+        // The results are for a shortage of memory and a shortage of threads.
         for (ending, expected) in [
             (status(2), [Crash, Starved(threads)]),
             (signal(Signal::ABORT), [Crash, Starved(threads)]),

@@ -12,6 +12,8 @@ use crate::text::ascii_json;
 
 /// The default `gossipInterval`, in milliseconds (chapter 11).
 const DEFAULT_INTERVAL: u64 = 1_000;
+/// How many times longer the timeouts of a node with [`Patience::Long`] are.
+const PATIENCE_FACTOR: u64 = 10;
 
 /// All placeholders and their meanings.
 pub const PLACEHOLDERS: [(&str, &str); 25] = [
@@ -85,9 +87,9 @@ pub fn timing(command: &CommandLine, settings: &NodeSettings) -> Timing {
     }
     // A longer `suspectTimeout` alone could exceed the default `failureTimeout`.
     if settings.patience != Patience::Usual && command.has("failure_timeout_ms") {
-        wanted.failure_timeout *= 10;
+        wanted.failure_timeout *= PATIENCE_FACTOR;
         if settings.patience == Patience::Long {
-            wanted.suspect_timeout *= 10;
+            wanted.suspect_timeout *= PATIENCE_FACTOR;
         }
     }
 
@@ -186,12 +188,19 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
         all.iter().map(|(key, value)| format!("{key}={}", ascii_json(value))).collect()
     };
     let optional =
-        |text: &str, is_there: bool| is_there.then(|| text.to_owned()).into_iter().collect();
+        |text: &str, is_given: bool| if is_given { vec![text.to_owned()] } else { Vec::new() };
     let limit = |name: &str| {
         let values = settings.limits.iter().filter(|(limit, _)| *limit == name);
         values.map(|(_, value)| value.to_string()).collect()
     };
     let time = |value: u64| if settings.has_default_timing { Vec::new() } else { one(&value) };
+
+    let key_file = settings.key_file.iter().map(|file| file.path().display().to_string()).collect();
+    let plain = match settings.plain {
+        Plain::Send => vec!["send".to_owned()],
+        Plain::Accept => vec!["accept".to_owned()],
+        Plain::Refuse => Vec::new(),
+    };
 
     let mut values = Values::from([
         ("id", one(&settings.id)),
@@ -204,18 +213,8 @@ pub fn values(settings: &NodeSettings, timing: Timing) -> Values {
         ("set", pairs(&settings.set)),
         ("register", pairs(&settings.register)),
         ("metadata", pairs(&settings.metadata)),
-        (
-            "key_file",
-            settings.key_file.iter().map(|file| file.path().display().to_string()).collect(),
-        ),
-        (
-            "plain",
-            match settings.plain {
-                Plain::Send => vec!["send".to_owned()],
-                Plain::Accept => vec!["accept".to_owned()],
-                Plain::Refuse => Vec::new(),
-            },
-        ),
+        ("key_file", key_file),
+        ("plain", plain),
         ("lease_ms", settings.lease_ms.iter().map(u64::to_string).collect()),
         ("max_members", limit("max_members")),
         ("max_entries", limit("max_entries")),
@@ -330,6 +329,8 @@ mod tests {
     #[test]
     fn no_set_of_timing_placeholders_is_asked_for_one_that_it_has() {
         let all = times(Timing::scaled(1_000)).map(|(name, _)| format!("{{{name}}}"));
+
+        // Each bit of `subset` says whether the command has one of the placeholders.
         for subset in 0..1 << all.len() {
             let indexes = (0..all.len()).filter(|index| subset & (1 << index) != 0);
             let present = Vec::from_iter(indexes.map(|index| all[index].as_str()));

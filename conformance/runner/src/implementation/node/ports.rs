@@ -35,8 +35,8 @@ pub fn free_port(listen: SocketAddr) -> Result<u16, String> {
 /// Returns whether another socket keeps a node from listening at this address.
 pub(super) fn is_taken(listen: SocketAddr) -> bool {
     // A program that embeds the suite can start its own processes, which hold a probe for a moment.
-    const PAUSES: [u64; 4] = [0, 5, 20, 100];
-    PAUSES.into_iter().all(|pause| {
+    const PAUSES_MS: [u64; 4] = [0, 5, 20, 100];
+    PAUSES_MS.into_iter().all(|pause| {
         std::thread::sleep(Duration::from_millis(pause));
         probe(listen).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
     })
@@ -48,13 +48,16 @@ fn probe(listen: SocketAddr) -> io::Result<()> {
     spawn::while_paused(|| UdpSocket::bind(listen).map(drop))
 }
 
+/// The blocks of one run, least recently used first.
 struct Blocks(VecDeque<Block>);
 
+/// A range of [`BLOCK_SIZE`] ports.
 struct Block {
     /// The port that the claim binds, which no node gets.
     first: u16,
     /// The next port to try.
     next: u16,
+    /// When the block last gave out a port.
     used: Instant,
     /// Missing only if other runs had claimed all blocks.
     _claim: Option<UdpSocket>,
@@ -65,8 +68,7 @@ impl Blocks {
         self.0.retain(|block| block.used.elapsed() < CLAIM_TIME);
 
         for _ in PORTS {
-            let mut block = match self.0.pop_back_if(|block| block.next < block.first + BLOCK_SIZE)
-            {
+            let mut block = match self.0.pop_back_if(|block| block.has_ports_left()) {
                 Some(block) => block,
                 None => self.next_block(),
             };
@@ -77,12 +79,9 @@ impl Blocks {
 
             match probe((listen.ip(), port).into()) {
                 Ok(()) => return Ok(port),
+                Err(error) if error.kind() == ErrorKind::AddrInUse => {}
                 // Windows reserves ranges of ports for itself.
-                Err(error)
-                    if matches!(
-                        error.kind(),
-                        ErrorKind::AddrInUse | ErrorKind::PermissionDenied
-                    ) => {}
+                Err(error) if error.kind() == ErrorKind::PermissionDenied => {}
                 Err(error) => {
                     shortage::note(&error);
                     return Err(error);
@@ -113,6 +112,10 @@ impl Blocks {
 impl Block {
     fn new(first: u16, claim: Option<UdpSocket>) -> Self {
         Self { first, next: first + 1, used: Instant::now(), _claim: claim }
+    }
+
+    fn has_ports_left(&self) -> bool {
+        self.next < self.first + BLOCK_SIZE
     }
 }
 

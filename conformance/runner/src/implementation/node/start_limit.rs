@@ -21,7 +21,8 @@ pub(crate) struct Permits {
 
 /// Dropping a permit lets the next thread go on.
 pub(crate) struct Permit<'a> {
-    of: &'a Permits,
+    permits: &'a Permits,
+    /// How long the permit rests after it is dropped.
     pause: Duration,
 }
 
@@ -70,16 +71,16 @@ impl Permits {
     /// Waits for a permit.
     pub(crate) fn acquire(&self) -> Permit<'_> {
         let free = self.released.wait_while(lock(&self.free), |free| free.is_empty());
-        let from = free.unwrap_or_else(PoisonError::into_inner).remove(0);
-        std::thread::sleep(from.saturating_duration_since(Instant::now()));
-        Permit { of: self, pause: Duration::ZERO }
+        let usable_from = free.unwrap_or_else(PoisonError::into_inner).remove(0);
+        std::thread::sleep(usable_from.saturating_duration_since(Instant::now()));
+        Permit { permits: self, pause: Duration::ZERO }
     }
 }
 
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
-        lock(&self.of.free).push(Instant::now() + self.pause);
-        self.of.released.notify_one();
+        lock(&self.permits.free).push(Instant::now() + self.pause);
+        self.permits.released.notify_one();
     }
 }
 

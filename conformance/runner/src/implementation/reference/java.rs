@@ -46,6 +46,8 @@ impl Installation {
     }
 }
 
+/// Returns the adapter's jar. Both jars are rebuilt unless a stamp file has the hashes of the
+/// current sources and jars.
 fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
     let project = build::checkout().map_err(|error| error.to_string())?.join("java-node");
     let target = project.join("target");
@@ -56,14 +58,15 @@ fn build_jars(jdk: &Jdk) -> Result<PathBuf, String> {
     let sources = hash_sources(&project).map_err(|error| error.to_string())?;
 
     // The stamp covers the jars too, because Maven can replace them with those of other sources.
-    let describe = || hash_files(&project, &jars).map(|jars| format!("{sources} {jars}"));
+    let current_stamp = || hash_files(&project, &jars).map(|jars| format!("{sources} {jars}"));
     let recorded = std::fs::read_to_string(&stamp).unwrap_or_default();
-    if describe() != Ok(recorded) {
+    if current_stamp() != Ok(recorded) {
         rebuild(jdk, &project, &jars)?;
-        let built = describe().map_err(|error| error.to_string())?;
+        let built = current_stamp().map_err(|error| error.to_string())?;
         std::fs::write(&stamp, built)
             .map_err(|error| BuildError::at(&stamp, &error).to_string())?;
     }
+
     let [adapter, _] = jars;
     Ok(adapter)
 }
@@ -168,8 +171,8 @@ fn dotted([major, minor, patch]: [u32; 3]) -> String {
 /// Hashes the sources of both jars. Modification times would change with every checkout.
 fn hash_sources(project: &Path) -> Result<String, BuildError> {
     let mut files = vec![project.join("pom.xml")];
-    collect(&project.join("src/main"), &mut files)?;
-    collect(&project.join("src/test/java/mumbai/gossip/adapter"), &mut files)?;
+    collect_files(&project.join("src/main"), &mut files)?;
+    collect_files(&project.join("src/test/java/mumbai/gossip/adapter"), &mut files)?;
     files.sort();
     hash_files(project, &files)
 }
@@ -185,14 +188,15 @@ fn hash_files(project: &Path, files: &[PathBuf]) -> Result<String, BuildError> {
     Ok(hex::encode(hash.finalize()))
 }
 
-fn collect(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), BuildError> {
+/// Adds the files below a directory, except for hidden ones.
+fn collect_files(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), BuildError> {
     let cannot_read = |error| BuildError::at(directory, &error);
     for entry in std::fs::read_dir(directory).map_err(cannot_read)? {
         let path = entry.map_err(cannot_read)?.path();
         if is_hidden(&path) {
             continue;
         }
-        if path.is_dir() { collect(&path, files)? } else { files.push(path) }
+        if path.is_dir() { collect_files(&path, files)? } else { files.push(path) }
     }
     Ok(())
 }

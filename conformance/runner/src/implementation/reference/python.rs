@@ -121,6 +121,7 @@ impl Interpreter {
     }
 }
 
+/// Returns the first interpreter that is new enough. The usual names come first.
 fn find() -> Result<InterpreterInfo, String> {
     let mut too_old = None;
     let path = std::env::var_os("PATH").unwrap_or_default();
@@ -130,8 +131,8 @@ fn find() -> Result<InterpreterInfo, String> {
         match probe(Command::new(&program).env_remove("PYTHONPATH")) {
             Some(python) if python.version >= OLDEST_VERSION => return Ok(python),
             Some(InterpreterInfo { version: (major, minor), .. }) => {
-                too_old
-                    .get_or_insert(format!("`{}` is version {major}.{minor}", program.display()));
+                let problem = format!("`{}` is version {major}.{minor}", program.display());
+                too_old.get_or_insert(problem);
             }
             None => {}
         }
@@ -190,6 +191,7 @@ fn provide_cryptography(python: &InterpreterInfo) -> Result<PathBuf, BuildError>
     Ok(packages)
 }
 
+/// Installs `cryptography` into `packages`. `parent` gets the temporary files.
 fn install(python: &str, parent: &Path, packages: &Path) -> Result<(), BuildError> {
     let scratch = tempfile::tempdir_in(parent).map_err(|error| BuildError::at(parent, &error))?;
     let mut pip = Command::new(python_with_pip(python, scratch.path())?);

@@ -17,7 +17,7 @@ use crate::spec::message;
 
 pub(super) const PEER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9001);
 
-/// Not 0, so that a delay cannot pass for a time.
+/// The monotonic clock does not start at 0, so that a delay cannot be mistaken for a time.
 const FIRST_MONO: u64 = 5_000;
 const FIRST_WALL: u64 = 1_760_000_000_000;
 
@@ -27,12 +27,15 @@ pub(super) enum Stop {
     NotChecked(&'static str),
 }
 
+/// The result of a part of a step.
 pub(super) type Played<T = ()> = Result<T, Stop>;
 
+/// Ends a step because the adapter has broken a rule. `seen` is the evidence.
 pub(super) fn broken<T>(rule: &'static Rule, seen: impl Into<String>) -> Played<T> {
     Err(Stop::Found(Mistake { rule, seen: seen.into() }))
 }
 
+/// The nodes of one step, their clocks, and what they have sent and reported.
 pub(super) struct Conversation<'a> {
     adapter: FieldWatcher<'a>,
     profiles: &'a [String],
@@ -40,7 +43,9 @@ pub(super) struct Conversation<'a> {
     nodes: Vec<String>,
     pub(super) mono: u64,
     pub(super) wall: u64,
+    /// The `mono` at which the node wants its next tick.
     wake: u64,
+    /// The `updated` in the peer's messages.
     pub(super) peer_updated: u64,
     /// How far the peer's wall clock is ahead of the node's.
     pub(super) peer_skew: u64,
@@ -150,14 +155,8 @@ impl<'a> Conversation<'a> {
 
     /// Returns the fields of a `datagram` request with a message of the peer.
     pub(super) fn datagram(&self, kind: &str, data: Value) -> Value {
-        let message = message::envelope(
-            kind,
-            "p1",
-            PEER,
-            self.peer_updated,
-            self.wall + self.peer_skew,
-            data,
-        );
+        let timestamp = self.wall + self.peer_skew;
+        let message = message::envelope(kind, "p1", PEER, self.peer_updated, timestamp, data);
         json!({"from": PEER, "datagram": hex::encode(message.to_string())})
     }
 
@@ -170,11 +169,9 @@ impl<'a> Conversation<'a> {
     pub(super) fn ping(&mut self, id: &str) -> Played<Vec<Value>> {
         let earlier = self.sent.len();
         self.deliver("PING", json!({"pingId": id}))?;
-        Ok(self.sent[earlier..]
-            .iter()
-            .filter(|message| message["type"] == "PONG")
-            .cloned()
-            .collect())
+
+        let pongs = self.sent[earlier..].iter().filter(|message| message["type"] == "PONG");
+        Ok(pongs.cloned().collect())
     }
 
     pub(super) fn state(&mut self) -> Played<Value> {

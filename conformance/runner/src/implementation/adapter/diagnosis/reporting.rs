@@ -14,10 +14,12 @@ use crate::spec::message;
 const MINUTE: u64 = 60_000;
 /// More than the defaults of `maxFutureSkew` and `tombstoneRetention`.
 const WEEK: u64 = 7 * 24 * 60 * MINUTE;
+/// A quarter of the default `gossipInterval`.
+const TICK: u64 = 250;
 
 /// Checks that the node has reported a change exactly once, at the latest in its next tick.
 fn expect_event(node: &mut Conversation<'_>, wanted: Value) -> Played {
-    node.run_for(250)?;
+    node.run_for(TICK)?;
     node.tick()?;
 
     let is_wanted = |event: &&Value| pattern::matches(&wanted, Some(event), "").is_ok();
@@ -28,6 +30,7 @@ fn expect_event(node: &mut Conversation<'_>, wanted: Value) -> Played {
     }
 }
 
+/// Compares the events about a member that joins and falls silent with the state.
 pub(super) fn member(node: &mut Conversation<'_>) -> Played {
     let event = |to: &str| json!({"event": "member", "address": PEER, "to": to});
     let state_of_peer = |state: Value| state["members"][PEER.to_string()]["state"].clone();
@@ -39,6 +42,7 @@ pub(super) fn member(node: &mut Conversation<'_>) -> Played {
         _ => return broken(&FIELDS, format!("a member's `state` is {}, not ALIVE", short(&state))),
     }
 
+    // This is longer than the default `failureTimeout`.
     node.run_for(7_000)?;
     match state_of_peer(node.state()?).as_str() {
         Some("DEAD") => expect_event(node, event("DEAD")),
@@ -49,7 +53,7 @@ pub(super) fn member(node: &mut Conversation<'_>) -> Played {
     }
 }
 
-/// A node's own API often only logs these events.
+/// Provokes an id conflict, clock skew and a restart, which a node's own API often only logs.
 pub(super) fn rare_events(node: &mut Conversation<'_>) -> Played {
     let event = |name: &str| json!({"event": name, "address": PEER});
     node.peer_skew = MINUTE;
@@ -66,6 +70,7 @@ pub(super) fn rare_events(node: &mut Conversation<'_>) -> Played {
     expect_event(node, event("restarted"))
 }
 
+/// Compares the `outcome` of two bad inputs with the node's `counters`.
 pub(super) fn outcomes(node: &mut Conversation<'_>) -> Played {
     node.create_with_member(json!({}))?;
 
@@ -101,6 +106,7 @@ pub(super) fn outcomes(node: &mut Conversation<'_>) -> Played {
     Ok(())
 }
 
+/// Checks that the state, the reads and the events all show the same entries.
 pub(super) fn writes(node: &mut Conversation<'_>) -> Played {
     node.create_with_member(json!({}))?;
     write_one_entry_of_each_kind(node)?;
@@ -125,7 +131,7 @@ fn write_one_entry_of_each_kind(node: &mut Conversation<'_>) -> Played {
     // This refusal must not be an error.
     node.act("delete", json!({"key": "unknown"}))?;
 
-    node.run_for(250)?;
+    node.run_for(TICK)?;
     node.deliver("SYNC", json!({"prefix": "", "digests": {}}))?;
     Ok(())
 }
@@ -179,6 +185,7 @@ fn check_reads(node: &mut Conversation<'_>, held: &Value) -> Played {
     Ok(())
 }
 
+/// Compares the event `synchronized` with the field of the same name in the state.
 pub(super) fn initial_sync(node: &mut Conversation<'_>) -> Played {
     if !node.claims("anti-entropy") {
         return Err(Stop::NotChecked("the profile anti-entropy is not claimed"));
@@ -186,7 +193,7 @@ pub(super) fn initial_sync(node: &mut Conversation<'_>) -> Played {
 
     // A node without seeds is synchronized from its start.
     node.create(json!({"seeds": []}))?;
-    node.run_for(250)?;
+    node.run_for(TICK)?;
     let has_event = node.events.iter().any(|event| event["event"] == "synchronized");
     match (node.state()?["synchronized"].as_bool(), has_event) {
         (Some(true), _) => expect_event(node, json!({"event": "synchronized"})),
@@ -214,6 +221,8 @@ pub(super) fn configuration(node: &mut Conversation<'_>) -> Played {
         return ignored("metadata");
     }
 
+    // Each row has a parameter, a date that only its setting rules out, and a date that even its
+    // default rules out.
     let hour = 60 * MINUTE;
     let wall = node.wall;
     for (name, beyond_setting, beyond_default) in [
@@ -255,6 +264,7 @@ pub(super) fn configuration(node: &mut Conversation<'_>) -> Played {
     Ok(())
 }
 
+/// Checks that a second node changes nothing about the first.
 pub(super) fn two_nodes(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
     node.act("set", json!({"key": "k", "value": 1}))?;
@@ -275,10 +285,12 @@ pub(super) fn two_nodes(node: &mut Conversation<'_>) -> Played {
     Ok(())
 }
 
+/// Checks that the adapter still responds for a node that has left.
 pub(super) fn after_leave(node: &mut Conversation<'_>) -> Played {
     if !node.claims("membership") {
         return Err(Stop::NotChecked("the profile membership is not claimed"));
     }
+
     node.create_with_member(json!({}))?;
     node.ask("leave", json!({}))?;
     node.skip(1_000);

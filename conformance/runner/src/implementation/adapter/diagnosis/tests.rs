@@ -1,3 +1,5 @@
+//! Gives the Rust node's adapter one mistake at a time, and checks which rule the diagnosis names.
+
 use serde_json::{Value, json};
 
 use super::rules::*;
@@ -20,6 +22,7 @@ impl<F: FnMut(&mut RustInProcess, Value) -> Response + Send> Adapter for Proxy<F
     }
 }
 
+/// Returns the rules that the diagnosis finds broken if each request goes through `proxy`.
 fn broken_by(
     proxy: impl FnMut(&mut RustInProcess, Value) -> Response + Send,
 ) -> Vec<&'static Rule> {
@@ -172,6 +175,7 @@ fn effects_in_the_next_response_are_noticed() {
 fn timers_that_fire_during_a_gap_are_noticed() {
     let mut wake = 0;
     let rules = broken_by(|adapter, request| {
+        // Like a stock fake clock, run each timer at its own time on the way to `now`.
         let mut sent = Vec::new();
         while request["op"] == "tick" && Some(wake) < request["now"]["mono"].as_u64() {
             let mut earlier = request.clone();

@@ -10,12 +10,16 @@ use crate::oracle::pattern::short;
 const TWO_PROBES: u64 = 2_000;
 /// A node that ran during a gap of this length would probe a silent seed about 40 times.
 const GAP: u64 = 20_000;
+/// With this many probes after a gap, the node has run during the gap. A few overdue timers can
+/// each send a probe, which is for the test cases to check.
+const TOO_MANY_PROBES: usize = 5;
 
 /// Counts the probes so far, and forgets all messages.
 fn take_probes(node: &mut Conversation<'_>) -> usize {
     node.sent.drain(..).filter(|message| message["type"] != "PONG").count()
 }
 
+/// Checks that the node's timers run if the node gets the ticks that it asks for.
 pub(super) fn timers(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
     node.run_for(TWO_PROBES)?;
@@ -25,12 +29,11 @@ pub(super) fn timers(node: &mut Conversation<'_>) -> Played {
         1 => "only one probe",
         _ => return Ok(()),
     };
-    broken(
-        &TIMERS,
-        format!("{seen} to a silent seed in {TWO_PROBES} ms, with a tick at each `wake`"),
-    )
+    let seen = format!("{seen} to a silent seed in {TWO_PROBES} ms, with a tick at each `wake`");
+    broken(&TIMERS, seen)
 }
 
+/// Checks that the response to each PING has the PONG to that PING, and no other.
 pub(super) fn idleness(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
 
@@ -50,6 +53,7 @@ pub(super) fn idleness(node: &mut Conversation<'_>) -> Played {
     Ok(())
 }
 
+/// Checks that the node does not run between two requests.
 pub(super) fn pause(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
     node.run_for(1_000)?;
@@ -63,8 +67,8 @@ pub(super) fn pause(node: &mut Conversation<'_>) -> Played {
         }
         node.tick()?;
 
-        // Several overdue timers can each send a probe, which is for the test cases to check.
-        if let probes @ 5.. = take_probes(node) {
+        let probes = take_probes(node);
+        if probes >= TOO_MANY_PROBES {
             let seen = format!("{probes} probes to one seed when a `{op}` ended a gap of {GAP} ms");
             return broken(&PAUSE, seen);
         }
@@ -72,6 +76,7 @@ pub(super) fn pause(node: &mut Conversation<'_>) -> Played {
     Ok(())
 }
 
+/// Checks that a step of the wall clock changes the node's timestamps, but not its timers.
 pub(super) fn clock_steps(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
 
@@ -96,7 +101,8 @@ pub(super) fn clock_steps(node: &mut Conversation<'_>) -> Played {
     Ok(())
 }
 
-/// Uses the timer between two broadcasts, because most other timers are allowed to be late.
+/// Checks that `wake` is exact. It uses the timer between two broadcasts, because most other timers
+/// are allowed to be late.
 pub(super) fn exact_wake(node: &mut Conversation<'_>) -> Played {
     /// No round polling interval divides this interval or the millisecond after it.
     const INTERVAL: u64 = 61;

@@ -21,12 +21,14 @@ pub(super) fn sample() -> Value {
 pub(super) fn changed_sample(entry: &Value, source: &str) -> Option<Mistake> {
     let value = entry.get("value").filter(|value| !json_equal(value, &sample()))?;
     let seen = format!("{source} has the `value` {} instead of {}", short(value), sample());
+
     let has_same_structure =
         value["text"].is_string() && json_equal(&value["list"], &sample()["list"]);
     let rule = if has_same_structure { &ENCODING } else { &VALUES };
     Some(Mistake { rule, seen })
 }
 
+/// Checks that the [`sample`] passes through `decode` unchanged.
 pub(super) fn decoded(adapter: &mut dyn Adapter) -> StepResult {
     let decodes_ascii = decode_entry(adapter, json!("x")).is_ok();
     let response = decode_entry(adapter, sample());

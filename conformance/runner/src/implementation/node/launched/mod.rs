@@ -41,6 +41,7 @@ pub(super) struct LaunchedProcess {
     child: Group,
     settings: NodeSettings,
     output: Output,
+    /// Waits for the node's first answer, and keeps what arrived meanwhile.
     probe: ReadinessProbe,
     shared: Shared,
     stage: Stage,
@@ -83,6 +84,7 @@ struct Resources {
 }
 
 impl Resources {
+    /// Measures the memory of the process and its descendants.
     fn measure(&mut self, child: &Group) {
         self.size = memory::size_of_tree(child.id()).max(self.size);
     }
@@ -146,6 +148,7 @@ impl LaunchedProcess {
         }
     }
 
+    /// Without signals, there is nothing that a client could fail to relay.
     #[cfg(not(unix))]
     fn find_reach(&mut self) -> Reach {
         Reach::Direct
@@ -211,10 +214,10 @@ impl NodeProcess for LaunchedProcess {
 
         let reach = self.find_reach();
         self.child.end(reach.grace_period());
-        // The process may have crashed just before the signal arrived.
+        // Record the exit, because the process may have crashed just before the signal arrived.
         self.exit();
 
-        // The node only seemed to be within reach.
+        // A node that still answers runs outside the group, although signals seemed to reach it.
         if reach == Reach::Direct && was_running && answers_now(&self.settings) {
             self.child.learn_reach(Reach::Relayed);
             self.child.warn_still_running();
@@ -232,6 +235,7 @@ impl NodeProcess for LaunchedProcess {
     #[cfg(unix)]
     fn can_be_killed(&mut self) -> bool {
         let reach = self.find_reach();
+        // `find_reach` can leave the group paused.
         self.go_on();
         reach != Reach::Relayed
     }

@@ -17,7 +17,7 @@ const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 const PAUSE_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl LaunchedProcess {
-    /// Sends a signal and waits for the process to exit.
+    /// Sends a signal, and returns the exit status if the process exits before the deadline.
     pub(super) fn signal_and_wait(&mut self, signal: Signal, deadline: Duration) -> Option<i32> {
         // If the process has already exited, only its status matters.
         if self.is_running() {
@@ -49,8 +49,9 @@ impl LaunchedProcess {
         true
     }
 
-    /// Finds out how signals reach the node, unless the system or an earlier node has shown it. The
-    /// test is SIGSTOP, which no client can relay either, but which can be undone.
+    /// Finds out how signals reach the node, unless the system or an earlier node has shown it. A
+    /// client such as `docker run` can relay neither SIGKILL nor SIGSTOP, so the test uses SIGSTOP,
+    /// which can be undone.
     ///
     /// The group stays paused, because a client in Python can miss a SIGTERM right after SIGCONT.
     pub(super) fn find_reach(&mut self) -> Reach {
@@ -81,6 +82,7 @@ impl LaunchedProcess {
         if self.has_crashed() {
             return;
         }
+
         let problem = match self.child.try_wait() {
             Ok(Some(status)) if status.success() => return,
             Ok(Some(status)) if began.elapsed() < LEAVE_TIMEOUT => format!("ended with {status}"),

@@ -12,12 +12,13 @@ use crate::implementation::node::past_starts::{PastStarts, SLOW_START};
 use crate::implementation::node::ready::ReadinessProbe;
 use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, memory, shortage};
 
-/// The memory of a start that takes less is measured only at its end, because hundreds of starts
-/// wait for each other.
+/// A node's memory is not polled during this first part of its start, because hundreds of quick
+/// starts can be waiting for their turn.
 const QUICK_START: Duration = Duration::from_millis(20);
 
 impl LaunchedProcess {
-    /// Starts the process. `words` is the command with its placeholders filled in.
+    /// Starts the process. `words` is the command with its placeholders filled in, and `began` is
+    /// the time from which the start counts.
     pub(crate) fn spawn(
         command: &CommandLine,
         words: &[String],
@@ -63,7 +64,9 @@ impl LaunchedProcess {
         };
         let reason_to_give_up = || match child.try_wait() {
             Ok(Some(status)) => Some(format!(
-                "exited immediately ({status}); a node must run until it gets SIGTERM, although its standard input is empty\n  try: run the command in a terminal, with `< /dev/null`"
+                "exited immediately ({status}); a node must run until it gets SIGTERM, although \
+                 its standard input is empty\n  try: run the command in a terminal, with \
+                 `< /dev/null`"
             )),
             Ok(None) if resources.last_seen.elapsed() < QUICK_START => None,
             Ok(None) => {
@@ -94,6 +97,7 @@ impl LaunchedProcess {
 
         if let Ok(Some(status)) = self.child.try_wait() {
             let error = NotLaunched::of(self.record_exit(status, describe));
+            // A node that has sent a datagram had started, so it has not refused its settings.
             self.probe.read_late_datagrams(&self.settings);
             if self.probe.has_heard() {
                 return error.after_first_datagram();
@@ -101,6 +105,7 @@ impl LaunchedProcess {
             return error;
         }
 
+        // The process is still running, but is silent.
         let shortage = shortage::check_threads();
         self.shut_down();
         match shortage {
@@ -119,7 +124,7 @@ fn describe_failed_start(
     output.settle();
     let output = output.describe().replace('\n', "\n  ");
 
-    // The node's own words are the only sign of a conflict about another port.
+    // Only the node's output can show that it has tried to bind another port than `{port}`.
     let has_conflict = output.to_lowercase().contains("in use");
     let advice = match command.explain_exit(words) {
         Some(advice) => format!("\n  try: {advice}"),
