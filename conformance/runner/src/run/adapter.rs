@@ -1,22 +1,28 @@
-//! Runs test cases through an adapter. An adapter that crashes or hangs loses one case, and after
-//! several such failures the run gives up.
+//! Runs test cases through an adapter.
+//!
+//! Each adapter is a [`Worker`]. The workers take test cases from one queue, and record their
+//! outcomes in one [`Tally`]. A *prerequisite* is a case whose failure blocks later cases, so with
+//! several workers, the prerequisites run first.
+//!
+//! An adapter that crashes or hangs has a *breakdown*, which loses one case. After several
+//! breakdowns the run gives up.
+
+mod monitored;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, OnceLock, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
-
+use self::monitored::Monitored;
 use super::case::run_case;
 use super::outcome::status::OutcomeStatus;
-use super::outcome::{CHECKED_REPLAYS, History, Omission, Outcome};
+use super::outcome::{CHECKED_REPLAYS, History, Outcome};
 use super::precondition::blame_precondition;
 use super::progress::Progress;
 use super::results::{NotRun, Part, Results};
 use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};
 use crate::checks;
-use crate::implementation::adapter::TimeLimit;
 use crate::implementation::adapter::diagnosis::{
     AdapterFindings, Mistake, diagnose, diagnose_decoder,
 };
@@ -26,7 +32,6 @@ use crate::implementation::adapter::recording::RecordingAdapter;
 use crate::implementation::{Adapter, AdapterError, Implementation, Transport};
 use crate::lock;
 use crate::oracle::pattern::excerpt;
-use crate::spec::settings::permitted_refusal;
 use crate::verdict::Verdict;
 
 /// The number of consecutive cases in which an adapter may fail.
@@ -66,6 +71,7 @@ pub(super) fn open(
 ) -> Option<OpenAdapter> {
     let name = implementation.name.clone();
     let not_run = |why, summary| NotRun::failed(&name, Part::Adapter, why).with_summary(summary);
+
     let (adapter, info) = match start(implementation) {
         Ok(started) => started,
         Err(why) => {
@@ -78,7 +84,9 @@ pub(super) fn open(
             return None;
         }
     };
+
     results.descriptions.insert(name.clone(), excerpt(&info.description));
+
     // The first step of every adapter is a decoder, which cannot show most profiles. Only a claim
     // that the user makes for a node command is binding then.
     let is_claimed_for_node =
@@ -86,6 +94,7 @@ pub(super) fn open(
     if !info.offers(Needs::Core) && !is_claimed_for_node {
         results.limited.insert(name.clone());
     }
+
     if let Err(why) = settle_profiles(implementation, &info.profiles) {
         results.not_run.push(not_run(why, "the adapter claims other profiles"));
         return None;
@@ -103,8 +112,7 @@ pub(super) fn run(
     progress: &dyn Progress,
     results: &mut Results,
 ) {
-    let Implementation { name, limits, .. } = implementation;
-    progress.begin(name, implementation.transport(Needs::Core), cases.len());
+    progress.begin(&implementation.name, implementation.transport(Needs::Core), cases.len());
     let mut run = AdapterRun {
         implementation,
         cases,
@@ -114,11 +122,13 @@ pub(super) fn run(
         mistakes: OnceLock::new(),
         decoder_mistakes: OnceLock::new(),
     };
+
     let mut first = Worker::new(first);
     // Other cases depend on the results of the prerequisites, so those cannot run beside them.
     let (prerequisites, rest): (VecDeque<usize>, VecDeque<usize>) =
         (0..cases.len()).partition(|index| processes > 1 && is_prerequisite(cases[*index]));
     run.work(&mut first, &Mutex::new(prerequisites), VecDeque::pop_front);
+
     let rest = Mutex::new(rest);
     thread::scope(|scope| {
         for _ in 1..processes.min(cases.len()) {
@@ -132,27 +142,17 @@ pub(super) fn run(
         }
         run.work(&mut first, &rest, VecDeque::pop_front);
     });
+
     // Some adapters cannot run beside another process of their own.
     drop(first);
     if progress.needs_replay_commands() {
         run.check_replays();
     }
+
     let tally = run.tally.get_mut().unwrap_or_else(PoisonError::into_inner);
     let left = cases.len() - tally.outcomes.len();
     results.outcomes.extend(std::mem::take(&mut tally.outcomes).into_values());
-    results.not_run.extend(match &tally.stop {
-        None | Some(Stop::Enough) => None,
-        Some(Stop::OutOfTime) => Some(NotRun::out_of_time(name, Part::Adapter, limits.run, left)),
-        Some(Stop::Breakdowns { consecutive, last }) => {
-            let why = format!(
-                "{left} cases did not run, because the adapter failed in {consecutive} consecutive \
-                 cases and its failures took {} s; the last failure: {last}",
-                tally.lost.as_secs()
-            );
-            let not_run = NotRun::failed(name, Part::Adapter, why);
-            Some(not_run.with_summary("the adapter failed repeatedly"))
-        }
-    });
+    results.not_run.extend(tally.not_run(implementation, left));
 }
 
 fn is_prerequisite(case: &Case) -> bool {
@@ -183,6 +183,37 @@ struct Tally {
     /// The time of the cases in which an adapter broke down.
     lost: Duration,
     stop: Option<Stop>,
+}
+
+impl Tally {
+    /// Explains why `left` test cases have no outcome, unless the caller wanted the run to stop.
+    fn not_run(&self, implementation: &Implementation, left: usize) -> Option<NotRun> {
+        let Implementation { name, limits, .. } = implementation;
+        match &self.stop {
+            None | Some(Stop::Enough) => None,
+            Some(Stop::OutOfTime) => {
+                Some(NotRun::out_of_time(name, Part::Adapter, limits.run, left))
+            }
+            Some(Stop::Breakdowns { consecutive, last }) => {
+                let why = format!(
+                    "{left} cases did not run, because the adapter failed in {consecutive} \
+                     consecutive cases and its failures took {} s; the last failure: {last}",
+                    self.lost.as_secs()
+                );
+                let not_run = NotRun::failed(name, Part::Adapter, why);
+                Some(not_run.with_summary("the adapter failed repeatedly"))
+            }
+        }
+    }
+
+    /// Notes that an adapter has broken down in a test case that began at this time, and stops the
+    /// run if the breakdowns have become too many or too slow.
+    fn add_breakdown(&mut self, consecutive: usize, began: Instant, last: AdapterError) {
+        self.lost += began.elapsed();
+        if consecutive >= MAX_CONSECUTIVE_FAILURES || self.lost >= MAX_LOST_TIME {
+            self.stop.get_or_insert(Stop::Breakdowns { consecutive, last });
+        }
+    }
 }
 
 /// One adapter.
@@ -227,45 +258,49 @@ impl AdapterRun<'_> {
                 lock(&self.tally).stop.get_or_insert(Stop::OutOfTime);
                 return;
             }
+
             let (mut outcome, breakdown) = self.run_one(&mut worker.open, index);
             // The message about a breakdown already names the adapter.
             if outcome.is_problem() && breakdown.is_none() {
                 outcome.adapter.mistakes = self.mistakes_behind(&outcome, &mut worker.open);
             }
             self.progress.end(&outcome);
+
             let mut tally = lock(&self.tally);
-            if is_prerequisite(self.cases[index]) && matches!(outcome.verdict, Verdict::Fail(_)) {
-                tally.failed_prerequisites.insert(index);
-            }
-            if outcome.status() == OutcomeStatus::Fail {
-                tally.failed += 1;
-            }
-            let limit = self.implementation.limits.failures;
-            if self.progress.stops_after(&outcome) || limit.is_some_and(|it| tally.failed >= it) {
-                tally.stop.get_or_insert(Stop::Enough);
-            }
-            let is_quick = outcome.took < QUICK_CASE;
-            if outcome.status() == OutcomeStatus::Fail
-                && is_quick
-                && tally.earlier.len() < CHECKED_REPLAYS
-            {
-                tally.earlier.insert(index, worker.finished.clone());
-            }
-            if is_quick {
-                worker.finished.push(index);
-            }
-            tally.outcomes.insert(index, outcome);
-            let Some(last) = breakdown else {
+            self.record(&mut tally, worker, index, outcome);
+            if let Some(error) = breakdown {
+                worker.consecutive += 1;
+                tally.add_breakdown(worker.consecutive, began, error);
+            } else {
                 worker.consecutive = 0;
-                continue;
-            };
-            worker.consecutive += 1;
-            tally.lost += began.elapsed();
-            let consecutive = worker.consecutive;
-            if consecutive >= MAX_CONSECUTIVE_FAILURES || tally.lost >= MAX_LOST_TIME {
-                tally.stop.get_or_insert(Stop::Breakdowns { consecutive, last });
             }
         }
+    }
+
+    /// Adds the outcome of a test case to the tally, and stops the run after enough failures.
+    fn record(&self, tally: &mut Tally, worker: &mut Worker, index: usize, outcome: Outcome) {
+        if is_prerequisite(self.cases[index]) && matches!(outcome.verdict, Verdict::Fail(_)) {
+            tally.failed_prerequisites.insert(index);
+        }
+        let has_failed = outcome.status() == OutcomeStatus::Fail;
+        if has_failed {
+            tally.failed += 1;
+        }
+
+        let limit = self.implementation.limits.failures;
+        let is_at_limit = limit.is_some_and(|limit| tally.failed >= limit);
+        if self.progress.stops_after(&outcome) || is_at_limit {
+            tally.stop.get_or_insert(Stop::Enough);
+        }
+
+        // Keep what `check_replays` needs.
+        if outcome.took < QUICK_CASE {
+            if has_failed && tally.earlier.len() < CHECKED_REPLAYS {
+                tally.earlier.insert(index, worker.finished.clone());
+            }
+            worker.finished.push(index);
+        }
+        tally.outcomes.insert(index, outcome);
     }
 
     /// Returns the mistakes in the adapter that could have caused a problem.
@@ -286,26 +321,32 @@ impl AdapterRun<'_> {
     fn check_replays(&self) {
         let failures = std::mem::take(&mut lock(&self.tally).earlier);
         for (index, earlier) in failures {
-            let fails_after = |earlier: &[usize]| {
-                let Ok((adapter, info)) = start(self.implementation) else { return true };
-                let mut open = OpenAdapter { adapter, info };
-                earlier.iter().for_each(|earlier| drop(self.run_one(&mut open, *earlier)));
-                self.run_one(&mut open, index).0.verdict != Verdict::Pass
-            };
-            if earlier.is_empty() || fails_after(&[]) {
-                lock(&self.tally)
-                    .outcomes
-                    .entry(index)
-                    .and_modify(|it| it.history = History::Alone);
-                continue;
+            let history = self.history_of(index, &earlier);
+            lock(&self.tally).outcomes.entry(index).and_modify(|outcome| outcome.history = history);
+        }
+    }
+
+    /// Runs a failed case in new adapters, first alone and then after each of the last cases that
+    /// its adapter had run `earlier`.
+    fn history_of(&self, index: usize, earlier: &[usize]) -> History {
+        let fails_after = |earlier: &[usize]| {
+            let Ok((adapter, info)) = start(self.implementation) else { return true };
+            let mut open = OpenAdapter { adapter, info };
+            for earlier in earlier {
+                self.run_one(&mut open, *earlier);
             }
-            // A replay runs its cases in the order of the suite.
-            let mut suspects = earlier.iter().rev().take(MAX_SUSPECTS).filter(|it| **it < index);
-            let history = match suspects.find(|suspect| fails_after(&[**suspect])) {
-                Some(cause) => History::Cases(vec![self.cases[*cause].id.clone()]),
-                None => History::WholeRun,
-            };
-            lock(&self.tally).outcomes.entry(index).and_modify(|it| it.history = history);
+            let (outcome, _) = self.run_one(&mut open, index);
+            outcome.verdict != Verdict::Pass
+        };
+        if earlier.is_empty() || fails_after(&[]) {
+            return History::Alone;
+        }
+
+        // A replay runs its cases in the order of the suite.
+        let mut suspects = earlier.iter().rev().take(MAX_SUSPECTS).filter(|other| **other < index);
+        match suspects.find(|suspect| fails_after(&[**suspect])) {
+            Some(cause) => History::Cases(vec![self.cases[*cause].id.clone()]),
+            None => History::WholeRun,
         }
     }
 
@@ -316,26 +357,18 @@ impl AdapterRun<'_> {
             needs => earlier.level == Level::Basic || needs == Needs::Cluster,
         };
         let tally = lock(&self.tally);
-        let failed = tally.failed_prerequisites.range(..index).map(|it| self.cases[*it]);
+        let failed = tally.failed_prerequisites.range(..index).map(|failed| self.cases[*failed]);
         failed.filter(blocks).min_by_key(|case| case.level).map(|case| case.id.as_str())
     }
 
     /// Returns the outcome of a test case, and how the adapter broke down, if it did.
     fn run_one(&self, open: &mut OpenAdapter, index: usize) -> (Outcome, Option<AdapterError>) {
-        let (OpenAdapter { adapter, info }, case) = (open, self.cases[index]);
+        let OpenAdapter { adapter, info } = open;
+        let case = self.cases[index];
         let limit = self.implementation.limits.case;
-        let mut monitored = Monitored {
-            adapter: adapter.as_mut(),
-            failure: None,
-            began: Instant::now(),
-            limit,
-            extension: Duration::ZERO,
-            encodes: info.encodes(),
-            lacked_encode: false,
-            internal_error: None,
-            permitted_refusal: None,
-        };
+        let mut monitored = Monitored::new(adapter.as_mut(), limit, info.encodes());
         let blocker = self.blocker(index);
+
         let outcome = run_case(self.implementation, case, || match (&case.procedure, blocker) {
             _ if !info.offers(case.needs) => {
                 let capability = preflight::capability(case.needs);
@@ -348,6 +381,7 @@ impl AdapterRun<'_> {
                 let (verdict, checked) = checks::record(|| procedure(&mut recording));
                 let transcript = recording.into_datagrams();
                 let missing_field = checked.missing_field().or(watcher.missing());
+
                 let profiles = &self.implementation.profiles;
                 let verdict = blame_precondition(verdict, case, profiles, &mut monitored);
                 Outcome {
@@ -382,11 +416,12 @@ fn settle_profiles(implementation: &mut Implementation, claimed: &[String]) -> R
         implementation.has_given_profiles = true;
         return Ok(());
     }
+
     let given = &implementation.profiles;
     // An adapter need not claim a profile for which this machine lacks a library.
     let unavailable = implementation.unavailable_profile();
     let is_excused =
-        |profile: &String| unavailable.as_ref().is_some_and(|it| it.profile == *profile);
+        |profile: &String| unavailable.as_ref().is_some_and(|missing| missing.profile == *profile);
     if claimed.iter().all(|profile| given.contains(profile))
         && given.iter().all(|profile| claimed.contains(profile) || is_excused(profile))
     {
@@ -398,128 +433,4 @@ fn settle_profiles(implementation: &mut Implementation, claimed: &[String]) -> R
         claimed.join(", "),
         given.join(", ")
     ))
-}
-
-/// Passes requests on, and notes whether the adapter failed or lacks `encode`.
-struct Monitored<'a> {
-    adapter: &'a mut dyn Adapter,
-    failure: Option<AdapterError>,
-    began: Instant,
-    /// The time limit of the case. A node could ask for a tick every millisecond.
-    limit: Duration,
-    extension: Duration,
-    encodes: bool,
-    lacked_encode: bool,
-    /// How the node failed at a datagram, if its adapter says so.
-    internal_error: Option<String>,
-    /// Why the case is skipped, if the last `create` was refused for an extreme setting.
-    permitted_refusal: Option<String>,
-}
-
-impl Monitored<'_> {
-    /// Corrects a verdict if the adapter lacked a function or crashed, whatever the case made of it.
-    fn explain(&mut self, verdict: Verdict) -> Outcome {
-        let lacked_encode = std::mem::take(&mut self.lacked_encode);
-        let internal_error = self.internal_error.take();
-        let has_crashed = internal_error.is_some();
-        let is_refusal =
-            matches!(verdict, Verdict::Error(_)) && !has_crashed && self.failure.is_none();
-        if let Some(reason) = self.permitted_refusal.take().filter(|_| is_refusal) {
-            return Outcome::omitted(Omission::RefusedSetting, reason);
-        }
-        let verdict = match (verdict, internal_error) {
-            (verdict @ Verdict::Fail(_), _) => verdict,
-            (_, Some(actual)) => {
-                let expected = "a node that accepts or rejects each datagram and goes on";
-                Verdict::fail("MGP1-ERR-004", expected, actual)
-            }
-            (Verdict::Error(_), None) if lacked_encode => {
-                Verdict::Skipped("the adapter does not offer encode".to_owned())
-            }
-            (verdict, None) => match &self.failure {
-                Some(died @ AdapterError::Died { .. }) => Verdict::Error(died.to_string()),
-                _ => verdict,
-            },
-        };
-        Outcome { has_crashed, ..verdict.into() }
-    }
-}
-
-impl Adapter for Monitored<'_> {
-    fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
-        if self.began.elapsed() > self.limit + self.extension && body["op"] != "destroy" {
-            let op = body["op"].as_str().unwrap_or_default().to_owned();
-            return Err(AdapterError::OutOfTime { op, limit: self.limit });
-        }
-        let is_encode = body["op"] == "encode";
-        let config = (body["op"] == "create").then(|| body["config"].clone());
-        let response = if is_encode && !self.encodes {
-            Err(AdapterError::Refused {
-                op: "encode".to_owned(),
-                code: "unknown-op".to_owned(),
-                message: "not among its capabilities".to_owned(),
-            })
-        } else {
-            self.adapter.request(body)
-        };
-        if let Err(AdapterError::Refused { op, code, message }) = &response
-            && code == "internal"
-            && ["decode", "datagram"].contains(&op.as_str())
-        {
-            self.internal_error = Some(format!("an internal error on `{op}`: {message}"));
-        }
-        if let Some(config) = config {
-            let is_refused = response.as_ref().is_err_and(AdapterError::is_refused_config);
-            self.permitted_refusal = if is_refused { permitted_refusal(&config) } else { None };
-        }
-        if let Err(error) = &response {
-            self.lacked_encode |= is_encode && error.is_unknown_op();
-            if error.is_breakdown() {
-                self.failure = Some(error.clone());
-            }
-        }
-        response
-    }
-
-    fn set_time_limit(&mut self, limit: TimeLimit) {
-        self.extension = match limit {
-            TimeLimit::Normal => Duration::ZERO,
-            TimeLimit::Extended => self.limit,
-        };
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-    use crate::implementation::adapter::in_process::RustInProcess;
-    use crate::implementation::adapter::prefetch::StatePrefetcher;
-
-    #[test]
-    fn a_case_can_extend_its_time_limit_to_twice_the_length() {
-        let limit = Duration::from_secs(20);
-        let is_allowed = |spent, selected: &[TimeLimit]| {
-            let mut monitored = Monitored {
-                adapter: &mut RustInProcess::default(),
-                failure: None,
-                began: Instant::now() - Duration::from_secs(spent),
-                limit,
-                extension: Duration::ZERO,
-                encodes: true,
-                lacked_encode: false,
-                internal_error: None,
-                permitted_refusal: None,
-            };
-            let mut watcher = FieldWatcher::new(&mut monitored);
-            let mut recording = RecordingAdapter::new(&mut watcher);
-            let mut adapter = StatePrefetcher::new(&mut recording);
-            selected.iter().for_each(|limit| adapter.set_time_limit(*limit));
-            adapter.request(json!({"op": "hello", "adapter": 1})).is_ok()
-        };
-        assert!(is_allowed(21, &[TimeLimit::Extended]));
-        assert!(!is_allowed(21, &[TimeLimit::Extended, TimeLimit::Normal]));
-        assert!(!is_allowed(41, &[TimeLimit::Extended, TimeLimit::Extended]));
-    }
 }

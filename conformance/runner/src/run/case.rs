@@ -1,5 +1,6 @@
 //! Runs one test case, and completes its outcome.
 
+use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
@@ -20,14 +21,11 @@ pub fn run_case<R: Into<Outcome>>(
     let mut run: Outcome = match reason_to_skip(implementation, case) {
         Some(reason) => Verdict::Skipped(reason).into(),
         None => catch_unwind(AssertUnwindSafe(|| procedure().into())).unwrap_or_else(|panic| {
-            let message = panic
-                .downcast_ref::<String>()
-                .map(String::as_str)
-                .or_else(|| panic.downcast_ref::<&str>().copied());
-            let message = message.unwrap_or("no message");
+            let message = panic_message(&*panic);
             Verdict::Error(format!("internal error in the suite: {message}")).into()
         }),
     };
+
     if let Verdict::Fail(failure) = &run.verdict
         && requirements::reason_not_to_judge(&failure.requirement, &implementation.profiles)
             .is_some()
@@ -36,6 +34,7 @@ pub fn run_case<R: Into<Outcome>>(
         run.omission = Some(Omission::Unclaimed);
         run.verdict = Verdict::Skipped(format!("the case relies on {id}, which does not apply"));
     }
+
     // A procedure that waits for nodes to start measures its own time.
     if run.took.is_zero() {
         run.took = began.elapsed();
@@ -43,11 +42,17 @@ pub fn run_case<R: Into<Outcome>>(
     complete(implementation, case, run)
 }
 
+fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    formatted.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message")
+}
+
 /// Names the implementation and the test case in an outcome, and applies the known failures.
 pub(super) fn complete(implementation: &Implementation, case: &Case, mut run: Outcome) -> Outcome {
     if !run.is_problem() {
         run.log = None;
     }
+
     let mut outcome = Outcome {
         implementation: implementation.name.clone(),
         arguments: implementation.arguments.clone(),
@@ -58,6 +63,7 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut run: Ou
         requirements: case.requirements.clone(),
         ..run
     };
+
     outcome.limit_size();
     outcome.note_shortfall();
     apply_known_failures(&mut outcome, &implementation.known_failures);
@@ -146,6 +152,7 @@ mod tests {
         let changed = outcome(entry(), crash());
         assert_eq!(changed.status(), OutcomeStatus::Fail);
         assert!(changed.note.unwrap().contains("crashes = true"));
+
         let requirement = Some("MGP1-LIV-001".to_owned());
         let known = KnownFailure { crashes: true, requirement, ..entry() };
         assert_eq!(outcome(known, crash()).status(), OutcomeStatus::Known);

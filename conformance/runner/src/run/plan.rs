@@ -31,15 +31,18 @@ impl<'a> Plan<'a> {
             plan.adapter_cases.clear();
         }
         plan.open_adapter(implementation, results);
+
         let Implementation { name, profiles, transport, .. } = &*implementation;
         if implementation.target.is_some() {
             results.limited.insert(name.clone());
         }
+
         plan.adapter_cases.retain(|case| applies(case, profiles));
         plan.udp_cases.retain(|case| applies(case, profiles) && *transport != Transport::Mixed);
         plan.select_udp_timelines(implementation);
         let timelines = plan.udp_cases.iter().filter(|case| case.timeline().is_some());
         results.timelines.insert(name.clone(), timelines.map(|case| case.id.clone()).collect());
+
         if !plan.udp_cases.is_empty() && !implementation.offers(Needs::Wire) {
             plan.udp_cases.clear();
             let why = "a command that starts a node (`--wire`) would add the cases over UDP";
@@ -72,12 +75,15 @@ impl<'a> Plan<'a> {
     /// Leaves a timeline to the adapter if possible, because virtual time shows more, and sooner.
     fn select_udp_timelines(&mut self, implementation: &Implementation) {
         let has_virtual_time = implementation.offers(Needs::Core)
-            && self.adapter.as_ref().is_none_or(|it| it.offers(Needs::Core));
-        let adapter_ids = BTreeSet::from_iter(self.adapter_cases.iter().map(|it| it.id.as_str()));
+            && self.adapter.as_ref().is_none_or(|adapter| adapter.offers(Needs::Core));
+        let adapter_ids =
+            BTreeSet::from_iter(self.adapter_cases.iter().map(|case| case.id.as_str()));
         let adapter_plays = |id: &str| has_virtual_time && adapter_ids.contains(id);
+
         // Over UDP, each timeline needs a new node without keys.
         let can_play = implementation.target.is_none() && !implementation.is_sealed;
-        self.udp_cases.retain(|it| it.timeline().is_none_or(|id| can_play && !adapter_plays(id)));
+        self.udp_cases
+            .retain(|case| case.timeline().is_none_or(|id| can_play && !adapter_plays(id)));
     }
 }
 

@@ -83,7 +83,8 @@ const PRECONDITIONS: &[Precondition] = &[
 ];
 
 static CONTROLS: LazyLock<Vec<Case>> = LazyLock::new(|| {
-    let is_control = |case: &Case| PRECONDITIONS.iter().any(|it| it.has_control(case));
+    let is_control =
+        |case: &Case| PRECONDITIONS.iter().any(|precondition| precondition.has_control(case));
     cases::quick(1).into_iter().filter(is_control).collect()
 });
 
@@ -99,6 +100,7 @@ pub(in crate::run) fn blame_precondition(
     if symptom.may_be_symptom {
         return blame_dependent(verdict, case, |control| run(control, adapter));
     }
+
     // The findings of sequences already come from the model, and a crash needs no other cause.
     let is_final = case.needs == Needs::Codec
         || case.id.starts_with(CASE_PREFIX)
@@ -133,11 +135,15 @@ pub(in crate::run) fn blame_dependent(
     mut run: impl FnMut(&Case) -> Verdict,
 ) -> Verdict {
     let Verdict::Fail(symptom) = verdict else { return verdict };
-    let mut candidates = Vec::from_iter(PRECONDITIONS.iter().filter(|it| {
-        symptom.may_be_symptom && it.dependents.is_some_and(|it| matches(it, &case.id))
-    }));
+    if !symptom.may_be_symptom {
+        return Verdict::Fail(symptom);
+    }
+
+    let mut candidates =
+        Vec::from_iter(PRECONDITIONS.iter().filter(|candidate| candidate.has_dependent(case)));
     // If the requirement that the case itself reported is a candidate, it is the likeliest cause.
-    candidates.sort_by_key(|it| symptom.requirement != it.requirement);
+    candidates.sort_by_key(|candidate| symptom.requirement != candidate.requirement);
+
     for candidate in candidates {
         let requirement = RequirementId::new(candidate.requirement);
         for control in candidate.controls(Part::of(case.needs)) {
@@ -162,9 +168,9 @@ pub(in crate::run) fn blame_dependent(
 
 /// Returns the preconditions that can explain the violation of a MUST.
 fn musts() -> impl Iterator<Item = &'static Precondition> {
-    PRECONDITIONS
-        .iter()
-        .filter(|it| RequirementId::new(it.requirement).requirement().keyword.is_absolute())
+    PRECONDITIONS.iter().filter(|precondition| {
+        RequirementId::new(precondition.requirement).requirement().keyword.is_absolute()
+    })
 }
 
 /// Returns the violation of a precondition on which a failed case relies.
@@ -173,29 +179,35 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
         replay_under_model(adapter, profiles, |adapter| drop(run(case, adapter)))
     };
     let seen = replay(case, adapter);
+
     if let Some(cause) = confirmed(&seen, adapter) {
         return Some(cause);
     }
+
     // If the model cannot show the violation in the case itself, it may show it in a control.
-    let is_candidate = |it: &&Precondition| match &seen {
+    let is_candidate = |candidate: &&Precondition| match &seen {
         Replay::Violated(Finding { check, symptom, .. }) => {
-            it.symptoms.contains(&&*check.to_string())
-                || symptom.is_some_and(|first| first.requirement() == it.requirement)
+            candidate.symptoms.contains(&&*check.to_string())
+                || symptom.is_some_and(|first| first.requirement() == candidate.requirement)
         }
-        Replay::NotCovered => case.requirements.iter().any(|id| id == it.requirement),
+        Replay::NotCovered => case.requirements.iter().any(|id| id == candidate.requirement),
         Replay::NothingFound => false,
     };
-    musts().filter(is_candidate).flat_map(|it| it.controls(Part::Adapter)).find_map(|control| {
-        let cause = confirmed(&replay(control, adapter), adapter)?;
-        Some(Violation { actual: format!("in {}, {}", control.id, cause.actual), ..cause })
-    })
+    musts()
+        .filter(is_candidate)
+        .flat_map(|precondition| precondition.controls(Part::Adapter))
+        .find_map(|control| {
+            let cause = confirmed(&replay(control, adapter), adapter)?;
+            Some(Violation { actual: format!("in {}, {}", control.id, cause.actual), ..cause })
+        })
 }
 
 /// Returns the violation that the model saw, if it is about a precondition whose control fails.
 fn confirmed(seen: &Replay, adapter: &mut dyn Adapter) -> Option<Violation> {
     let Replay::Violated(Finding { check, expected, actual, .. }) = seen else { return None };
     let requirement = check.requirement();
-    let precondition = musts().find(|it| requirement == it.requirement)?;
+    let precondition = musts().find(|precondition| requirement == precondition.requirement)?;
+
     let fails = |control| matches!(run(control, adapter), Verdict::Fail(_));
     if !precondition.controls(Part::Adapter).any(fails) {
         return None;
@@ -217,6 +229,10 @@ impl Precondition {
     fn has_control(&self, case: &Case) -> bool {
         let is_plain = case.needs != Needs::Cluster && case.timeline().is_none();
         is_plain && self.controls.iter().any(|pattern| matches(pattern, &case.id))
+    }
+
+    fn has_dependent(&self, case: &Case) -> bool {
+        self.dependents.is_some_and(|pattern| matches(pattern, &case.id))
     }
 
     fn controls(&self, part: Part) -> impl Iterator<Item = &'static Case> {
@@ -266,8 +282,9 @@ mod tests {
         let profiles = crate::spec::requirements::profiles();
         let mut adapter = Faulty(RustInProcess::default(), bug);
         let is_wanted = |case: &Case| {
-            case.needs == Needs::Core && patterns.iter().any(|it| matches(it, &case.id))
+            case.needs == Needs::Core && patterns.iter().any(|pattern| matches(pattern, &case.id))
         };
+
         let judge = |case: Case| {
             blame_precondition(run(&case, &mut adapter), &case, &profiles, &mut adapter)
         };
@@ -277,7 +294,9 @@ mod tests {
     /// Returns each violated requirement, with the symptom that was traced to it.
     fn blamed(verdicts: &[Verdict]) -> BTreeSet<(&'static str, Option<&'static str>)> {
         let names = |verdict: &Verdict| match verdict {
-            Verdict::Fail(it) => Some((it.requirement.as_str(), it.symptom.map(|id| id.as_str()))),
+            Verdict::Fail(violation) => {
+                Some((violation.requirement.as_str(), violation.symptom.map(|id| id.as_str())))
+            }
             _ => None,
         };
         verdicts.iter().filter_map(names).collect()
@@ -306,7 +325,8 @@ mod tests {
             (0..4).for_each(|_| late("failureTimeout")(request));
         });
         let [Verdict::Fail(warning)] = &verdicts[..] else { panic!("{verdicts:?}") };
-        assert!(warning.is_warning() && warning.steps.contains(&reason), "{warning:?}");
+        assert!(warning.is_warning(), "{warning:?}");
+        assert!(warning.steps.contains(&reason), "{warning:?}");
     }
 
     #[test]
@@ -332,12 +352,13 @@ mod tests {
     #[test]
     fn a_dependents_failure_is_blamed_on_a_precondition_only_if_the_control_fails_too() {
         let case =
-            cases::quick(1).into_iter().find(|it| it.id == "MGP1-JSN-014/datagrams").unwrap();
+            cases::quick(1).into_iter().find(|case| case.id == "MGP1-JSN-014/datagrams").unwrap();
         let blame = |control: Verdict| {
             let failure =
                 Violation { may_be_symptom: true, ..Violation::new("MGP1-JSN-014", "x", "y") };
             blamed(&[blame_dependent(Verdict::Fail(Box::new(failure)), &case, |_| control.clone())])
         };
+
         assert_eq!(blame(Verdict::Pass), [("MGP1-JSN-014", None)].into());
         assert_eq!(
             blame(Verdict::fail("MGP1-STO-006", "x", "y")),
@@ -347,10 +368,12 @@ mod tests {
 
     #[test]
     fn every_control_is_a_case_that_a_correct_node_passes() {
-        for pattern in PRECONDITIONS.iter().flat_map(|it| it.controls) {
+        for pattern in PRECONDITIONS.iter().flat_map(|precondition| precondition.controls) {
             assert!(CONTROLS.iter().any(|case| matches(pattern, &case.id)), "{pattern}");
         }
-        for control in PRECONDITIONS.iter().flat_map(|it| it.controls(Part::Adapter)) {
+        for control in
+            PRECONDITIONS.iter().flat_map(|precondition| precondition.controls(Part::Adapter))
+        {
             assert_eq!(run(control, &mut RustInProcess::default()), Verdict::Pass);
         }
     }

@@ -34,12 +34,14 @@ pub fn run(
     let adapters = (cpus / implementations.len().max(1)).min(jobs).clamp(1, MAX_ADAPTERS);
     // Each implementation keeps a CPU busy most of the time, so more threads would finish later.
     let jobs = jobs.min(cpus + 1);
+
     // Build everything first, because a compiler would disturb the timing-sensitive cases.
     let prepared = in_parallel(implementations, jobs, |node| (node, node.prepare()));
     let starts_nodes = cases.iter().any(|case| case.needs == Needs::Wire)
         && implementations.iter().any(|node| !node.limits.is_shared);
     // Measure the load before the test cases add to it.
     let slowdown = if starts_nodes { slowdown() } else { 1 };
+
     // The cases over UDP mostly wait, so the CPUs would idle if every implementation ended with them.
     // With two adapters, `run_one` starts with those cases instead. Only the last implementation is
     // sure to get two, because the nodes of several implementations would overload a small machine.
@@ -47,35 +49,54 @@ pub fn run(
     let parts = in_parallel(&prepared, jobs, |(implementation, prepared)| {
         let is_last = last.is_some_and(|last| std::ptr::eq(last, *implementation));
         let adapters = if is_last { adapters.max(2).min(cpus).min(jobs) } else { adapters };
+
         // The adapter can replace the default profiles.
         let mut implementation = (*implementation).clone();
-        let mut results = Results::default();
-        match prepared.clone() {
-            Ok(()) => {
-                run_one(&mut implementation, cases, slowdown, adapters, progress, &mut results);
-            }
-            Err(why) => {
-                let not_run = NotRun::failed(&implementation.name, Part::Everything, why);
-                // The full reason is shown once, not again for each profile.
-                results.not_run.push(not_run.with_summary("the node could not be set up"));
-            }
-        }
+        let mut results = match prepared.clone() {
+            Ok(()) => run_one(&mut implementation, cases, slowdown, adapters, progress),
+            Err(why) => not_set_up(&implementation, why),
+        };
+
         let Implementation { known_failures, name, is_strict, .. } = &implementation;
         results.outdated =
             settle_known_failures(known_failures, name, &mut results.outcomes, *is_strict);
         if implementations.len() > 1 {
             progress.finish(name, &results);
         }
-        // Mixed clusters combine other implementations, so they make no claim of their own.
-        if implementation.transport != Transport::Mixed {
-            results.claims.push(Claim {
-                implementation: implementation.name,
-                profiles: implementation.profiles,
-                is_explicit: implementation.has_given_profiles,
-            });
-        }
+        results.claims.extend(claim_of(implementation));
         results
     });
+
+    let mut all = merge(parts);
+    let uses_jdk =
+        |node: &Implementation| matches!(node.transport, Transport::Jni | Transport::Mixed);
+    all.uses_jdk = implementations.iter().any(uses_jdk);
+    all.took = began.elapsed();
+    all
+}
+
+/// Returns the results of an implementation that could not be prepared.
+fn not_set_up(implementation: &Implementation, why: String) -> Results {
+    let not_run = NotRun::failed(&implementation.name, Part::Everything, why);
+    // The full reason is shown once, not again for each profile.
+    let not_run = not_run.with_summary("the node could not be set up");
+    Results { not_run: vec![not_run], ..Results::default() }
+}
+
+fn claim_of(implementation: Implementation) -> Option<Claim> {
+    // Mixed clusters combine other implementations, so they make no claim of their own.
+    if implementation.transport == Transport::Mixed {
+        return None;
+    }
+    Some(Claim {
+        implementation: implementation.name,
+        profiles: implementation.profiles,
+        is_explicit: implementation.has_given_profiles,
+    })
+}
+
+/// Joins the results of the implementations.
+fn merge(parts: Vec<Results>) -> Results {
     let mut all = Results::default();
     for part in parts {
         all.outcomes.extend(part.outcomes);
@@ -87,10 +108,6 @@ pub fn run(
         all.limited.extend(part.limited);
         all.timelines.extend(part.timelines);
     }
-    let uses_jdk =
-        |node: &Implementation| matches!(node.transport, Transport::Jni | Transport::Mixed);
-    all.uses_jdk = implementations.iter().any(uses_jdk);
-    all.took = began.elapsed();
     all
 }
 
@@ -101,32 +118,34 @@ fn run_one(
     slowdown: u64,
     adapters: usize,
     progress: &dyn Progress,
-    results: &mut Results,
-) {
+) -> Results {
+    let mut results = Results::default();
     let began = Instant::now();
     let deadline = began + implementation.limits.run;
     let Plan { adapter, adapter_cases, mut udp_cases, not_run } =
-        Plan::new(implementation, cases, results);
+        Plan::new(implementation, cases, &mut results);
     let implementation = &*implementation;
     let through_adapter = if adapter.is_some() { adapter_cases.len() } else { 0 };
     progress.plan(&implementation.name, through_adapter + udp_cases.len());
+
     let mut adapter_time = began.elapsed();
     let mut udp = UdpSession::new(implementation, slowdown, deadline, progress);
     if let Some(adapter) = adapter
         && !adapter_cases.is_empty()
     {
         // The adapter cases can take minutes, so a node that cannot even answer is reported first.
-        udp.run(
-            &Vec::from_iter(udp_cases.extract_if(.., |case| case.level == Level::Basic)),
-            || (),
-        );
+        let basic = Vec::from_iter(udp_cases.extract_if(.., |case| case.level == Level::Basic));
+        udp.run(&basic, || ());
         udp.not_run().iter().for_each(|cases| progress.cannot_run(cases));
+
         // With a limit on failures, the threads would decide which failures are reported.
         let is_parallel =
             adapter.allows_parallel_processes() && implementation.limits.failures.is_none();
         let adapters = if is_parallel { adapters } else { 1 };
         let run_adapter_cases = || {
-            let (cases, began) = (&adapter_cases, Instant::now());
+            let began = Instant::now();
+            let cases = &adapter_cases;
+            let results = &mut results;
             adapter::run(implementation, adapter, cases, adapters, deadline, progress, results);
             adapter_time += began.elapsed();
         };
@@ -137,13 +156,15 @@ fn run_one(
             run_adapter_cases();
         }
     }
+
     if implementation.limits.failures.is_some() {
         for of_adapter in &results.outcomes {
             udp.count(of_adapter);
         }
     }
     udp.run(&udp_cases, || ());
-    let udp = udp.finish(results);
+
+    let udp = udp.finish(&mut results);
     results.not_run.extend(not_run);
     results.timings.push(RunTiming {
         udp,
@@ -151,4 +172,5 @@ fn run_one(
         setup: implementation.setup.total(),
         implementation: implementation.name.clone(),
     });
+    results
 }

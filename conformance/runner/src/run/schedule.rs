@@ -40,11 +40,10 @@ impl Scheduler<'_> {
         run: impl Fn(&T) -> Outcome + Sync,
     ) -> Vec<Outcome> {
         let mut outcomes = BTreeMap::new();
-        for (phase, jobs) in
-            [Phase::Prerequisite, Phase::Main, Phase::Last].into_iter().zip(self.jobs)
-        {
-            let due =
-                Vec::from_iter(tasks.iter().enumerate().filter(|(_, it)| phase_of(it) == phase));
+        let phases = [Phase::Prerequisite, Phase::Main, Phase::Last];
+        for (phase, jobs) in phases.into_iter().zip(self.jobs) {
+            let numbered = tasks.iter().enumerate();
+            let due = Vec::from_iter(numbered.filter(|(_, task)| phase_of(task) == phase));
             let finished = in_parallel(&due, jobs, |(index, task)| {
                 if self.deadline.is_some_and(|deadline| Instant::now() >= deadline) {
                     return None;
@@ -65,7 +64,8 @@ pub fn in_parallel<'a, T: Sync, R: Send>(
     jobs: usize,
     work: impl Fn(&'a T) -> R + Sync,
 ) -> Vec<R> {
-    let (next, finished) = (AtomicUsize::new(0), Mutex::new(BTreeMap::new()));
+    let next = AtomicUsize::new(0);
+    let finished = Mutex::new(BTreeMap::new());
     let worker = || {
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
@@ -74,6 +74,7 @@ pub fn in_parallel<'a, T: Sync, R: Send>(
             lock(&finished).insert(index, result);
         }
     };
+
     thread::scope(|scope| {
         for _ in 1..jobs.min(items.len()) {
             // If the system limits threads, the remaining workers do the work.

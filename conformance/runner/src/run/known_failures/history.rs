@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use serde::Deserialize;
 
-use crate::cases;
+use crate::cases::{self, Case};
 
 /// A revision of the test cases.
 pub(super) type Revision = u32;
@@ -58,20 +58,22 @@ impl CaseRevisions {
     pub(super) fn parse(text: &str) -> Result<Self, toml::de::Error> {
         let mut history = Self { current: FIRST, ..Self::default() };
         let cases = LazyCell::new(|| cases::quick(1));
+
         for changes in toml::from_str::<File>(text)?.revisions {
             let Changes { revision, added, mut changed, extended, changed_kinds } = changes;
             for kind in changed_kinds {
-                let before = changed.len();
-                let of_kind = cases.iter().filter(|case| {
-                    case.needs.name() == kind || kind == "udp-timeline" && case.timeline().is_some()
-                });
-                changed.extend(of_kind.map(|case| case.id.clone()));
-                if changed.len() == before {
-                    return Err(serde::de::Error::custom(format!(
-                        "no case is of the kind `{kind}`"
-                    )));
+                let is_of_kind = |case: &&Case| {
+                    let is_timeline = case.timeline().is_some();
+                    case.needs.name() == kind || (kind == "udp-timeline" && is_timeline)
+                };
+                let of_kind = Vec::from_iter(cases.iter().filter(is_of_kind));
+                if of_kind.is_empty() {
+                    let message = format!("no case is of the kind `{kind}`");
+                    return Err(serde::de::Error::custom(message));
                 }
+                changed.extend(of_kind.iter().map(|case| case.id.clone()));
             }
+
             history.current = revision;
             history.extended.extend(extended.into_iter().map(|id| (id, revision)));
             history.added.extend(added.into_iter().map(|id| (id, revision)));
@@ -122,10 +124,12 @@ mod tests {
                 "[[revisions]]\nrevision = 2\nchanged_kinds = [{kind:?}]"
             ))
         };
+
         let history = parse("cluster").unwrap();
         for case in cases::quick(1).iter().filter(|case| case.timeline().is_none()) {
             assert_eq!(history.is_newer(&case.id, 1), case.needs == cases::Needs::Cluster);
         }
+
         assert!(parse("clusters").is_err());
     }
 

@@ -76,14 +76,17 @@ fn settle(
     is_strict: bool,
     history: &CaseRevisions,
 ) -> Vec<String> {
-    let is_interop = outcomes.iter().any(|it| it.cluster.is_some());
-    let known = known.iter().filter(|it| it.is_for_interop() == is_interop);
-    let mut entries = Vec::from_iter(known.map(|it| Entry::new(it, history)));
-    let own = Vec::from_iter(outcomes.iter_mut().filter(|it| it.involves(implementation)));
+    let is_interop = outcomes.iter().any(|outcome| outcome.cluster.is_some());
+    let known = known.iter().filter(|known| known.is_for_interop() == is_interop);
+    let mut entries = Vec::from_iter(known.map(|known| Entry::new(known, history)));
+    let own =
+        Vec::from_iter(outcomes.iter_mut().filter(|outcome| outcome.involves(implementation)));
+
     for entry in &mut entries {
         own.iter().for_each(|outcome| entry.observe(outcome));
         entry.still_fails &= !is_strict;
     }
+
     for outcome in own {
         // An entry of another implementation may cover the failure of a cluster.
         let is_covered = is_interop && outcome.known_failure.is_some();
@@ -97,15 +100,20 @@ fn settle(
 
 fn apply(outcome: &mut Outcome, entries: &mut [Entry<'_>]) {
     let is_interop = outcome.cluster.is_some();
-    let mut entries =
-        Vec::from_iter(entries.iter_mut().filter(|it| it.known.is_for_interop() == is_interop));
+    let mut entries = Vec::from_iter(
+        entries.iter_mut().filter(|entry| entry.known.is_for_interop() == is_interop),
+    );
     // Without the floor, one entry without a revision would excuse a large part of the suite.
-    let recorded = entries.iter().map(|it| it.revision).fold(EXACT_ENTRIES, Revision::max);
+    let recorded = entries.iter().map(|entry| entry.revision).fold(EXACT_ENTRIES, Revision::max);
+
     outcome.match_findings(|failure| {
-        (failure.known_failure, failure.note) = (None, None);
+        failure.known_failure = None;
+        failure.note = None;
         if let Some(entry) = entries.iter().find(|entry| entry.lists(failure)) {
             entry.mark_listed(failure);
-        } else if let Some(entry) = entries.iter_mut().find(|it| it.may_cause(failure, recorded)) {
+        } else if let Some(entry) =
+            entries.iter_mut().find(|entry| entry.may_cause(failure, recorded))
+        {
             entry.mark_unlisted(failure);
         } else if is_coverable(failure) {
             failure.note = entries.iter().find_map(|entry| entry.objection(failure));
@@ -118,19 +126,26 @@ fn apply(outcome: &mut Outcome, entries: &mut [Entry<'_>]) {
 fn uncover_further_proof(outcome: &mut Outcome, entries: &mut [Entry<'_>]) {
     let is_expected = |id: &str| {
         entries.iter().any(|entry| {
-            entry.requirements.contains(id)
-                || entry.known.names(&outcome.case) && entry.is_listed(&outcome.case, id)
+            let is_listed_here =
+                entry.known.names(&outcome.case) && entry.is_listed(&outcome.case, id);
+            entry.requirements.contains(id) || is_listed_here
         })
     };
-    let mut proofs = outcome.further_proofs.iter().filter(|it| !is_consequence(it, outcome));
-    let Some(proof) = proofs.find(|it| !is_expected(&it.requirement)).cloned() else { return };
+
+    let mut proofs = outcome.further_proofs.iter().filter(|proof| !is_consequence(proof, outcome));
+    let Some(proof) = proofs.find(|proof| !is_expected(&proof.requirement)).cloned() else {
+        return;
+    };
     let Some(entry) = entries.iter_mut().find(|entry| entry.lists(outcome)) else { return };
+
     // The suite that the entry describes did not show the proof, so the node may be unchanged.
     if entry.revision < FURTHER_PROOFS && entry.still_fails {
         entry.mark_unlisted(outcome);
         return;
     }
-    let (place, id) = (&entry.known.place, proof.requirement);
+
+    let place = &entry.known.place;
+    let id = proof.requirement;
     outcome.known_failure = None;
     outcome.note = Some(format!("the known failure at {place} does not cover {id}"));
     // The report of a cluster lists all its findings anyway.
@@ -151,12 +166,13 @@ fn is_consequence(proof: &Violation, outcome: &Outcome) -> bool {
 fn is_failure_to_reject(failure: &Violation) -> bool {
     /// These rules are only about rejected datagrams, which can be well-formed, as plaintext is.
     const ONLY_ABOUT_REJECTION: [&str; 2] = ["MGP1-ERR-002", "MGP1-SEA-003"];
-    let is_invalid_input = |it: &LoggedDatagram| {
-        it.direction == Direction::Received
-            && oracle::decode(&sealed::readable(&it.bytes)).message().is_none()
+    let is_invalid_input = |datagram: &LoggedDatagram| {
+        datagram.direction == Direction::Received
+            && oracle::decode(&sealed::readable(&datagram.bytes)).message().is_none()
     };
-    ONLY_ABOUT_REJECTION.contains(&failure.requirement.as_str())
-        || is_about_format(failure) && failure.evidence.iter().any(is_invalid_input)
+    let shows_invalid_input =
+        || is_about_format(failure) && failure.evidence.iter().any(is_invalid_input);
+    ONLY_ABOUT_REJECTION.contains(&failure.requirement.as_str()) || shows_invalid_input()
 }
 
 fn is_about_format(violation: &Violation) -> bool {
@@ -213,28 +229,27 @@ impl<'a> Entry<'a> {
         if !self.known.names(&outcome.case) {
             return;
         }
+
         let is_proof = self.known.is_refuted_by(&outcome.case, self.history);
         self.has_passed_weakly |= outcome.verdict == Verdict::Pass && !is_proof;
         self.has_problem |= outcome.is_problem();
+
         let further = Vec::from_iter(outcome.further_findings().map(|(_, alone)| alone));
-        if further.iter().chain([outcome]).any(|failure| self.lists(failure)) {
-            self.still_fails = true;
-            self.requirements.extend(
-                outcome
-                    .violated()
-                    .into_iter()
-                    .filter(|id| {
-                        self.known.requirement.is_none() || self.is_listed(&outcome.case, id)
-                    })
-                    .collect::<Vec<_>>(),
-            );
+        if !further.iter().chain([outcome]).any(|failure| self.lists(failure)) {
+            return;
+        }
+        self.still_fails = true;
+        for id in outcome.violated() {
+            if self.is_listed(&outcome.case, id) {
+                self.requirements.insert(id);
+            }
         }
     }
 
     /// Returns whether the entry lists a requirement, or the name that it used to have in a case.
     fn is_listed(&self, case: &str, id: &str) -> bool {
-        let is_it = |listed| listed == id || is_renamed(self.revision, case, listed, id);
-        self.known.requirement.as_deref().is_none_or(is_it)
+        let is_same = |listed| listed == id || is_renamed(self.revision, case, listed, id);
+        self.known.requirement.as_deref().is_none_or(is_same)
     }
 
     fn allows_crash(&self, outcome: &Outcome) -> bool {
@@ -271,10 +286,12 @@ impl<'a> Entry<'a> {
         if !self.still_fails || !is_coverable(failure) || !self.allows_crash(failure) {
             return false;
         }
+
         // One bug can violate many requirements, so a new check may fail in any way.
         if failure.status() == OutcomeStatus::Fail && self.is_check_new(failure, recorded) {
             return true;
         }
+
         // The history can show a bug in any case, and in another case in the next run. A check
         // that has changed may find a bug that it used to miss.
         if is_from_history(failure) || self.has_check_changed(failure) {
@@ -309,6 +326,7 @@ impl<'a> Entry<'a> {
         if self.was_recorded_as_failed_stop(failure) {
             return true;
         }
+
         let violated = failure.violated();
         if violated.is_empty() {
             return failure.status() == OutcomeStatus::Inconclusive;
@@ -321,6 +339,7 @@ impl<'a> Entry<'a> {
         let KnownFailure { reason, place, requirement, .. } = self.known;
         let violated = if outcome.has_crashed { Vec::new() } else { outcome.violated() };
         let is_outdated = requirement.as_deref().is_some_and(|id| !violated.contains(&id));
+
         outcome.known_failure = Some(reason.clone());
         if is_outdated && let Some(id) = violated.first() {
             outcome.note =
@@ -340,8 +359,10 @@ impl<'a> Entry<'a> {
 
     /// Says why the entry does not cover a failure, if it names the test case.
     fn objection(&self, outcome: &Outcome) -> Option<String> {
+        if !self.known.names(&outcome.case) {
+            return None;
+        }
         let why = match &self.known.requirement {
-            _ if !self.known.names(&outcome.case) => return None,
             Some(requirement) if !outcome.has_crashed => format!("covers only {requirement}"),
             _ => "does not cover a crash, unless it has `crashes = true`".to_owned(),
         };
@@ -363,6 +384,7 @@ impl<'a> Entry<'a> {
                  regressions, use --write-known-failures to list them and to set {line}"
             )),
         };
+
         let passed = "passed in this run, but only in newer test cases or in timelines over UDP; \
                       remove the entry if its bug is fixed";
         let mut texts = Vec::from_iter(outdated);

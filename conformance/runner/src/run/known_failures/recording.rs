@@ -54,6 +54,7 @@ pub fn check_known_failures(path: &Path, implementation: &Implementation) -> Res
         }
         file::check_name(&implementation.name).map_err(|why| format!("{why}; change --name"))?;
     }
+
     files::check_writable(path).map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
@@ -71,28 +72,33 @@ pub fn write_known_failures(
     outcomes: &[Outcome],
 ) -> Result<usize, String> {
     check_known_failures(path, implementation)?;
+
     let own = outcomes.iter().filter(|outcome| outcome.involves(&implementation.name));
     let revise = |entry: &KnownFailure| {
-        let has_run = own.clone().any(|it| {
-            entry.is_for_interop() == it.cluster.is_some()
-                && entry.names(&it.case)
-                && it.status() != OutcomeStatus::Skipped
+        let has_run = own.clone().any(|outcome| {
+            entry.is_for_interop() == outcome.cluster.is_some()
+                && entry.names(&outcome.case)
+                && outcome.status() != OutcomeStatus::Skipped
         });
         if !has_run {
             return entry.clone();
         }
         KnownFailure { revision: entry.revision.max(Some(HISTORY.current())), ..entry.clone() }
     };
+
+    // Find the problems that the entries no longer cover once they have the current revision.
     let revised = Vec::from_iter(implementation.known_failures.iter().map(revise));
-    let mut problems = Vec::from_iter(own.clone().filter(|it| it.is_problem()).cloned());
+    let mut problems = Vec::from_iter(own.clone().filter(|outcome| outcome.is_problem()).cloned());
     settle_known_failures(&revised, &implementation.name, &mut problems, false);
     let entries = new_entries(&problems, &revised);
+
     let cannot = |error: String| format!("cannot write {}: {error}", path.display());
     let (text, encoding) = if path.exists() {
         files::read_with_encoding(path).map_err(|error| cannot(error.to_string()))?
     } else {
         (new_file(path, implementation).map_err(cannot)?, Encoding::Utf8)
     };
+
     let changed = file::set_revisions(&text, |entry| revise(entry).revision)
         .and_then(|text| file::add_known_failures(&text, &entries))
         .map_err(cannot)?;
@@ -113,8 +119,10 @@ fn new_entries(problems: &[Outcome], existing: &[KnownFailure]) -> Vec<KnownFail
         revision: Some(HISTORY.current()),
         place: String::new(),
     };
-    let is_new =
-        |it: &&Outcome| matches!(it.status(), OutcomeStatus::Fail | OutcomeStatus::Inconclusive);
+    let is_new = |outcome: &&Outcome| {
+        matches!(outcome.status(), OutcomeStatus::Fail | OutcomeStatus::Inconclusive)
+    };
+
     let mut entries = Vec::new();
     for outcome in problems {
         let further = Vec::from_iter(outcome.further_findings().map(|(_, alone)| alone));
@@ -122,10 +130,12 @@ fn new_entries(problems: &[Outcome], existing: &[KnownFailure]) -> Vec<KnownFail
     }
     // Several checks of the model can be about one requirement.
     entries.dedup_by_key(|entry| (entry.case.clone(), entry.requirement.clone(), entry.crashes));
+
+    // A known failure hides no further proof, so each needs an entry that names its requirement.
     for outcome in problems.iter().filter(is_new) {
         for proof in &outcome.further_proofs {
             let requirement = Some(proof.requirement.to_string());
-            if !existing.iter().chain(&entries).any(|it| it.requirement == requirement) {
+            if !existing.iter().chain(&entries).any(|known| known.requirement == requirement) {
                 let reason = format!("expected {}, got {}", proof.expected, proof.actual);
                 entries.push(KnownFailure { reason, requirement, ..entry(outcome) });
             }
@@ -137,6 +147,7 @@ fn new_entries(problems: &[Outcome], existing: &[KnownFailure]) -> Vec<KnownFail
 fn new_file(path: &Path, implementation: &Implementation) -> Result<String, String> {
     let directory = std::env::current_dir().and_then(|current| relative(path, &current));
     let command = |command: &Option<CommandLine>| command.as_ref().map(|line| show(line.words()));
+
     let fields = NewFile {
         name: &implementation.name,
         profiles: if implementation.has_given_profiles {
@@ -148,6 +159,7 @@ fn new_file(path: &Path, implementation: &Implementation) -> Result<String, Stri
         wire: command(&implementation.wire_command),
         adapter: command(&implementation.adapter_command),
     };
+
     let fields = toml::to_string(&fields).map_err(|error| error.to_string())?;
     let shown = quote(&path.display().to_string()).replace(char::is_control, "?");
     Ok(format!("# mumbai-conformance run --impl {shown}\n{fields}"))
@@ -157,9 +169,12 @@ fn new_file(path: &Path, implementation: &Implementation) -> Result<String, Stri
 fn relative(file: &Path, directory: &Path) -> std::io::Result<String> {
     let folder =
         file.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let (folder, directory) = (folder.canonicalize()?, directory.canonicalize()?);
+    let folder = folder.canonicalize()?;
+    let directory = directory.canonicalize()?;
+
     let common = folder.ancestors().find(|folder| directory.starts_with(folder));
     let Some(common) = common else { return Ok(directory.display().to_string()) };
+
     let up = folder.components().count() - common.components().count();
     let down = directory.strip_prefix(common).unwrap_or(Path::new("")).components();
     let down = down.map(|part| part.as_os_str().to_string_lossy().into_owned());
@@ -179,6 +194,7 @@ mod tests {
         let path = folder.path().join("new/n.toml");
         let mut implementation = Implementation::named("n", String::new());
         implementation.wire_command = Some(CommandLine::parse("'my node' {id} {port}").unwrap());
+
         for (count, id) in IDS.iter().enumerate() {
             let outcomes = [outcome(id, Verdict::fail("MGP1-FRM-010", "\"x\"", "y"))];
             assert_eq!(write_known_failures(&path, &implementation, &outcomes), Ok(1));
@@ -189,6 +205,7 @@ mod tests {
             assert_eq!(read.known_failures[count].reason, "expected \"x\", got y");
             assert_eq!(read.wire_command.unwrap().words()[0], "my node");
         }
+
         implementation.name = "other".to_owned();
         let line = write_known_failures(&path, &implementation, &[]).unwrap_err();
         assert!(line.contains("describes `n`"), "{line}");
@@ -203,6 +220,9 @@ mod tests {
         let implementation = Implementation::named("n", String::new());
         let outcomes = IDS.map(|id| outcome(id, Verdict::fail("MGP1-FRM-010", "a\n\"b\"", "é")));
         let head = "# Our node.\nname = 'n'\nwire = './n {id} {port}'\n";
+
+        // Each row has the rest of a file, and the number of entries in it.
+
         for (rest, entries) in [
             ("# no line feed", 0),
             ("[environment]\nA = 'b'\n", 0),
@@ -226,11 +246,12 @@ mod tests {
                     Ok(2),
                     "{rest}"
                 );
+
                 let (after, found) = files::read_with_encoding(&path).unwrap();
                 assert_eq!(found, encoding);
                 assert_eq!(after.matches('\n').count(), after.matches(newline).count(), "{after}");
                 let mut remaining = after.chars();
-                assert!(before.chars().all(|kept| remaining.any(|it| it == kept)), "{after}");
+                assert!(before.chars().all(|kept| remaining.any(|found| found == kept)), "{after}");
                 let read = implementation::read(&path).unwrap().known_failures;
                 assert_eq!(read.len(), entries + 2, "{after}");
                 assert_eq!(read[entries].requirement.as_deref(), Some("MGP1-FRM-010"));
@@ -247,6 +268,7 @@ mod tests {
         let now = format!("revision = {}", HISTORY.current());
         let table = |rest: &str| format!("[[known_failures]]\r\ncase = '{OWN}'{rest}\r\n");
         let inline = |rest: &str| format!("known_failures = [{{ case = '{OWN}', {rest} }}");
+        // Each row has an entry before and after recording, and the text that ends the file.
         for (before, after, end) in [
             (
                 table(" # ours\r\nreason = 'y'"),
@@ -274,7 +296,7 @@ mod tests {
             assert!(text.contains(&after), "{text}");
             let written = implementation::read(&path).unwrap().known_failures;
             assert!(settle_known_failures(&written, "n", &mut outcomes, false).is_empty());
-            assert!(outcomes.iter().all(|it| it.status() == OutcomeStatus::Known));
+            assert!(outcomes.iter().all(|outcome| outcome.status() == OutcomeStatus::Known));
         }
     }
 

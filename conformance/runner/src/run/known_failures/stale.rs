@@ -40,12 +40,16 @@ pub(super) fn stale<'a>(
     ids: impl Iterator<Item = &'a str>,
     history: &CaseRevisions,
 ) -> Vec<StaleFailure> {
+    /// The number of passing test cases that a message names.
     const SHOWN: usize = 5;
+
     let ids: BTreeSet<&str> = ids.collect();
     let is_interop = ids.first().is_some_and(|id| id.starts_with(INTEROP_ID_PREFIX));
-    let passed =
-        outcomes.iter().filter(|it| it.involves(implementation) && it.verdict == Verdict::Pass);
+    let passed = outcomes
+        .iter()
+        .filter(|outcome| outcome.involves(implementation) && outcome.verdict == Verdict::Pass);
     let passed: BTreeSet<&str> = passed.map(|outcome| outcome.case.as_str()).collect();
+
     let problem = |entry: &KnownFailure| {
         // The third part of an interop id names a cluster, which another run may have.
         let case = match entry.case.match_indices('/').nth(1) {
@@ -55,6 +59,7 @@ pub(super) fn stale<'a>(
         if matching(&ids, case).next().is_none() {
             return Some("matches no case".to_owned());
         }
+
         let pattern = entry.pattern();
         let passing = matching(&passed, &pattern).filter(|id| entry.is_refuted_by(id, history));
         let passing: Vec<&str> = passing.take(SHOWN).collect();
@@ -63,6 +68,7 @@ pub(super) fn stale<'a>(
         }
         Some(format!("passes: {}", passing.join(", ")))
     };
+
     let relevant = known.iter().filter(|entry| entry.is_for_interop() == is_interop);
     relevant.filter_map(|entry| Some(entry.stale(problem(entry)?))).collect()
 }

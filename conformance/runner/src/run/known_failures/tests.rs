@@ -1,8 +1,9 @@
+use std::time::Duration;
+
 use super::stale::{stale, stale_failures};
 use super::*;
 use crate::cases::Needs;
 use crate::spec::requirements::RequirementId;
-use std::time::Duration;
 
 pub(super) fn outcome(case: &str, verdict: Verdict) -> Outcome {
     Outcome { case: case.to_owned(), ..Outcome::empty("n", Needs::Wire, verdict, Duration::ZERO) }
@@ -40,6 +41,7 @@ fn an_entry_of_a_release_covers_its_failure_under_the_new_requirement_but_nothin
         apply_known_failures(&mut failure, &entries);
         (failure.status(), failure.note.unwrap_or_default())
     };
+
     let (status, note) = apply("MGP1-STO-001", false);
     assert_eq!(status, OutcomeStatus::Known);
     assert!(note.contains("n.toml:7 to MGP1-STO-001"), "{note}");
@@ -58,6 +60,7 @@ fn only_an_entry_of_a_release_covers_the_cause_of_a_symptom_that_the_model_used_
         apply_known_failures(&mut failure, [&entry]);
         failure.status()
     };
+
     assert_eq!(status(None, "MGP1-LEA-002"), OutcomeStatus::Known);
     assert_eq!(status(None, "MGP1-NET-002"), OutcomeStatus::Known);
     assert_eq!(status(None, "MGP1-LEA-003"), OutcomeStatus::Fail);
@@ -131,6 +134,7 @@ fn an_older_entry_for_a_failed_stop_covers_a_crash_only_during_a_stop() {
         let failure = violates(case, "MGP1-ERR-004");
         status(&entry, Outcome { has_crashed: true, is_crash_during_stop, ..failure })
     };
+
     assert_eq!(check(9, CASE, true), OutcomeStatus::Known);
     assert_eq!(check(1, CHANGED, true), OutcomeStatus::Known);
     assert_eq!(check(9, CASE, false), OutcomeStatus::Fail);
@@ -142,10 +146,12 @@ fn a_pass_refutes_an_older_entry_unless_the_check_of_its_requirement_has_changed
     let history = "[[revisions]]\nrevision = 10\nchanged = ['MGP1-ENV-007']\nadded = []";
     let history = CaseRevisions::parse(history).unwrap();
     let is_refuted = |requirement: &str| {
-        let (case, requirement) = ("MGP1-JSN-004/datagrams", Some(requirement.to_owned()));
+        let case = "MGP1-JSN-004/datagrams";
+        let requirement = Some(requirement.to_owned());
         let entry = KnownFailure { requirement, revision: Some(9), ..known(case).remove(0) };
         entry.is_refuted_by(case, &history)
     };
+
     assert!(is_refuted("MGP1-JSN-004"));
     assert!(!is_refuted("MGP1-ENV-007"));
 }
@@ -155,7 +161,8 @@ fn an_older_entry_covers_its_requirement_in_a_case_that_has_gained_vectors() {
     let history = format!("[[revisions]]\nrevision = 14\nextended = [{:?}]", IDS[1]);
     let history = CaseRevisions::parse(&history).unwrap();
     for (revision, status) in [(13, OutcomeStatus::Known), (14, OutcomeStatus::Fail)] {
-        let (requirement, revision) = (Some("MGP1-FRM-010".to_owned()), Some(revision));
+        let requirement = Some("MGP1-FRM-010".to_owned());
+        let revision = Some(revision);
         let entry = KnownFailure { requirement, revision, ..known(IDS[0]).remove(0) };
         let mut outcomes = IDS.map(|case| violates(case, "MGP1-FRM-010"));
         settle(&[entry], "n", &mut outcomes, false, &history);
@@ -192,6 +199,7 @@ fn the_history_may_show_a_listed_bug_in_any_case_and_any_bug_to_an_older_file() 
         let entry = KnownFailure { revision: Some(revision), ..known(IDS[0]).remove(0) };
         status(&entry, outcome("MGP1-LIV-001/other", Verdict::Fail(violation.into())))
     };
+
     assert_eq!(check(9, "MGP1-FRM-010"), OutcomeStatus::Known);
     assert_eq!(check(9, "MGP1-SYN-001"), OutcomeStatus::Fail);
     assert_eq!(check(8, "MGP1-SYN-001"), OutcomeStatus::Known);
@@ -207,7 +215,8 @@ fn a_case_that_the_file_cannot_know_only_warns_until_the_file_is_recorded_again(
         let warnings = settle_known_failures(&entries, "n", &mut outcomes, false);
         (outcomes[0].status(), warnings.concat().contains(case))
     };
-    let (warns, fails) = ((OutcomeStatus::Known, true), (OutcomeStatus::Fail, false));
+    let warns = (OutcomeStatus::Known, true);
+    let fails = (OutcomeStatus::Fail, false);
     assert_eq!(check(None, TIMELINE), warns);
     assert_eq!(check(Some(6), TIMELINE), warns);
     assert_eq!(check(Some(7), TIMELINE), fails);
@@ -225,6 +234,7 @@ fn only_an_entry_that_fails_in_this_run_covers_a_newer_case_and_only_without_str
         settle_known_failures(&entries, "n", &mut outcomes, is_strict);
         outcomes[0].status()
     };
+
     let failure = || Some(Verdict::fail("MGP1-FRM-010", "x", "y"));
     assert_eq!(status(failure(), false), OutcomeStatus::Known);
     assert_eq!(status(failure(), true), OutcomeStatus::Fail);
@@ -269,13 +279,18 @@ fn a_newer_case_that_passes_gives_advice_instead_of_making_an_entry_stale() {
         let mut outcomes = [outcome(case, Verdict::Pass)];
         let stale = stale(&entries, "n", &outcomes, [case].into_iter(), &history());
         let warnings = settle(&entries, "n", &mut outcomes, false, &history());
-        (stale.len(), warnings.iter().filter(|it| it.contains("passed in this run")).count())
+        let advice = warnings.iter().filter(|warning| warning.contains("passed in this run"));
+        (stale.len(), advice.count())
     };
-    assert_eq!(check("MGP1-FRM-010/*", None, ADDED), (0, 1));
-    assert_eq!(check(CHANGED, None, CHANGED), (0, 1));
-    assert_eq!(check("MGP1-FRM-010/*", None, IDS[0]), (1, 0));
-    assert_eq!(check(ADDED, None, ADDED), (1, 0));
-    assert_eq!(check(CHANGED, Some(2), CHANGED), (1, 0));
+
+    let only_advice = (0, 1);
+    let only_stale = (1, 0);
+
+    assert_eq!(check("MGP1-FRM-010/*", None, ADDED), only_advice);
+    assert_eq!(check(CHANGED, None, CHANGED), only_advice);
+    assert_eq!(check("MGP1-FRM-010/*", None, IDS[0]), only_stale);
+    assert_eq!(check(ADDED, None, ADDED), only_stale);
+    assert_eq!(check(CHANGED, Some(2), CHANGED), only_stale);
 }
 
 fn warnings(revision: Option<Revision>, outcomes: &mut [Outcome]) -> Vec<String> {
@@ -287,7 +302,8 @@ fn warnings(revision: Option<Revision>, outcomes: &mut [Outcome]) -> Vec<String>
 fn an_entry_without_a_revision_gets_a_warning_with_the_line_to_add() {
     let mut outcomes = [violates(IDS[0], "MGP1-FRM-010")];
     let [warning] = &warnings(None, &mut outcomes)[..] else { panic!("expected one warning") };
-    assert!(warning.starts_with("n.toml:7: ") && warning.contains("`revision = 2`"), "{warning}");
+    assert!(warning.starts_with("n.toml:7: "), "{warning}");
+    assert!(warning.contains("`revision = 2`"), "{warning}");
     assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
     assert!(warnings(Some(1), &mut outcomes).is_empty());
 }
@@ -330,6 +346,7 @@ fn an_entry_covers_its_failure_after_it_was_traced_to_a_precondition() {
         let traced = Violation { symptom, ..Violation::new("MGP1-LIV-009", "x", "y") };
         status(&entry, outcome(IDS[0], Verdict::Fail(Box::new(traced))))
     };
+
     assert_eq!(status("MGP1-NET-004"), OutcomeStatus::Known);
     assert_eq!(status("MGP1-LIV-009"), OutcomeStatus::Known);
     assert_eq!(status("MGP1-NET-002"), OutcomeStatus::Fail);
@@ -346,6 +363,7 @@ fn status_after_invalid_datagram(
     let entry = KnownFailure { requirement, revision: Some(10), ..known(IDS[0]).remove(0) };
     let evidence = vec![LoggedDatagram { at_ms: 0, direction, peer: None, bytes: b"{".to_vec() }];
     let failure = Violation { evidence, ..Violation::proven(listed, "x", "y") };
+
     let mut outcomes = [outcome(IDS[0], Verdict::Fail(Box::new(failure)))];
     outcomes[0].further_proofs.push(Violation::proven(further, "x", "y"));
     settle(&[entry], "n", &mut outcomes, true, &CaseRevisions::default());
@@ -354,17 +372,18 @@ fn status_after_invalid_datagram(
 
 #[test]
 fn a_known_failure_to_reject_a_datagram_covers_the_effects_of_that_datagram() {
-    let status = |it| status_after_invalid_datagram("MGP1-FRM-010", Direction::Received, it);
-    assert_eq!(
-        ["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-FRM-002"].map(status),
-        ["known", "known", "fail"]
-    );
+    let status =
+        |further| status_after_invalid_datagram("MGP1-FRM-010", Direction::Received, further);
+    assert_eq!(status("MGP1-LIV-001"), "known");
+    assert_eq!(status("MGP1-LIV-002"), "known");
+    assert_eq!(status("MGP1-FRM-002"), "fail", "a wrong format is no effect of the datagram");
 }
 
 #[test]
 fn a_known_failure_of_a_rule_about_rejection_covers_effects_even_if_it_shows_only_the_answer() {
     let status = |listed| status_after_invalid_datagram(listed, Direction::Sent, "MGP1-LIV-001");
-    assert_eq!(["MGP1-ERR-002", "MGP1-SEA-003"].map(status), ["known", "known"]);
+    assert_eq!(status("MGP1-ERR-002"), "known");
+    assert_eq!(status("MGP1-SEA-003"), "known");
 }
 
 #[test]
@@ -377,6 +396,7 @@ fn another_known_failure_that_shows_an_invalid_datagram_covers_no_effects() {
 
 #[test]
 fn a_known_failure_hides_no_proof_about_a_requirement_that_no_entry_names() {
+    // Returns the status, the requirement that is reported, and the number of warnings.
     let settled = |requirements: &[&str], revision, is_strict| {
         let entry = |id: &&str| KnownFailure {
             requirement: Some((*id).to_owned()),
@@ -384,11 +404,13 @@ fn a_known_failure_hides_no_proof_about_a_requirement_that_no_entry_names() {
             ..known(IDS[0]).remove(0)
         };
         let entries = Vec::from_iter(requirements.iter().map(entry));
+
         let mut outcomes = [outcome(IDS[0], Verdict::fail("MGP1-FRM-010", "x", "y"))];
         outcomes[0].further_proofs.push(Violation::proven("MGP1-LIV-001", "x", "y"));
         let warnings = settle(&entries, "n", &mut outcomes, is_strict, &CaseRevisions::default());
         (outcomes[0].status().name(), outcomes[0].violated()[0], warnings.len())
     };
+
     assert_eq!(settled(&["MGP1-FRM-010"], 10, false), ("fail", "MGP1-LIV-001", 0));
     assert_eq!(settled(&["MGP1-FRM-010", "MGP1-LIV-001"], 10, true), ("known", "MGP1-FRM-010", 0));
     // The file of an older suite keeps its exit status, with a warning.

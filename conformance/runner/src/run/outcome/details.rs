@@ -48,6 +48,7 @@ impl Details {
             log: outcome.log.clone(),
             ..Self::default()
         };
+
         match &outcome.verdict {
             Verdict::Pass => {}
             Verdict::Fail(failure) => {

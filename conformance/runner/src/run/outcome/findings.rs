@@ -51,41 +51,57 @@ impl Outcome {
         if self.checked.model.findings.is_empty() {
             return apply(self);
         }
-        for finding in &mut self.checked.model.findings {
-            finding.is_crash |= self.has_crashed && finding.violation.requirement == "MGP1-ERR-004";
-        }
-        let mut outcomes = Vec::from_iter(self.findings().map(|(_, alone)| alone));
-        for (finding, alone) in self.checked.model.findings.iter_mut().zip(&mut outcomes) {
-            apply(alone);
-            finding.known_failure.clone_from(&alone.known_failure);
-        }
-        let notes = Vec::from_iter(outcomes.iter().filter_map(|alone| alone.note.clone()));
+
+        let outcomes = self.apply_to_each_finding(&mut apply);
+        let first_note = outcomes.iter().find_map(|alone| alone.note.clone());
         let rank = |alone: &Outcome| {
-            let is_warning = matches!(&alone.verdict, Verdict::Fail(it) if it.is_warning());
+            let is_warning =
+                matches!(&alone.verdict, Verdict::Fail(violation) if violation.is_warning());
             (is_warning, alone.known_failure.is_some())
         };
         let Some(worst) = outcomes.into_iter().min_by_key(rank) else { return };
-        let gap = self.checked.model.undecided_failure().and_then(|(violation, gap)| {
+
+        let mut gap = None;
+        if let Some((violation, undecided)) = self.checked.model.undecided_failure() {
             let mut alone = self.with_only(violation);
             apply(&mut alone);
-            alone.known_failure.is_none().then_some(gap)
-        });
+            if alone.known_failure.is_none() {
+                gap = Some(undecided);
+            }
+        }
+
         match (&self.checked.model.shortfall, gap) {
             (Some(Shortfall::Error(why)), _) if worst.status() != OutcomeStatus::Fail => {
                 self.verdict = Verdict::Error(why.clone());
             }
             (_, Some(gap)) if worst.status() != OutcomeStatus::Fail => {
-                (self.verdict, self.known_failure) = (Verdict::Inconclusive(Box::new(gap)), None);
+                self.verdict = Verdict::Inconclusive(Box::new(gap));
+                self.known_failure = None;
             }
             _ => {
                 self.note = worst.note;
                 // All findings are known, and the entry of another finding may need an update.
                 if self.note.is_none() && worst.known_failure.is_some() {
-                    self.note = notes.into_iter().next();
+                    self.note = first_note;
                 }
-                (self.verdict, self.known_failure) = (worst.verdict, worst.known_failure);
+                self.verdict = worst.verdict;
+                self.known_failure = worst.known_failure;
                 self.has_crashed = worst.has_crashed;
             }
         }
+    }
+
+    /// Lets `apply` mark each finding as known, and returns the outcome of each finding alone.
+    fn apply_to_each_finding(&mut self, apply: &mut impl FnMut(&mut Outcome)) -> Vec<Outcome> {
+        for finding in &mut self.checked.model.findings {
+            finding.is_crash |= self.has_crashed && finding.violation.requirement == "MGP1-ERR-004";
+        }
+
+        let mut outcomes = Vec::from_iter(self.findings().map(|(_, alone)| alone));
+        for (finding, alone) in self.checked.model.findings.iter_mut().zip(&mut outcomes) {
+            apply(alone);
+            finding.known_failure.clone_from(&alone.known_failure);
+        }
+        outcomes
     }
 }

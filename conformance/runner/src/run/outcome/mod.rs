@@ -199,19 +199,15 @@ impl Outcome {
     /// Returns the outcome of the same case with the verdict of `other`.
     pub(super) fn replaced_by(&self, other: Self) -> Self {
         let log = if other.is_problem() { self.log.clone() } else { None };
-        let Self {
-            verdict, omission, has_crashed, is_crash_during_stop, known_failure, note, ..
-        } = other;
-        let crash_message = other.crash_message;
         Self {
-            verdict,
-            omission,
-            has_crashed,
-            is_crash_during_stop,
-            crash_message,
+            verdict: other.verdict,
+            omission: other.omission,
+            has_crashed: other.has_crashed,
+            is_crash_during_stop: other.is_crash_during_stop,
+            crash_message: other.crash_message,
             crash_note: other.crash_note,
-            known_failure,
-            note,
+            known_failure: other.known_failure,
+            note: other.note,
             log,
             ..self.clone()
         }
@@ -228,7 +224,7 @@ impl Outcome {
         match (&self.verdict, &self.cluster) {
             (Verdict::Fail(violation), _) => violation.is_certain(),
             (Verdict::ClusterFailed(_), Some(cluster)) => {
-                cluster.findings.iter().any(|it| it.is_proven)
+                cluster.findings.iter().any(|blame| blame.is_proven)
             }
             _ => false,
         }
@@ -314,7 +310,9 @@ impl Outcome {
         let difference = self.cluster.as_ref().and_then(|cluster| cluster.differences.first());
         match (&self.verdict, difference) {
             (Verdict::Pass, _) => "passed".to_owned(),
-            (Verdict::Fail(it), _) => format!("expected {}, got {}", it.expected, it.actual),
+            (Verdict::Fail(violation), _) => {
+                format!("expected {}, got {}", violation.expected, violation.actual)
+            }
             (Verdict::Inconclusive(gap), _) => gap.to_string(),
             (Verdict::ClusterFailed(summary), Some(difference)) => {
                 format!("{summary}: {difference}")
@@ -348,12 +346,14 @@ impl Outcome {
             limit(&mut violation.actual);
             violation.steps.iter_mut().for_each(limit);
         };
+
         let model = &mut self.checked.model;
         model.findings.iter_mut().for_each(|finding| limit_violation(&mut finding.violation));
         model.undecided.iter_mut().for_each(limit_violation);
         if let Some(Shortfall::Error(text)) = &mut model.shortfall {
             limit(text);
         }
+
         let evidence = match &mut self.verdict {
             Verdict::Fail(violation) => {
                 limit_violation(violation);

@@ -20,6 +20,12 @@ use crate::cases::Needs;
 use crate::implementation::SetupTime;
 use crate::text::counted;
 
+// The exit statuses of a run. Status 2 is for mistakes on the command line.
+const SUCCESS: u8 = 0;
+const FAILED: u8 = 1;
+const INCOMPLETE: u8 = 3;
+const INCONCLUSIVE: u8 = 4;
+
 /// A group of test cases that can be missing from a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
@@ -192,13 +198,13 @@ impl Results {
     pub fn unconfirmed(&self) -> impl Iterator<Item = (&Outcome, &Outcome)> {
         self.outcomes
             .iter()
-            .flat_map(|case| case.unconfirmed().into_iter().map(move |it| (case, it)))
+            .flat_map(|case| case.unconfirmed().into_iter().map(move |failure| (case, failure)))
     }
 
     /// Returns whether the run succeeded and every claimed profile is conformant.
     pub fn is_conformant(&self) -> bool {
         let is_conformant = |profile: &ProfileVerdict| profile.verdict == Conformance::Conformant;
-        self.exit_status() == 0
+        self.exit_status() == SUCCESS
             && !self.profiles.is_empty()
             && self.profiles.iter().all(is_conformant)
     }
@@ -214,8 +220,8 @@ impl Results {
     /// Returns whether a supported case did not run, or did not play all its sequences. A warning or
     /// a known failure says nothing about the sequences that were left out.
     fn has_unfinished_cases(&self) -> bool {
-        self.coverage.iter().any(|it| it.missed() > 0)
-            || self.outcomes.iter().any(|it| it.checked.model.shortfall.is_some())
+        self.coverage.iter().any(|coverage| coverage.missed() > 0)
+            || self.outcomes.iter().any(|outcome| outcome.checked.model.shortfall.is_some())
     }
 
     /// Returns the exit status of `run` or `interop`, which their help texts describe.
@@ -225,17 +231,18 @@ impl Results {
             || self.outcomes.len() == counts.skipped
             || self.not_run.iter().any(|part| !part.asked)
             || self.profiles.iter().any(|profile| self.misses(profile))
-            || self.is_strict && self.has_unfinished_cases();
+            || (self.is_strict && self.has_unfinished_cases());
         let is_flaky =
             self.fails_on_retry && self.retried().count() + self.unconfirmed().count() > 0;
+
         if counts.fail > 0 || !self.stale.is_empty() || is_flaky {
-            1
+            FAILED
         } else if is_incomplete {
-            3
+            INCOMPLETE
         } else if counts.inconclusive > 0 {
-            4
+            INCONCLUSIVE
         } else {
-            0
+            SUCCESS
         }
     }
 
@@ -247,22 +254,21 @@ impl Results {
         } else {
             ("case", "selected case")
         };
+
         match self.exit_status() {
-            0 if counts.known > 0 => counted(counts.known, "known failure"),
-            0 if self.is_conformant() => Conformance::Conformant.name().to_owned(),
-            0 if self.is_selection || self.profiles.is_empty() => {
+            SUCCESS if counts.known > 0 => counted(counts.known, "known failure"),
+            SUCCESS if self.is_conformant() => Conformance::Conformant.name().to_owned(),
+            SUCCESS if self.is_selection || self.profiles.is_empty() => {
                 counted(counts.pass, selected) + " passed"
             }
-            0 => "partial: nothing failed, but some checks could not run".to_owned(),
-            1 if counts.fail == 0 && self.stale.is_empty() && self.retried().count() == 0 => {
-                counted(self.unconfirmed().count(), unit) + " failed, but not repeatably"
-            }
-            1 if counts.fail == 0 && self.stale.is_empty() => {
+            SUCCESS => "partial: nothing failed, but some checks could not run".to_owned(),
+            FAILED if counts.fail > 0 => counted(counts.fail, unit) + " failed",
+            FAILED if !self.stale.is_empty() => "known failures are out of date".to_owned(),
+            FAILED if self.retried().count() > 0 => {
                 counted(self.retried().count(), unit) + " passed only after a retry"
             }
-            1 if counts.fail == 0 => "known failures are out of date".to_owned(),
-            1 => counted(counts.fail, unit) + " failed",
-            4 => "inconclusive".to_owned(),
+            FAILED => counted(self.unconfirmed().count(), unit) + " failed, but not repeatably",
+            INCONCLUSIVE => "inconclusive".to_owned(),
             _ => "not tested completely".to_owned(),
         }
     }

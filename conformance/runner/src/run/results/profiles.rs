@@ -1,5 +1,9 @@
 //! The verdict for each profile that an implementation claims. Every report shows these verdicts,
 //! and none computes its own.
+//!
+//! [`assess`] first finds the [`Completion`] of each test case that applies to an implementation.
+//! For each profile, it then gathers the [`Evidence`] from those cases, which gives the verdict. A
+//! [`Remedy`] says what would complete a profile that is partial or not tested.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -112,6 +116,12 @@ enum Completion {
     NotOffered(Part),
 }
 
+impl Completion {
+    fn is_complete(&self) -> bool {
+        matches!(self, Self::Passed | Self::Warned)
+    }
+}
+
 /// A test case that applies to an implementation.
 struct Applied<'a> {
     case: &'a Case,
@@ -146,12 +156,19 @@ impl Applied<'_> {
         if self.lacks_sequences() && sequences::can_fail_profile(profile) {
             return true;
         }
+
         let mut listed = self.case.requirements.iter().filter_map(|id| requirements::find(id));
-        let is_own = listed.next().is_some_and(|own| own.profile == profile);
+        if listed.next().is_some_and(|own| own.profile == profile) {
+            return true;
+        }
+
         // `core` is complete without the cases of other profiles, so it does not miss them.
         let is_unavailable =
             matches!(self.completion, Completion::Skipped(_) | Completion::NotOffered(_));
-        is_own || !(profile == "core" && is_unavailable) && listed.any(|it| it.profile == profile)
+        if profile == "core" && is_unavailable {
+            return false;
+        }
+        listed.any(|requirement| requirement.profile == profile)
     }
 }
 
@@ -166,37 +183,54 @@ pub fn assess<'a>(
     let suite: Vec<&Case> = suite.into_iter().collect();
     let mut verdicts = Vec::new();
     for claim in &results.claims {
-        let outcomes: BTreeMap<&str, &Outcome> = results
-            .outcomes
-            .iter()
-            .filter(|outcome| outcome.implementation == claim.implementation)
-            .map(|outcome| (outcome.case.as_str(), outcome))
-            .collect();
-        let applied: Vec<Applied<'_>> = suite
-            .iter()
-            .filter(|case| case.applies_to(&claim.profiles))
-            .filter_map(|case| {
-                let outcome = outcomes.get(case.id.as_str()).copied();
-                let is_selected = is_selected(case);
-                let completion = match outcome {
-                    Some(outcome) => completion_of(case, outcome)?,
-                    // No verdict needs a timeline over UDP, because an adapter shows more of it.
-                    None if case.timeline().is_some() => return None,
-                    None => explain_absence(case, is_selected, claim, results),
-                };
-                Some(Applied { case, is_selected, outcome, completion })
-            })
-            .collect();
-        let applicable: Vec<&Requirement> =
-            requirements::all().iter().filter(|it| applies(it, claim, &suite)).collect();
+        let applied = applied_cases(claim, results, &suite, &is_selected);
+        let all = requirements::all().iter();
+        let applicable =
+            Vec::from_iter(all.filter(|requirement| applies(requirement, claim, &suite)));
+
         let mut assessed = BTreeSet::new();
         for Requirement { profile, .. } in requirements::all() {
-            if claim.profiles.contains(profile) && assessed.insert(profile) {
+            if !claim.profiles.contains(profile) {
+                continue;
+            }
+            let is_first_mention = assessed.insert(profile);
+            if is_first_mention {
                 verdicts.push(assess_profile(profile, claim, &applicable, &applied));
             }
         }
     }
     verdicts
+}
+
+/// Returns the test cases that apply to the implementation behind a claim, and how far each got.
+fn applied_cases<'a>(
+    claim: &Claim,
+    results: &'a Results,
+    suite: &[&'a Case],
+    is_selected: impl Fn(&Case) -> bool,
+) -> Vec<Applied<'a>> {
+    let outcomes: BTreeMap<&str, &Outcome> = results
+        .outcomes
+        .iter()
+        .filter(|outcome| outcome.implementation == claim.implementation)
+        .map(|outcome| (outcome.case.as_str(), outcome))
+        .collect();
+
+    let mut applied = Vec::new();
+    for case in suite.iter().filter(|case| case.applies_to(&claim.profiles)) {
+        let outcome = outcomes.get(case.id.as_str()).copied();
+        let is_selected = is_selected(case);
+        let completion = match outcome {
+            Some(outcome) => completion_of(case, outcome),
+            // No verdict needs a timeline over UDP, because an adapter shows more of it.
+            None if case.timeline().is_some() => None,
+            None => Some(explain_absence(case, is_selected, claim, results)),
+        };
+        if let Some(completion) = completion {
+            applied.push(Applied { case, is_selected, outcome, completion });
+        }
+    }
+    applied
 }
 
 /// Returns whether a requirement applies to a node. A requirement of a claimed profile can still be
@@ -215,10 +249,13 @@ fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
         Some(Shortfall::Error(_)) => return Some(undecided("had an error")),
         None => {}
     }
+
     Some(match &outcome.verdict {
         Verdict::Pass => Completion::Passed,
-        Verdict::Fail(it) if it.symptom.is_some() && outcome.checked.model.findings.is_empty() => {
-            undecided(&format!("relies on {}, which the node violates", it.requirement))
+        Verdict::Fail(violation)
+            if violation.symptom.is_some() && outcome.checked.model.findings.is_empty() =>
+        {
+            undecided(&format!("relies on {}, which the node violates", violation.requirement))
         }
         Verdict::Fail(violation) if !violation.is_warning() => undecided("failed"),
         // The case reports this warning only after its own checks have held.
@@ -270,60 +307,27 @@ fn assess_profile(
     applicable: &[&Requirement],
     applied: &[Applied<'_>],
 ) -> ProfileVerdict {
-    let testable: Vec<&Requirement> = applicable
-        .iter()
-        .copied()
-        .filter(|it| it.profile == profile && is_testable_must(it))
-        .collect();
-    let violations = Violations::of(profile, applied);
-    let cases: Vec<&Applied<'_>> = applied.iter().filter(|it| it.bears_on(profile)).collect();
-    let passed: Vec<_> = cases.iter().filter(|it| it.completion == Completion::Passed).collect();
-    let incomplete: Vec<&Completion> = cases
-        .iter()
-        .map(|it| &it.completion)
-        .filter(|it| !matches!(it, Completion::Passed | Completion::Warned))
-        .collect();
-    let (checked, unchecked): (Vec<&Requirement>, Vec<&Requirement>) = testable
-        .iter()
-        .filter(|requirement| !violations.must.contains(requirement.id.as_str()))
-        .partition(|requirement| passed.iter().any(|it| it.has_checked(requirement)));
-    let (verdict, count) = if !violations.must.is_empty() {
-        let known = if violations.are_known { " (known)" } else { "" };
-        (Conformance::Failed, format!("{}{known}", name_some(&violations.must)))
-    } else if passed.is_empty() && violations.should.is_empty() {
-        (Conformance::NotTested, String::new())
-    } else if !unchecked.is_empty() {
-        let count = format!("{} of {} MUST requirements checked", checked.len(), testable.len());
-        (Conformance::Partial, count)
-    } else if !incomplete.is_empty() {
-        let has_run = |it: &&Applied<'_>| {
-            !matches!(it.completion, Completion::Passed | Completion::Warned)
-                && it.outcome.is_some_and(|it| it.status() != OutcomeStatus::Skipped)
-        };
-        let verb = if cases.iter().any(has_run) { "finish" } else { "run" };
-        let count = if incomplete.iter().all(|it| matches!(it, Completion::NotOffered(_))) {
-            format!("all {} MUST requirements checked in part", testable.len())
-        } else {
-            format!("{} of {} test cases did not {verb}", incomplete.len(), cases.len())
-        };
-        (Conformance::Partial, count)
-    } else {
-        (Conformance::Conformant, format!("all {} MUST requirements checked", testable.len()))
-    };
+    let evidence = Evidence::of(profile, applicable, applied);
+    let (verdict, count) = evidence.verdict();
+    let retried = evidence.retried();
+    let Evidence { testable, checked, unchecked, violations, incomplete, .. } = evidence;
+
     let remedy = match verdict {
         Conformance::Partial | Conformance::NotTested => Remedy::of(&incomplete, &unchecked),
         Conformance::Conformant | Conformance::Failed => Remedy::default(),
     };
+
     let mut remarks = Vec::new();
     if !violations.should.is_empty() {
         remarks.push(format!("warning for {}", name_some(&violations.should)));
     }
-    let retried = passed.iter().filter(|it| it.outcome.is_some_and(|it| it.retry.is_some()));
-    let retried = retried.count();
     if retried > 0 {
         remarks.push(format!("{retried} passed after a retry"));
     }
     let remarks = remarks.join("; ");
+
+    let skipped =
+        incomplete.iter().filter(|completion| matches!(completion, Completion::Skipped(_)));
     ProfileVerdict {
         implementation: claim.implementation.clone(),
         profile: profile.to_owned(),
@@ -337,8 +341,84 @@ fn assess_profile(
         violated: violations.must.iter().map(|id| (*id).to_owned()).collect(),
         unchecked: unchecked.iter().map(|requirement| requirement.id.clone()).collect(),
         retried,
-        skipped_cases: incomplete.iter().filter(|it| matches!(it, Completion::Skipped(_))).count(),
+        skipped_cases: skipped.count(),
         is_known_failure: verdict == Conformance::Failed && violations.are_known,
+    }
+}
+
+/// What a run has shown about one profile.
+struct Evidence<'a> {
+    /// The MUSTs that a test case can check. Each is checked, unchecked or violated.
+    testable: Vec<&'a Requirement>,
+    checked: Vec<&'a Requirement>,
+    unchecked: Vec<&'a Requirement>,
+    violations: Violations,
+    /// The test cases on which the verdict depends.
+    cases: Vec<&'a Applied<'a>>,
+    passed: Vec<&'a Applied<'a>>,
+    /// How far the cases got that neither passed nor ended with a warning.
+    incomplete: Vec<&'a Completion>,
+}
+
+impl<'a> Evidence<'a> {
+    fn of(profile: &str, applicable: &[&'a Requirement], applied: &'a [Applied<'a>]) -> Self {
+        let violations = Violations::of(profile, applied);
+        let cases = Vec::from_iter(applied.iter().filter(|case| case.bears_on(profile)));
+        let mut passed = cases.clone();
+        passed.retain(|case| case.completion == Completion::Passed);
+        let completions = cases.iter().map(|case| &case.completion);
+        let incomplete = completions.filter(|completion| !completion.is_complete()).collect();
+
+        let mut testable = applicable.to_vec();
+        testable
+            .retain(|requirement| requirement.profile == profile && is_testable_must(requirement));
+        let (checked, unchecked) = testable
+            .iter()
+            .copied()
+            .filter(|requirement| !violations.must.contains(requirement.id.as_str()))
+            .partition(|requirement| passed.iter().any(|case| case.has_checked(requirement)));
+
+        Self { testable, checked, unchecked, violations, cases, passed, incomplete }
+    }
+
+    /// Returns the verdict, and the clause with which its explanation begins.
+    fn verdict(&self) -> (Conformance, String) {
+        let Self { testable, checked, unchecked, violations, passed, incomplete, .. } = self;
+        if !violations.must.is_empty() {
+            let known = if violations.are_known { " (known)" } else { "" };
+            (Conformance::Failed, format!("{}{known}", name_some(&violations.must)))
+        } else if passed.is_empty() && violations.should.is_empty() {
+            (Conformance::NotTested, String::new())
+        } else if !unchecked.is_empty() {
+            let count =
+                format!("{} of {} MUST requirements checked", checked.len(), testable.len());
+            (Conformance::Partial, count)
+        } else if !incomplete.is_empty() {
+            (Conformance::Partial, self.describe_incomplete())
+        } else {
+            (Conformance::Conformant, format!("all {} MUST requirements checked", testable.len()))
+        }
+    }
+
+    /// Says what is missing although every testable MUST was checked.
+    fn describe_incomplete(&self) -> String {
+        let Self { testable, cases, incomplete, .. } = self;
+        if incomplete.iter().all(|completion| matches!(completion, Completion::NotOffered(_))) {
+            return format!("all {} MUST requirements checked in part", testable.len());
+        }
+
+        let has_run = |case: &&Applied<'_>| {
+            !case.completion.is_complete()
+                && case.outcome.is_some_and(|outcome| outcome.status() != OutcomeStatus::Skipped)
+        };
+        let verb = if cases.iter().any(has_run) { "finish" } else { "run" };
+        format!("{} of {} test cases did not {verb}", incomplete.len(), cases.len())
+    }
+
+    /// Returns the number of test cases that passed only after a retry.
+    fn retried(&self) -> usize {
+        let outcomes = self.passed.iter().filter_map(|case| case.outcome);
+        outcomes.filter(|outcome| outcome.retry.is_some()).count()
     }
 }
 
@@ -360,7 +440,7 @@ struct Violations {
 impl Violations {
     fn of(profile: &str, applied: &[Applied<'_>]) -> Self {
         let mut found = Self { must: BTreeSet::new(), should: BTreeSet::new(), are_known: true };
-        for outcome in applied.iter().filter_map(|it| it.outcome) {
+        for outcome in applied.iter().filter_map(|case| case.outcome) {
             found.add(profile, outcome);
             outcome.further_findings().for_each(|(_, alone)| found.add(profile, &alone));
         }
@@ -400,7 +480,9 @@ struct Remedy {
 
 impl Remedy {
     fn of(incomplete: &[&Completion], unchecked: &[&Requirement]) -> Self {
-        let (mut undecided, mut skipped, mut parts) = (Vec::new(), Vec::new(), Vec::new());
+        let mut undecided = Vec::new();
+        let mut skipped = Vec::new();
+        let mut parts = Vec::new();
         for completion in incomplete {
             match completion {
                 Completion::Undecided(reason) => undecided.push(reason.as_str()),
@@ -409,10 +491,12 @@ impl Remedy {
                 Completion::Passed | Completion::Warned => {}
             }
         }
+
         // An undecided case has a cause that the user must fix before anything else matters.
         if let Some(reason) = by_frequency(undecided).first() {
             return Self { means: None, obstacle: Some((*reason).to_owned()) };
         }
+
         let means = if parts.is_empty() { None } else { Some(by_frequency(parts).join(" and ")) };
         let obstacle = match by_frequency(skipped)[..] {
             [] if means.is_some() => None,

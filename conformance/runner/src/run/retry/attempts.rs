@@ -1,5 +1,7 @@
 //! The list of attempts at one case, and the outcome that reports show for the whole list.
 
+use std::collections::BTreeSet;
+
 use super::capacity::Reservation;
 use super::decision::{Decision, MAX_SHORTAGES, decide};
 use super::judgment::{Circumstances, skip};
@@ -41,22 +43,28 @@ impl Attempts {
 
     /// Returns the leniency of the next attempt, if the case needs one.
     pub(in crate::run) fn next(&self) -> Option<Leniency> {
-        if let Decision::Again(leniency) = self.decide(true) { Some(leniency) } else { None }
+        match self.decide(true) {
+            Decision::Again(leniency) => Some(leniency),
+            Decision::Accept(_) | Decision::Undecided => None,
+        }
     }
 
     fn decide(&self, may_continue: bool) -> Decision {
-        let summaries = Vec::from_iter(self.list.iter().map(|it| (it.leniency, it.result)));
+        let summaries =
+            Vec::from_iter(self.list.iter().map(|attempt| (attempt.leniency, attempt.result)));
         decide(self.first, &summaries, may_continue)
     }
 
     pub(in crate::run) fn results(&self) -> impl DoubleEndedIterator<Item = AttemptResult> {
-        self.list.iter().map(|it| it.result)
+        self.list.iter().map(|attempt| attempt.result)
     }
 
     /// Waits until the machine has room for the next attempt.
     pub(in crate::run) fn reserve(&self, nodes: usize) -> Reservation {
-        let shortages = self.results().filter(|it| *it == AttemptResult::Void(Cause::Shortage));
-        Reservation::acquire(nodes, shortages.count() + 1 >= MAX_SHORTAGES)
+        let shortages =
+            self.results().filter(|result| *result == AttemptResult::Void(Cause::Shortage));
+        let is_last_try = shortages.count() + 1 >= MAX_SHORTAGES;
+        Reservation::acquire(nodes, is_last_try)
     }
 
     /// Records an attempt, and returns how it counts.
@@ -73,6 +81,7 @@ impl Attempts {
         if outcome.is_problem() && !is_beyond_doubt && !is_late {
             shortage::check_threads();
         }
+
         let shortage = reservation.release(is_beyond_doubt);
         self.shortage = shortage.or(self.shortage);
         let result = AttemptResult::of(&outcome, met, shortage);
@@ -82,18 +91,24 @@ impl Attempts {
 
     /// Returns whether the attempts speak against the node only if the case's expectations apply.
     pub(in crate::run) fn rely_on_expectations(&self) -> bool {
-        if self.list.iter().any(|it| it.result == AttemptResult::Proven || it.is_suite_error()) {
-            return false;
-        }
-        self.list.iter().any(|it| it.is_setback() || it.result == AttemptResult::Expected)
+        let stands_anyway = |attempt: &RecordedAttempt| {
+            attempt.result == AttemptResult::Proven || attempt.is_suite_error()
+        };
+        let is_against_node = |attempt: &RecordedAttempt| {
+            attempt.is_setback() || attempt.result == AttemptResult::Expected
+        };
+        !self.list.iter().any(stands_anyway) && self.list.iter().any(is_against_node)
     }
 
     /// Returns the outcome of a case whose expectations have turned out not to apply to the node.
     pub(in crate::run) fn withdraw(&mut self, mut skipped: Outcome) -> Outcome {
-        if let Some(failed) = self.list.iter().find(|it| !it.outcome.violated().is_empty()) {
+        if let Some(failed) =
+            self.list.iter().find(|attempt| !attempt.outcome.violated().is_empty())
+        {
             skipped.verdict = skip(&failed.outcome.verdict, skipped.summary());
         }
-        let unsupported = |it| RecordedAttempt { result: AttemptResult::Unsupported, ..it };
+        let unsupported =
+            |attempt| RecordedAttempt { result: AttemptResult::Unsupported, ..attempt };
         Outcome { attempts: self.list.drain(..).map(unsupported).collect(), ..skipped }
     }
 
@@ -105,6 +120,7 @@ impl Attempts {
             Decision::Accept(index) => (self.result_of(&self.list[index]), Some(index)),
             _ => (self.without_result(skipped), None),
         };
+
         let setback = self.list.iter().position(RecordedAttempt::is_setback);
         let first = setback.map(|index| &self.list[index].outcome);
         if let (Verdict::Pass, Some(first), Some(index)) = (&outcome.verdict, first, accepted) {
@@ -113,10 +129,12 @@ impl Attempts {
                 Some(Retry { slowdown, first_failure: excerpt(&what_went_wrong(first)) });
         }
         outcome.first_attempt = first.cloned().map(Box::new);
-        outcome.took = self.list.iter().map(|it| it.outcome.took).sum();
-        outcome.excused = self.list.iter().flat_map(|it| it.outcome.excused.clone()).collect();
+
+        outcome.took = self.list.iter().map(|attempt| attempt.outcome.took).sum();
+        outcome.excused =
+            self.list.iter().flat_map(|attempt| attempt.outcome.excused.clone()).collect();
         // Thousands of attempts can be late, and no report shows their datagrams.
-        for attempt in self.list.iter_mut().filter(|it| !it.outcome.has_crashed) {
+        for attempt in self.list.iter_mut().filter(|attempt| !attempt.outcome.has_crashed) {
             attempt.outcome.transcript = Vec::new();
         }
         Outcome { attempts: std::mem::take(&mut self.list), ..outcome }
@@ -133,19 +151,21 @@ impl Attempts {
 
     /// Returns the outcome of a case that no attempt has decided.
     fn without_result(&self, skipped: Option<Outcome>) -> Outcome {
-        let Some(last) = self.list.iter().rfind(|it| it.outcome.is_problem()) else {
+        let Some(last) = self.list.iter().rfind(|attempt| attempt.outcome.is_problem()) else {
             return skipped
                 .unwrap_or_else(|| Verdict::Error("the case got no attempt".to_owned()).into());
         };
+
         if matches!(self.first, Leniency::Patience(_)) {
             // A skipped timeline does not fail the run, so it must not hide a bug of the suite.
-            if let Some(error) = self.list.iter().find(|it| it.is_suite_error()) {
+            if let Some(error) = self.list.iter().find(|attempt| attempt.is_suite_error()) {
                 return error.outcome.clone();
             }
             return last.outcome.replaced_by(skipped.unwrap_or_else(|| unmeasured(last)));
         }
+
         // A warning does not fail the run, so the lack of its confirmation must not either.
-        if let Some(first) = self.list.iter().find(|it| !it.outcome.violated().is_empty())
+        if let Some(first) = self.list.iter().find(|attempt| !attempt.outcome.violated().is_empty())
             && first.outcome.status() == OutcomeStatus::Warning
         {
             return first.outcome.clone();
@@ -189,25 +209,31 @@ impl Outcome {
             Some(first) if self.retry.is_some() => first,
             _ => self,
         };
-        let is_failure =
-            |it: &&Outcome| matches!(it.verdict, Verdict::Fail(_) | Verdict::ClusterFailed(_));
-        let suspects = self.attempts.iter().filter(|it| it.is_setback()).map(|it| &it.outcome);
-        let mut seen = std::collections::BTreeSet::new();
-        if is_failure(&shown) {
+        let is_failure = |outcome: &Outcome| {
+            matches!(outcome.verdict, Verdict::Fail(_) | Verdict::ClusterFailed(_))
+        };
+        let mut seen = BTreeSet::new();
+        if is_failure(shown) {
             seen.insert(shown.violated());
         }
-        suspects
-            .chain(&self.excused)
-            .filter(is_failure)
-            .filter(|it| seen.insert(it.violated()))
-            .collect()
+
+        let setbacks = self.attempts.iter().filter(|attempt| attempt.is_setback());
+        let mut unconfirmed = Vec::new();
+        for outcome in setbacks.map(|attempt| &attempt.outcome).chain(&self.excused) {
+            if is_failure(outcome) && seen.insert(outcome.violated()) {
+                unconfirmed.push(outcome);
+            }
+        }
+        unconfirmed
     }
 }
 
 /// Leaves out the advice of an inconclusive attempt, because the retry has already followed it.
 fn what_went_wrong(attempt: &Outcome) -> String {
     match &attempt.verdict {
-        Verdict::Fail(it) => format!("expected {}, but got {}", it.expected, it.actual),
+        Verdict::Fail(violation) => {
+            format!("expected {}, but got {}", violation.expected, violation.actual)
+        }
         Verdict::Inconclusive(gap) => format!("did not get {}", gap.missing),
         _ => format!("failed: {}", attempt.summary()),
     }
@@ -256,15 +282,22 @@ mod tests {
                 if outcome.retry.is_some() { outcome.first_attempt.as_deref() } else { None };
             let shown =
                 Vec::from_iter(outcome.unconfirmed().into_iter().chain([&outcome]).chain(retried));
-            for (_, result) in list.iter().filter(|it| matches!(it.1, Proven | Suspect { .. })) {
-                assert!(shown.iter().any(|it| it.verdict == verdict(*result)), "{list:?}");
+
+            let problems =
+                list.iter().filter(|(_, result)| matches!(result, Proven | Suspect { .. }));
+            for (_, result) in problems {
                 assert!(
-                    *result == WARNING || exit_status(&outcome, *result != Proven) == 1,
+                    shown.iter().any(|outcome| outcome.verdict == verdict(*result)),
                     "{list:?}"
                 );
+                if *result != WARNING {
+                    let fails_on_retry = *result != Proven;
+                    assert_eq!(exit_status(&outcome, fails_on_retry), 1, "{list:?}");
+                }
             }
-            let is_harmless = |it: &Summary| {
-                matches!(it, (Leniency::Patience(_), Pass | Void(Cause::Late | Cause::Slow)))
+
+            let is_harmless = |attempt: &Summary| {
+                matches!(attempt, (Leniency::Patience(_), Pass | Void(Cause::Late | Cause::Slow)))
             };
             if !list.is_empty() && list.iter().all(is_harmless) {
                 assert_eq!(exit_status(&outcome, true), 0, "{list:?}");
@@ -276,7 +309,8 @@ mod tests {
     fn a_pass_after_a_late_attempt_reports_the_delay_as_its_first_failure() {
         let list = [(Leniency::Slowdown(1), Void(Cause::Late)), (Leniency::Slowdown(2), Pass)];
         let retry = finish(list[0].0, &list, None).retry.unwrap();
-        assert_eq!((retry.slowdown, &*retry.first_failure), (2, "did not get an answer in time"));
+        assert_eq!(retry.slowdown, 2);
+        assert_eq!(retry.first_failure, "did not get an answer in time");
     }
 
     #[test]
@@ -292,6 +326,7 @@ mod tests {
         let leniency = Leniency::Patience(false);
         let list = vec![RecordedAttempt { leniency, result: IDLE, outcome: verdict(IDLE).into() }];
         let mut attempts = Attempts { first: leniency, list, shortage: None };
+
         let outcome = attempts.withdraw(Verdict::Skipped("other defaults".to_owned()).into());
         let summary = "other defaults\n  the check of MGP1-LIV-001 expected x, but got y";
         assert_eq!(outcome.verdict, Verdict::Skipped(summary.to_owned()));
@@ -303,7 +338,9 @@ mod tests {
             let skipped = Outcome::omitted(Omission::OutOfTime, String::new());
             finish(Leniency::Slowdown(1), &[(Leniency::Slowdown(1), result)], Some(skipped))
         });
-        assert_eq!((failure.omission, failure.unconfirmed().len()), (Some(Omission::OutOfTime), 1));
+
+        assert_eq!(failure.omission, Some(Omission::OutOfTime));
+        assert_eq!(failure.unconfirmed().len(), 1);
         assert_eq!(warning.status(), OutcomeStatus::Warning);
     }
 }

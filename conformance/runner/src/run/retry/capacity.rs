@@ -41,11 +41,15 @@ impl Usage {
             Some(Shortage::Files | Shortage::Threads | Shortage::Memory(_))
                 if self.running <= self.limit =>
             {
-                (self.limit, self.unaffected) = (self.running.div_ceil(2), 0);
+                self.limit = self.running.div_ceil(2);
+                self.unaffected = 0;
             }
             Some(_) => {}
             None if self.unaffected < self.limit => self.unaffected += 1,
-            None => (self.limit, self.unaffected) = (self.limit + 1, 0),
+            None => {
+                self.limit += 1;
+                self.unaffected = 0;
+            }
         }
     }
 
@@ -78,12 +82,14 @@ pub(in crate::run) struct Reservation {
 }
 
 impl Reservation {
-    /// Waits until the machine has room for an attempt with this many nodes.
+    /// Waits until the machine has room for an attempt with this many nodes. An attempt that
+    /// `is_alone` waits until no other attempt runs, and no other attempt joins it.
     pub(in crate::run) fn acquire(nodes: usize, is_alone: bool) -> Self {
         let mut usage = lock(&USAGE);
         if is_alone {
             usage.loners += 1;
         }
+
         let is_full = |usage: &mut Usage| {
             usage.running > 0
                 && (usage.loners > 0
@@ -91,6 +97,7 @@ impl Reservation {
                     || !usage.has_memory_for(nodes))
         };
         let mut usage = RELEASED.wait_while(usage, is_full).unwrap_or_else(PoisonError::into_inner);
+
         usage.running += 1;
         usage.reserved += nodes;
         if usage.running > usage.peak {
@@ -132,6 +139,7 @@ mod tests {
             usage.running -= 1;
         }
         assert_eq!(usage.limit, 20);
+
         (0..=20).for_each(|_| usage.adapt(None));
         assert_eq!(usage.limit, 21);
     }

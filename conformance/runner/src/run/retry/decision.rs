@@ -6,6 +6,8 @@ use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency};
 
 /// The largest factor by which a retry lengthens the nodes' timers.
 const MAX_SLOWDOWN: u64 = 8;
+/// How often a problem must occur if the machine's load cannot explain it.
+const REPEATS: usize = 2;
 /// How often a problem must occur if the machine's load can explain it.
 const REPEATS_UNDER_LOAD: usize = 4;
 /// The most attempts at a Rust case or a scenario, not counting those with a shortage.
@@ -64,9 +66,11 @@ fn repeated_problem(attempts: &[Summary]) -> Option<usize> {
 
 fn pass_after_last_problem(attempts: &[Summary], may_continue: bool) -> Option<usize> {
     // Load did not cause a problem on an idle machine, so the node may fail intermittently.
-    let was_idle =
-        attempts.iter().any(|(_, it)| matches!(it, AttemptResult::Suspect { is_busy: false, .. }));
+    let was_idle = attempts
+        .iter()
+        .any(|(_, result)| matches!(result, AttemptResult::Suspect { is_busy: false, .. }));
     let needed = if was_idle && may_continue { 2 } else { 1 };
+
     let after_problem = attempts.iter().rposition(is_suspect).map_or(0, |index| index + 1);
     if count(&attempts[after_problem..], AttemptResult::Pass) < needed {
         return None;
@@ -124,13 +128,17 @@ fn is_confirmed(attempts: &[Summary]) -> bool {
     let Some(&(leniency, last @ AttemptResult::Suspect { is_busy, .. })) = attempts.last() else {
         return false;
     };
-    let same = Vec::from_iter(attempts.iter().filter(|(_, it)| problem(*it) == problem(last)));
+
+    let same =
+        Vec::from_iter(attempts.iter().filter(|(_, result)| problem(*result) == problem(last)));
+    // A timeline must show its problem both with and without extra waits.
     let has_both_modes = match leniency {
         Leniency::Slowdown(_) => true,
         Leniency::Patience(_) => same.iter().any(|(other, _)| *other != leniency),
     };
+
     let may_be_load = is_busy && leniency.slowdown() < MAX_SLOWDOWN;
-    let needed = if may_be_load { REPEATS_UNDER_LOAD } else { 2 };
+    let needed = if may_be_load { REPEATS_UNDER_LOAD } else { REPEATS };
     has_both_modes && same.len() >= needed
 }
 
@@ -198,7 +206,7 @@ pub(super) mod tests {
                 visit(first, &list);
                 if list.len() < length {
                     let leniency = next_leniency(first, &list);
-                    open.extend(RESULTS.map(|it| [&list[..], &[(leniency, it)]].concat()));
+                    open.extend(RESULTS.map(|result| [&list[..], &[(leniency, result)]].concat()));
                 }
             }
         }
@@ -212,27 +220,31 @@ pub(super) mod tests {
             let Again(leniency) = decide(first, &attempts, true) else { panic!("{attempts:?}") };
             attempts.push((leniency, *result));
         }
-        (attempts.iter().map(|it| it.0).collect(), decide(first, &attempts, true))
+        let leniencies = attempts.iter().map(|(leniency, _)| *leniency).collect();
+        (leniencies, decide(first, &attempts, true))
     }
 
     #[test]
     fn a_proof_always_decides_and_nothing_else_fails_without_repeating() {
         for_all_lists(5, |first, list| {
-            let count =
-                |is_it: fn(&AttemptResult) -> bool| list.iter().filter(|it| is_it(&it.1)).count();
+            let count = |wanted: &[AttemptResult]| {
+                list.iter().filter(|(_, result)| wanted.contains(result)).count()
+            };
             let may_continue = list.len() % 2 == 1;
             let accepted = match decide(first, list, may_continue) {
                 Accept(index) => Some(list[index].1),
                 Again(_) if !may_continue => panic!("{list:?}"),
                 _ => None,
             };
-            assert_eq!(accepted == Some(Proven), count(|it| *it == Proven) > 0, "{list:?}");
+
+            assert_eq!(accepted == Some(Proven), count(&[Proven]) > 0, "{list:?}");
             match accepted {
-                Some(IDLE | BUSY) => assert!(count(|it| [IDLE, BUSY].contains(it)) > 1, "{list:?}"),
+                Some(IDLE | BUSY) => assert!(count(&[IDLE, BUSY]) > 1, "{list:?}"),
                 Some(Void(cause)) => assert_eq!(cause, Cause::Shortage),
                 Some(Pass) => {
-                    let last = list.iter().rfind(|it| matches!(it.1, Pass | Suspect { .. }));
-                    assert_eq!(last.unwrap().1, Pass, "{list:?}");
+                    let mut results = list.iter().map(|(_, result)| *result);
+                    let last = results.rfind(|result| matches!(result, Pass | Suspect { .. }));
+                    assert_eq!(last, Some(Pass), "{list:?}");
                 }
                 _ => {}
             }

@@ -31,6 +31,7 @@ pub(in crate::run) fn judge(attempt: &Attempt) -> Outcome {
     if let Some(Obstacle::Cancelled(reason)) = &attempt.obstacle {
         return Outcome::blocked(reason.clone());
     }
+
     let verdict = match (most_telling_violation(attempt), &attempt.obstacle) {
         // No obstacle explains a proof.
         (Some(proof), _) if proof.is_certain() => Verdict::Fail(Box::new(proof)),
@@ -47,6 +48,7 @@ pub(in crate::run) fn judge(attempt: &Attempt) -> Outcome {
         further_proofs: further_proofs(attempt, &verdict),
         ..verdict.into()
     };
+
     // A node cannot react to a signal that it never got.
     let has_failed = matches!(outcome.verdict, Verdict::Fail(_) | Verdict::Inconclusive(_));
     if attempt.obstacle == Some(Obstacle::SwallowedSignal) && has_failed && !outcome.is_proven() {
@@ -79,6 +81,7 @@ fn most_telling_violation(attempt: &Attempt) -> Option<Violation> {
     if let Some(exit) = &attempt.ended {
         return Some(crash(exit.clone()));
     }
+
     let external = match attempt.violation.clone() {
         Some(proof) if proof.is_certain() => Some(proof),
         unproven => failed_stop(attempt).or(unproven),
@@ -107,6 +110,7 @@ fn own_violation(attempt: &Attempt) -> Option<Violation> {
     if matches!(attempt.obstacle, Some(Obstacle::Blocked(_) | Obstacle::System(_))) {
         return None;
     }
+
     match attempt.invalid_reply.clone() {
         // A case does not see an invalid datagram, and would call the reply missing. Another case
         // may report the datagram itself, so this case fails only if it misses the reply again.
@@ -133,6 +137,7 @@ fn choose(mut own: Violation, external: Violation) -> Violation {
     if own.symptom.is_some() && own.requirement == external.requirement {
         return Violation { basis: external.basis, ..own };
     }
+
     let is_consequence = external.basis == Basis::Rate
         || external.history_check.is_some()
         || external.requirement == "MGP1-LIV-020"
@@ -141,6 +146,7 @@ fn choose(mut own: Violation, external: Violation) -> Violation {
     if !is_consequence {
         return external;
     }
+
     if external.is_certain() && !own.is_certain() {
         own.basis = Basis::Proof;
         own.steps
@@ -156,10 +162,11 @@ fn further_proofs(attempt: &Attempt, verdict: &Verdict) -> Vec<Violation> {
     if attempt.ended.is_some() {
         return Vec::new();
     }
+
     let mut further: Vec<Violation> = Vec::new();
     for proof in attempt.proofs.iter().chain(&failed_stop(attempt)) {
         let is_named =
-            further.iter().chain([&**shown]).any(|it| it.requirement == proof.requirement);
+            further.iter().chain([&**shown]).any(|named| named.requirement == proof.requirement);
         if !is_named && !proof.is_warning() {
             further.push(proof.clone());
         }
@@ -211,6 +218,7 @@ impl AttemptResult {
         if status == OutcomeStatus::Skipped {
             return Self::Unsupported;
         }
+
         // Timelines are often late, which must not pass for the failure that is expected of them.
         let is_late_timeline = outcome.level == Level::Timeline && met.disturbance.is_some();
         if status == OutcomeStatus::Known && !is_late_timeline {
@@ -222,14 +230,20 @@ impl AttemptResult {
         if let Some(cause) = met.disturbance {
             return Self::Void(cause);
         }
+
+        let violation = match &outcome.verdict {
+            Verdict::Fail(violation) => Some(violation),
+            _ => None,
+        };
         // Longer timers do not reach a node that uses its defaults.
-        if matches!(&outcome.verdict, Verdict::Fail(it) if it.is_about_default) {
+        if violation.is_some_and(|violation| violation.is_about_default) {
             return Self::Expected;
         }
+
         let requirement = outcome.violated().first().copied();
         // A short pause of the node brings two datagrams closer together, even on an idle machine.
         // Only the longest timers leave enough slack for that.
-        let is_rate = matches!(&outcome.verdict, Verdict::Fail(it) if it.basis == Basis::Rate);
+        let is_rate = violation.is_some_and(|violation| violation.basis == Basis::Rate);
         Self::Suspect {
             status,
             requirement,
@@ -253,6 +267,7 @@ mod tests {
             };
             AttemptResult::of(&verdict.clone().into(), &met, None).name()
         };
+
         let failure = Verdict::fail("MGP1-SEA-013", "x", "y");
         assert_eq!(count(&failure, 150, 100), "void");
         assert_eq!(count(&failure, 150, 200), "suspect");
@@ -273,9 +288,11 @@ mod tests {
         let proof = Violation::proven("MGP1-LIV-001", "x", "y");
         let doubtful = Violation::new("MGP1-SYN-003", "x", "y");
         let judged = |own: &Violation, traffic: &Violation| {
-            let (violation, proofs) = (Some(traffic.clone()), vec![proof.clone()]);
+            let violation = Some(traffic.clone());
+            let proofs = vec![proof.clone()];
             judge(&Attempt { violation, proofs, ..Attempt::of(Err(own.clone().into())) })
         };
+
         assert_eq!(judged(&proof, &doubtful).violated(), ["MGP1-LIV-001"]);
         assert_eq!(judged(&doubtful, &proof).further_proofs, std::slice::from_ref(&proof));
     }

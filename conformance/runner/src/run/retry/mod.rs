@@ -36,8 +36,10 @@ impl RetryPolicy {
     ) -> Outcome {
         let mut attempts = Attempts::new(Leniency::Slowdown(slowdown));
         let mut turn = None;
+
         while let Some(leniency) = attempts.next() {
-            let is_retry = attempts.results().any(|it| it != AttemptResult::Void(Cause::Shortage));
+            let is_retry =
+                attempts.results().any(|result| result != AttemptResult::Void(Cause::Shortage));
             if is_retry && turn.is_none() {
                 // Retries take turns until one of them has confirmed a failure.
                 let has_failed = lock(&self.has_failed);
@@ -49,14 +51,16 @@ impl RetryPolicy {
                 let reason = "--run-timeout left no time for a retry".to_owned();
                 return attempts.finish(Some(Outcome::omitted(Omission::OutOfTime, reason)));
             }
+
             let reservation = attempts.reserve(nodes);
             let new_slowdown = if is_retry { Some(leniency.slowdown()) } else { None };
-            let (outcome, met) = attempt(new_slowdown);
+            let (outcome, circumstances) = attempt(new_slowdown);
             if outcome.is_blocked() {
                 return attempts.finish(Some(outcome));
             }
-            attempts.add(reservation, leniency, outcome, &met);
+            attempts.add(reservation, leniency, outcome, &circumstances);
         }
+
         let outcome = attempts.finish(None);
         if let Some(mut has_failed) = turn {
             *has_failed = outcome.status() == OutcomeStatus::Fail;

@@ -72,8 +72,8 @@ impl<'a> CaseRunner<'a> {
         self.complete(case, || {
             let mut found = Findings::default();
             let play = |harness: &UdpHarness<'_>| match &case.procedure {
-                Procedure::Timeline(it) => {
-                    timeline::attempt(harness, &it.0, *options, start, &mut found)
+                Procedure::Timeline(vector) => {
+                    timeline::attempt(harness, &vector.0, *options, start, &mut found)
                 }
                 _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
             };
@@ -90,10 +90,10 @@ impl<'a> CaseRunner<'a> {
 
     /// Keeps other cases from repeating a violation in the traffic, once a case has ended with it.
     pub(super) fn note_result(&self, outcome: &Outcome) {
-        if let Verdict::Fail(it) = &outcome.verdict
-            && lock(&self.in_traffic).contains(&(outcome.case.clone(), it.requirement))
+        if let Verdict::Fail(violation) = &outcome.verdict
+            && lock(&self.in_traffic).contains(&(outcome.case.clone(), violation.requirement))
         {
-            self.nodes.checkers.reporters.confirm(it.requirement, &outcome.case);
+            self.nodes.checkers.reporters.confirm(violation.requirement, &outcome.case);
         }
     }
 
@@ -106,13 +106,14 @@ impl<'a> CaseRunner<'a> {
         if is_memory_tight() {
             self.nodes.stop_idle_shared();
         }
-        let mut met = Circumstances::default();
+
+        let mut circumstances = Circumstances::default();
         let outcome = run_case(self.implementation, case, || {
             let outcome;
-            (outcome, met) = attempt();
+            (outcome, circumstances) = attempt();
             outcome
         });
-        (outcome, met)
+        (outcome, circumstances)
     }
 
     /// Makes one attempt at a Rust case, followed by the controls that may explain its failure.
@@ -121,20 +122,22 @@ impl<'a> CaseRunner<'a> {
             Procedure::Wire(procedure) => procedure(harness),
             _ => Err(CaseError::Invalid("this case is a timeline or needs an adapter".to_owned())),
         });
-        let met = circumstances_of_rust_case(&attempt, nodes);
+        let circumstances = circumstances_of_rust_case(&attempt, nodes);
         if outcome.is_proven() {
-            return (outcome, met);
+            return (outcome, circumstances);
         }
+
+        // The first control that proves a violation takes the place of this attempt.
         let mut proof = None;
         let verdict = blame_dependent(outcome.verdict.clone(), case, |control| {
-            let control = self.attempt(control, nodes);
-            let verdict = control.0.verdict.clone();
-            if proof.is_none() && control.0.is_proven() {
-                proof = Some(control);
+            let (control_outcome, control_circumstances) = self.attempt(control, nodes);
+            let verdict = control_outcome.verdict.clone();
+            if proof.is_none() && control_outcome.is_proven() {
+                proof = Some((control_outcome, control_circumstances));
             }
             verdict
         });
-        proof.unwrap_or((Outcome { verdict, ..outcome }, met))
+        proof.unwrap_or((Outcome { verdict, ..outcome }, circumstances))
     }
 
     /// Runs the body of a case once, and returns its outcome with the observations behind it.
@@ -150,6 +153,7 @@ impl<'a> CaseRunner<'a> {
         if case.level == Level::Basic {
             harness = harness.with_short_timeouts();
         }
+
         let mut attempt = harness.run(procedure);
         let mut outcome = judge(&attempt);
         // For `run_case`, zero means that the time was not measured.
@@ -164,6 +168,7 @@ impl<'a> CaseRunner<'a> {
         if outcome.is_blocked() {
             return (outcome, attempt);
         }
+
         let shared = Vec::from_iter(used.iter().filter(|node| nodes.is_shared(node)));
         if !matches!(attempt.result, Ok(()) | Err(CaseError::Skipped(_))) {
             shared.iter().for_each(|node| node.kill_if_hung(nodes.timeout()));
@@ -171,7 +176,9 @@ impl<'a> CaseRunner<'a> {
         if shared.is_empty() && self.implementation.target.is_none() {
             outcome.history = History::Alone;
         }
-        let failure = |it| run_case(self.implementation, case, || Verdict::Fail(Box::new(it)));
+
+        let failure =
+            |violation| run_case(self.implementation, case, || Verdict::Fail(Box::new(violation)));
         outcome.excused = harness.excused().into_iter().map(failure).collect();
         outcome.checked = std::mem::take(&mut attempt.checked);
         transcript::attach(&mut outcome, std::mem::take(&mut attempt.datagrams), &harness, began);
@@ -193,15 +200,17 @@ impl<'a> CaseRunner<'a> {
         let has_shared = |id: &String| {
             users.values().any(|ids| ids.contains(id) && ids.iter().any(|other| other != id))
         };
-        let unconfirmed = outcomes
-            .iter_mut()
-            .filter(|it| it.status() == OutcomeStatus::Fail && it.history == History::None);
+        let unconfirmed = outcomes.iter_mut().filter(|outcome| {
+            outcome.status() == OutcomeStatus::Fail && outcome.history == History::None
+        });
+
         for outcome in unconfirmed.take(CHECKED_REPLAYS) {
             let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
             if !has_shared(&case.id) {
                 outcome.history = History::Alone;
                 continue;
             }
+
             let mut nodes = self.nodes.slower(self.nodes.slowdown());
             nodes.blockers = Arc::default();
             let (alone, _) = self.attempt(case, &nodes);
@@ -222,6 +231,7 @@ fn circumstances_of_rust_case(attempt: &Attempt, nodes: &Nodes) -> Circumstances
     } else {
         None
     };
+
     Circumstances {
         disturbance,
         was_machine_busy: attempt.was_machine_busy,
@@ -244,6 +254,7 @@ fn circumstances_of_timeline(attempt: &Attempt, found: Findings) -> Circumstance
     } else {
         Some(Cause::Late)
     };
+
     Circumstances {
         disturbance,
         was_machine_busy: attempt.was_machine_busy || found.has_failed_late,
@@ -279,16 +290,18 @@ mod tests {
     fn a_panic_of_the_suite_in_a_timeline_is_an_error_and_no_skip() {
         let suite = crate::cases::quick(1);
         let case =
-            suite.iter().find(|it| it.id == "MGP1-STO-006/changes-of-kind/over-udp").unwrap();
+            suite.iter().find(|case| case.id == "MGP1-STO-006/changes-of-kind/over-udp").unwrap();
         let implementation = Implementation::named("n", String::new());
         let nodes = Nodes::with_slowdown(Arc::new(Panicking), 1);
         let runner = CaseRunner::new(&implementation, &nodes);
+
         let mut attempts = Attempts::new(Leniency::Patience(false));
         while let Some(leniency) = attempts.next() {
             let reservation = attempts.reserve(1);
             let (outcome, met) = runner.play(case, &mut PlayOptions::default(), STARTS.acquire());
             attempts.add(reservation, leniency, outcome, &met);
         }
+
         let error = Verdict::Error("internal error in the suite: a bug".to_owned());
         assert_eq!(attempts.finish(None).verdict, error);
     }

@@ -26,8 +26,13 @@ pub(super) fn report_crash(
     if outcomes.iter().any(|outcome| shows(outcome, exit, users)) {
         return;
     }
-    let Some(outcome) = outcomes.iter_mut().max_by_key(|it| suitability(it, users)) else { return };
+
+    let Some(outcome) = outcomes.iter_mut().max_by_key(|outcome| suitability(outcome, users))
+    else {
+        return;
+    };
     let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { return };
+
     // The attempt that saw the crash has the datagrams that led to it.
     let witness = seen_crash(outcome).unwrap_or(outcome);
     let crashed = Outcome {
@@ -45,15 +50,18 @@ pub(super) fn report_crash(
     charge(outcome, complete(implementation, case, crashed));
 }
 
+/// Returns whether an outcome reports this crash already.
 fn shows(outcome: &Outcome, exit: &Exit, users: &[String]) -> bool {
     let Verdict::Fail(violation) = &outcome.verdict else { return false };
     if !outcome.has_crashed {
         return false;
     }
+
     let is_user = users.is_empty() || users.contains(&outcome.case);
     // A logged key takes the place of the exit in the verdict.
     let is_same = violation.actual == shorten(&exit.description, MAX_TEXT)
         || violation.requirement != "MGP1-ERR-004";
+
     if outcome.status() == OutcomeStatus::Known {
         // A known crash must not stand for a crash of another kind, or in another case.
         return is_user && is_same;
@@ -61,19 +69,31 @@ fn shows(outcome: &Outcome, exit: &Exit, users: &[String]) -> bool {
     is_user || is_same
 }
 
-/// Ranks the cases that could report a crash. The earlier criteria weigh more.
-fn suitability(outcome: &Outcome, users: &[String]) -> (bool, bool, bool, Option<usize>) {
+/// How well a case could report a crash. The earlier fields weigh more.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Suitability {
+    is_user: bool,
+    /// A case shows only one failure, and the crash should not displace another.
+    has_room: bool,
+    has_seen_crash: bool,
+    last_use: Option<usize>,
+}
+
+fn suitability(outcome: &Outcome, users: &[String]) -> Suitability {
     // The first shared node starts before any case, and a control run has no outcome, so a node
     // may have no user.
     let last_use = users.iter().rposition(|id| *id == outcome.case);
-    // A case shows only one failure, and the crash should not displace another.
-    let has_room = outcome.status() != OutcomeStatus::Fail;
-    (last_use.is_some(), has_room, seen_crash(outcome).is_some(), last_use)
+    Suitability {
+        is_user: last_use.is_some(),
+        has_room: outcome.status() != OutcomeStatus::Fail,
+        has_seen_crash: seen_crash(outcome).is_some(),
+        last_use,
+    }
 }
 
 /// Returns the attempt in which a case saw a shared node crash.
 pub(super) fn seen_crash(outcome: &Outcome) -> Option<&Outcome> {
-    outcome.attempts.iter().map(|it| &it.outcome).find(|it| it.has_crashed)
+    outcome.attempts.iter().map(|attempt| &attempt.outcome).find(|outcome| outcome.has_crashed)
 }
 
 /// Fails a case for a crash, and keeps the case's attempts.
@@ -82,6 +102,7 @@ pub(super) fn charge(outcome: &mut Outcome, crashed: Outcome) {
     if outcome.status() == OutcomeStatus::Fail && crashed.status() == OutcomeStatus::Known {
         return;
     }
+
     let mut earlier = std::mem::replace(outcome, crashed);
     if earlier.verdict == Verdict::Pass && earlier.history == History::Alone {
         outcome.history = History::WholeRun;

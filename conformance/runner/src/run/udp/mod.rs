@@ -104,6 +104,7 @@ impl<'a> UdpSession<'a> {
             self.outcomes.extend(cases.iter().map(skip));
             return work();
         }
+
         let began = Instant::now();
         let mut worked = Duration::ZERO;
         let work = || {
@@ -111,6 +112,7 @@ impl<'a> UdpSession<'a> {
             work();
             worked = began.elapsed();
         };
+
         match self.start() {
             Ok(nodes) => {
                 let outcomes = self.run_on(&nodes, cases, work);
@@ -133,6 +135,7 @@ impl<'a> UdpSession<'a> {
                 .with_summary("the node did not start")
         };
         let launcher = implementation.launcher().map_err(not_run)?.into();
+
         let nodes = if implementation.limits.is_shared {
             Nodes::with_slowdown(launcher, 1).starting_at_once()
         } else {
@@ -142,13 +145,16 @@ impl<'a> UdpSession<'a> {
         let mut nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
         nodes.blockers = Arc::clone(&self.blockers);
         nodes.retries.deadline = Some(self.deadline);
+
         let mut tries = 0;
         loop {
             tries += 1;
-            let reservation = Reservation::acquire(1, tries == MAX_SHORTAGES);
+            let is_last_try = tries == MAX_SHORTAGES;
+            let reservation = Reservation::acquire(1, is_last_try);
             let Err(error) = nodes.shared("default", NodeSettings::default()) else {
                 return Ok(nodes);
             };
+
             let mut why = format!("the node did not start: {error}");
             match reservation.release(matches!(error, NotLaunched::Crashed(_))) {
                 Some(_) if tries < MAX_SHORTAGES => continue,
@@ -163,48 +169,26 @@ impl<'a> UdpSession<'a> {
         }
     }
 
+    /// Runs a batch on nodes that have started, and stops those nodes.
     fn run_on(&self, nodes: &Nodes, cases: &[&Case], work: impl FnOnce()) -> Vec<Outcome> {
         let Self { implementation, progress, deadline, .. } = *self;
-        let (timelines, rust_cases): (Vec<&Case>, Vec<&Case>) =
-            cases.iter().partition(|case| case.timeline().is_some());
         let runner = CaseRunner::new(implementation, nodes);
         let jobs = Permits::new(implementation.limits.jobs);
         let batch = Batch { run: self, runner, jobs, rust_cases: OnceLock::new() };
-        if !rust_cases.is_empty() {
-            let speed = describe_speed(&[implementation], nodes.slowdown());
-            progress.begin(&implementation.name, &format!("UDP{speed}"), rust_cases.len());
-        }
-        let (finished, reports) = mpsc::channel();
-        let played = thread::scope(|scope| {
-            scope.spawn(|| {
-                let finished = finished;
-                let notify = |case: &Case| _ = finished.send(case.watches_slow_timers);
-                batch.rust_cases.get_or_init(|| batch.run_rust_cases(&rust_cases, &notify));
-            });
-            let sensitive = rust_cases.iter().filter(|case| !case.watches_slow_timers).count();
-            // The channel closes early if the batch runs out of time.
-            reports.iter().filter(|is_slow| !is_slow).take(sensitive).for_each(drop);
-            work();
-            if !timelines.is_empty() {
-                progress.begin(&implementation.name, "timelines over UDP", timelines.len());
-            }
-            Schedule::new(&batch, &batch.jobs, deadline).play(&timelines)
-        });
+        let played = batch.run_all(cases, nodes, work);
+
         let Batch { runner, rust_cases, .. } = batch;
         let mut outcomes = rust_cases.into_inner().unwrap_or_default();
         outcomes.extend(played);
+
         let has_time = Instant::now() < deadline;
         if has_time && progress.needs_replay_commands() && implementation.target.is_none() {
             runner.check_replays(cases, &mut outcomes);
         }
+
         for exit in nodes.finish() {
-            report_crash(
-                &exit,
-                &runner.users_of(exit.address),
-                implementation,
-                cases,
-                &mut outcomes,
-            );
+            let users = runner.users_of(exit.address);
+            report_crash(&exit, &users, implementation, cases, &mut outcomes);
         }
         outcomes
     }
@@ -223,6 +207,7 @@ impl<'a> UdpSession<'a> {
         if may_be_known(outcome, known_failures) {
             return OutcomeStatus::Known;
         }
+
         let limit = limits.failures.unwrap_or(MAX_FAILURES);
         if self.failures.fetch_add(1, Ordering::Relaxed) + 1 >= limit {
             let reason = format!("{} failed (--max-failures)", counted(limit, "other case"));
@@ -233,17 +218,16 @@ impl<'a> UdpSession<'a> {
 
     /// Notes what an outcome means for the other cases.
     fn note(&self, case: &Case, outcome: &Outcome) {
-        if matches!(&outcome.verdict, Verdict::Fail(it) if it.is_about_default) {
+        if matches!(&outcome.verdict, Verdict::Fail(violation) if violation.is_about_default) {
             let lacks_one = !missing_timing_placeholders(self.implementation).is_empty();
             self.has_other_default.store(lacks_one, Ordering::Relaxed);
         }
         let status = self.count(outcome);
+
         // A datagram that violates an unrelated requirement does not affect the other cases.
         let is_own = |id: &&str| case.requirements.iter().any(|own| own == id);
-        if case.level == Level::Basic
-            && (outcome.has_crashed
-                || outcome.violated().iter().chain(&outcome.symptom()).any(is_own))
-        {
+        let violates_own = || outcome.violated().iter().chain(&outcome.symptom()).any(is_own);
+        if case.level == Level::Basic && (outcome.has_crashed || violates_own()) {
             self.failed_basic.get_or_init(|| (case.id.clone(), status));
             let scope = if outcome.has_crashed { Scope::All } else { case.holds_back };
             self.blockers.add(scope, format!("{} must pass first", case.id));
@@ -254,21 +238,24 @@ impl<'a> UdpSession<'a> {
     pub(super) fn not_run(&self) -> Vec<NotRun> {
         let Implementation { name, limits, .. } = self.implementation;
         let mut not_run = Vec::from_iter(self.start_error.clone());
-        let out_of_time = |is_timeline: bool| {
-            let all = self.outcomes.iter().filter(|it| it.omission == Some(Omission::OutOfTime));
-            all.filter(|it| (it.level == Level::Timeline) == is_timeline).count()
-        };
-        let left = self.missed + out_of_time(false);
+
+        let (missed_timelines, missed_rust_cases): (Vec<&Outcome>, Vec<&Outcome>) = self
+            .outcomes
+            .iter()
+            .filter(|outcome| outcome.omission == Some(Omission::OutOfTime))
+            .partition(|outcome| outcome.level == Level::Timeline);
+        let left = self.missed + missed_rust_cases.len();
         if left > 0 {
             not_run.push(NotRun::out_of_time(name, Part::Udp, limits.run, left));
         }
-        let left = out_of_time(true);
+        let left = missed_timelines.len();
         if left > 0 {
             // A time limit that was enough for the Rust cases must not fail a run.
             let limit = limits.run.as_secs();
             let why = format!("{left} timelines did not run within {limit} s (--run-timeout)");
             not_run.push(NotRun::by_choice(name, Part::Udp, why));
         }
+
         let blocked = self.outcomes.iter().filter(|outcome| outcome.is_blocked()).count();
         if blocked > 0
             && let Some((basic, OutcomeStatus::Known)) = self.failed_basic.get()
@@ -299,6 +286,38 @@ struct Batch<'a> {
 }
 
 impl Batch<'_> {
+    /// Runs the Rust cases on another thread. Once those that load would disturb have finished,
+    /// calls `work` and plays the timelines. Returns the outcomes of the timelines.
+    fn run_all(&self, cases: &[&Case], nodes: &Nodes, work: impl FnOnce()) -> Vec<Outcome> {
+        let UdpSession { implementation, progress, deadline, .. } = *self.run;
+        let (timelines, rust_cases): (Vec<&Case>, Vec<&Case>) =
+            cases.iter().partition(|case| case.timeline().is_some());
+        if !rust_cases.is_empty() {
+            let speed = describe_speed(&[implementation], nodes.slowdown());
+            progress.begin(&implementation.name, &format!("UDP{speed}"), rust_cases.len());
+        }
+
+        let (sender, finished) = mpsc::channel();
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                // This thread owns the sender, so the channel closes when the Rust cases end.
+                let sender = sender;
+                let notify = |case: &Case| _ = sender.send(case.watches_slow_timers);
+                self.rust_cases.get_or_init(|| self.run_rust_cases(&rust_cases, &notify));
+            });
+
+            let sensitive = rust_cases.iter().filter(|case| !case.watches_slow_timers).count();
+            // The channel closes early if the batch runs out of time.
+            finished.iter().filter(|is_slow| !is_slow).take(sensitive).for_each(drop);
+            work();
+
+            if !timelines.is_empty() {
+                progress.begin(&implementation.name, "timelines over UDP", timelines.len());
+            }
+            Schedule::new(self, &self.jobs, deadline).play(&timelines)
+        })
+    }
+
     fn run_rust_cases(&self, cases: &[&Case], notify: &(dyn Fn(&Case) + Sync)) -> Vec<Outcome> {
         let UdpSession { implementation, progress, deadline, .. } = *self.run;
         let phase = |case: &&Case| match case.level {
@@ -308,6 +327,7 @@ impl Batch<'_> {
             _ => Phase::Main,
         };
         let jobs = [1, implementation.limits.jobs.min(MAX_RUST_CASE_JOBS), 1];
+
         Scheduler { jobs, deadline: Some(deadline), progress }.run(cases, phase, |case| {
             let outcome = match self.run.blocked(Scope::All) {
                 Some(blocked) => run_case(implementation, case, || blocked),
@@ -334,10 +354,11 @@ impl Batch<'_> {
 
 impl TimelineRun for Batch<'_> {
     fn skip_outcome(&self, case: &Case) -> Option<Outcome> {
-        let reads = matches!(&case.procedure, Procedure::Timeline(it) if it.0.data.reads_state());
-        self.run
-            .blocked(if reads { Scope::SyncRequests } else { Scope::All })
-            .or_else(|| self.other_default())
+        let scope = match &case.procedure {
+            Procedure::Timeline(timeline) if timeline.0.data.reads_state() => Scope::SyncRequests,
+            _ => Scope::All,
+        };
+        self.run.blocked(scope).or_else(|| self.other_default())
     }
 
     fn attempt(

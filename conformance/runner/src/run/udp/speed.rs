@@ -20,8 +20,8 @@ pub fn describe_speed(implementations: &[&Implementation], slowdown: u64) -> Str
         text += &format!(", at 1/{slowdown} of the speed because this machine is busy");
     }
     for implementation in implementations {
-        let (name, missing) =
-            (&implementation.name, missing_timing_placeholders(implementation).join("}, {"));
+        let name = &implementation.name;
+        let missing = missing_timing_placeholders(implementation).join("}, {");
         if !missing.is_empty() {
             text += &format!(
                 ", with default timeouts (slow; to speed {name} up, add its flags for {{{missing}}})"

@@ -18,10 +18,11 @@ pub(super) fn attach(
 ) {
     let mut moment = None;
     if let Verdict::Fail(violation) = &outcome.verdict {
-        moment = include(&violation.evidence, &mut datagrams).map(|it| began + it);
+        moment = include(&violation.evidence, &mut datagrams).map(|elapsed| began + elapsed);
         // Other threads read the nodes' output, and can lag behind the datagram that failed.
         Timeout::after(LOG_DELAY).wait();
     }
+
     let nodes = harness.used_nodes();
     outcome.transcript = datagrams;
     outcome.log = logs(&nodes, moment);
@@ -33,18 +34,20 @@ pub(super) fn attach(
 /// Adds the evidence that a long transcript has lost with its middle. Returns the time of the most
 /// telling datagram.
 fn include(evidence: &[LoggedDatagram], transcript: &mut Vec<LoggedDatagram>) -> Option<Duration> {
-    let times = Vec::from_iter(evidence.iter().map(|datagram| {
+    let mut times = Vec::new();
+    for datagram in evidence {
         // A timeline dates its evidence by its script, and not by the start of the case.
-        let kept =
-            transcript.iter().find(|it| (it.peer, &it.bytes) == (datagram.peer, &datagram.bytes));
-        kept.map(|it| it.at_ms).unwrap_or_else(|| {
-            transcript.insert(
-                transcript.partition_point(|it| it.at_ms <= datagram.at_ms),
-                datagram.clone(),
-            );
-            datagram.at_ms
-        })
-    }));
+        let kept = transcript
+            .iter()
+            .find(|logged| logged.peer == datagram.peer && logged.bytes == datagram.bytes);
+        if let Some(kept) = kept {
+            times.push(kept.at_ms);
+        } else {
+            let position = transcript.partition_point(|logged| logged.at_ms <= datagram.at_ms);
+            transcript.insert(position, datagram.clone());
+            times.push(datagram.at_ms);
+        }
+    }
     times.first().copied().map(Duration::from_millis)
 }
 
@@ -52,9 +55,13 @@ fn include(evidence: &[LoggedDatagram], transcript: &mut Vec<LoggedDatagram>) ->
 fn logs(nodes: &[Arc<Node>], moment: Option<Instant>) -> Option<String> {
     let mut logs = Vec::new();
     for node in nodes {
-        let log = node.process().log_around(moment).map(|log| (node.address, log));
-        logs.extend(log.filter(|log| !logs.contains(log)));
+        let Some(log) = node.process().log_around(moment) else { continue };
+        let entry = (node.address, log);
+        if !logs.contains(&entry) {
+            logs.push(entry);
+        }
     }
+
     if logs.len() <= 1 {
         return logs.pop().map(|(_, log)| log);
     }

@@ -10,8 +10,8 @@ use super::counts::StatusCounts;
 use super::{Part, Results};
 use crate::cases::{Case, Level, Needs};
 use crate::implementation::{Implementation, Transport};
-use crate::run::outcome::Omission;
 use crate::run::outcome::status::OutcomeStatus;
+use crate::run::outcome::{Omission, Outcome};
 
 /// What became of the selected test cases of one implementation. Each is in exactly one of `counts`,
 /// `need_adapter`, `need_node`, `not_started` and `not_applicable`.
@@ -49,56 +49,86 @@ impl Coverage {
     /// Accounts for the `selected` test cases, once `results` has its verdicts.
     pub fn of(implementation: &Implementation, selected: &[&Case], results: &Results) -> Self {
         let name = &implementation.name;
-        let outcomes = Vec::from_iter(results.outcomes.iter().filter(|it| it.involves(name)));
-        let mut all =
-            Self { implementation: name.clone(), selected: outcomes.len(), ..Self::default() };
+        let outcomes =
+            Vec::from_iter(results.outcomes.iter().filter(|outcome| outcome.involves(name)));
+        let has_outcome = BTreeSet::from_iter(outcomes.iter().map(|outcome| &outcome.case));
+        let absent =
+            Vec::from_iter(selected.iter().copied().filter(|case| !has_outcome.contains(&case.id)));
+
+        let mut all = Self {
+            implementation: name.clone(),
+            selected: outcomes.len() + absent.len(),
+            ..Self::default()
+        };
+        let mut unplayed = all.count_outcomes(&outcomes);
+        unplayed.extend(all.count_absent(&absent, implementation, results));
+        all.timelines = all.timelines_played + unplayed.len();
+
+        // After a failure, the next step is to fix the node.
+        let has_failed = all.counts.fail > 0 || all.not_started > 0;
+        if !unplayed.is_empty() && !has_failed {
+            all.rest = Some(wording::command_for(&unplayed, &implementation.arguments));
+        }
+        let retried = outcomes.iter().filter(|outcome| outcome.retry.is_some()).count();
+        all.summary = all.sum_up(&implementation.transport, results, retried);
+        all
+    }
+
+    /// Counts the test cases that have an outcome, and returns the ids of the timelines among them
+    /// that should have been played, but were not.
+    fn count_outcomes<'a>(&mut self, outcomes: &[&'a Outcome]) -> Vec<&'a str> {
         let mut unplayed = Vec::new();
-        for outcome in &outcomes {
+        for outcome in outcomes {
             let is_missed = outcome.omission.is_some_and(Omission::is_miss);
-            all.counts.add(outcome.status());
+            self.counts.add(outcome.status());
             if is_missed {
-                all.skipped_but_supported += 1;
+                self.skipped_but_supported += 1;
             }
+
             if outcome.level != Level::Timeline {
                 continue;
             }
             if is_missed {
                 unplayed.push(outcome.case.as_str());
             } else if outcome.status() != OutcomeStatus::Skipped {
-                all.timelines_played += 1;
+                self.timelines_played += 1;
             }
         }
-        let has_outcome = BTreeSet::from_iter(outcomes.iter().map(|it| &it.case));
-        let claim = results.claims.iter().find(|it| it.implementation == *name);
+        unplayed
+    }
+
+    /// Counts the selected test cases that have no outcome, and returns the ids of the timelines
+    /// among them that should have been played.
+    fn count_absent<'a>(
+        &mut self,
+        absent: &[&'a Case],
+        implementation: &Implementation,
+        results: &Results,
+    ) -> Vec<&'a str> {
+        let name = &implementation.name;
+        let claim = results.claims.iter().find(|claim| claim.implementation == *name);
         let profiles = claim.map_or(&implementation.profiles, |claim| &claim.profiles);
         let is_planned = |case: &Case| match case.timeline() {
             Some(_) => results.timelines.get(name).is_none_or(|ids| ids.contains(&case.id)),
             None => implementation.transport != Transport::Mixed || case.needs == Needs::Cluster,
         };
-        for case in selected.iter().filter(|case| !has_outcome.contains(&case.id)) {
-            all.selected += 1;
+
+        let mut unplayed = Vec::new();
+        for case in absent {
             if !case.applies_to(profiles) || !is_planned(case) {
-                all.not_applicable += 1;
+                self.not_applicable += 1;
             } else if implementation.offers(case.needs) {
-                all.not_started += 1;
+                self.not_started += 1;
                 if case.timeline().is_some() {
-                    unplayed.push(&case.id);
+                    unplayed.push(case.id.as_str());
                 }
             } else if Part::of(case.needs) == Part::Udp {
-                all.need_node += 1;
+                self.need_node += 1;
             } else {
-                all.need_adapter += 1;
+                self.need_adapter += 1;
             }
         }
-        all.timelines = all.timelines_played + unplayed.len();
-        // After a failure, the next step is to fix the node.
-        let has_failed = all.counts.fail > 0 || all.not_started > 0;
-        if !unplayed.is_empty() && !has_failed {
-            all.rest = Some(wording::command_for(&unplayed, &implementation.arguments));
-        }
-        let retried = outcomes.iter().filter(|it| it.retry.is_some()).count();
-        all.summary = all.sum_up(&implementation.transport, results, retried);
-        all
+        unplayed
     }
 
     /// Returns the number of test cases that should have run, but did not.

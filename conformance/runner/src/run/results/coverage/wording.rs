@@ -58,9 +58,10 @@ impl Coverage {
         let StatusCounts { pass, fail, warning, inconclusive, error, known, skipped } = self.counts;
         let cases = |count| counted(count, "test case");
         let mut verdicts =
-            results.profiles.iter().filter(|it| it.implementation == self.implementation);
+            results.profiles.iter().filter(|profile| profile.implementation == self.implementation);
         let has_verdict = verdicts.clone().next().is_some();
         let undecided = inconclusive + error + self.missed();
+
         let verdict = if fail > 0 {
             return format!("failed {}", cases(fail));
         } else if pass + warning + known == 0 {
@@ -70,7 +71,8 @@ impl Coverage {
             format!("has no{new} failure, but {} gave no result", cases(undecided))
         } else if known > 0 {
             return format!("has {} and no new failure", counted(known, "known failure"));
-        } else if has_verdict && verdicts.all(|it| it.verdict == Conformance::Conformant) {
+        } else if has_verdict && verdicts.all(|profile| profile.verdict == Conformance::Conformant)
+        {
             "conforms to every profile that it claims".to_owned()
         } else if results.is_selection || !has_verdict {
             let selected = if results.is_selection { "selected " } else { "" };
@@ -87,6 +89,7 @@ impl Coverage {
             let checks = if warning > 0 { "checks of MUSTs" } else { "checks" };
             format!("passed the suite's {checks}{how}")
         };
+
         match warning {
             0 => verdict,
             _ => format!("{verdict}, with {}", counted(warning, "warning")),
@@ -103,15 +106,20 @@ pub(super) fn command_for(timelines: &[&str], implementation: &str) -> String {
 
 /// Returns a few patterns that select these timelines, and as few other timelines as possible.
 fn patterns(ids: &[&str]) -> BTreeSet<String> {
+    // Replaces all that follows the separator that `end` finds in an id with a wildcard.
     let wider = |end: fn(&str) -> Option<usize>| {
-        let pattern = |id: &&str| format!("{}*{OVER_UDP}", &id[..end(id).map_or(0, |it| it + 1)]);
+        let pattern = |id: &&str| {
+            let kept = end(id).map_or(0, |separator| separator + 1);
+            format!("{}*{OVER_UDP}", &id[..kept])
+        };
         BTreeSet::from_iter(ids.iter().map(pattern))
     };
+
     let exact = ids.iter().map(|id| (*id).to_owned()).collect();
     let by_requirement = wider(|id| id.find('/'));
     let by_group = wider(|id| id.split('/').next()?.rfind('-'));
     let mut choices = [exact, by_requirement, by_group].into_iter();
-    choices.find(|it| it.len() <= MAX_PATTERNS).unwrap_or_else(|| wider(|_| None))
+    choices.find(|patterns| patterns.len() <= MAX_PATTERNS).unwrap_or_else(|| wider(|_| None))
 }
 
 #[cfg(test)]
@@ -124,11 +132,15 @@ mod tests {
             let ids = Vec::from_iter((0..count).map(id));
             Vec::from_iter(patterns(&Vec::from_iter(ids.iter().map(String::as_str)))).join(" ")
         };
-        let name = |it| format!("MGP1-LIV-008/{it}/over-udp");
+
+        let name = |number| format!("MGP1-LIV-008/{number}/over-udp");
         assert_eq!(of(1, name), "MGP1-LIV-008/0/over-udp");
         assert_eq!(of(9, name), "MGP1-LIV-008/*/over-udp");
-        assert_eq!(of(9, |it| format!("MGP1-LIV-00{it}/a/over-udp")), "MGP1-LIV-*/over-udp");
-        assert_eq!(of(9, |it| format!("MGP1-LI{it}-001/a/over-udp")), "*/over-udp");
+        assert_eq!(
+            of(9, |number| format!("MGP1-LIV-00{number}/a/over-udp")),
+            "MGP1-LIV-*/over-udp"
+        );
+        assert_eq!(of(9, |number| format!("MGP1-LI{number}-001/a/over-udp")), "*/over-udp");
     }
 
     #[test]
