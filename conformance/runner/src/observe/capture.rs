@@ -104,17 +104,20 @@ impl Capture {
     /// Why this is not a capture, in one line.
     pub fn read(source: impl Read, ports: &[u16]) -> Result<Self, String> {
         let (magic, source) = peek(source)?;
-        match magic.starts_with(GZIP) {
-            true => Self::read_plain(MultiGzDecoder::new(source), ports),
-            false => Self::read_plain(source, ports),
+        if magic.starts_with(GZIP) {
+            Self::read_plain(MultiGzDecoder::new(source), ports)
+        } else {
+            Self::read_plain(source, ports)
         }
     }
 
     fn read_plain(source: impl Read, ports: &[u16]) -> Result<Self, String> {
         let (magic, source) = peek(source)?;
-        if let Some((_, name, command)) = PACKED.iter().find(|format| magic.starts_with(format.0)) {
+        if let Some((_, name, command)) = PACKED.iter().find(|(known, ..)| magic.starts_with(known))
+        {
             return Err(format!("compressed by {name}: unpack it with `{command}`"));
         }
+
         let mut reader = CaptureReader {
             capture: Self::default(),
             ports,
@@ -122,15 +125,16 @@ impl Capture {
             bytes: 0,
             max_bytes: MAX_BYTES,
         };
-        let end = match magic == PCAPNG {
-            true => {
-                pcapng::read(source, |link, at, length, data| reader.add(link, at, length, data))
-            }
-            false => reader.read_pcap(source),
+        let end = if magic == PCAPNG {
+            pcapng::read(source, |link, at, length, data| reader.add(link, at, length, data))
+        } else {
+            reader.read_pcap(source)
         };
+
         let mut capture = reader.capture;
         if let Err(error) = end {
-            let (why, last) = (text_of(&*error), capture.packets);
+            let why = text_of(&*error);
+            let last = capture.packets;
             if last == 0 {
                 return Err(format!("not a pcap or pcapng file: {why}; `tcpdump -w` writes one"));
             }
@@ -139,6 +143,7 @@ impl Capture {
             // The damage may have begun in the previous packet.
             capture.datagrams.pop_if(|datagram| datagram.number == last);
         }
+
         // Captures on several interfaces are not always in order.
         capture.datagrams.sort_by_key(|datagram| datagram.at);
         Ok(capture)
@@ -148,13 +153,17 @@ impl Capture {
     /// Datagrams of other protocols stay, even if they begin like a sealed datagram.
     pub fn unseal(&mut self, keys: Option<&Keyring>) {
         self.has_keys = keys.is_some();
-        for datagram in self.datagrams.iter_mut().filter(|it| sealed::is_sealed(&it.payload)) {
+        for datagram in
+            self.datagrams.iter_mut().filter(|datagram| sealed::is_sealed(&datagram.payload))
+        {
             // The time in the datagram says when it was sealed.
             let time = sealed::time(&datagram.payload);
             if let Some(frame) = keys.and_then(|keys| keys.open(&datagram.payload, time).ok()) {
-                (datagram.payload, datagram.is_sealed) = (frame.into_owned(), true);
+                datagram.payload = frame.into_owned();
+                datagram.is_sealed = true;
             }
         }
+
         let nodes = node_addresses(&self.datagrams);
         self.datagrams.retain(|datagram| {
             let lacks_key = !datagram.is_sealed
@@ -202,6 +211,8 @@ impl CaptureReader<'_> {
         Ok(())
     }
 
+    /// Counts a packet, and keeps its datagram if it has a whole one on a selected port. `length`
+    /// is the packet's size before the capture truncated it.
     fn add(&mut self, link: DataLink, at: Duration, length: u32, data: &[u8]) {
         let capture = &mut self.capture;
         capture.packets += 1;
@@ -210,7 +221,8 @@ impl CaptureReader<'_> {
             capture.start = at;
         }
         capture.end = capture.end.max(at);
-        let Packet { from, to, id, payload, is_cut } = match packet::read(link, data) {
+
+        let packet = match packet::read(link, data) {
             Ok(packet) => packet,
             Err(Unread::Link(link)) => {
                 capture.unknown_link = format!("{link:?}");
@@ -223,15 +235,25 @@ impl CaptureReader<'_> {
                 return;
             }
         };
-        if !self.ports.is_empty()
-            && ![from, to].iter().any(|address| self.ports.contains(&address.port()))
-        {
+
+        let Packet { from, to, .. } = packet;
+        let is_selected = self.ports.is_empty()
+            || self.ports.contains(&from.port())
+            || self.ports.contains(&to.port());
+        if !is_selected {
             *capture.other_ports.entry(to.port()).or_default() += 1;
             return;
         }
-        if is_cut || length as usize > data.len() {
+        if packet.is_cut || length as usize > data.len() {
             return capture.truncated.add(number);
         }
+        self.keep(number, at, &packet);
+    }
+
+    /// Stores a datagram, unless it is a copy of one that was just captured.
+    fn keep(&mut self, number: u64, at: Duration, packet: &Packet<'_>) {
+        let capture = &mut self.capture;
+        let Packet { from, to, id, payload, .. } = *packet;
         let identity = identity(id, from, to, payload);
         if let Some(place) = self.seen.get(&identity)
             && at.abs_diff(capture.datagrams[*place].at) < COPY_WINDOW
@@ -239,6 +261,7 @@ impl CaptureReader<'_> {
             capture.datagrams[*place].copies += 1;
             return;
         }
+
         self.seen.insert(identity, capture.datagrams.len());
         capture.datagrams.push(CapturedDatagram {
             is_sealed: false,
@@ -249,6 +272,7 @@ impl CaptureReader<'_> {
             payload: payload.to_vec(),
             copies: 0,
         });
+
         self.bytes += payload.len() + size_of::<CapturedDatagram>();
         if self.bytes > self.max_bytes {
             self.drop_others();
@@ -259,7 +283,8 @@ impl CaptureReader<'_> {
     fn drop_others(&mut self) {
         let capture = &mut self.capture;
         let nodes = node_addresses(&capture.datagrams);
-        let (mut places, mut kept) = (HashMap::new(), Vec::new());
+        let mut places = HashMap::new();
+        let mut kept = Vec::new();
         for (place, datagram) in std::mem::take(&mut capture.datagrams).into_iter().enumerate() {
             if nodes.contains(&datagram.from) || nodes.contains(&datagram.to) {
                 places.insert(place, kept.len());
@@ -268,6 +293,7 @@ impl CaptureReader<'_> {
                 capture.dropped.add(datagram.number);
             }
         }
+
         let seen = std::mem::take(&mut self.seen).into_iter();
         self.seen = seen.filter_map(|(id, place)| Some((id, *places.get(&place)?))).collect();
         self.bytes = kept
@@ -305,5 +331,5 @@ fn text_of(error: &(dyn Error + 'static)) -> String {
 
 fn is_end_of_file(error: &(dyn Error + 'static)) -> bool {
     let mut io_errors = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>());
-    io_errors.any(|it| it.kind() == io::ErrorKind::UnexpectedEof)
+    io_errors.any(|error| error.kind() == io::ErrorKind::UnexpectedEof)
 }

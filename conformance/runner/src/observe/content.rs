@@ -27,6 +27,7 @@ pub(super) fn content(
     if let Decoded::Accepted { message, .. } = decode(payload) {
         return Content::Message(message);
     }
+
     let text = frame::text_of(payload).map(|(_, text)| text).unwrap_or_default();
     // Other protocols have a `protocolVersion` too, so that name alone does not identify a node.
     if has_name(&text, "protocolVersion") && (is_node(&datagram.to) || has_envelope(&text)) {
@@ -52,6 +53,7 @@ fn has_envelope(text: &[u8]) -> bool {
     let Ok(value) = serde_json::from_slice::<Value>(text) else {
         return has_name(text, "senderId");
     };
+
     let names = ["senderId", "address", "updated", "timestamp"];
     let fields = names.iter().filter(|name| value.get(name).is_some()).count();
     let has_type = TYPES.iter().any(|kind| value["type"] == *kind);
@@ -70,10 +72,10 @@ pub(super) fn looks_encrypted(datagram: &CapturedDatagram) -> bool {
 pub(super) fn node_addresses(datagrams: &[CapturedDatagram]) -> HashSet<SocketAddr> {
     let mut nodes = HashSet::new();
     for datagram in datagrams {
-        if !nodes.contains(&datagram.from)
-            && (looks_encrypted(datagram)
-                || !matches!(content(datagram, |_| false), Content::Other))
-        {
+        if nodes.contains(&datagram.from) {
+            continue;
+        }
+        if looks_encrypted(datagram) || !matches!(content(datagram, |_| false), Content::Other) {
             nodes.insert(datagram.from);
         }
     }

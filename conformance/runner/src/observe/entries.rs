@@ -65,67 +65,91 @@ impl ObservedEntries {
         let timestamp = message["timestamp"].as_u64().unwrap_or_default();
         let now = Moment { timestamp, captured };
         let entries = message["data"]["localData"].as_object()?;
-        let retention = parameters::default("tombstoneRetention");
         let sent = self.sent.entry(node).or_default();
-        let mut violation = None;
+
+        let mut first_violation = None;
         for (key, value) in entries {
             let Ok(entry) = Entry::check(key, value) else { continue };
             let is_writer = message["senderId"] == entry.source_node;
             let versions = self.versions.entry(key.clone()).or_default();
-            let first = versions.first().map(|first| (first.timestamp, &first.source_node));
-            if is_writer && entry.timestamp > timestamp {
-                // The writer's clock is behind, so it used an older entry's timestamp plus one. If
-                // the writer restarts without its store, its next write can get that timestamp
-                // again.
-                versions.clear();
-            } else if is_writer && first.is_none_or(|first| first.0 < entry.timestamp) {
-                *versions = vec![entry.clone()];
-            } else if first == Some((entry.timestamp, &entry.source_node))
-                && !versions.iter().any(|known| json_equal(&known.to_value(), &entry.to_value()))
-            {
-                let expected =
-                    format!("{key:?} as its writer sent it: {}", short(&versions[0].to_value()));
-                // Other nodes will relay this version, so only the first node that sends it is
-                // reported.
-                versions.push(entry.clone());
-                violation.get_or_insert(if is_writer {
-                    let expected = format!("a new timestamp for each write of {key:?}");
-                    let actual = format!(
-                        "{} and {}",
-                        short(&versions[0].to_value()),
-                        short(&entry.to_value())
-                    );
-                    Violation::new("MGP1-STO-008", expected, actual)
-                } else {
-                    let actual =
-                        format!("{}, from this node or one before it", short(&entry.to_value()));
-                    Violation::new("MGP1-JSN-014", expected, actual)
-                });
-            }
-            match sent.get(key) {
-                Some((before, at)) if entry.order(before, key) == Ordering::Less => {
-                    // An older entry can return legitimately: tombstones and registrations expire,
-                    // including one that the capture missed, and MGP1-STO-018 replaces future-dated
-                    // entries. Messages can also be reordered.
-                    let is_old = before.timestamp + retention < timestamp;
-                    let can_go = before.deleted
-                        || before.registered
-                        || is_old
-                        || before.timestamp > at.timestamp;
-                    if !can_go && now.since(*at) > recent + OVERLAP_MS {
-                        let expected =
-                            format!("{key:?} not older than before: {}", short(&before.to_value()));
-                        violation.get_or_insert(Violation::new(
-                            "MGP1-STO-006",
-                            expected,
-                            short(&entry.to_value()),
-                        ));
-                    }
-                }
-                Some((before, _)) if entry.order(before, key) == Ordering::Equal => {}
-                _ => drop(sent.insert(key.clone(), (entry, now))),
-            }
+            let altered = check_version(versions, key, &entry, is_writer, timestamp);
+            let outdated = check_order(sent, key, entry, now, recent);
+            first_violation = first_violation.or(altered).or(outdated);
         }
-        violation
+        first_violation
     }
+}
+
+/// Records an entry among the known `versions` of its key. Returns a violation if the entry has the
+/// writer and the timestamp of the newest write, but differs from all its versions.
+fn check_version(
+    versions: &mut Vec<Entry>,
+    key: &str,
+    entry: &Entry,
+    is_writer: bool,
+    message_timestamp: u64,
+) -> Option<Violation> {
+    if is_writer && entry.timestamp > message_timestamp {
+        // The writer's clock is behind, so it used an older entry's timestamp plus one. If the
+        // writer restarts without its store, its next write can get that timestamp again.
+        versions.clear();
+        return None;
+    }
+    if is_writer && versions.first().is_none_or(|newest| newest.timestamp < entry.timestamp) {
+        *versions = vec![entry.clone()];
+        return None;
+    }
+
+    let original = versions.first()?;
+    let is_same_write =
+        original.timestamp == entry.timestamp && original.source_node == entry.source_node;
+    let is_known = |known: &Entry| json_equal(&known.to_value(), &entry.to_value());
+    if !is_same_write || versions.iter().any(is_known) {
+        return None;
+    }
+
+    let original = short(&original.to_value());
+    let altered = short(&entry.to_value());
+    // Other nodes will relay this version, so only the first node that sends it is reported.
+    versions.push(entry.clone());
+    Some(if is_writer {
+        let expected = format!("a new timestamp for each write of {key:?}");
+        Violation::new("MGP1-STO-008", expected, format!("{original} and {altered}"))
+    } else {
+        let expected = format!("{key:?} as its writer sent it: {original}");
+        let actual = format!("{altered}, from this node or one before it");
+        Violation::new("MGP1-JSN-014", expected, actual)
+    })
+}
+
+/// Records an entry among those that a node has `sent`. Returns a violation if the node has sent a
+/// newer entry for the key more than `recent` milliseconds ago.
+fn check_order(
+    sent: &mut HashMap<String, (Entry, Moment)>,
+    key: &str,
+    entry: Entry,
+    now: Moment,
+    recent: u64,
+) -> Option<Violation> {
+    let (before, at) = match sent.get(key) {
+        Some((before, at)) if entry.order(before, key) == Ordering::Less => (before, *at),
+        Some((before, _)) if entry.order(before, key) == Ordering::Equal => return None,
+        _ => {
+            sent.insert(key.to_owned(), (entry, now));
+            return None;
+        }
+    };
+
+    // An older entry can return legitimately: tombstones and registrations expire, including one
+    // that the capture missed, and MGP1-STO-018 replaces future-dated entries. Messages can also be
+    // reordered.
+    let is_old = before.timestamp + parameters::default("tombstoneRetention") < now.timestamp;
+    let is_future_dated = before.timestamp > at.timestamp;
+    let can_go = before.deleted || before.registered || is_old || is_future_dated;
+    if can_go || now.since(at) <= recent + OVERLAP_MS {
+        return None;
+    }
+
+    let expected = format!("{key:?} not older than before: {}", short(&before.to_value()));
+    Some(Violation::new("MGP1-STO-006", expected, short(&entry.to_value())))
 }

@@ -6,8 +6,9 @@ use std::net::SocketAddr;
 
 use serde_json::Value;
 
+use super::ObservedNode;
 use super::capture::{Capture, CapturedDatagram};
-use super::{CaptureSummary, ObservedNode};
+use super::summary::CaptureSummary;
 use crate::spec::parameters;
 
 /// The number of probes that a hint needs, because a few unanswered probes can be bad luck.
@@ -58,6 +59,7 @@ impl Traffic {
                 _ => {}
             }
         });
+
         // If many probes arrived since the node's last datagram, the node was probably down for
         // most of them, so only a few count.
         let received = self.waiting.remove(&datagram.from).unwrap_or_default().min(MIN_PROBES);
@@ -89,44 +91,61 @@ pub(super) fn of(
     traffic: &Traffic,
     summary: &CaptureSummary,
 ) -> Vec<String> {
-    let timeout = u128::from(parameters::scaled("failureTimeout", summary.usual_interval));
     // Several hosts can claim one address. Reversing the list lets the first of them count.
     let by_address: ByAddress<'_> = nodes.iter().rev().map(|node| (node.address, node)).collect();
+
     let mut hints = shared_ids(nodes);
     hints.extend(clocks(nodes));
-    hints.extend(without_answers(nodes, &by_address, traffic));
+    hints.extend(silent_targets(&by_address, traffic));
+    hints.extend(unanswered_senders(nodes, traffic));
     hints.extend(other_clusters(&by_address, traffic));
     hints.extend(separate_parts(nodes, traffic));
     hints.extend(other_protocols(&by_address, traffic));
-    let usual = summary.usual_interval;
     for node in nodes {
-        let name = node.name();
-        let silence = capture.end.saturating_sub(node.last);
-        if node.left.is_none() && silence.as_millis() > timeout {
-            hints.push(format!(
-                "{name} sent nothing in the last {} s and did not leave; it may have crashed or lost its network",
-                silence.as_secs()
-            ));
-        }
-        if let Some(source) = node.translated_source {
-            hints.push(format!(
-                "{name} sends from {source}; it is behind NAT, or violates MGP1-ENV-002"
-            ));
-        }
-        let time = node.last.saturating_sub(node.first);
-        if node.changes >= MIN_CHANGES && time.as_secs() < node.changes * CHANGE_SECONDS {
-            hints.push(format!(
-                "{name} changed `updated` {} times; it keeps restarting, changes its metadata, or violates MGP1-ENV-001",
-                node.changes
-            ));
-        }
-        if let Some(interval) = summary.intervals.get(&node.address)
-            && (interval * 5 < usual * 3 || interval * 3 > usual * 5)
-        {
-            hints.push(format!(
-                "{name} sends a GOSSIP every {interval} ms, but most nodes every {usual} ms; it has a different gossipInterval, probes members that do not answer, or violates MGP1-DIS-001"
-            ));
-        }
+        hints.extend(about_node(node, capture, summary));
+    }
+    hints
+}
+
+/// Returns the hints that follow from the datagrams of one node.
+fn about_node(node: &ObservedNode, capture: &Capture, summary: &CaptureSummary) -> Vec<String> {
+    let name = node.name();
+    let mut hints = Vec::new();
+
+    let timeout = u128::from(parameters::scaled("failureTimeout", summary.usual_interval));
+    let silence = capture.end.saturating_sub(node.last);
+    if node.left.is_none() && silence.as_millis() > timeout {
+        hints.push(format!(
+            "{name} sent nothing in the last {} s and did not leave; it may have crashed or lost \
+             its network",
+            silence.as_secs()
+        ));
+    }
+
+    if let Some(source) = node.translated_source {
+        hints.push(format!(
+            "{name} sends from {source}; it is behind NAT, or violates MGP1-ENV-002"
+        ));
+    }
+
+    let time = node.last.saturating_sub(node.first);
+    if node.changes >= MIN_CHANGES && time.as_secs() < node.changes * CHANGE_SECONDS {
+        hints.push(format!(
+            "{name} changed `updated` {} times; it keeps restarting, changes its metadata, or \
+             violates MGP1-ENV-001",
+            node.changes
+        ));
+    }
+
+    let usual = summary.usual_interval;
+    // One of the two intervals is less than three fifths of the other.
+    if let Some(interval) = summary.intervals.get(&node.address)
+        && (interval * 5 < usual * 3 || interval * 3 > usual * 5)
+    {
+        hints.push(format!(
+            "{name} sends a GOSSIP every {interval} ms, but most nodes every {usual} ms; it has a \
+             different gossipInterval, probes members that do not answer, or violates MGP1-DIS-001"
+        ));
     }
     hints
 }
@@ -136,19 +155,22 @@ fn shared_ids(nodes: &[ObservedNode]) -> Vec<String> {
     for node in nodes.iter().filter(|node| !node.id.is_empty()) {
         by_id.entry((&node.cluster, &node.id)).or_default().push(node);
     }
+
     let mut hints = Vec::new();
     for ((_, id), mut nodes) in by_id {
         nodes.sort_by_key(|node| (node.first, node.last));
         // A node that overlaps any earlier node also overlaps the one that was heard last.
-        let (mut addresses, mut longest) = (BTreeSet::new(), nodes[0]);
+        let mut addresses = BTreeSet::new();
+        let mut heard_last = nodes[0];
         for node in nodes {
-            if node.address != longest.address && node.first < longest.last {
-                addresses.extend([node, longest].map(|node| node.address.to_string()));
+            if node.address != heard_last.address && node.first < heard_last.last {
+                addresses.extend([node, heard_last].map(|node| node.address.to_string()));
             }
-            if node.last > longest.last {
-                longest = node;
+            if node.last > heard_last.last {
+                heard_last = node;
             }
         }
+
         if !addresses.is_empty() {
             let addresses = Vec::from_iter(addresses).join(" and ");
             hints.push(format!("{addresses} have the same id {id:?}; give each node a unique id"));
@@ -164,6 +186,7 @@ fn clocks(nodes: &[ObservedNode]) -> Vec<String> {
     clocks.sort_unstable();
     let middle = [clocks[(clocks.len() - 1) / 2], clocks[clocks.len() / 2]];
     let middle = middle.into_iter().min_by_key(|clock| clock.abs()).unwrap_or_default();
+
     let allowed = parameters::default("clockWarning");
     let describe = |name: String, clock: i64| {
         let difference = clock.abs_diff(middle);
@@ -173,15 +196,13 @@ fn clocks(nodes: &[ObservedNode]) -> Vec<String> {
             format!("the clock of {name} is {seconds:.1} s {direction} its peers; synchronize it, for example with NTP")
         })
     };
+
     let of_nodes = nodes.iter().filter_map(|node| describe(node.name(), node.clock?));
     of_nodes.chain(describe("the capturing host".to_owned(), 0)).collect()
 }
 
-fn without_answers(
-    nodes: &[ObservedNode],
-    by_address: &ByAddress<'_>,
-    traffic: &Traffic,
-) -> Vec<String> {
+/// Addresses that answer at most half of the probes that they get.
+fn silent_targets(by_address: &ByAddress<'_>, traffic: &Traffic) -> Vec<String> {
     let mut hints = Vec::new();
     for (target, received) in &traffic.targets {
         let node = by_address.get(target);
@@ -201,8 +222,15 @@ fn without_answers(
             ),
         });
     }
+    hints
+}
+
+/// Nodes that get no answers, or that find no member despite their answers.
+fn unanswered_senders(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
     let to_live_targets = traffic.pairs.keys().filter(|(_, to)| traffic.sent_by(*to).answers > 0);
     let with_live_target: BTreeSet<SocketAddr> = to_live_targets.map(|(from, _)| *from).collect();
+
+    let mut hints = Vec::new();
     for node in nodes {
         let sent = traffic.sent_by(node.address);
         let probes = sent.pings + sent.gossips;
@@ -230,9 +258,11 @@ fn other_clusters(by_address: &ByAddress<'_>, traffic: &Traffic) -> Vec<String> 
             && from.cluster != to.cluster
         {
             let example = || (0, format!("{} to {}", from.name(), to.name()));
-            crossing.entry((&from.cluster, &to.cluster)).or_insert_with(example).0 += sent.all;
+            let (count, _) = crossing.entry((&from.cluster, &to.cluster)).or_insert_with(example);
+            *count += sent.all;
         }
     }
+
     let describe = |((from, to), (count, example)): ((&str, &str), (u64, String))| {
         format!(
             "{count} datagrams from cluster {from:?} to cluster {to:?}, which rejects them (for example from {example}); check the seeds and the cluster names"
@@ -241,26 +271,42 @@ fn other_clusters(by_address: &ByAddress<'_>, traffic: &Traffic) -> Vec<String> 
     crossing.into_iter().map(describe).collect()
 }
 
-/// Parts of a cluster that exchange no answers with each other.
-fn separate_parts(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
+/// Returns the parts of each cluster, where two nodes that gossip belong to the same part if one
+/// has answered the other.
+fn connected_parts<'a>(
+    nodes: &'a [ObservedNode],
+    traffic: &Traffic,
+) -> BTreeMap<&'a str, Vec<BTreeSet<SocketAddr>>> {
     let gossiping = nodes.iter().filter(|node| traffic.sent_by(node.address).gossips >= MIN_PROBES);
     let mut unvisited: BTreeSet<(&str, SocketAddr)> =
         gossiping.map(|node| (node.cluster.as_str(), node.address)).collect();
+
     let mut neighbors: BTreeMap<SocketAddr, Vec<SocketAddr>> = BTreeMap::new();
     for ((from, to), _) in traffic.pairs.iter().filter(|(_, sent)| sent.answers > 0) {
         neighbors.entry(*from).or_default().push(*to);
         neighbors.entry(*to).or_default().push(*from);
     }
+
     let mut clusters: BTreeMap<&str, Vec<BTreeSet<SocketAddr>>> = BTreeMap::new();
     while let Some((cluster, first)) = unvisited.pop_first() {
-        let (mut part, mut reached) = (BTreeSet::new(), vec![first]);
+        let mut part = BTreeSet::new();
+        let mut reached = vec![first];
         while let Some(address) = reached.pop() {
             part.insert(address);
-            let next = neighbors.get(&address).into_iter().flatten();
-            reached.extend(next.filter(|next| unvisited.remove(&(cluster, **next))));
+            for neighbor in neighbors.get(&address).into_iter().flatten() {
+                if unvisited.remove(&(cluster, *neighbor)) {
+                    reached.push(*neighbor);
+                }
+            }
         }
         clusters.entry(cluster).or_default().push(part);
     }
+    clusters
+}
+
+/// Parts of a cluster that exchange no answers with each other.
+fn separate_parts(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
+    let clusters = connected_parts(nodes, traffic);
     let mut hints = Vec::new();
     for (cluster, parts) in clusters.iter().filter(|(_, parts)| parts.len() > 1) {
         let describe = |part: &BTreeSet<SocketAddr>| {

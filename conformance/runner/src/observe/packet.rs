@@ -5,6 +5,13 @@ use std::net::{IpAddr, SocketAddr};
 use etherparse::{EtherType, IpNumber, LaxNetSlice, LaxSlicedPacket, UdpSlice};
 use pcap_file::DataLink;
 
+// The EtherTypes of encapsulations that `etherparse` does not open.
+const PPPOE: u16 = 0x8864;
+const MPLS_UNICAST: u16 = 0x8847;
+const MPLS_MULTICAST: u16 = 0x8848;
+/// The size of a PPPoE header, in bytes.
+const PPPOE_HEADER: usize = 6;
+
 /// The UDP datagram inside all encapsulations.
 pub(super) struct Packet<'a> {
     pub(super) from: SocketAddr,
@@ -29,21 +36,7 @@ pub(super) enum Unread {
 
 /// Decapsulates a packet down to its UDP datagram.
 pub(super) fn read(link: DataLink, data: &[u8]) -> Result<Packet<'_>, Unread> {
-    // The upper 16 bits only say whether a checksum follows each packet. The IP length excludes
-    // that checksum, so the bits can be ignored.
-    let link = DataLink::from(u32::from(link) & 0xFFFF);
-    let mut next = match link {
-        DataLink::ETHERNET => ethernet(data),
-        DataLink::LINUX_SLL => after_header(data, 16, 14),
-        DataLink::LINUX_SLL2 => after_header(data, 20, 0),
-        // Four bytes name the address family, differently on each system.
-        DataLink::NULL | DataLink::LOOP => data.get(4..).and_then(ip),
-        // Some systems write their own numbers for raw IP, 12 or 14.
-        DataLink::RAW | DataLink::IPV4 | DataLink::IPV6 | DataLink::Unknown(12 | 14) => ip(data),
-        DataLink::PPP | DataLink::PPP_HDLC => ppp(data),
-        DataLink::PPP_ETHER => data.get(6..).and_then(ppp),
-        _ => return Err(Unread::Link(link)),
-    };
+    let mut next = link_layer(link, data)?;
     let mut is_cut = false;
     // The loop ends, because each encapsulated payload is shorter than the payload around it.
     while let Some(packet) = next {
@@ -60,19 +53,20 @@ pub(super) fn read(link: DataLink, data: &[u8]) -> Result<Packet<'_>, Unread> {
             None => {
                 let Some(inner) = packet.ether_payload() else { break };
                 next = match inner.ether_type.0 {
-                    // PPPoE
-                    0x8864 => inner.payload.get(6..).and_then(ppp),
-                    0x8847 | 0x8848 => mpls(inner.payload),
+                    PPPOE => inner.payload.get(PPPOE_HEADER..).and_then(ppp),
+                    MPLS_UNICAST | MPLS_MULTICAST => mpls(inner.payload),
                     other => return Err(Unread::Protocol(format!("EtherType 0x{other:04X}"))),
                 };
                 continue;
             }
         };
+
         let Some(content) = packet.ip_payload() else { break };
         if content.fragmented {
             return Err(Unread::Fragment);
         }
         is_cut |= content.incomplete;
+
         next = match content.ip_number {
             IpNumber::UDP => {
                 let udp = UdpSlice::from_slice_lax(content.payload).map_err(|_| Unread::Cut)?;
@@ -98,6 +92,26 @@ pub(super) fn read(link: DataLink, data: &[u8]) -> Result<Packet<'_>, Unread> {
     Err(Unread::Cut)
 }
 
+/// Parses a packet of the given link type. Returns `None` if its headers are incomplete or invalid.
+fn link_layer(link: DataLink, data: &[u8]) -> Result<Option<LaxSlicedPacket<'_>>, Unread> {
+    // The upper 16 bits only say whether a checksum follows each packet. The IP length excludes
+    // that checksum, so the bits can be ignored.
+    let link = DataLink::from(u32::from(link) & 0xFFFF);
+    let packet = match link {
+        DataLink::ETHERNET => ethernet(data),
+        DataLink::LINUX_SLL => after_header(data, 16, 14),
+        DataLink::LINUX_SLL2 => after_header(data, 20, 0),
+        // Four bytes name the address family, differently on each system.
+        DataLink::NULL | DataLink::LOOP => data.get(4..).and_then(ip),
+        // Some systems write their own numbers for raw IP, 12 or 14.
+        DataLink::RAW | DataLink::IPV4 | DataLink::IPV6 | DataLink::Unknown(12 | 14) => ip(data),
+        DataLink::PPP | DataLink::PPP_HDLC => ppp(data),
+        DataLink::PPP_ETHER => data.get(PPPOE_HEADER..).and_then(ppp),
+        _ => return Err(Unread::Link(link)),
+    };
+    Ok(packet)
+}
+
 fn ethernet(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
     LaxSlicedPacket::from_ethernet(data).ok()
 }
@@ -118,6 +132,8 @@ fn after_header(data: &[u8], length: usize, offset: usize) -> Option<LaxSlicedPa
 }
 
 fn ppp(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    // The address and control bytes are optional, and the protocol number can be one byte long.
+    // 0x21 stands for IPv4, and 0x57 for IPv6.
     match data.strip_prefix(&[0xFF, 0x03]).unwrap_or(data) {
         [0x00, 0x21 | 0x57, content @ ..] | [0x21 | 0x57, content @ ..] => ip(content),
         control => after_header(control, 2, 0),
@@ -151,6 +167,7 @@ fn vxlan(payload: &[u8]) -> Option<LaxSlicedPacket<'_>> {
 }
 
 fn geneve(payload: &[u8]) -> Option<LaxSlicedPacket<'_>> {
+    // The third and fourth bytes are the EtherType of the content: Ethernet, IPv4 or IPv6.
     match payload {
         [options @ 0..0x40, flags, 0x65, 0x58, _, _, _, 0, ..]
         | [options @ 0..0x40, flags, 0x08, 0x00, _, _, _, 0, ..]

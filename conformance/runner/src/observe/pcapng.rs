@@ -24,25 +24,36 @@ const FRAME_SIZE: u32 = 12;
 const MAX_BLOCK_SIZE: u32 = 16 << 20;
 /// The codes of the interface options `if_tsresol` and `if_tsoffset`, which define timestamps.
 const TIME_OPTIONS: [u16; 2] = [9, 14];
+const END_OF_OPTIONS: u16 = 0;
+
+// The sizes of the fixed fields at the start of a block's body, in bytes.
+const SECTION_FIELDS: usize = 16;
+const INTERFACE_FIELDS: usize = 8;
+const PACKET_FIELDS: usize = 20;
+/// Where the body of a packet block has the number of captured bytes.
+const CAPTURED_LENGTH_OFFSET: usize = 12;
 
 /// Calls `add` with the link type, the Unix time, the original length and the data of each packet.
 pub(super) fn read(
     source: impl Read,
     mut add: impl FnMut(DataLink, Duration, u32, &[u8]),
 ) -> Result<(), Box<dyn Error>> {
-    let (mut source, mut state) = (BufReader::new(source), PcapNgState::default());
+    let mut source = BufReader::new(source);
+    let mut state = PcapNgState::default();
     while !source.fill_buf()?.is_empty() {
         let mut raw = read_block(&mut source, state.endianness())?;
         let Some(body) = needed_parts(&raw, state.endianness()) else { continue };
         raw.body = Cow::Owned(body);
         let block = raw.try_into_block(&state)?;
         state.update_from_block(&block);
+
         let (interface, at, length, data) = match &block {
-            Block::EnhancedPacket(it) => {
-                (it.interface_id as usize, it.timestamp, it.original_len, &it.data)
+            Block::EnhancedPacket(packet) => {
+                (packet.interface_id as usize, packet.timestamp, packet.original_len, &packet.data)
             }
-            Block::Packet(it) => {
-                (usize::from(it.interface_id), it.timestamp, it.original_len, &it.data)
+            Block::Packet(packet) => {
+                let interface = usize::from(packet.interface_id);
+                (interface, packet.timestamp, packet.original_len, &packet.data)
             }
             _ => continue,
         };
@@ -58,26 +69,33 @@ fn read_block(source: &mut impl Read, mut order: Endianness) -> io::Result<RawBl
     let mut head = [[0; 4]; 3];
     source.read_exact(head.as_flattened_mut())?;
     let [kind, length, first_word] = head;
+
     // The type of a section header reads the same in both byte orders.
     let type_ = word(kind, order);
     if type_ == SECTION_HEADER_BLOCK {
         let is_big_endian = first_word == BYTE_ORDER_MAGIC.to_be_bytes();
         order = if is_big_endian { Endianness::Big } else { Endianness::Little };
     }
+
     let initial_len = word(length, order);
     if !(FRAME_SIZE..=MAX_BLOCK_SIZE).contains(&initial_len) || !initial_len.is_multiple_of(4) {
         return Err(invalid("a block has an invalid length"));
     }
+
     let mut body = first_word.to_vec();
     let rest = u64::from(initial_len - FRAME_SIZE);
-    if (source.take(rest).read_to_end(&mut body)? as u64) < rest {
+
+    let read = source.take(rest).read_to_end(&mut body)?;
+    if (read as u64) < rest {
         return Err(if has_trailer(&body, order) {
             invalid("a block is shorter than its length says")
         } else {
             io::ErrorKind::UnexpectedEof.into()
         });
     }
-    if body.split_off(body.len() - length.len()) != length {
+
+    let trailer = body.split_off(body.len() - length.len());
+    if trailer != length {
         return Err(invalid("the two lengths of a block differ"));
     }
     Ok(RawBlock { type_, initial_len, body: Cow::Owned(body), trailer_len: initial_len })
@@ -99,14 +117,15 @@ fn needed_parts(block: &RawBlock<'_>, order: Endianness) -> Option<Vec<u8>> {
     let body = &*block.body;
     let first = |size: usize| body[..size.min(body.len())].to_vec();
     match block.type_ {
-        SECTION_HEADER_BLOCK => Some(first(16)),
+        SECTION_HEADER_BLOCK => Some(first(SECTION_FIELDS)),
         INTERFACE_DESCRIPTION_BLOCK => {
-            Some([first(8), time_options(body.get(8..).unwrap_or_default(), order)].concat())
+            let options = body.get(INTERFACE_FIELDS..).unwrap_or_default();
+            Some([first(INTERFACE_FIELDS), time_options(options, order)].concat())
         }
         ENHANCED_PACKET_BLOCK | PACKET_BLOCK => {
-            let field = body.get(12..).and_then(<[u8]>::first_chunk);
-            let captured = field.map_or(0, |it| word(*it, order).min(MAX_BLOCK_SIZE));
-            Some(first(20 + captured.next_multiple_of(4) as usize))
+            let field = body.get(CAPTURED_LENGTH_OFFSET..).and_then(<[u8]>::first_chunk);
+            let captured = field.map_or(0, |bytes| word(*bytes, order).min(MAX_BLOCK_SIZE));
+            Some(first(PACKET_FIELDS + captured.next_multiple_of(4) as usize))
         }
         // Simple packet blocks have no time, and neither tcpdump nor Wireshark writes them.
         _ => None,
@@ -116,13 +135,15 @@ fn needed_parts(block: &RawBlock<'_>, order: Endianness) -> Option<Vec<u8>> {
 fn time_options(mut options: &[u8], order: Endianness) -> Vec<u8> {
     let mut kept = Vec::new();
     while let Some(&[a, b, c, d]) = options.first_chunk() {
-        let (code, length) = (half_word([a, b], order), half_word([c, d], order));
+        let code = half_word([a, b], order);
+        let length = half_word([c, d], order);
         let size = 4 + usize::from(length).next_multiple_of(4);
         let (option, rest) = options.split_at(size.min(options.len()));
-        match code {
-            0 => break,
-            _ if TIME_OPTIONS.contains(&code) => kept.extend(option),
-            _ => {}
+        if code == END_OF_OPTIONS {
+            break;
+        }
+        if TIME_OPTIONS.contains(&code) {
+            kept.extend(option);
         }
         options = rest;
     }

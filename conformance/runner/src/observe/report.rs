@@ -28,9 +28,17 @@ fn text_of(capture: &Capture, observation: &Observation) -> String {
     if !observation.nodes.is_empty() {
         let _ = writeln!(text, "\n{}\n", table(capture, &observation.nodes));
     }
-    let sealed = match capture.has_keys {
-        true => "sealed datagrams: no key in --key-file decrypts them",
-        false => "sealed datagrams: give their keys with --key-file",
+    describe_unchecked(capture, observation, &mut text);
+    summarize(capture, observation, &mut text);
+    text
+}
+
+/// Lists the packets that were not checked, with advice on how to include them.
+fn describe_unchecked(capture: &Capture, observation: &Observation, text: &mut String) {
+    let sealed = if capture.has_keys {
+        "sealed datagrams: no key in --key-file decrypts them"
+    } else {
+        "sealed datagrams: give their keys with --key-file"
     };
     let unknown_link =
         format!("packets of link type {}: capture with `tcpdump -i any`", capture.unknown_link);
@@ -46,6 +54,7 @@ fn text_of(capture: &Capture, observation: &Observation) -> String {
     {
         let _ = writeln!(text, "not checked: {count} {what} (the first is packet {first})");
     }
+
     if capture.datagrams.is_empty() && !capture.other_ports.is_empty() {
         let most = most(&capture.other_ports);
         let _ = writeln!(text, "no datagram matches --port; the most frequent ports are {most}");
@@ -58,29 +67,28 @@ fn text_of(capture: &Capture, observation: &Observation) -> String {
             "not checked: {count} packets without UDP, most of {most}: if they carry gossip, run `tcpdump -i any` on a node's host"
         );
     }
+}
+
+fn summarize(capture: &Capture, observation: &Observation, text: &mut String) {
     if capture.packets == 0 {
         text.push_str("the capture is empty\n");
-        return text;
+        return;
     }
     if let Some(why) = &capture.broken_end {
         let _ = writeln!(text, "the capture was not read to its end: {why}");
     }
-    let start = DateTime::<Utc>::UNIX_EPOCH + capture.start;
-    let _ = writeln!(
-        text,
-        "{} datagrams in {:.1} s from {}: {}",
-        observation.nodes.iter().map(|node| node.datagrams).sum::<u64>(),
-        capture.end.saturating_sub(capture.start).as_secs_f64(),
-        start.format("%Y-%m-%d %H:%M:%S UTC"),
-        match observation.findings.len() {
-            0 if observation.nodes.is_empty() => "no node".to_owned(),
-            0 if capture.has_unread_rest => "no finding before the damage".to_owned(),
-            0 => "no broken requirement".to_owned(),
-            1 => "1 finding".to_owned(),
-            count => format!("{count} findings"),
-        }
-    );
-    text
+
+    let datagrams: u64 = observation.nodes.iter().map(|node| node.datagrams).sum();
+    let seconds = capture.end.saturating_sub(capture.start).as_secs_f64();
+    let start = (DateTime::<Utc>::UNIX_EPOCH + capture.start).format("%Y-%m-%d %H:%M:%S UTC");
+    let verdict = match observation.findings.len() {
+        0 if observation.nodes.is_empty() => "no node".to_owned(),
+        0 if capture.has_unread_rest => "no finding before the damage".to_owned(),
+        0 => "no broken requirement".to_owned(),
+        1 => "1 finding".to_owned(),
+        count => format!("{count} findings"),
+    };
+    let _ = writeln!(text, "{datagrams} datagrams in {seconds:.1} s from {start}: {verdict}");
 }
 
 /// Lists the five keys with the highest counts.
@@ -122,13 +130,15 @@ fn table(capture: &Capture, nodes: &[ObservedNode]) -> Table {
     ]);
     for node in nodes {
         let since = |at: Duration| format!("{:.1}", at.saturating_sub(capture.start).as_secs_f64());
-        let address = match node.address.ip() == node.host {
-            true => node.address.to_string(),
-            false => format!("{} from {}", node.address, node.host),
+        let address = if node.address.ip() == node.host {
+            node.address.to_string()
+        } else {
+            format!("{} from {}", node.address, node.host)
         };
         let clock = node.clock.map(|clock| format!("{:+.1}", clock as f64 / 1_000.0));
         let changes = (node.changes > 0).then(|| format!("restarted or changed {}×", node.changes));
         let left = node.left.map(|_| "left".to_owned());
+
         table.add_row([
             node.id.clone(),
             address,
@@ -141,6 +151,9 @@ fn table(capture: &Capture, nodes: &[ObservedNode]) -> Table {
             Vec::from_iter(changes.into_iter().chain(left)).join(", "),
         ]);
     }
+
+    // The columns from "datagrams" to "clock s" have numbers.
+
     for column in table.column_iter_mut().skip(3).take(5) {
         column.set_cell_alignment(CellAlignment::Right);
     }

@@ -14,9 +14,13 @@ const TIME_TO_LIVE: u8 = 64;
 pub fn pcap_of_packets<'a>(
     datagrams: impl Iterator<Item = (Duration, SocketAddr, SocketAddr, &'a [u8])>,
 ) -> Vec<u8> {
-    let (datalink, endianness) = (DataLink::RAW, Endianness::Little);
-    let header = PcapHeader { datalink, endianness, ..PcapHeader::default() };
+    let header = PcapHeader {
+        datalink: DataLink::RAW,
+        endianness: Endianness::Little,
+        ..PcapHeader::default()
+    };
     let mut file = PcapWriter::with_header(Vec::new(), header).expect("writing into memory");
+
     for (at, from, to, payload) in datagrams {
         if let Some(packet) = packet(from, to, payload)
             && let Ok(packet) = PcapPacket::new(at, packet.len() as u32, &packet)
@@ -39,6 +43,7 @@ fn packet(from: SocketAddr, to: SocketAddr, payload: &[u8]) -> Option<Vec<u8>> {
         _ => return None,
     }
     .udp(from.port(), to.port());
+
     let mut packet = Vec::with_capacity(builder.size(payload.len()));
     builder.write(&mut packet, payload).ok()?;
     Some(packet)

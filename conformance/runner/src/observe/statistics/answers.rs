@@ -12,10 +12,24 @@ use crate::verdict::Violation;
 /// An answer is matched against this many of the latest requests.
 const MAX_LATER: usize = 100;
 
-/// The packet number and the capture time of a datagram.
-type Place = (u64, Duration);
+/// Added to the denominator of a measured rate, so that a small sample gives a low estimate.
+const CAUTION: u64 = 3;
 
-fn finding((number, at): Place, to: SocketAddr, violation: Violation) -> ObservedViolation {
+/// Where a datagram is in the capture.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Place {
+    number: u64,
+    at: Duration,
+}
+
+impl Place {
+    fn of(message: &ObservedMessage<'_>) -> Self {
+        Self { number: message.datagram.number, at: message.datagram.at }
+    }
+}
+
+fn finding(place: Place, to: SocketAddr, violation: Violation) -> ObservedViolation {
+    let Place { number, at } = place;
     ObservedViolation { node: String::new(), count: 1, number, at, to, violation }
 }
 
@@ -32,6 +46,27 @@ pub(super) struct Asked {
     sent: Place,
 }
 
+impl Asked {
+    /// Returns the finding to report if `node` ignores such requests.
+    fn unanswered(&self, from: SocketAddr, node: SocketAddr) -> ObservedViolation {
+        let kind = self.kind.as_str();
+        let (requirement, expected) = match kind {
+            "SYNC" => ("MGP1-SYN-002", "one response for the same prefix"),
+            _ => ("MGP1-LIV-001", "a PONG for each GOSSIP with a pingId"),
+        };
+        let actual = format!("no answer to this {kind} from {from}, but to others");
+        finding(self.sent, node, Violation::new(requirement, expected, actual))
+    }
+}
+
+/// How often a node answered requests of one type, and requests of the other types.
+#[derive(Default)]
+struct Silence {
+    rule: Rule,
+    other_requests: u64,
+    other_answered: u64,
+}
+
 /// All requests.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
@@ -44,14 +79,17 @@ pub(super) struct Requests {
 
 impl Requests {
     pub(super) fn add(&mut self, message: &ObservedMessage<'_>) {
-        let id = message.ping_id.filter(|_| message.is_probe());
-        let Some(id) = id.or(message.is_request().then_some(message.prefix)) else { return };
+        let id = match message.ping_id {
+            Some(ping_id) if message.is_probe() => ping_id,
+            _ if message.is_request() => message.prefix,
+            _ => return,
+        };
         self.sent.entry((message.datagram.from, message.datagram.to)).or_default().push(Asked {
             kind: message.kind.to_owned(),
             id: id.to_owned(),
             answers: Vec::new(),
             is_verified: false,
-            sent: (message.datagram.number, message.datagram.at),
+            sent: Place::of(message),
         });
     }
 
@@ -62,23 +100,27 @@ impl Requests {
         if !is_sync && message.kind != "PONG" {
             return None;
         }
+
         let requests = self.sent.entry((message.datagram.to, message.datagram.from)).or_default();
         let recent = requests.iter_mut().rev().take(MAX_LATER);
         // A node sends identical SYNC requests, so a response can belong to any unanswered one.
         let request = recent
             .filter(|request| request.id == id && (request.kind == "SYNC") == is_sync)
             .find(|request| !is_sync || request.answers.is_empty());
-        self.all += u64::from(!is_sync);
-        self.matched += u64::from(!is_sync && request.is_some());
+        if !is_sync {
+            self.all += 1;
+            self.matched += u64::from(request.is_some());
+        }
+
         let request = request?;
-        request.answers.push((message.datagram.number, message.datagram.at));
+        request.answers.push(Place::of(message));
         request.is_verified = message.heartbeats.is_some();
         Some(request)
     }
 
     /// Returns a lower bound for the fraction of all datagrams that the capture has.
     pub(super) fn captured_share(&self) -> f64 {
-        self.matched as f64 / (self.all + 3) as f64
+        self.matched as f64 / (self.all + CAUTION) as f64
     }
 
     /// Returns, for each node, how often it answered a probe exactly once, and the rate to expect
@@ -89,15 +131,13 @@ impl Requests {
         for ((from, node), requests) in &self.sent {
             let rule = rules.entry(*node).or_default();
             for request in requests.iter().filter(|request| request.kind != "SYNC") {
-                if let [_, others @ ..] = &request.answers[..] {
-                    rule.count(others.is_empty(), || {
-                        let actual =
-                            format!("another PONG with the pingId {:?} to {from}", request.id);
-                        let violation =
-                            Violation::new("MGP1-LIV-001", "one PONG for each probe", actual);
-                        finding(others[0], *from, violation)
-                    });
-                }
+                let [_, repeated @ ..] = &request.answers[..] else { continue };
+                rule.count(repeated.is_empty(), || {
+                    let actual = format!("another PONG with the pingId {:?} to {from}", request.id);
+                    let violation =
+                        Violation::new("MGP1-LIV-001", "one PONG for each probe", actual);
+                    finding(repeated[0], *from, violation)
+                });
             }
         }
         rules.into_iter().map(|(node, rule)| (node, rule, self.captured_share()))
@@ -107,36 +147,40 @@ impl Requests {
     /// answered other types. A request counts only if its sender got other answers from the node
     /// just before and after it, so that an outage does not count.
     pub(super) fn silences(&self, kind: &str) -> Vec<(SocketAddr, Rule, f64)> {
-        let mut found: BTreeMap<SocketAddr, (Rule, u64, u64)> = BTreeMap::new();
+        let mut by_node: BTreeMap<SocketAddr, Silence> = BTreeMap::new();
         for ((from, node), requests) in &self.sent {
-            let (rule, answered, all) = found.entry(*node).or_default();
+            let silence = by_node.entry(*node).or_default();
             let mut was_answered = false;
+            // The requests of this type since the last answered request of another type.
             let mut between: Vec<&Asked> = Vec::new();
+
             for request in requests {
-                let is_answered = !request.answers.is_empty();
                 if request.kind == kind {
-                    between.extend(was_answered.then_some(request));
+                    if was_answered {
+                        between.push(request);
+                    }
                     continue;
                 }
-                *all += 1;
-                *answered += u64::from(is_answered);
+
+                let is_answered = !request.answers.is_empty();
+                silence.other_requests += 1;
+                silence.other_answered += u64::from(is_answered);
                 // Only a verified sender gets a response.
                 was_answered = is_answered && (kind != "SYNC" || request.is_verified);
-                for request in between.drain(..).filter(|_| was_answered) {
-                    rule.count(!request.answers.is_empty(), || {
-                        let (requirement, expected) = match kind {
-                            "SYNC" => ("MGP1-SYN-002", "one response for the same prefix"),
-                            _ => ("MGP1-LIV-001", "a PONG for each GOSSIP with a pingId"),
-                        };
-                        let actual = format!("no answer to this {kind} from {from}, but to others");
-                        finding(request.sent, *node, Violation::new(requirement, expected, actual))
-                    });
+                if was_answered {
+                    for request in &between {
+                        let failure = || request.unanswered(*from, *node);
+                        silence.rule.count(!request.answers.is_empty(), failure);
+                    }
                 }
+                between.clear();
             }
         }
-        let found = found
-            .into_iter()
-            .map(|(node, (rule, answered, all))| (node, rule, answered as f64 / (all + 3) as f64));
-        found.collect()
+
+        let with_rate = |(node, silence): (SocketAddr, Silence)| {
+            let rate = silence.other_answered as f64 / (silence.other_requests + CAUTION) as f64;
+            (node, silence.rule, rate)
+        };
+        by_node.into_iter().map(with_rate).collect()
     }
 }

@@ -8,6 +8,9 @@ use super::ObservedMessage;
 use super::rule::Rules;
 use crate::observe::ObservedViolation;
 
+/// A write that is broadcast later than this after its timestamp counts as dated in the past.
+const MAX_DELAY_MS: u64 = 1_000;
+
 /// A key and a timestamp.
 type Version = (String, u64);
 
@@ -21,6 +24,15 @@ struct NewEntry {
     failure: ObservedViolation,
 }
 
+/// How an entry reached a node.
+#[derive(Debug)]
+struct Arrival {
+    /// The capture time of the first message with the entry.
+    at: Duration,
+    /// Whether any SYNC carried the entry.
+    is_by_sync: bool,
+}
+
 /// The entries that a node sent and received, except those that it sent in responses.
 #[derive(Debug, Default)]
 pub(super) struct Broadcasts {
@@ -29,8 +41,7 @@ pub(super) struct Broadcasts {
     /// The timestamp of the node's newest write of each key.
     written: HashMap<String, u64>,
     new: HashMap<Version, NewEntry>,
-    /// The capture time at which the node received each entry, and whether a SYNC carried it.
-    received: HashMap<Version, (Duration, bool)>,
+    received: HashMap<Version, Arrival>,
 }
 
 impl Broadcasts {
@@ -46,6 +57,7 @@ impl Broadcasts {
         if message.kind == "SYNC" || message.datagram.is_sealed {
             return;
         }
+
         for (key, entry) in message.entries.into_iter().flatten() {
             let timestamp = entry["timestamp"].as_u64().unwrap_or_default();
             let is_own = entry["sourceNode"] == message.sender;
@@ -54,30 +66,20 @@ impl Broadcasts {
                 known.is_broadcast |= message.is_broadcast();
                 continue;
             }
-            let delay = now.checked_sub(timestamp);
+
             if is_own {
-                let before = self.written.insert(key.clone(), timestamp);
-                let before = before.filter(|before| *before != timestamp);
-                // Quick successive writes also get the previous timestamp plus one, so that is a
-                // failure only if the timestamp is far in the past.
-                let is_late = delay.is_some_and(|delay| delay > 1_000);
-                let is_clear = |before| before + 1 == timestamp || !is_late;
-                if message.is_broadcast() && before.is_some_and(is_clear) {
-                    rules.entry("timestamps").or_default().count(!is_late, || {
-                        let expected = format!("the time of the write of {key:?}, about {now}");
-                        let actual = format!("{timestamp}, that of the entry before plus one");
-                        message.failure("MGP1-STO-008", expected, actual)
-                    });
-                }
+                self.check_timestamp(message, key, timestamp, rules);
             }
+
             let is_new = match self.received.get(&version) {
                 // An entry of another node is new if it has just arrived in a GOSSIP or an answer.
-                Some((then, is_loaded)) => {
-                    let age = message.datagram.at.saturating_sub(*then).as_millis();
-                    !is_loaded && age < u128::from(interval / 2)
+                Some(arrival) => {
+                    let age = message.datagram.at.saturating_sub(arrival.at).as_millis();
+                    !arrival.is_by_sync && age < u128::from(interval / 2)
                 }
-                None => is_own && delay.is_some_and(|delay| delay < interval),
+                None => is_own && now.checked_sub(timestamp).is_some_and(|age| age < interval),
             };
+
             // The broadcast may precede this message, so the capture must have begun early enough.
             if is_new && first + interval < timestamp.min(now) {
                 let expected =
@@ -90,15 +92,43 @@ impl Broadcasts {
         }
     }
 
+    /// Notes one of the node's own entries, and checks the timestamp of a write that replaces
+    /// another.
+    fn check_timestamp(
+        &mut self,
+        message: &ObservedMessage<'_>,
+        key: &str,
+        timestamp: u64,
+        rules: &mut Rules,
+    ) {
+        let Some(before) = self.written.insert(key.to_owned(), timestamp) else { return };
+        if before == timestamp || !message.is_broadcast() {
+            return;
+        }
+
+        // Quick successive writes also get the previous timestamp plus one, so that is a
+        // failure only if the timestamp is far in the past.
+        let now = message.timestamp;
+        let is_late = now.saturating_sub(timestamp) > MAX_DELAY_MS;
+        if before + 1 == timestamp || !is_late {
+            rules.entry("timestamps").or_default().count(!is_late, || {
+                let expected = format!("the time of the write of {key:?}, about {now}");
+                let actual = format!("{timestamp}, that of the entry before plus one");
+                message.failure("MGP1-STO-008", expected, actual)
+            });
+        }
+    }
+
     /// Returns whether the message has entries that the node did not have.
     pub(super) fn receives(&mut self, message: &ObservedMessage<'_>) -> bool {
         let mut has_new = false;
         for (key, entry) in message.entries.into_iter().flatten() {
             let version = (key.clone(), entry["timestamp"].as_u64().unwrap_or_default());
             has_new |= !self.received.contains_key(&version) && !self.new.contains_key(&version);
-            let (_, is_loaded) =
-                self.received.entry(version).or_insert((message.datagram.at, false));
-            *is_loaded |= message.kind == "SYNC";
+
+            let first_arrival = Arrival { at: message.datagram.at, is_by_sync: false };
+            let arrival = self.received.entry(version).or_insert(first_arrival);
+            arrival.is_by_sync |= message.kind == "SYNC";
         }
         has_new
     }
@@ -113,6 +143,7 @@ impl Broadcasts {
             let known = by_datagram.entry(entry.failure.number).or_insert(entry);
             known.is_broadcast |= is_broadcast;
         }
+
         for entry in by_datagram.into_values() {
             let name = if entry.is_own { "broadcasts" } else { "relayed broadcasts" };
             rules.entry(name).or_default().count(entry.is_broadcast, || entry.failure);

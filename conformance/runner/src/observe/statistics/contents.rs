@@ -8,6 +8,23 @@ use super::rule::Rules;
 use super::{ObservedMessage, Settings};
 use crate::oracle::canonical;
 
+/// The last heartbeat that a node sent for a member.
+#[derive(Debug)]
+struct Heartbeat {
+    /// The timestamp of the message.
+    sent: u64,
+    /// The age in the heartbeat, in units of 100 ms.
+    age: u64,
+}
+
+/// A recent write of the node itself.
+#[derive(Debug)]
+struct OwnWrite {
+    timestamp: u64,
+    /// The approximate number of bytes that the entry takes in a message.
+    size: usize,
+}
+
 /// What a node's earlier messages contained.
 #[derive(Debug, Default)]
 pub(super) struct Contents {
@@ -16,10 +33,10 @@ pub(super) struct Contents {
     has_kept_members: bool,
     /// The `updated` and the metadata in the node's last answer.
     last_answer: Option<(u64, Value)>,
-    /// For each member, when the node last sent its heartbeat, and the age in that heartbeat.
-    alive: HashMap<String, (u64, u64)>,
-    /// The timestamp and size of each of the node's own recent writes.
-    written: HashMap<String, (u64, usize)>,
+    /// The members that the node considers ALIVE.
+    alive: HashMap<String, Heartbeat>,
+    /// The node's own recent writes, by key.
+    written: HashMap<String, OwnWrite>,
 }
 
 impl Contents {
@@ -45,42 +62,49 @@ impl Contents {
         if message.kind == "PONG" {
             self.check_updated(message, rules);
         }
+
         if message.is_round() && room > 0 {
             self.check_heartbeats(message, interval, rules);
         }
         for (member, age) in message.heartbeats.into_iter().flatten() {
             let age = age.as_u64().unwrap_or_default();
-            self.alive.insert(member.clone(), (message.timestamp, age));
+            self.alive.insert(member.clone(), Heartbeat { sent: message.timestamp, age });
         }
+
         // A node with keys sends entries in a separate message.
         let has_entries =
-            message.is_round() || message.kind == "PONG" && message.heartbeats.is_some();
+            message.is_round() || (message.kind == "PONG" && message.heartbeats.is_some());
         if has_entries && !message.datagram.is_sealed {
             self.check_entries(message, interval, room, rules);
         }
-        for (key, entry) in message.entries.into_iter().flatten().filter(|_| message.kind != "SYNC")
-        {
+        if message.kind != "SYNC" {
+            self.note_writes(message);
+        }
+    }
+
+    fn note_writes(&mut self, message: &ObservedMessage<'_>) {
+        for (key, entry) in message.entries.into_iter().flatten() {
             if entry["sourceNode"] == message.sender {
                 let size = canonical(entry).len() + key.len() + 8;
                 let timestamp = entry["timestamp"].as_u64().unwrap_or_default();
-                self.written.insert(key.clone(), (timestamp, size));
+                self.written.insert(key.clone(), OwnWrite { timestamp, size });
             }
         }
     }
 
     fn check_updated(&mut self, message: &ObservedMessage<'_>, rules: &mut Rules) {
-        let answer = (message.updated, message.data["metadata"].clone());
-        if let Some((before, metadata)) = &self.last_answer
+        let metadata = message.data["metadata"].clone();
+        if let Some((before, old_metadata)) = &self.last_answer
             && *before != message.updated
         {
-            let is_justified = !self.has_kept_members || *metadata != answer.1;
+            let is_justified = !self.has_kept_members || *old_metadata != metadata;
             rules.entry("updated").or_default().count(is_justified, || {
                 let expected = "the same `updated` until it starts again or changes its metadata";
                 let actual = format!("{before}, then {}", message.updated);
                 message.failure("MGP1-ENV-001", expected, actual)
             });
         }
-        self.last_answer = Some(answer);
+        self.last_answer = Some((message.updated, metadata));
     }
 
     fn check_heartbeats(
@@ -91,12 +115,14 @@ impl Contents {
     ) {
         // A member is ALIVE for 3.5 intervals after it was last heard from. The check uses 2.5
         // intervals to allow for delays.
-        self.alive.retain(|_, (then, age)| {
-            2 * (message.timestamp.abs_diff(*then) + *age * 100) <= 5 * interval
+        self.alive.retain(|_, heartbeat| {
+            let silence = message.timestamp.abs_diff(heartbeat.sent) + heartbeat.age * 100;
+            2 * silence <= 5 * interval
         });
         if self.alive.is_empty() {
             return;
         }
+
         let is_named =
             |member: &str| message.heartbeats.is_some_and(|all| all.contains_key(member));
         let missing = self.alive.keys().find(|member| !is_named(member));
@@ -116,9 +142,14 @@ impl Contents {
     ) {
         let now = message.timestamp;
         // An entry is recent for 3 intervals. The check uses 2.6 intervals to allow for delays.
-        self.written.retain(|_, (then, _)| 10 * now.abs_diff(*then) <= 26 * interval);
-        let due = self.written.iter().filter(|(_, (then, size))| *then <= now && *size < room);
-        let due: Vec<(&String, u64)> = due.map(|(key, (then, _))| (key, now - then)).collect();
+        self.written.retain(|_, write| 10 * now.abs_diff(write.timestamp) <= 26 * interval);
+        let due: Vec<(&String, u64)> = self
+            .written
+            .iter()
+            .filter(|(_, write)| write.timestamp <= now && write.size < room)
+            .map(|(key, write)| (key, now - write.timestamp))
+            .collect();
+
         // A faulty node may drop an entry after its next round, which comes within 1.1 intervals.
         // Older entries are counted separately so that this bug shows.
         for is_old in [false, true] {
@@ -126,6 +157,7 @@ impl Contents {
             let Some((key, age)) = due.clone().next() else { continue };
             let has_one =
                 due.any(|(key, _)| message.entries.is_some_and(|all| all.contains_key(*key)));
+
             let (name, requirement) = match (message.is_round(), is_old) {
                 (true, false) => ("entries", "MGP1-DIS-002"),
                 (true, true) => ("older entries", "MGP1-DIS-002"),

@@ -157,13 +157,17 @@ impl Statistics {
         if node.updated != message.updated {
             node.begins(message);
         }
-        if let Some(digests) = message.digests.filter(|_| message.prefix.is_empty()) {
+        if let Some(digests) = message.digests
+            && message.prefix.is_empty()
+        {
             sync::check_responses(&mut self.nodes, message, digests);
         }
+
         let node = self.nodes.entry(message.datagram.from).or_default();
         node.sends(message, &self.settings);
         self.answer(message);
         self.requests.add(message);
+
         // The receiver is assumed to get the message. The statistics allow for those that are lost.
         let receiver = self.nodes.entry(message.datagram.to).or_default();
         receiver.receives(message, &self.settings);
@@ -171,7 +175,8 @@ impl Statistics {
 
     /// Checks an answer, and notes whether its sender must now verify the requester (MGP1-LIV-005).
     fn answer(&mut self, message: &ObservedMessage<'_>) {
-        let (from, to) = (message.datagram.from, message.datagram.to);
+        let from = message.datagram.from;
+        let to = message.datagram.to;
         let Some(request) = self.requests.answer(message) else { return };
         let has_entries = message.entries.is_some_and(|entries| !entries.is_empty());
         if request.kind == "PING" && (message.heartbeats.is_some() || has_entries) {
@@ -182,6 +187,7 @@ impl Statistics {
             });
             failure.count += 1;
         }
+
         let updated = self.nodes.get(&to).map(|sender| sender.updated);
         let node = self.nodes.entry(from).or_default();
         if message.is_response() && message.prefix.is_empty() {
@@ -189,35 +195,35 @@ impl Statistics {
             let failure = message.failure("MGP1-SYN-003", "", "neither");
             node.sync.responses.push((message.data.clone(), failure));
         }
+
         // A node adds heartbeats to its answer only if it has verified the sender of the GOSSIP.
         let is_verified = match request.kind.as_str() {
             "PING" => node.verified.get(&to).copied() == updated,
             "GOSSIP" => request.is_verified,
             _ => true,
         };
-        let mut is_new = || node.judged.insert((to, updated.unwrap_or_default()));
-        if request.answers.len() == 1 && !is_verified && is_new() {
-            // After a recent contact, the limit on probes (MGP1-DIS-005) can forbid another probe.
-            let expected = format!("a probe to {to} at once, because it is not verified");
-            let failure = message.failure("MGP1-LIV-005", expected, "none");
-            let recent = message.datagram.at.saturating_sub(self.settings.usual_interval);
-            match node.contacts.get(&to).is_some_and(|last| *last >= recent) {
-                true => node.rules.entry("probes senders").or_default().count(true, || failure),
-                false => node.expected_probes.add(failure),
-            }
+        if request.answers.len() != 1 || is_verified {
+            return;
+        }
+        let is_new_sender = node.judged.insert((to, updated.unwrap_or_default()));
+        if is_new_sender {
+            node.expect_probe(message, &self.settings);
         }
     }
 
     /// Returns the violations that chance cannot explain, each with the node's address.
     pub(super) fn findings(self) -> Vec<(SocketAddr, ObservedViolation)> {
-        let (share, nodes) = (self.requests.captured_share(), self.nodes.len());
+        let share = self.requests.captured_share();
+        let nodes = self.nodes.len();
         let mut findings: Vec<(SocketAddr, ObservedViolation)> =
             self.too_full.into_iter().collect();
+
         let silences = ["GOSSIP", "SYNC"].iter().flat_map(|kind| self.requests.silences(kind));
         let silences = silences.filter(|(address, ..)| !self.unreadable.contains(address));
         for (address, rule, share) in silences.chain(self.requests.repetitions()) {
             findings.extend(rule.broken(share, nodes).map(|failure| (address, failure)));
         }
+
         for (address, node) in self.nodes {
             let failures = node.failures(self.settings.interval, share, nodes);
             findings.extend(failures.into_iter().map(|failure| (address, failure)));
@@ -240,11 +246,13 @@ impl NodeHistory {
         self.randomness.sends(message);
         self.contents.sends(message, settings, rules);
         self.broadcasts.sends(message, settings.interval, rules);
+
         // After this time, a node has done what it must do at once or in the next round.
         let grace_period = 3 * settings.usual_interval;
         let overdue = message.datagram.at.saturating_sub(grace_period);
         self.sync.expected.expires(overdue, rules.entry("follows responses").or_default());
         self.expected_probes.expires(overdue, rules.entry("probes senders").or_default());
+
         if message.is_request() {
             self.sync.requests(message, rules);
         } else if message.is_probe() {
@@ -260,6 +268,21 @@ impl NodeHistory {
         let has_new = self.broadcasts.receives(message);
         if message.is_response() {
             self.sync.receives(message, has_new);
+        }
+    }
+
+    /// Notes that the node must probe the receiver of this answer, whom it has not verified.
+    fn expect_probe(&mut self, answer: &ObservedMessage<'_>, settings: &Settings) {
+        let to = answer.datagram.to;
+        let expected = format!("a probe to {to} at once, because it is not verified");
+        let failure = answer.failure("MGP1-LIV-005", expected, "none");
+
+        // After a recent contact, the limit on probes (MGP1-DIS-005) can forbid another probe.
+        let recent = answer.datagram.at.saturating_sub(settings.usual_interval);
+        if self.contacts.get(&to).is_some_and(|last| *last >= recent) {
+            self.rules.entry("probes senders").or_default().count(true, || failure);
+        } else {
+            self.expected_probes.add(failure);
         }
     }
 

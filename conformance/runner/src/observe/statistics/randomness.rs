@@ -17,12 +17,26 @@ const DIFFERENT_INTERVALS: f64 = 0.4;
 /// than last time. The fraction is a half with two members, and greater with more.
 const DIFFERENT_WAYS: f64 = 0.4;
 
+#[derive(Debug)]
+struct Round {
+    timestamp: u64,
+    target: SocketAddr,
+}
+
+/// A regularity that chance does not explain.
+struct Pattern {
+    /// How often the node followed the pattern.
+    count: u64,
+    expected: &'static str,
+    actual: String,
+}
+
 /// The rounds of a node.
 #[derive(Debug, Default)]
 pub(super) struct Randomness {
+    /// A finding that points to the node's first round.
     first: Option<ObservedViolation>,
-    /// The timestamp and the target of each round.
-    rounds: Vec<(u64, SocketAddr)>,
+    rounds: Vec<Round>,
     /// The targets of all the node's probes.
     targets: HashSet<SocketAddr>,
     most_members: usize,
@@ -36,7 +50,7 @@ impl Randomness {
         }
         if message.is_round() {
             self.first.get_or_insert_with(|| message.failure("MGP1-DIS-001", "", ""));
-            self.rounds.push((message.timestamp, message.datagram.to));
+            self.rounds.push(Round { timestamp: message.timestamp, target: message.datagram.to });
         }
     }
 
@@ -50,60 +64,77 @@ impl Randomness {
     pub(super) fn end_of_broadcasts(&self, interval: u64) -> u64 {
         // With up to five members, each of them gets all broadcasts.
         let has_all = self.most_members <= 5 || self.has_all_targets();
-        let last = self.rounds.last().filter(|_| has_all);
-        last.map_or(0, |(at, _)| at.saturating_sub(2 * interval))
+        match self.rounds.last() {
+            Some(last) if has_all => last.timestamp.saturating_sub(2 * interval),
+            _ => 0,
+        }
     }
 
     /// Returns a finding for each choice that is not random.
     pub(super) fn failures(mut self, interval: u64, nodes: usize) -> Vec<ObservedViolation> {
-        let is_enough = self.rounds.len() >= MIN_ROUNDS && self.has_all_targets();
-        let Some(first) = self.first.take().filter(|_| is_enough) else { return Vec::new() };
-        self.rounds.sort_by_key(|round| round.0);
+        if self.rounds.len() < MIN_ROUNDS || !self.has_all_targets() {
+            return Vec::new();
+        }
+        let Some(first) = self.first.take() else { return Vec::new() };
+
+        self.rounds.sort_by_key(|round| round.timestamp);
         let found = [self.intervals(interval, nodes), self.order(nodes)].into_iter().flatten();
-        let finding = |(count, expected, actual)| {
+        let finding = |Pattern { count, expected, actual }| {
             let violation = Violation::new("MGP1-DIS-001", expected, actual);
             ObservedViolation { count, violation, ..first.clone() }
         };
         found.map(finding).collect()
     }
 
-    fn intervals(&self, interval: u64, nodes: usize) -> Option<(u64, &'static str, String)> {
-        let gaps = self.rounds.windows(2).map(|pair| pair[1].0 - pair[0].0);
+    fn intervals(&self, interval: u64, nodes: usize) -> Option<Pattern> {
+        let gaps = self.rounds.windows(2).map(|pair| pair[1].timestamp - pair[0].timestamp);
         let mut gaps: Vec<u64> = gaps.collect();
         gaps.sort_unstable();
         let usual = gaps[gaps.len() / 2];
         let is_equal = |gap: &&u64| 100 * gap.abs_diff(usual) <= usual;
-        let (equal, all) = (gaps.iter().filter(is_equal).count() as u64, gaps.len() as u64);
+        let equal = gaps.iter().filter(is_equal).count() as u64;
+        let all = gaps.len() as u64;
+
         // For an interval below 50 ms, timestamps are too coarse to show a difference of 1%.
         let is_measurable = usual >= 50 && usual * 2 > interval;
         let is_random = is_chance(all - equal, all, DIFFERENT_INTERVALS, nodes);
-        (is_measurable && !is_random).then(|| {
-            let actual = format!("{equal} of {all} intervals have {usual} ms");
-            (equal, "intervals that differ by up to 10 % at random", actual)
+        if !is_measurable || is_random {
+            return None;
+        }
+        Some(Pattern {
+            count: equal,
+            expected: "intervals that differ by up to 10 % at random",
+            actual: format!("{equal} of {all} intervals have {usual} ms"),
         })
     }
 
-    fn order(&self, nodes: usize) -> Option<(u64, &'static str, String)> {
+    fn order(&self, nodes: usize) -> Option<Pattern> {
         let mut targets: Vec<SocketAddr> = Vec::new();
-        for (_, target) in &self.rounds {
+        for Round { target, .. } in &self.rounds {
             // Three rounds in a row to one target suggest a single member, and say nothing about
             // the order.
             if !targets.ends_with(&[*target, *target]) {
                 targets.push(*target);
             }
         }
+
         let mut next: HashMap<SocketAddr, SocketAddr> = HashMap::new();
-        let (mut same, mut all) = (0, 0);
+        let mut same = 0;
+        let mut all = 0;
         for pair in targets.windows(2) {
             if let Some(before) = next.insert(pair[0], pair[1]) {
                 all += 1;
                 same += u64::from(before == pair[1]);
             }
         }
-        (!is_chance(all - same, all, DIFFERENT_WAYS, nodes)).then(|| {
-            let actual =
-                format!("the same order of {} members in {same} of {all} rounds", next.len());
-            (same, "a random member in each round", actual)
+
+        if is_chance(all - same, all, DIFFERENT_WAYS, nodes) {
+            return None;
+        }
+        Some(Pattern {
+            count: same,
+            expected: "a random member in each round",
+            actual: format!("the same order of {} members in {same} of {all} rounds", next.len()),
         })
     }
 }

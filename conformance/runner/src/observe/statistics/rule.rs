@@ -21,9 +21,10 @@ pub(super) struct Rule {
 
 impl Rule {
     pub(super) fn count(&mut self, is_success: bool, failure: impl FnOnce() -> ObservedViolation) {
-        self.successes += u64::from(is_success);
-        self.failures += u64::from(!is_success);
-        if !is_success {
+        if is_success {
+            self.successes += 1;
+        } else {
+            self.failures += 1;
             self.first.get_or_insert_with(failure);
         }
     }
@@ -37,8 +38,10 @@ impl Rule {
         // less than a fifth of the expected rate.
         let fails_mostly = 5.0 * self.successes as f64 <= rate * all as f64;
         let failure = self.first?;
-        (fails_mostly && !is_chance(self.successes, all, rate, nodes))
-            .then_some(ObservedViolation { count: self.failures, ..failure })
+        if !fails_mostly || is_chance(self.successes, all, rate, nodes) {
+            return None;
+        }
+        Some(ObservedViolation { count: self.failures, ..failure })
     }
 }
 
@@ -80,6 +83,7 @@ pub(super) fn is_chance(successes: u64, all: u64, rate: f64, nodes: usize) -> bo
     // A capture never shows that a rate is exactly 0 or 1.
     let rate = rate.clamp(0.01, 0.99);
     let share = successes as f64 / all.max(1) as f64;
+
     let term = |share: f64, rate: f64| if share > 0.0 { share * (share / rate).ln() } else { 0.0 };
     let surprise = all as f64 * (term(share, rate) + term(1.0 - share, 1.0 - rate));
     share >= rate || surprise < (CAPTURES * RULES * nodes as f64).ln()
@@ -95,6 +99,7 @@ mod tests {
             assert!(is_chance(all * 6 / 10, all, 0.6, 3), "{all}");
             assert!(!is_chance(all / 10, all, 0.6, 3), "{all}");
         }
-        assert!(is_chance(0, 3, 0.9, 3) && is_chance(0, 0, 0.9, 3));
+        assert!(is_chance(0, 3, 0.9, 3));
+        assert!(is_chance(0, 0, 0.9, 3));
     }
 }

@@ -37,21 +37,22 @@ impl SyncHistory {
     pub(super) fn requests(&mut self, message: &ObservedMessage<'_>, rules: &mut Rules) {
         let rule = rules.entry("follows responses").or_default();
         self.expected.happens(message.datagram.to, Duration::ZERO, rule);
-        if !message.prefix.is_empty() {
-            rules.entry("first request").or_default().count(
-                self.named.contains(message.prefix),
-                || {
-                    let expected =
-                        "a request for the empty prefix, then those that a response names";
-                    let actual = format!("one for {:?}", message.prefix);
-                    message.failure("MGP1-SYN-001", expected, actual)
-                },
-            );
+        if message.prefix.is_empty() {
+            return;
         }
+
+        let was_named = self.named.contains(message.prefix);
+        rules.entry("first request").or_default().count(was_named, || {
+            let expected = "a request for the empty prefix, then those that a response names";
+            let actual = format!("one for {:?}", message.prefix);
+            message.failure("MGP1-SYN-001", expected, actual)
+        });
     }
 
     pub(super) fn receives(&mut self, message: &ObservedMessage<'_>, has_new: bool) {
-        let (prefix, more, from) = (message.prefix, message.more, message.datagram.from);
+        let prefix = message.prefix;
+        let more = message.more;
+        let from = message.datagram.from;
         self.named.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
         // New entries can make the next request unnecessary.
         if !more.is_empty() && !has_new {
@@ -82,7 +83,11 @@ pub(super) fn check_responses(
     let has_restarted = std::mem::take(&mut node.has_restarted);
     let before = node.digests.last().map(|(_, digests)| digests.clone());
     node.digests.push((message.datagram.at, now.clone()));
-    let Some(before) = before.filter(|_| !has_restarted) else { return };
+    let Some(before) = before else { return };
+    if has_restarted {
+        return;
+    }
+
     for (data, mut finding) in responses {
         let requester = nodes.get(&finding.to);
         let others = requester.and_then(|node| node.sync.digests_around(finding.at));
@@ -95,19 +100,8 @@ pub(super) fn check_responses(
         if due.is_empty() {
             continue;
         }
-        let mut sums: HashMap<String, u64> = HashMap::new();
-        for (key, value) in data["localData"].as_object().into_iter().flatten() {
-            if let Ok(entry) = Entry::check(key, value) {
-                let digest = u64::from_str_radix(&entry.digest(key), 16).unwrap_or_default();
-                *sums.entry(path(key)[..1].to_owned()).or_default() ^= digest;
-            }
-        }
-        let more = data["more"].as_str().unwrap_or_default();
-        let missing = due.into_iter().find(|(digit, digest)| {
-            let sum = sums.get(*digit).map(|sum| format!("{sum:016x}"));
-            !more.contains(digit.as_str()) && sum.as_deref() != digest.as_str()
-        });
-        let digit = missing.map(|(digit, _)| digit.clone());
+
+        let digit = first_missing(&data, due);
         let rules = &mut nodes.entry(message.datagram.from).or_default().rules;
         rules.entry("responses").or_default().count(digit.is_none(), || {
             let digit = digit.unwrap_or_default();
@@ -116,4 +110,23 @@ pub(super) fn check_responses(
             finding
         });
     }
+}
+
+/// Returns the first of the `due` digits that a response neither names in `more`, nor answers with
+/// entries that add up to the digit's digest.
+fn first_missing(response: &Value, due: Vec<(&String, &Value)>) -> Option<String> {
+    let mut sums: HashMap<String, u64> = HashMap::new();
+    for (key, value) in response["localData"].as_object().into_iter().flatten() {
+        if let Ok(entry) = Entry::check(key, value) {
+            let digest = u64::from_str_radix(&entry.digest(key), 16).unwrap_or_default();
+            *sums.entry(path(key)[..1].to_owned()).or_default() ^= digest;
+        }
+    }
+
+    let more = response["more"].as_str().unwrap_or_default();
+    let missing = due.into_iter().find(|(digit, digest)| {
+        let sum = sums.get(*digit).map(|sum| format!("{sum:016x}"));
+        !more.contains(digit.as_str()) && sum.as_deref() != digest.as_str()
+    });
+    missing.map(|(digit, _)| digit.clone())
 }

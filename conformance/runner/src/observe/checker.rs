@@ -1,0 +1,330 @@
+//! The second pass over a capture, which checks each datagram and collects the findings.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::capture::{Capture, CapturedDatagram};
+use super::entries::ObservedEntries;
+use super::hints::Traffic;
+use super::statistics::Statistics;
+use super::summary::CaptureSummary;
+use super::{ObservedNode, ObservedViolation};
+use crate::oracle::sealed::{self, Keyring, Plain};
+use crate::oracle::{
+    Decoded, Extensions, Sender, TrafficChecker, check_datagram, decode, frame, reasons,
+};
+use crate::spec::requirements::RequirementId;
+use crate::verdict::Violation;
+
+/// Identifies a node. Several hosts can claim one address.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct NodeKey {
+    /// The address that the node names in its messages.
+    address: SocketAddr,
+    /// The host that the node sends from.
+    host: IpAddr,
+}
+
+impl NodeKey {
+    /// Returns the key of a node that sends from the host that it names.
+    fn at(address: SocketAddr) -> Self {
+        Self { address, host: address.ip() }
+    }
+}
+
+#[derive(PartialEq, Eq, Hash)]
+struct Probe {
+    from: SocketAddr,
+    to: SocketAddr,
+    ping_id: String,
+}
+
+/// Checks the datagrams of a capture, in their order.
+pub(super) struct CaptureChecker {
+    /// The Unix time of the capture's first packet.
+    start: Duration,
+    max_packet_size: usize,
+    gossip_interval: u64,
+    usual_interval: u64,
+    pub(super) nodes: BTreeMap<NodeKey, ObservedNode>,
+    pub(super) findings: BTreeMap<(NodeKey, RequirementId), ObservedViolation>,
+    /// The entries that were sent in each cluster.
+    entries: BTreeMap<String, ObservedEntries>,
+    statistics: Statistics,
+    pub(super) traffic: Traffic,
+    /// Hashes of the messages so far, without answers.
+    seen: HashSet<u64>,
+    /// Probes that their receiver must reject, each with the reason.
+    rejected: HashMap<Probe, &'static str>,
+}
+
+impl CaptureChecker {
+    pub(super) fn new(capture: &Capture, summary: &CaptureSummary, max_packet_size: usize) -> Self {
+        Self {
+            start: capture.start,
+            max_packet_size,
+            // Timers are not exact, and the real interval can be a little shorter.
+            gossip_interval: summary.gossip_interval * 4 / 5,
+            usual_interval: summary.usual_interval,
+            nodes: BTreeMap::new(),
+            findings: BTreeMap::new(),
+            entries: BTreeMap::new(),
+            statistics: Statistics::new(
+                summary.gossip_interval,
+                summary.usual_interval,
+                max_packet_size,
+            ),
+            traffic: Traffic::default(),
+            seen: HashSet::new(),
+            rejected: HashMap::new(),
+        }
+    }
+
+    /// Checks a valid message, and reports the first violation in it.
+    pub(super) fn message(&mut self, datagram: &CapturedDatagram, message: &Value) {
+        // The network can repeat a datagram so late that the capture has it twice.
+        if message["type"] != "PONG" {
+            let is_first_copy = self.seen.insert(fingerprint(datagram));
+            if !is_first_copy {
+                return;
+            }
+        }
+
+        let text = |name: &str| message[name].as_str().unwrap_or_default().to_owned();
+        let updated = message["updated"].as_u64().unwrap_or_default();
+        let cluster = text("cluster");
+        let named = text("address").parse().unwrap_or(datagram.from);
+        let sender = Sender {
+            id: Some(text("senderId")),
+            address: Some(datagram.from.to_string()),
+            cluster: cluster.clone(),
+            updated: Some(updated),
+            ..self.unknown_sender(datagram)
+        };
+
+        // Check the message against the earlier messages of its sender.
+        let key = NodeKey { address: named, host: datagram.from.ip() };
+        let interval = self.gossip_interval;
+        let node = self.node(key, datagram);
+        let has_changed = node.updated != Some(updated);
+        if has_changed {
+            node.note_change(&sender, interval);
+        }
+        let checked = node.check_sent(datagram, message, sender);
+
+        // Check it against what the rest of the cluster has sent.
+        let entries = self.entries.entry(cluster).or_default();
+        if has_changed {
+            entries.restarted(named);
+        }
+        let violation = checked
+            .err()
+            .or_else(|| entries.check(named, message, datagram.at, self.usual_interval));
+        let violation = violation.or_else(|| self.accepted_probe(datagram, message));
+        if let Some(violation) = violation {
+            self.add(key, ObservedViolation::new(datagram, violation));
+        }
+
+        // Record it for the statistics, for the hints, and for the checks of its receiver.
+        if named == datagram.from {
+            self.statistics.message(datagram, message);
+        }
+        self.traffic.message(datagram, message);
+        if let Some(receiver) = self.nodes.get_mut(&NodeKey::at(datagram.to)) {
+            for _ in 0..=datagram.copies {
+                receiver.checker.received_message(datagram.from, message);
+            }
+        }
+    }
+
+    /// Returns a violation if this message answers a probe that its receiver had to reject.
+    fn accepted_probe(&self, datagram: &CapturedDatagram, message: &Value) -> Option<Violation> {
+        if message["type"] != "PONG" {
+            return None;
+        }
+        let id = message["data"]["pingId"].as_str()?;
+        let probe = Probe { from: datagram.to, to: datagram.from, ping_id: id.to_owned() };
+        let reason = self.rejected.get(&probe)?;
+
+        let expected = format!("no answer to a datagram that must be rejected with {reason}");
+        let actual = format!("a PONG with the pingId {id:?} to {}", datagram.to);
+        Some(Violation::new(reasons::requirement_of(reason)?, expected, actual))
+    }
+
+    /// Checks a datagram that receivers must reject.
+    pub(super) fn invalid(&mut self, datagram: &CapturedDatagram) {
+        self.statistics.invalid(datagram);
+        if let Decoded::Rejected { reason } = decode(&datagram.payload)
+            && let Some(ping_id) = ping_id(&datagram.payload)
+        {
+            self.rejected.insert(Probe { from: datagram.from, to: datagram.to, ping_id }, reason);
+        }
+
+        let key = NodeKey::at(datagram.from);
+        let sender = self.unknown_sender(datagram);
+        let node = self.node(key, datagram);
+        if node.id.is_empty()
+            && let Ok((_, text)) = frame::text_of(&datagram.payload)
+            && let Ok(value) = serde_json::from_slice::<Value>(&text)
+        {
+            node.id = value["senderId"].as_str().unwrap_or_default().to_owned();
+        }
+
+        if let Err(violation) = check_datagram(&datagram.payload, &sender, None) {
+            self.add(key, ObservedViolation::new(datagram, violation));
+        }
+    }
+
+    /// Returns what can be assumed about the sender of any datagram.
+    fn unknown_sender(&self, datagram: &CapturedDatagram) -> Sender {
+        // The payload is already decrypted, but the other rules for nodes with keys still apply.
+        let keyring = datagram.is_sealed.then(|| Keyring {
+            keys: Vec::new(),
+            plain: Plain::Send,
+            window: u64::MAX,
+        });
+        Sender {
+            max_packet_size: self.max_packet_size.saturating_sub(overhead(datagram)),
+            keyring,
+            // Each node can choose its threshold, and a capture does not show which it chose.
+            compression_threshold: frame::MAX_TEXT_SIZE,
+            ..Sender::default()
+        }
+    }
+
+    /// Counts a datagram, and returns the node that sent it.
+    fn node(&mut self, key: NodeKey, datagram: &CapturedDatagram) -> &mut ObservedNode {
+        let unknown = self.unknown_sender(datagram);
+        let node = self
+            .nodes
+            .entry(key)
+            .or_insert_with(|| ObservedNode::new(key.address, key.host, datagram.at, unknown));
+        node.datagrams += 1;
+        node.bytes += (datagram.payload.len() + overhead(datagram)) as u64;
+        node.last = datagram.at;
+        node
+    }
+
+    /// Adds the findings of the statistical checks.
+    pub(super) fn add_statistics(&mut self) {
+        for (address, finding) in std::mem::take(&mut self.statistics).findings() {
+            let key = NodeKey::at(address);
+            let is_known = self.findings.contains_key(&(key, finding.violation.requirement));
+            if self.nodes.contains_key(&key) && !is_known {
+                self.add(key, finding);
+            }
+        }
+    }
+
+    /// Adds a finding. Further findings about the same node and requirement only raise its count.
+    fn add(&mut self, key: NodeKey, finding: ObservedViolation) {
+        let node = self.nodes[&key].name();
+        let at = finding.at.saturating_sub(self.start);
+        let count = finding.count;
+
+        let entry = self.findings.entry((key, finding.violation.requirement));
+        let first = entry.or_insert(ObservedViolation { node, at, count: 0, ..finding });
+        first.count += count;
+    }
+}
+
+impl ObservedNode {
+    fn new(address: SocketAddr, host: IpAddr, first: Duration, unknown: Sender) -> Self {
+        Self {
+            id: String::new(),
+            cluster: String::new(),
+            address,
+            host,
+            datagrams: 0,
+            bytes: 0,
+            first,
+            last: first,
+            clock: None,
+            changes: 0,
+            left: None,
+            updated: None,
+            translated_source: None,
+            heard: (0, 0),
+            elapsed: 0,
+            checker: TrafficChecker::of_part(unknown, 0),
+        }
+    }
+
+    /// Notes a new `updated`, and starts the checks of the node's traffic afresh.
+    fn note_change(&mut self, sender: &Sender, gossip_interval: u64) {
+        if self.updated.is_some() {
+            self.changes += 1;
+        }
+        self.id = sender.id.clone().unwrap_or_default();
+        self.cluster = sender.cluster.clone();
+        self.left = None;
+        self.updated = sender.updated;
+        self.checker = TrafficChecker::of_part(sender.clone(), gossip_interval);
+    }
+
+    /// Notes a message of this node, and checks its datagram.
+    fn check_sent(
+        &mut self,
+        datagram: &CapturedDatagram,
+        message: &Value,
+        sender: Sender,
+    ) -> Result<(), Violation> {
+        let timestamp = message["timestamp"].as_u64().unwrap_or_default();
+        self.follow_clock(datagram.at, timestamp);
+
+        let has_left = self.left.is_some_and(|left| timestamp > left);
+        if message["type"] == "MEMBERSHIP" {
+            self.left = Some(timestamp);
+        } else if has_left {
+            self.checker.leaves();
+        }
+
+        if self.address == datagram.from {
+            self.checker.sent(datagram.to, &datagram.payload, self.elapsed, None).map(drop)
+        } else if Extensions::of_datagram(&datagram.payload).run.is_some() {
+            // A node with the profile `networks` may be behind NAT (chapter 17).
+            self.translated_source = Some(datagram.from);
+            check_datagram(&datagram.payload, &Sender { address: None, ..sender }, None).map(drop)
+        } else {
+            check_datagram(&datagram.payload, &sender, None).map(drop)
+        }
+    }
+
+    /// Updates `clock` and `elapsed` with a message that was captured at this Unix time.
+    fn follow_clock(&mut self, captured: Duration, timestamp: u64) {
+        let at = u64::try_from(captured.as_millis()).unwrap_or(u64::MAX);
+        // The datagram that was delayed least shows the clock best. Both numbers are below 2^63.
+        let clock = timestamp.cast_signed().saturating_sub(at.cast_signed());
+        self.clock = Some(self.clock.map_or(clock, |known| known.max(clock)));
+
+        let (last_at, last_timestamp) = self.heard;
+        let by_capture = at.saturating_sub(last_at);
+        let by_sender = timestamp.saturating_sub(last_timestamp);
+        self.elapsed = self.elapsed.saturating_add(by_capture.max(by_sender));
+        self.heard = (at, timestamp);
+    }
+}
+
+fn fingerprint(datagram: &CapturedDatagram) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (datagram.from, datagram.to, &datagram.payload).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Returns the number of bytes that decryption has removed from a datagram.
+fn overhead(datagram: &CapturedDatagram) -> usize {
+    if datagram.is_sealed { sealed::OVERHEAD } else { 0 }
+}
+
+/// The `pingId` in a datagram whose JSON can be invalid.
+fn ping_id(payload: &[u8]) -> Option<String> {
+    let (_, text) = frame::text_of(payload).ok()?;
+    let text = String::from_utf8_lossy(&text);
+    let (_, after) = text.split_once("\"pingId\"")?;
+    let value = after.trim_start().strip_prefix(':')?.trim_start().strip_prefix('"')?;
+    value.split_once('"').map(|(id, _)| id.to_owned())
+}
