@@ -23,7 +23,8 @@ pub(super) fn suspicion(outcome: &Outcome) -> Option<String> {
 pub(super) fn diagnosis(outcome: &Outcome, screen: Screen) -> Vec<String> {
     let mut blocks = Vec::new();
     for mistake in &outcome.adapter.mistakes {
-        let (name, suspect) = (&outcome.implementation, mistake.suspect());
+        let name = &outcome.implementation;
+        let suspect = mistake.suspect();
         let heading = format!("ADAPTER {name}: a mistake in {suspect} can make test cases fail");
         blocks.push(block(screen, &heading, &mistake.facts()));
     }
@@ -33,9 +34,14 @@ pub(super) fn diagnosis(outcome: &Outcome, screen: Screen) -> Vec<String> {
 /// Describes each mistake in each adapter of a run once.
 pub(super) fn diagnoses(results: &Results, screen: Screen) -> Vec<String> {
     let mut seen = BTreeSet::new();
-    let diagnosed = results.outcomes.iter().filter(|it| !it.adapter.mistakes.is_empty());
-    let firsts = diagnosed.filter(|it| seen.insert((&it.implementation, it.needs == Needs::Codec)));
-    firsts.flat_map(|outcome| diagnosis(outcome, screen)).collect()
+    let mut blocks = Vec::new();
+    for outcome in results.outcomes.iter().filter(|outcome| !outcome.adapter.mistakes.is_empty()) {
+        let adapter = (&outcome.implementation, outcome.needs == Needs::Codec);
+        if seen.insert(adapter) {
+            blocks.extend(diagnosis(outcome, screen));
+        }
+    }
+    blocks
 }
 
 /// Returns the diagnoses, followed by the other warnings of a run.

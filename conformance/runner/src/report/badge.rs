@@ -12,6 +12,8 @@ const LABEL: &str = "Mumbai Gossip";
 const LETTER_WIDTH: usize = 7;
 const PADDING: usize = 6;
 const ROW_HEIGHT: usize = 20;
+/// The distance from the top of a row to the baseline of its text.
+const BASELINE: usize = 14;
 
 const DARK: &str = "#444";
 const GRAY: &str = "#666";
@@ -25,9 +27,11 @@ type Segment = (String, &'static str);
 /// Renders the badge. Profiles with the same verdict share a segment.
 pub fn badge(results: &Results) -> String {
     let rows = rows(results);
-    let (mut shapes, mut width) = (String::new(), 0);
+    let mut shapes = String::new();
+    let mut width = 0;
     for (number, row) in rows.iter().enumerate() {
-        let (mut x, y) = (0, number * ROW_HEIGHT);
+        let mut x = 0;
+        let y = number * ROW_HEIGHT;
         for (text, color) in row {
             let length = text.chars().count() * LETTER_WIDTH;
             let _ = writeln!(
@@ -35,13 +39,14 @@ pub fn badge(results: &Results) -> String {
                 r##"<rect x="{x}" y="{y}" width="{}" height="{ROW_HEIGHT}" fill="{color}"/><text x="{}" y="{}" textLength="{length}" fill="#fff">{}</text>"##,
                 length + 2 * PADDING,
                 x + PADDING,
-                y + 14,
+                y + BASELINE,
                 escape(text)
             );
             x += length + 2 * PADDING;
         }
         width = width.max(x);
     }
+
     let sentence = |row: &Vec<Segment>| {
         let texts: Vec<&str> = row.iter().map(|(text, _)| text.as_str()).collect();
         format!("{}: {}", texts[0], texts[1..].join("; "))
@@ -61,30 +66,39 @@ pub fn badge(results: &Results) -> String {
 fn rows(results: &Results) -> Vec<Vec<Segment>> {
     let mut first = vec![(LABEL.to_owned(), DARK)];
     // A run can fail for a reason that no profile shows, such as an outdated known failure.
-    let explains_status = |it: &ProfileVerdict| {
-        (it.verdict == Conformance::Failed && !it.is_known_failure) || results.misses(it)
+    let explains_status = |profile: &ProfileVerdict| {
+        let has_failed = profile.verdict == Conformance::Failed && !profile.is_known_failure;
+        has_failed || results.misses(profile)
     };
     let status = results.exit_status();
-    if results.profiles.is_empty() || (status != 0 && !results.profiles.iter().any(explains_status))
-    {
+    let is_unexplained = status != 0 && !results.profiles.iter().any(explains_status);
+    if results.profiles.is_empty() || is_unexplained {
         first.push((results.headline(), if status == 1 { RED } else { AMBER }));
     }
+
     let by_implementation = results.profiles.chunk_by(|a, b| a.implementation == b.implementation);
     let by_implementation: Vec<&[ProfileVerdict]> = by_implementation.collect();
     if let [only] = by_implementation[..] {
         first.extend(segments(only));
     }
+
     let retried = results.retried().count();
     if retried > 0 {
         first.push((format!("{retried} passed after a retry"), AMBER));
     }
-    let mut rows = Vec::from_iter((first.len() > 1).then_some(first));
+
+    let mut rows = Vec::new();
+    // The label alone is not worth a row.
+    if first.len() > 1 {
+        rows.push(first);
+    }
     if by_implementation.len() > 1 {
         for profiles in by_implementation {
             let label = format!("{LABEL} ({})", printable(&profiles[0].implementation));
             rows.push([(label, DARK)].into_iter().chain(segments(profiles)).collect());
         }
     }
+
     for row in &mut rows {
         row.push((format!("suite {SUITE_VERSION}"), DARK));
     }

@@ -43,10 +43,12 @@ impl fmt::Display for CommonCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { implementation, requirement, failures, all_failures, first_case, is_basic } =
             self;
-        let why = match failures {
-            _ if *is_basic => "; most other cases need it to pass".to_owned(),
-            1 => String::new(),
-            _ => format!(", which {failures} of {all_failures} failures share"),
+        let why = if *is_basic {
+            "; most other cases need it to pass".to_owned()
+        } else if *failures == 1 {
+            String::new()
+        } else {
+            format!(", which {failures} of {all_failures} failures share")
         };
         write!(f, "{implementation}: start with {first_case}: it violates {requirement}{why}")
     }
@@ -55,8 +57,8 @@ impl fmt::Display for CommonCause {
 /// Returns the requirement that a failed test case violated.
 fn violated_must(outcome: &Outcome) -> Option<&'static str> {
     match &outcome.verdict {
-        Verdict::Fail(it) if outcome.status() == OutcomeStatus::Fail => {
-            Some(it.requirement.as_str())
+        Verdict::Fail(violation) if outcome.status() == OutcomeStatus::Fail => {
+            Some(violation.requirement.as_str())
         }
         _ => None,
     }
@@ -68,8 +70,13 @@ struct Failures<'a>(Vec<&'a Outcome>);
 impl<'a> Failures<'a> {
     fn of_each_implementation(results: &'a Results) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
-        for outcome in by_distance(results).into_iter().filter(|it| violated_must(it).is_some()) {
-            match all.iter_mut().find(|it| it.first().implementation == outcome.implementation) {
+        for outcome in
+            by_distance(results).into_iter().filter(|outcome| violated_must(outcome).is_some())
+        {
+            match all
+                .iter_mut()
+                .find(|known| known.first().implementation == outcome.implementation)
+            {
                 Some(failures) => failures.0.push(outcome),
                 None => all.push(Self(vec![outcome])),
             }
@@ -83,12 +90,12 @@ impl<'a> Failures<'a> {
 
     /// Counts the failures that violate the same requirement as this failure.
     fn count_like(&self, failure: &Outcome) -> usize {
-        self.0.iter().filter(|it| violated_must(it) == violated_must(failure)).count()
+        self.0.iter().filter(|other| violated_must(other) == violated_must(failure)).count()
     }
 
     /// Returns the first failure of the requirement that most failures violate.
     fn most_common(&self) -> &'a Outcome {
-        let most = self.0.iter().min_by_key(|it| Reverse(self.count_like(it)));
+        let most = self.0.iter().min_by_key(|failure| Reverse(self.count_like(failure)));
         most.copied().unwrap_or(self.first())
     }
 
@@ -111,14 +118,16 @@ impl<'a> Failures<'a> {
     /// Names the most common cause, unless the first failure has that cause.
     fn second_cause(&self) -> Option<String> {
         let most = self.cause(self.most_common());
+        if most == self.cause(self.first()) {
+            return None;
+        }
+
         let CommonCause { implementation, requirement, failures, all_failures, first_case, .. } =
-            &most;
-        (most != self.cause(self.first())).then(|| {
-            format!(
-                "{implementation}: then read {first_case}: it violates {requirement}, which \
-                 {failures} of {all_failures} failures share"
-            )
-        })
+            most;
+        Some(format!(
+            "{implementation}: then read {first_case}: it violates {requirement}, which {failures} \
+             of {all_failures} failures share"
+        ))
     }
 }
 
@@ -126,54 +135,66 @@ impl<'a> Failures<'a> {
 /// report shows them. The other failures follow, those that rely on the fewest requirements first.
 pub fn in_order(results: &Results) -> Vec<&Outcome> {
     let failures = Failures::of_each_implementation(results);
-    let named = Vec::from_iter(failures.iter().flat_map(|it| [it.first(), it.most_common()]));
+    let named = Vec::from_iter(failures.iter().flat_map(|own| [own.first(), own.most_common()]));
     let mut outcomes = by_distance(results);
-    outcomes.sort_by_key(|outcome| !named.iter().any(|it| std::ptr::eq(*it, *outcome)));
+    outcomes.sort_by_key(|outcome| !named.iter().any(|first| std::ptr::eq(*first, *outcome)));
     outcomes
 }
 
 fn by_distance(results: &Results) -> Vec<&Outcome> {
     let mut outcomes: Vec<&Outcome> = results.outcomes.iter().collect();
     // A case that only shared the crashed node has a note, and its datagrams explain nothing.
-    let is_bystander = |it: &Outcome| {
-        it.has_crashed
-            && (it.notes().is_some() || !matches!(it.history, History::None | History::Alone))
+    let is_bystander = |outcome: &Outcome| {
+        outcome.has_crashed
+            && (outcome.notes().is_some()
+                || !matches!(outcome.history, History::None | History::Alone))
     };
-    outcomes.sort_by_key(|it| (it.status(), distance(it), is_bystander(it)));
+    outcomes.sort_by_key(|outcome| (outcome.status(), distance(outcome), is_bystander(outcome)));
     outcomes
+}
+
+/// Whether a failure is likely to show a bug itself, or only a consequence of it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Closeness {
+    Direct,
+    Indirect,
 }
 
 /// Returns a sort key for how far a failure may be from its cause. A bug fails the test cases about
 /// the violated rule, and then the cases that rely on that rule.
-fn distance(outcome: &Outcome) -> (bool, Level) {
+fn distance(outcome: &Outcome) -> (Closeness, Level) {
     let level = outcome.level;
-    let Verdict::Fail(failure) = &outcome.verdict else { return (false, level) };
+    let Verdict::Fail(failure) = &outcome.verdict else { return (Closeness::Direct, level) };
     if outcome.has_crashed {
-        return (false, Level::Basic);
+        return (Closeness::Direct, Level::Basic);
     }
+
     let id = failure.requirement;
     let is_about_format = ["FRM", "JSN", "ENV", "MSG"].contains(&id.requirement().group.as_str())
         || ("MGP1-STO-001"..="MGP1-STO-005").contains(&id.as_str());
     let is_of_model = !outcome.checked.model.findings.is_empty();
-    match outcome.requirements.contains(&id.to_string()) {
-        _ if failure.symptom.is_some() || is_of_model => (true, level),
-        true => (false, level),
+    if failure.symptom.is_some() || is_of_model {
+        (Closeness::Indirect, level)
+    } else if outcome.requirements.contains(&id.to_string()) {
+        (Closeness::Direct, level)
+    } else if is_about_format {
         // The node sent an invalid datagram, which is a cause whatever the test case is about.
-        false if is_about_format => (false, Level::Basic),
-        false => (true, level),
+        (Closeness::Direct, Level::Basic)
+    } else {
+        (Closeness::Indirect, level)
     }
 }
 
 /// Returns at most one common cause for each implementation.
 pub fn common_causes(results: &Results) -> Vec<CommonCause> {
     let failures = Failures::of_each_implementation(results).into_iter();
-    failures.filter(Failures::need_a_headline).map(|it| it.cause(it.first())).collect()
+    failures.filter(Failures::need_a_headline).map(|own| own.cause(own.first())).collect()
 }
 
 /// Says which failure to read after the one that [`common_causes`] names.
 pub(super) fn second_causes(results: &Results) -> Vec<String> {
     let failures = Failures::of_each_implementation(results).into_iter();
-    failures.filter(Failures::need_a_headline).filter_map(|it| it.second_cause()).collect()
+    failures.filter(Failures::need_a_headline).filter_map(|own| own.second_cause()).collect()
 }
 
 /// Says which failures to read first.

@@ -11,7 +11,7 @@ use super::block::block;
 use super::cause::{headlines, second_causes};
 use super::crash::{self, Crash};
 use super::description::{describe, describe_on, heading};
-use super::facts::{self, Depth, clip};
+use super::facts::{self, Depth, Fact, clip};
 use super::standing::{Standing, further_not_run};
 use super::{Screen, adapter, common_causes, in_order, matrix, printable, shorten};
 use crate::run::{
@@ -27,6 +27,9 @@ pub(super) const MAX_SHOWN: usize = 10;
 
 /// The number of test cases that a note names.
 const MAX_NAMED: usize = 2;
+
+/// The number of characters in a line of a note.
+const NOTE_WIDTH: usize = 600;
 
 /// Describes an outcome in full. Returns `None` if the test case passed or was skipped.
 pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
@@ -76,36 +79,41 @@ impl Layout {
         let is_green = results.exit_status() == 0;
         // Only a few lines follow the description of a sole problem among named cases.
         let is_short = self.focus == Focus::NamedCases && problems.len() == 1;
+
         // The node's own error belongs on the last screen, so a crash is described there.
         let mut listed = problems.clone();
-        let crash = listed.iter().position(|it| !is_short && Crash::of(it).is_some());
+        let crash = listed.iter().position(|problem| !is_short && Crash::of(problem).is_some());
         let crash = crash.map(|index| listed.remove(index));
         let mut sections = self.problems(results, &listed, seed);
+
         let mut notes = remarks(results);
         match results.mode {
             // The matrix is the verdict of `interop`, and has the reasons for skipped scenarios.
             Mode::Interop => sections.push(matrix::of_scenarios(results, screen)),
             Mode::Run => {
-                sections.extend((!is_green).then(|| self.overview(results)));
+                if !is_green {
+                    sections.push(self.overview(results));
+                }
                 notes += &skipped(results);
             }
         }
         sections.push(screen.fill("", &notes));
-        let totals = self.last_line(results, seed);
-        let offer = |it| printable(&format!("To rerun what failed: {} {it}\n", facts::program()));
-        let reruns = String::from_iter(results.reruns.iter().filter(|_| !is_green).map(offer));
+
         let verdicts = verdicts(results, screen);
-        let crash = crash
-            .map(|it| describe_on(screen, it, seed, Depth::Normal) + &self.same_crash(it, results));
-        match self.where_to_start(results, &problems, seed).filter(|_| !is_short) {
-            Some(start) => sections.extend([
-                verdicts,
-                start,
-                crash.unwrap_or_default(),
-                format!("{reruns}{totals}"),
-            ]),
-            None => sections.push(format!("{verdicts}{reruns}{totals}")),
+        let reruns = if is_green { String::new() } else { reruns(results) };
+        let ending = reruns + &self.last_line(results, seed);
+        let start = if is_short { None } else { self.where_to_start(results, &problems, seed) };
+        if let Some(start) = start {
+            sections.extend([verdicts, start]);
+            if let Some(crash) = crash {
+                let description = describe_on(screen, crash, seed, Depth::Normal);
+                sections.push(description + &self.same_crash(crash, results));
+            }
+            sections.push(ending);
+        } else {
+            sections.push(verdicts + &ending);
         }
+
         sections.retain(|section| !section.is_empty());
         sections.join("\n")
     }
@@ -114,7 +122,11 @@ impl Layout {
     pub(crate) fn render_problems(self, results: &Results) -> String {
         let mut sections = self.problems(results, &problems_of(results), results.seed);
         sections.push(self.screen.fill("", &(remarks(results) + &skipped(results))));
-        sections.into_iter().filter(|it| !it.is_empty()).map(|it| it + "\n").collect()
+        sections
+            .into_iter()
+            .filter(|section| !section.is_empty())
+            .map(|section| section + "\n")
+            .collect()
     }
 
     /// Renders the totals. Scripts read this line, so it is never wrapped.
@@ -126,17 +138,21 @@ impl Layout {
 
     /// Describes the first problems, one in each section, and counts the rest.
     fn problems(self, results: &Results, problems: &[&Outcome], seed: u64) -> Vec<String> {
-        let is_described =
-            |it: &Outcome| it.status() != OutcomeStatus::Known || self.focus == Focus::NamedCases;
-        let (mut sections, mut rest) = (Vec::new(), String::new());
+        let is_described = |outcome: &Outcome| {
+            outcome.status() != OutcomeStatus::Known || self.focus == Focus::NamedCases
+        };
+        let mut sections = Vec::new();
+        let mut rest = String::new();
         // The reader starts with the first problem of each implementation.
         let mut introduced = BTreeSet::new();
+
         for outcome in problems.iter().take(MAX_SHOWN) {
             if !is_described(outcome) {
                 let reason = clip(outcome.known_failure.as_deref().unwrap_or_default(), 1, 150);
                 rest += &block(self.screen, &heading(outcome), &[("known", reason)]);
                 continue;
             }
+
             let subject = outcome.cluster.is_none().then_some(&outcome.implementation);
             let is_full = introduced.insert(subject) || Crash::of(outcome).is_some();
             let depth = if is_full { Depth::Normal } else { Depth::Brief };
@@ -146,6 +162,7 @@ impl Layout {
             let description = if is_above { String::new() } else { description(depth) };
             sections.push(description + &self.same_crash(outcome, results));
         }
+
         rest += &self.screen.fill("", &others(problems.get(MAX_SHOWN..).unwrap_or_default()));
         if sections.len() > 1 && !self.saves_evidence {
             rest += "For all datagrams and logs, add --html FILE or --bundle DIR.\n";
@@ -176,8 +193,9 @@ impl Layout {
     /// Says what each adapter calls itself, and in which requirement groups the problems are.
     fn overview(self, results: &Results) -> String {
         let descriptions = results.descriptions.iter();
-        let mut text: String =
-            descriptions.map(|(name, it)| self.screen.fill("", &format!("{name}: {it}"))).collect();
+        let mut text: String = descriptions
+            .map(|(name, says)| self.screen.fill("", &format!("{name}: {says}")))
+            .collect();
         if self.focus == Focus::WholeRun {
             text += &matrix::of_problems(results, self.screen);
         }
@@ -187,44 +205,76 @@ impl Layout {
     /// Repeats the first problem that fails the run, because its description may have scrolled away.
     /// For each other implementation or cluster, names only its first such problem.
     fn where_to_start(self, results: &Results, problems: &[&Outcome], seed: u64) -> Option<String> {
-        let is_harmless =
-            |it: &Outcome| matches!(it.status(), OutcomeStatus::Warning | OutcomeStatus::Known);
-        let mut seen = BTreeSet::new();
+        let is_harmless = |outcome: &Outcome| {
+            matches!(outcome.status(), OutcomeStatus::Warning | OutcomeStatus::Known)
+        };
         let mut firsts =
-            problems.iter().filter(|it| !is_harmless(it) && seen.insert(&it.implementation));
+            Vec::from_iter(problems.iter().copied().filter(|problem| !is_harmless(problem)));
+        keep_first_of_each(&mut firsts, |problem| &problem.implementation);
+        let (first, others) = firsts.split_first()?;
+
         let causes = common_causes(results);
-        let heading = |it: &Outcome| {
-            if let Some(cause) = causes.iter().find(|cause| cause.explains(it)) {
+        let heading = |outcome: &Outcome| {
+            if let Some(cause) = causes.iter().find(|cause| cause.explains(outcome)) {
                 return cause.to_string();
             }
-            let case = it.cluster.as_ref().map_or(it.case.as_str(), |cluster| cluster.scenario);
-            format!("{}: start with {case}", it.implementation)
+            let case =
+                outcome.cluster.as_ref().map_or(outcome.case.as_str(), |cluster| cluster.scenario);
+            format!("{}: start with {case}", outcome.implementation)
         };
-        let first = firsts.next()?;
-        let others: String = firsts.map(|it| self.screen.fill("", &heading(it))).collect();
+
+        let others: String =
+            others.iter().map(|other| self.screen.fill("", &heading(other))).collect();
         let next = self.screen.fill("", &second_causes(results).join("\n"));
         if Crash::of(first).is_some() {
             return Some(others + &self.screen.fill("", &heading(first)) + &next);
         }
-        let wanted = [
-            "adapter", "rule", "problem", "missing", "error", "at fault", "expected", "actual",
-            "cause", "replay",
-        ];
-        let mut facts = facts::of(first, seed, Depth::Normal);
-        let mut labels = BTreeSet::new();
-        facts.retain(|(label, _)| wanted.contains(label) && labels.insert(*label));
-        for (_, text) in facts.iter_mut().filter(|(it, _)| !["rule", "replay"].contains(it)) {
-            *text = clip(text, 1, 170);
-        }
-        Some(others + &block(self.screen, &heading(first), &facts) + &next)
+        Some(others + &block(self.screen, &heading(first), &key_facts(first, seed)) + &next)
     }
+}
+
+/// Removes each item that has the same key as an earlier item.
+fn keep_first_of_each<T: Copy, K: Ord>(items: &mut Vec<T>, key: impl Fn(T) -> K) {
+    let mut seen = BTreeSet::new();
+    items.retain(|item| seen.insert(key(*item)));
+}
+
+/// Returns the facts that are worth repeating at the end of the report, mostly one line each.
+fn key_facts(problem: &Outcome, seed: u64) -> Vec<Fact> {
+    let wanted = [
+        "adapter", "rule", "problem", "missing", "error", "at fault", "expected", "actual",
+        "cause", "replay",
+    ];
+    let mut facts: Vec<Fact> = Vec::new();
+    for (label, text) in facts::of(problem, seed, Depth::Normal) {
+        let is_repeated = facts.iter().any(|(known, _)| *known == label);
+        if !wanted.contains(&label) || is_repeated {
+            continue;
+        }
+        let stays_whole = ["rule", "replay"].contains(&label);
+        facts.push((label, if stays_whole { text } else { clip(&text, 1, 170) }));
+    }
+    facts
+}
+
+/// Offers the commands that rerun the recorded failures.
+fn reruns(results: &Results) -> String {
+    let offer =
+        |arguments| printable(&format!("To rerun what failed: {} {arguments}\n", facts::program()));
+    results.reruns.iter().map(offer).collect()
 }
 
 /// Returns the problems in the order of the report, with one outcome for each crash.
 fn problems_of(results: &Results) -> Vec<&Outcome> {
     let mut crashes = BTreeSet::new();
-    let problems = in_order(results).into_iter().filter(|it| it.is_problem());
-    problems.filter(|it| Crash::of(it).is_none_or(|crash| crashes.insert(crash))).collect()
+    let mut problems = Vec::new();
+    for outcome in in_order(results).into_iter().filter(|outcome| outcome.is_problem()) {
+        let is_new = Crash::of(outcome).is_none_or(|crash| crashes.insert(crash));
+        if is_new {
+            problems.push(outcome);
+        }
+    }
+    problems
 }
 
 /// Returns the [`remarks`], what the generated sequences exercised, and the skipped test cases.
@@ -236,20 +286,22 @@ pub(super) fn notes(results: &Results) -> String {
 fn remarks(results: &Results) -> String {
     let mut notes = not_run(results);
     for stale in results.stale.iter().take(MAX_SHOWN) {
-        let _ = writeln!(notes, "{}", clip(&stale.to_string(), 5, 600));
+        let _ = writeln!(notes, "{}", clip(&stale.to_string(), 5, NOTE_WIDTH));
     }
     if let more @ 1.. = results.stale.len().saturating_sub(MAX_SHOWN) {
         let _ =
             writeln!(notes, "{more} more known failures are out of date; --json FILE lists them");
     }
+
     for warning in results.warnings() {
         let _ = writeln!(notes, "warning: {warning}");
     }
     for (outcome, retry) in results.retried() {
         let _ = writeln!(notes, "passed after a retry: {}", retried(outcome, retry));
     }
-    for (outcome, first) in results.unconfirmed().filter(|(it, _)| !it.is_blocked()) {
-        let (title, summary) = (outcome.title(), shorten(&first.summary(), 300));
+    for (outcome, first) in results.unconfirmed().filter(|(outcome, _)| !outcome.is_blocked()) {
+        let title = outcome.title();
+        let summary = shorten(&first.summary(), 300);
         let _ = writeln!(notes, "not confirmed: {title}. One attempt ended with: {summary}.");
     }
     notes
@@ -264,8 +316,10 @@ fn exercised(results: &Results) -> String {
             *counts.entry(requirement.as_str()).or_default() += count;
         }
     }
+
     let describe = |(name, counts): (&&str, &BTreeMap<&str, u64>)| {
-        let (all, often) = (counts.len(), counts.values().filter(|count| **count >= 10).count());
+        let all = counts.len();
+        let often = counts.values().filter(|count| **count >= 10).count();
         format!(
             "{name}: generated sequences exercised {all} requirements, {often} of them at least \
              ten times; --json FILE has the counts\n"
@@ -281,11 +335,13 @@ pub(super) fn retried(outcome: &Outcome, retry: &Retry) -> String {
 
 /// Says where each implementation stands, lists the verdicts of its profiles, and accounts for its cases.
 fn verdicts(results: &Results, screen: Screen) -> String {
+    let covered = results.coverage.iter().map(|coverage| &coverage.implementation);
+    let assessed = results.profiles.iter().map(|profile| &profile.implementation);
+    let mut names = Vec::from_iter(covered.chain(assessed));
+    keep_first_of_each(&mut names, |name| name);
+
     let mut text = String::new();
-    let names = results.profiles.iter().map(|it| &it.implementation);
-    let mut seen = BTreeSet::new();
-    let names = results.coverage.iter().map(|it| &it.implementation).chain(names);
-    for name in names.filter(|name| seen.insert(*name)) {
+    for name in names {
         let Standing { summary, profiles, facts } = Standing::of(name, results);
         text += &screen.fill("", summary.unwrap_or(name));
         for (profile, verdict, explanation) in profiles {
@@ -330,17 +386,19 @@ pub(super) fn others(problems: &[&Outcome]) -> String {
     if problems.is_empty() {
         return String::new();
     }
+
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for outcome in problems {
         let own = outcome.requirements.first().unwrap_or(&outcome.case);
-        let topic = outcome.cluster.as_ref().map(|cluster| cluster.scenario);
-        *counts.entry(topic.or(outcome.violated().first().copied()).unwrap_or(own)).or_default() +=
-            1;
+        let scenario = outcome.cluster.as_ref().map(|cluster| cluster.scenario);
+        let topic = scenario.or(outcome.violated().first().copied()).unwrap_or(own);
+        *counts.entry(topic).or_default() += 1;
     }
+
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, count)| Reverse(*count));
     let counts = Vec::from_iter(counts.iter().map(|(topic, count)| format!("{topic} ({count})")));
-    format!("{} more: {}\n", problems.len(), shorten(&counts.join(", "), 600))
+    format!("{} more: {}\n", problems.len(), shorten(&counts.join(", "), NOTE_WIDTH))
 }
 
 /// Lists the test cases that did not run. Those that the user's options leave out get only a hint.
@@ -348,12 +406,12 @@ pub fn not_run(results: &Results) -> String {
     let describe = |part: &NotRun| {
         let NotRun { implementation, what, why, asked, .. } = part;
         let why = shorten(why, 8_000);
-        match asked {
-            _ if results.mode == Mode::Interop && *what == Part::Everything => {
-                format!("{implementation} did not take part: {why}\n")
-            }
-            true => format!("hint: {implementation}: {why}\n"),
-            false => format!("NOT RUN {implementation} {what}: {why}\n"),
+        if results.mode == Mode::Interop && *what == Part::Everything {
+            format!("{implementation} did not take part: {why}\n")
+        } else if *asked {
+            format!("hint: {implementation}: {why}\n")
+        } else {
+            format!("NOT RUN {implementation} {what}: {why}\n")
         }
     };
     printable(&further_not_run(results).map(describe).collect::<String>())
@@ -363,28 +421,38 @@ pub fn not_run(results: &Results) -> String {
 /// their last word, such as the name of a placeholder, share a line. The further lines of a reason are
 /// details, which only the first case that has any shows.
 fn skipped(results: &Results) -> String {
-    let mut groups: BTreeMap<&str, (BTreeSet<&str>, Vec<&Outcome>)> = BTreeMap::new();
+    #[derive(Default)]
+    struct Group<'a> {
+        last_words: BTreeSet<&'a str>,
+        outcomes: Vec<&'a Outcome>,
+    }
+
+    let mut groups: BTreeMap<&str, Group<'_>> = BTreeMap::new();
     for outcome in &results.outcomes {
         if let Verdict::Skipped(why) = &outcome.verdict {
             let why = why.lines().next().unwrap_or_default();
-            let (stem, last_word) = why.split_at(why.rfind(' ').map_or(why.len(), |it| it + 1));
-            let (last_words, outcomes) = groups.entry(stem).or_default();
-            last_words.insert(last_word);
-            outcomes.push(outcome);
+            let (stem, last_word) =
+                why.split_at(why.rfind(' ').map_or(why.len(), |space| space + 1));
+            let group = groups.entry(stem).or_default();
+            group.last_words.insert(last_word);
+            group.outcomes.push(outcome);
         }
     }
+
     let mut groups = Vec::from_iter(groups);
-    groups.sort_by_key(|(_, (_, outcomes))| Reverse(outcomes.len()));
+    groups.sort_by_key(|(_, group)| Reverse(group.outcomes.len()));
+
     let mut text = String::new();
-    for (stem, (last_words, outcomes)) in groups {
-        let name =
-            |it: &&Outcome| if results.claims.len() > 1 { it.title() } else { it.case.clone() };
+    for (stem, Group { last_words, outcomes }) in groups {
+        let name = |outcome: &&Outcome| {
+            if results.claims.len() > 1 { outcome.title() } else { outcome.case.clone() }
+        };
         let why = list(&Vec::from_iter(last_words), "or");
         let names = name_some(outcomes.iter().map(name));
         let _ = writeln!(text, "{} skipped: {stem}{why} ({names})", outcomes.len());
-        let details = |it: &&Outcome| Some(it.summary().split_once('\n')?.1.to_owned());
+        let details = |outcome: &&Outcome| Some(outcome.summary().split_once('\n')?.1.to_owned());
         if let Some(details) = outcomes.iter().find_map(details) {
-            let _ = writeln!(text, "{}", clip(&details, 12, 600));
+            let _ = writeln!(text, "{}", clip(&details, 12, NOTE_WIDTH));
         }
     }
     text

@@ -5,7 +5,10 @@ use crate::run::{Outcome, OutcomeStatus};
 /// The implementation and the way it exited, which the outcomes of one crash have in common. The
 /// logs cannot tell crashes apart, because they differ in times and addresses.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Crash(String, String);
+pub(super) struct Crash {
+    implementation: String,
+    summary: String,
+}
 
 impl Crash {
     /// Returns `None` unless a crash is all that fails the test case.
@@ -14,13 +17,16 @@ impl Crash {
             && outcome.status() == OutcomeStatus::Fail
             && outcome.cluster.is_none()
             && outcome.further_findings().next().is_none();
-        is_crash.then(|| Self(outcome.implementation.clone(), outcome.summary()))
+        is_crash.then(|| Self {
+            implementation: outcome.implementation.clone(),
+            summary: outcome.summary(),
+        })
     }
 }
 
 /// Returns the ids of the other test cases that ended with the same crash.
 pub(super) fn other_cases<'a>(outcome: &Outcome, all: &'a [Outcome]) -> Vec<&'a str> {
-    let crash = Crash::of(outcome);
-    let same = all.iter().filter(|it| crash.is_some() && Crash::of(it) == crash);
-    same.map(|it| it.case.as_str()).filter(|case| *case != outcome.case).collect()
+    let Some(crash) = Crash::of(outcome) else { return Vec::new() };
+    let same = all.iter().filter(|other| Crash::of(other).as_ref() == Some(&crash));
+    same.map(|other| other.case.as_str()).filter(|case| *case != outcome.case).collect()
 }

@@ -20,6 +20,7 @@ pub(super) fn whole_line(datagram: &LoggedDatagram) -> String {
         Direction::Received => "got from",
     };
     let peer = peer.map_or_else(|| "the suite".to_owned(), |peer| peer.to_string());
+
     let readable = sealed::readable(bytes);
     let content = match oracle::frame::text_of(&readable) {
         Ok((_, text))
@@ -38,8 +39,9 @@ pub(super) fn whole_line(datagram: &LoggedDatagram) -> String {
 
 /// Shows a text with escapes for its line breaks, and for bytes that are not UTF-8.
 fn one_line(text: &[u8]) -> String {
-    let chunks =
-        text.utf8_chunks().map(|it| format!("{}{}", it.valid(), it.invalid().escape_ascii()));
+    let chunks = text
+        .utf8_chunks()
+        .map(|chunk| format!("{}{}", chunk.valid(), chunk.invalid().escape_ascii()));
     chunks.collect::<String>().replace('\n', "\\n").replace('\r', "\\r")
 }
 
@@ -69,6 +71,7 @@ pub fn value(datagram: &LoggedDatagram, longest: usize) -> Value {
         "length": bytes.len(),
         "hex": hex::encode(&bytes[..bytes.len().min(longest)]),
     });
+
     if bytes.len() <= longest {
         value["decoded"] = oracle::decode(&sealed::readable(bytes)).to_value();
         if let Some(text) = text(bytes) {

@@ -13,6 +13,9 @@ use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 /// A label and its text, which can have several lines.
 pub type Fact = (&'static str, String);
 
+/// The number of characters that a fact has of another attempt's summary.
+const MAX_SUMMARY: usize = 300;
+
 /// How much room a report has for one outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
@@ -33,7 +36,44 @@ impl Depth {
 
 /// Returns the facts about an outcome. `seed` is the random seed of the run.
 pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
-    let mut facts = match &outcome.verdict {
+    let mut facts = of_verdict(outcome, depth);
+    if let Some(suspicion) = adapter::suspicion(outcome) {
+        facts.insert(0, ("adapter", suspicion));
+    }
+    if let Some(cluster) = &outcome.cluster
+        && outcome.is_problem()
+    {
+        facts.extend(of_cluster(cluster, &outcome.verdict, depth));
+    }
+    facts.extend(outcome.known_failure.clone().map(|reason| ("known", reason)));
+    facts.extend(outcome.history.explanation().map(|note| ("note", note)));
+    facts.extend(outcome.notes().map(|note| ("note", note)));
+    facts.extend(of_model(outcome, depth));
+
+    for (label, text) in &mut facts {
+        let width = if *label == "datagrams" { [230, 450, 1_500] } else { [150, 600, usize::MAX] };
+        *text = clip(text, depth.pick([2, 30, usize::MAX]), depth.pick(width));
+    }
+
+    facts.extend(logs(outcome, depth));
+    if let Some(retry) = &outcome.retry {
+        let how = match retry.slowdown {
+            1 => "in a later attempt".to_owned(),
+            slowdown => format!("with timers {slowdown} times as long"),
+        };
+        facts.push(("retry", format!("passed {how}")));
+    }
+    if depth != Depth::Brief {
+        facts.extend(of_other_attempts(outcome));
+        facts.push(("replay", replay_command(outcome, seed)));
+    }
+
+    facts.retain(|(_, text)| !text.is_empty());
+    facts
+}
+
+fn of_verdict(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+    match &outcome.verdict {
         Verdict::Pass => Vec::new(),
         Verdict::Fail(violation) => of_violation(violation, outcome, depth),
         Verdict::ClusterFailed(summary) => vec![("problem", summary.clone())],
@@ -49,39 +89,23 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
             vec![("error", why.clone()), ("datagrams", lines_of(datagrams))]
         }
         Verdict::Skipped(why) => vec![("skipped", why.clone())],
-    };
-    if let Some(suspicion) = adapter::suspicion(outcome) {
-        facts.insert(0, ("adapter", suspicion));
     }
-    if let Some(cluster) = outcome.cluster.as_ref().filter(|_| outcome.is_problem()) {
-        facts.extend(of_cluster(cluster, &outcome.verdict, depth));
+}
+
+/// Returns what the first attempt and the unconfirmed attempts saw, unless the outcome says so too.
+fn of_other_attempts(outcome: &Outcome) -> Vec<Fact> {
+    let first = outcome.first_attempt.as_deref();
+    let mut facts = Vec::new();
+    if let Some(summary) = first.map(Outcome::summary)
+        && summary != outcome.summary()
+    {
+        facts.push(("first try", shorten(&summary, MAX_SUMMARY)));
     }
-    facts.extend(outcome.known_failure.clone().map(|reason| ("known", reason)));
-    facts.extend(outcome.history.explanation().map(|note| ("note", note)));
-    facts.extend(outcome.notes().map(|note| ("note", note)));
-    facts.extend(of_model(outcome, depth));
-    for (label, text) in &mut facts {
-        let width = if *label == "datagrams" { [230, 450, 1_500] } else { [150, 600, usize::MAX] };
-        *text = clip(text, depth.pick([2, 30, usize::MAX]), depth.pick(width));
+    for other in outcome.unconfirmed() {
+        if first.is_none_or(|first| first.verdict != other.verdict) {
+            facts.push(("also seen", shorten(&other.summary(), MAX_SUMMARY)));
+        }
     }
-    facts.extend(logs(outcome, depth));
-    if let Some(retry) = &outcome.retry {
-        let how = match retry.slowdown {
-            1 => "in a later attempt".to_owned(),
-            slowdown => format!("with timers {slowdown} times as long"),
-        };
-        facts.push(("retry", format!("passed {how}")));
-    }
-    if depth != Depth::Brief {
-        let first = outcome.first_attempt.as_ref().map(|first| first.summary());
-        let different = first.filter(|first| *first != outcome.summary());
-        facts.extend(different.map(|first| ("first try", shorten(&first, 300))));
-        let first = outcome.first_attempt.as_ref().map(|first| &first.verdict);
-        let others = outcome.unconfirmed().into_iter().filter(|it| Some(&it.verdict) != first);
-        facts.extend(others.map(|it| ("also seen", shorten(&it.summary(), 300))));
-        facts.push(("replay", replay_command(outcome, seed)));
-    }
-    facts.retain(|(_, text)| !text.is_empty());
     facts
 }
 
@@ -96,25 +120,28 @@ pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
     let absent = absent.into_iter().filter(|(count, _)| *count > 0);
     let describe = |(count, why)| ("left out", format!("{} {why}", counted(count, "test case")));
     let mut facts = Vec::from_iter(absent.map(describe));
-    let played = || format!("{timelines_played} of {timelines} played over UDP");
-    facts.extend((*timelines > 0).then(|| ("timelines", played())));
+
+    if *timelines > 0 {
+        facts.push(("timelines", format!("{timelines_played} of {timelines} played over UDP")));
+    }
     facts.extend(rest.as_ref().map(|rest| ("the rest", format!("{} {rest}", program()))));
     facts
 }
 
 /// Returns the transcript, without the suite's futile attempts to reach a node that has crashed.
 fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
+    let all = &outcome.transcript[..];
+    if !outcome.has_crashed {
+        return all;
+    }
+
     // The datagram that killed the node is usually among the first that it did not answer.
     let unanswered = depth.pick([1, 2, 3]);
-    let all = &outcome.transcript[..];
-    let answered =
-        all.iter().rposition(|it| it.direction == Direction::Sent).map_or(0, |it| it + 1);
+    let last_answer = all.iter().rposition(|datagram| datagram.direction == Direction::Sent);
+    let answered = last_answer.map_or(0, |index| index + 1);
     let end = all.len().min(answered + unanswered);
-    match (outcome.has_crashed, depth) {
-        (false, _) => all,
-        (true, Depth::Full) => last(&all[..end], unanswered + 1),
-        (true, _) => last(&all[..end], unanswered),
-    }
+    let shown = if depth == Depth::Full { unanswered + 1 } else { unanswered };
+    last(&all[..end], shown)
 }
 
 fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<Fact> {
@@ -167,6 +194,7 @@ fn of_model(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         let steps = last(&finding.violation.steps, depth.pick([0, 1, usize::MAX]));
         facts.push(("also", steps.iter().fold(summary, |text, step| text + "\n" + step)));
     }
+
     let shortfall = outcome.checked.model.shortfall.as_ref();
     if let (Some(shortfall), Verdict::Fail(_)) = (shortfall, &outcome.verdict) {
         facts.push(("cut short", shortfall.reason().to_owned()));
@@ -177,14 +205,18 @@ fn of_model(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
 fn of_cluster(cluster: &ClusterEvidence, verdict: &Verdict, depth: Depth) -> Vec<Fact> {
     let mut facts = vec![("state", cluster.differences.join("\n"))];
     for finding in cluster.findings.iter().take(depth.pick([1, 3, usize::MAX])) {
-        let packet = finding.packet.map(|it| format!(" in packet {it}")).unwrap_or_default();
+        let packet =
+            finding.packet.map(|number| format!(" in packet {number}")).unwrap_or_default();
         facts.push((
             "at fault",
             format!("{} violates {}{packet}", finding.node, finding.requirement),
         ));
-        facts.extend((depth != Depth::Brief).then(|| ("rule", finding.rule.to_owned())));
+        if depth != Depth::Brief {
+            facts.push(("rule", finding.rule.to_owned()));
+        }
         facts.extend([("expected", finding.expected.clone()), ("actual", finding.actual.clone())]);
     }
+
     if matches!(verdict, Verdict::ClusterFailed(_)) && cluster.findings.is_empty() {
         facts.push(("at fault", "unknown; the traffic proves no violation".to_owned()));
     }
@@ -195,18 +227,29 @@ fn of_cluster(cluster: &ClusterEvidence, verdict: &Verdict, depth: Depth) -> Vec
 /// Returns the end of each node's output. After a crash, the last lines usually name the cause.
 /// Otherwise many lines come from other test cases that share the node.
 fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
-    if let Some(message) = outcome.crash_message.clone().filter(|_| depth != Depth::Full) {
-        return vec![("node log", message)];
+    if let Some(message) = &outcome.crash_message
+        && depth != Depth::Full
+    {
+        return vec![("node log", message.clone())];
     }
+
     let count =
         depth.pick(if outcome.has_crashed { [3, 10, usize::MAX] } else { [0, 4, usize::MAX] });
     let end = |log: &str| {
         let end = Excerpt::of(log.lines()).with_last(count).lines().join("\n");
         clip(&end, usize::MAX, depth.pick([150, 400, usize::MAX]))
     };
+
     let mut facts = Vec::from_iter(outcome.log.as_deref().map(|log| ("node log", end(log))));
-    for log in outcome.cluster.iter().flat_map(|cluster| &cluster.logs).filter(|_| count > 0) {
-        facts.push(("node log", format!("[{} at {}]\n{}", log.node, log.address, end(&log.text))));
+    if let Some(cluster) = &outcome.cluster
+        && count > 0
+    {
+        for log in &cluster.logs {
+            facts.push((
+                "node log",
+                format!("[{} at {}]\n{}", log.node, log.address, end(&log.text)),
+            ));
+        }
     }
     facts
 }

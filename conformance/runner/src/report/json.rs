@@ -25,6 +25,7 @@ pub fn report(results: &Results, about: &About, cases: &[Case]) -> Value {
     if results.mode == Mode::Interop {
         return interop_report(results, about);
     }
+
     let faults: BTreeMap<&str, &str> =
         cases.iter().map(|case| (case.id.as_str(), case.fault.as_str())).collect();
     let outcomes: Vec<Value> = results
@@ -52,8 +53,11 @@ pub fn report(results: &Results, about: &About, cases: &[Case]) -> Value {
 }
 
 fn coverage(results: &Results) -> Vec<Value> {
-    let rest = |it: &Coverage| it.rest.as_ref().map(|rest| format!("{} {rest}", facts::program()));
-    results.coverage.iter().map(|it| merged(json!(it), json!({"playRest": rest(it)}))).collect()
+    let describe = |coverage: &Coverage| {
+        let rest = coverage.rest.as_ref().map(|rest| format!("{} {rest}", facts::program()));
+        merged(json!(coverage), json!({"playRest": rest}))
+    };
+    results.coverage.iter().map(describe).collect()
 }
 
 fn interop_report(results: &Results, about: &About) -> Value {
@@ -95,11 +99,12 @@ fn cell(outcome: &Outcome, seed: u64) -> Value {
 
 /// Returns the fields `attempts` and `unconfirmed`, unless they would be empty.
 fn attempts(outcome: &Outcome) -> Value {
-    let seen = |it: &Outcome| json!({"violated": it.violated(), "summary": it.summary()});
-    let attempts = outcome.attempts.iter().map(|it| {
+    let seen =
+        |attempt: &Outcome| json!({"violated": attempt.violated(), "summary": attempt.summary()});
+    let attempts = outcome.attempts.iter().map(|attempt| {
         merged(
-            seen(&it.outcome),
-            json!({"result": it.result.name(), "slowdown": it.leniency.slowdown()}),
+            seen(&attempt.outcome),
+            json!({"result": attempt.result.name(), "slowdown": attempt.leniency.slowdown()}),
         )
     });
     let unconfirmed = outcome.unconfirmed().into_iter().map(seen);
@@ -122,19 +127,23 @@ pub(super) fn retried(results: &Results) -> Vec<String> {
 
 /// Lists the implementations, with their adapters' descriptions and the arguments that select them.
 pub fn implementations(results: &Results) -> Vec<Value> {
-    let mut arguments: Vec<(&str, Option<&str>)> = Vec::new();
     let tested = results
         .outcomes
         .iter()
         .map(|outcome| (&*outcome.implementation, Some(&*outcome.arguments)));
-    for (name, given) in
-        tested.chain(results.not_run.iter().map(|part| (&*part.implementation, None)))
-    {
+    let not_run = results.not_run.iter().map(|part| (&*part.implementation, None));
+
+    let mut arguments: Vec<(&str, Option<&str>)> = Vec::new();
+    for (name, given) in tested.chain(not_run) {
         if arguments.iter().all(|(known, _)| *known != name) {
             arguments.push((name, given));
         }
     }
-    let describe = |(name, arguments)| json!({"name": name, "says": results.descriptions.get(name), "arguments": arguments});
+
+    let describe = |(name, arguments)| {
+        let says = results.descriptions.get(name);
+        json!({"name": name, "says": says, "arguments": arguments})
+    };
     arguments.into_iter().map(describe).collect()
 }
 
@@ -169,13 +178,15 @@ fn describe(outcome: &Outcome, fault: Option<&str>) -> Value {
         "datagrams": kept.into_iter().map(|logged| datagram::value(logged, longest)).collect::<Vec<_>>(),
         "datagramsLeftOut": left_out,
     });
+
     if let Some(suspicion) = adapter::suspicion(outcome) {
         value["adapter"] = json!(suspicion);
     }
     if let Verdict::Fail(violation) = &outcome.verdict {
         value["evidence"] =
-            violation.evidence.iter().map(|it| datagram::value(it, longest)).collect();
+            violation.evidence.iter().map(|logged| datagram::value(logged, longest)).collect();
     }
+
     for (requirement, count) in &outcome.checked.sequences {
         value["sequences"][requirement.as_str()] = json!(count);
     }
@@ -185,12 +196,14 @@ fn describe(outcome: &Outcome, fault: Option<&str>) -> Value {
             json!({"check": check, "verdict": alone.status(), "foundIn": finding.sequences});
         merged(fields, json!(Details::of(&alone)))
     });
-    if let findings @ [_, ..] = &Vec::from_iter(findings)[..] {
+    let findings = Vec::from_iter(findings);
+    if !findings.is_empty() {
         value["findings"] = json!(findings);
     }
     if let Some(shortfall) = &outcome.checked.model.shortfall {
         value["unfinished"] = json!(shortfall.reason());
     }
+
     if let Some(first) = &outcome.first_attempt {
         value["firstAttempt"] = describe(first, fault);
     }

@@ -30,68 +30,25 @@ use crate::spec::groups;
 /// # Errors
 /// The message of the XML serializer.
 pub fn report(results: &Results, about: &About) -> Result<String, String> {
-    let mut suites: BTreeMap<String, TestSuite> = BTreeMap::new();
-    let mut add = |name: String, case: TestCase| {
-        add_case(suites.entry(name).or_insert_with_key(|name| suite(name, about)), case);
-    };
-    let causes = common_causes(results);
-    for outcome in &results.outcomes {
-        let cause = causes.iter().find(|cause| cause.implementation == outcome.implementation);
-        let (suite, class, name) = match &outcome.cluster {
-            Some(cluster) => {
-                let suite = format!("interop.{}", cluster.nodes.join("+"));
-                (suite.clone(), suite, cluster.scenario)
-            }
-            None => {
-                let suite = format!("{}.{}", outcome.implementation, outcome.needs.name());
-                (suite.clone(), format!("{suite}.{}", groups::of(&outcome.case)), &*outcome.case)
-            }
-        };
-        let mut case = case(name, outcome, cause, about.seed);
-        case.set_classname(class);
-        add(suite, case);
-    }
+    let mut suites = Suites { by_name: BTreeMap::new(), about };
+    suites.add_outcomes(results);
     for verdict in &results.profiles {
-        add(format!("{}.profiles", verdict.implementation), profile(verdict, results));
+        suites.add(format!("{}.profiles", verdict.implementation), profile(verdict, results));
     }
-    for NotRun { implementation, what, why, asked, .. } in &results.not_run {
-        let mut status = if *asked { TestCaseStatus::skipped() } else { not_run() };
-        status.set_message(why.as_str());
-        let (suite, class, name) = match results.mode {
-            Mode::Run => {
-                (format!("{implementation}.not-run"), &**implementation, format!("not run: {what}"))
-            }
-            Mode::Interop => {
-                ("interop.unavailable".to_owned(), "interop.unavailable", implementation.clone())
-            }
-        };
-        let mut case = TestCase::new(name, status);
-        case.set_classname(class);
-        add(suite, case);
-    }
+    suites.add_not_run(results);
     for stale in &results.stale {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
         status.set_type("stale-known-failure").set_message(stale.to_string());
-        add("known-failures".to_owned(), TestCase::new(stale.case.as_str(), status));
+        suites.add("known-failures".to_owned(), TestCase::new(stale.case.as_str(), status));
     }
-    for coverage in &results.coverage {
-        let name = format!("{}.profiles", coverage.implementation);
-        let Some(suite) = suites.get_mut(&name) else { continue };
-        suite.add_property(("summary", coverage.summary.as_str()));
-        suite.add_property(("test cases", coverage.breakdown().as_str()));
-        for (label, text) in facts::of_coverage(coverage) {
-            suite.add_property((label, text.as_str()));
-        }
-    }
-    if let Some(first) = suites.values_mut().next() {
-        let warnings = super::adapter::with_warnings(results);
-        first.add_properties(warnings.iter().map(|text| ("warning", text.as_str())));
-    }
+    suites.add_properties(results);
+
     let mut report = Report::new(match results.mode {
         Mode::Run => "Mumbai Gossip conformance",
         Mode::Interop => "Mumbai Gossip interop",
     });
-    report.add_test_suites(suites.into_values());
+    report.add_test_suites(suites.by_name.into_values());
+
     // A CI service judges by this file alone, and would accept a run in which all was skipped.
     if results.exit_status() != 0 && report.failures + report.errors == 0 {
         let mut whole_run = suite("not-run", about);
@@ -100,6 +57,83 @@ pub fn report(results: &Results, about: &About) -> Result<String, String> {
     }
     report.set_time(results.took);
     to_xml(&report)
+}
+
+/// The test suites of a report.
+struct Suites<'a> {
+    by_name: BTreeMap<String, TestSuite>,
+    about: &'a About,
+}
+
+impl Suites<'_> {
+    /// Adds a test case to the test suite with this name, which is created if necessary.
+    fn add(&mut self, name: String, case: TestCase) {
+        add_case(self.by_name.entry(name).or_insert_with_key(|name| suite(name, self.about)), case);
+    }
+
+    fn add_outcomes(&mut self, results: &Results) {
+        let causes = common_causes(results);
+        for outcome in &results.outcomes {
+            let cause = causes.iter().find(|cause| cause.implementation == outcome.implementation);
+            let (suite, class, name) = match &outcome.cluster {
+                Some(cluster) => {
+                    let suite = format!("interop.{}", cluster.nodes.join("+"));
+                    (suite.clone(), suite, cluster.scenario)
+                }
+                None => {
+                    let suite = format!("{}.{}", outcome.implementation, outcome.needs.name());
+                    (
+                        suite.clone(),
+                        format!("{suite}.{}", groups::of(&outcome.case)),
+                        &*outcome.case,
+                    )
+                }
+            };
+            let mut case = case(name, outcome, cause, self.about.seed);
+            case.set_classname(class);
+            self.add(suite, case);
+        }
+    }
+
+    fn add_not_run(&mut self, results: &Results) {
+        for NotRun { implementation, what, why, asked, .. } in &results.not_run {
+            let mut status = if *asked { TestCaseStatus::skipped() } else { not_run() };
+            status.set_message(why.as_str());
+            let (suite, class, name) = match results.mode {
+                Mode::Run => (
+                    format!("{implementation}.not-run"),
+                    &**implementation,
+                    format!("not run: {what}"),
+                ),
+                Mode::Interop => (
+                    "interop.unavailable".to_owned(),
+                    "interop.unavailable",
+                    implementation.clone(),
+                ),
+            };
+            let mut case = TestCase::new(name, status);
+            case.set_classname(class);
+            self.add(suite, case);
+        }
+    }
+
+    /// Adds each implementation's coverage to its profiles, and the warnings to the first suite.
+    fn add_properties(&mut self, results: &Results) {
+        for coverage in &results.coverage {
+            let name = format!("{}.profiles", coverage.implementation);
+            let Some(suite) = self.by_name.get_mut(&name) else { continue };
+            suite.add_property(("summary", coverage.summary.as_str()));
+            suite.add_property(("test cases", coverage.breakdown().as_str()));
+            for (label, text) in facts::of_coverage(coverage) {
+                suite.add_property((label, text.as_str()));
+            }
+        }
+
+        if let Some(first) = self.by_name.values_mut().next() {
+            let warnings = super::adapter::with_warnings(results);
+            first.add_properties(warnings.iter().map(|text| ("warning", text.as_str())));
+        }
+    }
 }
 
 /// Adds a test case. Viewers read `classname` and `time` without checking that they exist.
@@ -115,7 +149,7 @@ fn error_of_run(results: &Results) -> TestCase {
     let name = if results.exit_status() == 1 {
         status.set_type("retry");
         "an attempt failed (--fail-on-retry)"
-    } else if results.outcomes.iter().all(|it| it.status() == OutcomeStatus::Skipped) {
+    } else if results.outcomes.iter().all(|outcome| outcome.status() == OutcomeStatus::Skipped) {
         "no test case ran"
     } else {
         "some test cases did not run"
@@ -178,9 +212,40 @@ fn profile(verdict: &ProfileVerdict, results: &Results) -> TestCase {
 
 fn case(name: &str, outcome: &Outcome, cause: Option<&CommonCause>, seed: u64) -> TestCase {
     let mut text = console::problem(outcome, seed).unwrap_or_default();
-    if let Some(cause) = cause.filter(|cause| cause.explains(outcome)) {
+    if let Some(cause) = cause
+        && cause.explains(outcome)
+    {
         text = format!("{cause}\n\n{text}");
     }
+
+    let mut case = TestCase::new(name, status_of(outcome, &text));
+    case.set_time(outcome.took);
+
+    let mut remarks = Vec::new();
+    if outcome.status() == OutcomeStatus::Warning {
+        remarks.push(text);
+    }
+    if let Some(retry) = &outcome.retry {
+        let mut first = TestRerun::new(NonSuccessKind::Failure);
+        first.set_type("retry").set_message(retry.first_failure.as_str());
+        let first_attempt = outcome.first_attempt.as_ref();
+        if let Some(text) = first_attempt.and_then(|attempt| console::problem(attempt, seed)) {
+            first.set_description(text);
+        }
+        case.status.add_rerun(first);
+        remarks.push(format!("passed after a retry: {}", console::retried(outcome, retry)));
+    }
+    let unconfirmed =
+        outcome.unconfirmed().into_iter().filter_map(|failure| console::problem(failure, seed));
+    remarks.extend(unconfirmed.map(|problem| format!("not confirmed: {problem}")));
+    if !remarks.is_empty() {
+        case.set_system_err(remarks.join("\n"));
+    }
+    case
+}
+
+/// Translates an outcome as the table at the top of this file says. `description` is for a problem.
+fn status_of(outcome: &Outcome, description: &str) -> TestCaseStatus {
     let verdict = outcome.status();
     let mut status = match verdict {
         OutcomeStatus::Pass | OutcomeStatus::Warning => TestCaseStatus::success(),
@@ -190,31 +255,14 @@ fn case(name: &str, outcome: &Outcome, cause: Option<&CommonCause>, seed: u64) -
         }
         OutcomeStatus::Known | OutcomeStatus::Skipped => TestCaseStatus::skipped(),
     };
+
     let known = outcome.known_failure.as_ref().map(|reason| format!("known failure: {reason}"));
     status.set_message(known.unwrap_or_else(|| outcome.summary()));
     if outcome.is_problem() {
-        status.set_description(text.as_str());
+        status.set_description(description);
     }
     if !matches!(verdict, OutcomeStatus::Known | OutcomeStatus::Skipped) {
         status.set_type(outcome.violated().first().copied().unwrap_or(verdict.name()));
     }
-    let mut case = TestCase::new(name, status);
-    case.set_time(outcome.took);
-    let mut remarks = Vec::from_iter((verdict == OutcomeStatus::Warning).then(|| text.clone()));
-    if let Some(retry) = &outcome.retry {
-        let mut first = TestRerun::new(NonSuccessKind::Failure);
-        first.set_type("retry").set_message(retry.first_failure.as_str());
-        if let Some(text) = outcome.first_attempt.as_ref().and_then(|it| console::problem(it, seed))
-        {
-            first.set_description(text);
-        }
-        case.status.add_rerun(first);
-        remarks.push(format!("passed after a retry: {}", console::retried(outcome, retry)));
-    }
-    let unconfirmed = outcome.unconfirmed().into_iter().filter_map(|it| console::problem(it, seed));
-    remarks.extend(unconfirmed.map(|problem| format!("not confirmed: {problem}")));
-    if !remarks.is_empty() {
-        case.set_system_err(remarks.join("\n"));
-    }
-    case
+    status
 }

@@ -88,7 +88,7 @@ pub fn markdown(results: &Results, escape: fn(&str) -> String) -> String {
 /// Renders the rows and columns of the matrix of `run` that have a problem, and their legend.
 /// Returns nothing if they are too wide for the screen.
 pub fn of_problems(results: &Results, screen: Screen) -> String {
-    let problems = Vec::from_iter(results.outcomes.iter().filter(|it| it.is_problem()));
+    let problems = Vec::from_iter(results.outcomes.iter().filter(|outcome| outcome.is_problem()));
     let table = group_table(results, &problems, screen.has_colors, printable);
     if problems.is_empty() || !screen.fits(&table, 0) {
         return String::new();
@@ -103,21 +103,33 @@ pub fn of_scenarios(results: &Results, screen: Screen) -> String {
     if grid.rows.is_empty() {
         return String::new();
     }
+
     let reasons = Vec::from_iter(grid.rows.iter().map(|(_, row)| {
         reasons_to_skip(row.iter().flatten().map(|index| &results.outcomes[*index]))
     }));
+
     let spare = if reasons.iter().all(String::is_empty) { 0 } else { REASON_WIDTH };
-    let mut table = scenario_table(results, &grid, grid.columns.iter().map(|it| printable(it)));
+    let mut table = scenario_table(results, &grid, grid.columns.iter().map(|name| printable(name)));
     let mut legend = String::new();
     if !screen.fits(&table, spare) {
-        table = scenario_table(results, &grid, (1..=grid.columns.len()).map(|it| it.to_string()));
+        table = scenario_table(
+            results,
+            &grid,
+            (1..=grid.columns.len()).map(|number| number.to_string()),
+        );
         let names = grid.columns.iter().zip(1..).map(|(name, number)| format!("{number} = {name}"));
         legend = screen.fill("Clusters: ", &Vec::from_iter(names).join(", "));
     }
-    if results.outcomes.iter().flat_map(|it| &it.cluster).any(|it| !it.lacking.is_empty()) {
+    if results
+        .outcomes
+        .iter()
+        .flat_map(|outcome| &outcome.cluster)
+        .any(|cluster| !cluster.lacking.is_empty())
+    {
         legend +=
             &screen.fill("", "Needs: a profile to claim, or a {placeholder} for the command.");
     }
+
     let lines = Vec::from_iter(table.lines());
     let (header, rows) = lines.split_at(lines.len() - reasons.len());
     let rows = rows.iter().zip(&reasons).map(|(row, reason)| match reason.as_str() {
@@ -129,19 +141,26 @@ pub fn of_scenarios(results: &Results, screen: Screen) -> String {
 
 /// Says briefly why some cells of one scenario were skipped.
 fn reasons_to_skip<'a>(cells: impl Iterator<Item = &'a Outcome>) -> String {
-    let (mut lacking, mut reasons) = (BTreeSet::new(), BTreeSet::new());
+    let mut lacking = BTreeSet::new();
+    let mut reasons = BTreeSet::new();
     for outcome in cells {
         match (&outcome.verdict, &outcome.cluster) {
             (_, Some(cluster)) if !cluster.lacking.is_empty() => {
                 lacking.extend(cluster.lacking.iter().map(String::as_str));
             }
-            (Verdict::Skipped(why), _) => _ = reasons.insert(why.clone()),
+            (Verdict::Skipped(why), _) => {
+                reasons.insert(why.clone());
+            }
             _ => {}
         }
     }
-    let lacking = Vec::from_iter(lacking).join(", ");
-    let needs = (!lacking.is_empty()).then(|| format!("needs {lacking}"));
-    Vec::from_iter(needs.into_iter().chain(reasons)).join("; ")
+
+    let mut parts = Vec::new();
+    if !lacking.is_empty() {
+        parts.push(format!("needs {}", Vec::from_iter(lacking).join(", ")));
+    }
+    parts.extend(reasons);
+    parts.join("; ")
 }
 
 fn scenario_table(
@@ -181,20 +200,24 @@ impl ScenarioGrid {
         let cells = || results.outcomes.iter().map(|outcome| outcome.cluster.as_deref());
         let mut clusters = Vec::from_iter(cells().flatten().map(|cell| &cell.nodes));
         clusters.dedup();
+
         let heading = |nodes: &&Vec<String>| match nodes.len() {
             count @ 3.. if clusters.len() > 1 => format!("all {count}"),
             _ => nodes.join(" + "),
         };
-        let row = |scenario: &'static InteropScenario| {
-            let index = |nodes: &&Vec<String>| {
-                cells().position(|it| {
-                    it.is_some_and(|it| it.scenario == scenario.name && it.nodes == **nodes)
-                })
-            };
-            let row = Vec::from_iter(clusters.iter().map(index));
-            row.iter().any(Option::is_some).then_some((scenario, row))
+        let index = |scenario: &InteropScenario, nodes: &Vec<String>| {
+            cells().position(|cell| {
+                cell.is_some_and(|cell| cell.scenario == scenario.name && cell.nodes == *nodes)
+            })
         };
-        let rows = SCENARIOS.iter().filter_map(row).collect();
+
+        let mut rows = Vec::new();
+        for scenario in &SCENARIOS {
+            let row = Vec::from_iter(clusters.iter().map(|nodes| index(scenario, nodes)));
+            if row.iter().any(Option::is_some) {
+                rows.push((scenario, row));
+            }
+        }
         Self { columns: clusters.iter().map(heading).collect(), rows }
     }
 }
@@ -213,21 +236,29 @@ fn group_table(
         row.entry(outcome.group()).or_default().add(outcome.status());
         row.entry("all").or_default().add(outcome.status());
     }
-    rows.retain(|row, _| shown.iter().any(|it| (it.implementation.as_str(), it.needs) == *row));
-    let (mut table, mut columns) = (new_table(), used_groups(shown));
+    rows.retain(|row, _| {
+        shown.iter().any(|outcome| (outcome.implementation.as_str(), outcome.needs) == *row)
+    });
+
+    let mut table = new_table();
+    let mut columns = used_groups(shown);
     columns.push(("all", "all"));
     let codes = columns.iter().map(|(code, _)| *code);
     table.set_header(["implementation", "through"].into_iter().chain(codes));
-    let (mut colors, mut line) = (LineColors::new(), HEADER_LINES);
+
+    let mut colors = LineColors::new();
+    let mut line = HEADER_LINES;
     for ((implementation, needs), row) in &rows {
         let implementation = escape(implementation);
         let counts = columns.iter().map(|(_, name)| row.get(name).copied().unwrap_or_default());
         let (cells, row_colors): (Vec<_>, _) = counts.map(cell).unzip();
         colors.insert(line, row_colors);
+        // A name with line breaks makes its row several lines high.
         line += implementation.split('\n').count();
         table
             .add_row([Cell::new(implementation), Cell::new(needs.name())].into_iter().chain(cells));
     }
+
     let lines = table.lines().enumerate().map(|(number, line)| match colors.get(&number) {
         Some(colors) if has_colors => paint(&line, colors),
         _ => line,

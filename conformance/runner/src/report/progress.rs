@@ -72,16 +72,23 @@ impl Ticker {
 
     /// Returns the lines to print about an outcome.
     fn announce(&self, outcome: &Outcome) -> String {
-        let is_repeated = Crash::of(outcome).is_some_and(|it| !lock(&self.crashes).insert(it));
-        if !outcome.is_problem() || is_repeated {
+        if let Some(crash) = Crash::of(outcome) {
+            let is_new = lock(&self.crashes).insert(crash);
+            if !is_new {
+                return String::new();
+            }
+        }
+        if !outcome.is_problem() {
             return String::new();
         }
+
         let mut announced = lock(&self.announced);
         let is_first = outcome.status() == OutcomeStatus::Fail
             && !announced.contains_key(&outcome.implementation);
         let Some(seed) = self.seed.filter(|_| is_first) else {
             return Screen::stderr().fill("  ", &heading(outcome));
         };
+
         let description = describe_on(Screen::stderr(), outcome, seed, Depth::Normal);
         announced.insert(outcome.implementation.clone(), description.clone());
         let mut sections = adapter::diagnosis(outcome, Screen::stderr());
@@ -132,6 +139,7 @@ impl Progress for Ticker {
             count.done += 1;
         }
         self.print_lines(&self.announce(outcome));
+
         let Some(status) = running.status(self.began.elapsed()) else {
             return;
         };
@@ -186,6 +194,7 @@ mod tests {
         let outcomes = verdicts.map(Outcome::from).to_vec();
         let mut results = Results { outcomes, ..Results::default() };
         assert_eq!(tally(&results), "pass 2, skipped 1");
+
         results.not_run.push(NotRun::failed("java", Part::Udp, "no JDK".to_owned()));
         assert_eq!(tally(&results), "pass 2, skipped 1, but some cases could not run");
     }
@@ -199,10 +208,13 @@ mod tests {
         };
         ticker.plan("java", 2);
         ticker.plan("rust", 1);
+
         pass("java");
         assert_eq!(status().as_deref(), Some("  java 1/2, rust 0/1"));
+
         pass("rust");
         assert_eq!(status().as_deref(), Some("  java 1/2"));
+
         pass("java");
         assert_eq!(status(), None);
     }

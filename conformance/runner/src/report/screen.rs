@@ -60,17 +60,22 @@ impl Screen {
     /// Returns `text` as [`printable`] lines, which wrap between words and are indented by the width
     /// of `label`. The first line begins with `label`, which must already be safe to print.
     pub(crate) fn fill(self, label: &str, text: &str) -> String {
-        let (text, margin) = (printable(text), measure_text_width(label));
+        let text = printable(text);
+        let margin = measure_text_width(label);
         // Without this indentation, a continuation would look like the next line of the text.
         let step = if margin == 0 || text.lines().count() > 1 { 2 } else { 0 };
+
         let mut rows = Vec::new();
         for line in text.lines() {
             let hanging = line.len() - line.trim_start_matches(' ').len() + step;
-            match self.width.filter(|width| *width >= margin + hanging + MIN_COLUMN) {
-                Some(width) => rows.extend(wrap(line, width - margin, hanging)),
-                None => rows.push(line.to_owned()),
+            match self.width {
+                Some(width) if width >= margin + hanging + MIN_COLUMN => {
+                    rows.extend(wrap(line, width - margin, hanging));
+                }
+                _ => rows.push(line.to_owned()),
             }
         }
+
         // A continuation can begin with what a CI runner takes for a command.
         let rows = printable(&rows.join(&format!("\n{:margin$}", "")));
         if label.is_empty() && rows.is_empty() { rows } else { format!("{label}{rows}\n") }
@@ -80,20 +85,28 @@ impl Screen {
 /// Breaks a line into rows of at most `width` columns, and indents all but the first by `hanging`.
 /// A command stays in one row however long it is, so that the reader can copy it.
 fn wrap(line: &str, width: usize, hanging: usize) -> Vec<String> {
-    let (mut rows, mut row, mut rest) = (Vec::new(), String::new(), line);
+    let mut rows = Vec::new();
+    let mut row = String::new();
+    let mut rest = line;
     let mut next_row = |row: &mut String| rows.push(std::mem::replace(row, " ".repeat(hanging)));
-    while let Some(start) = rest.find(|it| it != ' ') {
+
+    while let Some(start) = rest.find(|character| character != ' ') {
         let (gap, tail) = rest.split_at(start);
         let command = command_length(tail);
         let word;
         (word, rest) = tail.split_at(command.or(tail.find(' ')).unwrap_or(tail.len()));
-        let (used, needed) = (measure_text_width(&row) + gap.len(), measure_text_width(word));
+
+        let used = measure_text_width(&row) + gap.len();
+        let needed = measure_text_width(word);
+        // A word that fits into no row begins in this row, and is split wherever a row is full.
         let is_split = command.is_none() && hanging + needed > width;
-        if used + needed > width && !is_split && !row.is_empty() || used >= width {
+        let moves_down = used + needed > width && !is_split && !row.is_empty();
+        if moves_down || used >= width {
             next_row(&mut row);
         } else {
             row += gap;
         }
+
         if !is_split {
             row += word;
             continue;
@@ -105,6 +118,7 @@ fn wrap(line: &str, width: usize, hanging: usize) -> Vec<String> {
             row.push(character);
         }
     }
+
     rows.push(row);
     rows
 }

@@ -17,32 +17,46 @@ pub(super) struct Standing<'a> {
 
 impl<'a> Standing<'a> {
     pub(super) fn of(implementation: &str, results: &'a Results) -> Self {
-        let coverage = results.coverage.iter().find(|it| it.implementation == implementation);
-        let profiles = results.profiles.iter().filter(|it| it.implementation == implementation);
-        let obstacles = Vec::from_iter(profiles.clone().filter_map(|it| it.obstacle.as_deref()));
-        let count = |obstacle: &&str| obstacles.iter().filter(|it| *it == obstacle).count();
-        let shared = obstacles.iter().copied().max_by_key(count).filter(|it| count(it) > 1);
-        let row = |it: &'a ProfileVerdict| {
-            let own = it.obstacle.as_deref().filter(|obstacle| Some(*obstacle) != shared);
-            (it.profile.as_str(), it.verdict, clauses(&[&it.finding, own.unwrap_or_default()]))
+        let coverage =
+            results.coverage.iter().find(|coverage| coverage.implementation == implementation);
+        let profiles =
+            results.profiles.iter().filter(|profile| profile.implementation == implementation);
+
+        let obstacles = profiles.clone().filter_map(|profile| profile.obstacle.as_deref());
+        let shared = most_repeated(&Vec::from_iter(obstacles));
+        let row = |profile: &'a ProfileVerdict| {
+            let own = profile.obstacle.as_deref().filter(|obstacle| Some(*obstacle) != shared);
+            let explanation = clauses(&[&profile.finding, own.unwrap_or_default()]);
+            (profile.profile.as_str(), profile.verdict, explanation)
         };
+
         let mut facts = Vec::from_iter(shared.map(|obstacle| ("incomplete", obstacle.to_owned())));
         facts.extend(coverage.into_iter().flat_map(facts::of_coverage));
-        let summary = coverage.map(|it| it.summary.as_str());
+        let summary = coverage.map(|coverage| coverage.summary.as_str());
         Self { summary, profiles: profiles.map(row).collect(), facts }
     }
+}
+
+/// Returns the most frequent text, unless no text occurs twice.
+fn most_repeated<'a>(texts: &[&'a str]) -> Option<&'a str> {
+    let count = |text: &&str| texts.iter().filter(|other| *other == text).count();
+    texts.iter().copied().max_by_key(count).filter(|text| count(text) > 1)
 }
 
 /// Returns what did not run, without the hints that a [`Standing`] gives too. If nothing ran, the
 /// hint stays, because it says how to select other cases.
 pub(super) fn further_not_run(results: &Results) -> impl Iterator<Item = &NotRun> {
     results.not_run.iter().filter(|part| {
-        let own = results.coverage.iter().find(|it| it.implementation == part.implementation);
-        let own = own.filter(|it| part.asked && it.counts != StatusCounts::default());
-        own.is_none_or(|coverage| match part.what {
+        let own = results.coverage.iter().find(|own| own.implementation == part.implementation);
+        let Some(coverage) = own else { return true };
+        let has_run_nothing = coverage.counts == StatusCounts::default();
+        if !part.asked || has_run_nothing {
+            return true;
+        }
+        match part.what {
             Part::Adapter => coverage.need_adapter == 0,
             Part::Udp => coverage.need_node == 0,
             Part::Profile | Part::Everything => true,
-        })
+        }
     })
 }

@@ -14,14 +14,13 @@ pub fn render(results: &Results) -> String {
     let mut text = String::from("Where the time went (implementations run at the same time):\n");
     for timing in &results.timings {
         let name = &timing.implementation;
-        let cases = |is_udp: bool| {
-            let of_part = |outcome: &&Outcome| {
-                outcome.implementation == *name && (outcome.needs == Needs::Wire) == is_udp
-            };
-            results.outcomes.iter().filter(of_part).count()
-        };
-        let retried = results.retried().filter(|(it, _)| it.implementation == *name).count();
+        let own = results.outcomes.iter().filter(|outcome| outcome.implementation == *name);
+        let (over_udp, through_adapter): (Vec<&Outcome>, Vec<&Outcome>) =
+            own.partition(|outcome| outcome.needs == Needs::Wire);
+        let retried =
+            results.retried().filter(|(outcome, _)| outcome.implementation == *name).count();
         let setup = &timing.setup;
+
         let _ = writeln!(
             text,
             "  {name}\n    {:>7.1} s  build\n    {:>7.1} s  {} cases through the adapter\n    \
@@ -29,18 +28,20 @@ pub fn render(results: &Results) -> String {
              passed after a retry",
             setup.build.as_secs_f64(),
             timing.adapter.as_secs_f64(),
-            cases(false),
+            through_adapter.len(),
             timing.udp.as_secs_f64(),
-            cases(true),
+            over_udp.len(),
             setup.processes,
             setup.starting.as_secs_f64(),
         );
     }
+
     let mut slowest: Vec<&Outcome> = results.outcomes.iter().collect();
     slowest.sort_by_key(|outcome| Reverse(outcome.took));
     text.push_str("  slowest cases\n");
     for outcome in slowest.into_iter().take(SLOWEST) {
-        let (took, through) = (outcome.took.as_secs_f64(), outcome.needs.name());
+        let took = outcome.took.as_secs_f64();
+        let through = outcome.needs.name();
         let _ = writeln!(
             text,
             "    {took:>7.1} s  {} {through} {}",

@@ -82,6 +82,7 @@ impl Bundle {
         if !outcome.is_problem() {
             return None;
         }
+
         let details = Details::of(outcome);
         let rule = details.broken.as_deref().and_then(requirements::find);
         Some(Bundle {
@@ -107,14 +108,15 @@ impl Bundle {
     /// A message that names the file and its problem.
     pub fn read(path: &Path) -> Result<Self, String> {
         let file = if path.is_dir() { path.join("bundle.json") } else { path.to_owned() };
-        let text = crate::read_text(&file).map_err(|e| {
+        let text = crate::read_text(&file).map_err(|error| {
             format!(
-                "{}: {e}; name a directory that `mumbai-conformance run --bundle DIR` wrote",
+                "{}: {error}; name a directory that `mumbai-conformance run --bundle DIR` wrote",
                 file.display()
             )
         })?;
         let bundle: Bundle =
-            serde_json::from_str(&text).map_err(|e| format!("{}: {e}", file.display()))?;
+            serde_json::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?;
+
         if bundle.bundle != FORMAT {
             return Err(format!(
                 "{}: bundle format {}; this suite reads format {FORMAT}",
@@ -137,6 +139,7 @@ pub fn find(path: &Path) -> Result<Vec<PathBuf>, String> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
+
     let mut directories = vec![path.to_owned()];
     for _ in 0..=DEPTH {
         let files = directories.iter().map(|directory| directory.join("bundle.json"));
@@ -148,6 +151,7 @@ pub fn find(path: &Path) -> Result<Vec<PathBuf>, String> {
         directories = entries.flatten().flatten().map(|entry| entry.path()).collect();
         directories.sort();
     }
+
     Err(format!(
         "{} has no bundle; `run --bundle DIR` writes one for each case that does not pass",
         path.display()
@@ -193,19 +197,15 @@ pub fn write_all(
     about: &About,
 ) -> Result<Vec<PathBuf>, String> {
     let mut written = Vec::new();
-    for outcome in results.outcomes.iter().filter(|it| it.status() != OutcomeStatus::Skipped) {
+    for outcome in
+        results.outcomes.iter().filter(|outcome| outcome.status() != OutcomeStatus::Skipped)
+    {
         let place = place(directory, outcome);
         let attempts =
             [(place.join(FIRST_ATTEMPT), outcome.first_attempt.as_deref()), (place, Some(outcome))];
         for (place, attempt) in attempts {
             // A bundle from an earlier run is out of date once its test case has run again.
-            if place.is_dir() {
-                for name in FILES {
-                    let _ = std::fs::remove_file(place.join(name));
-                }
-                let _ = std::fs::remove_dir_all(place.join(SEQUENCES));
-                let _ = std::fs::remove_dir(&place);
-            }
+            remove(&place);
             let Some(attempt) = attempt else { continue };
             if let Some(bundle) = Bundle::of(attempt, results, about) {
                 write(&place, &bundle, attempt)?;
@@ -216,6 +216,18 @@ pub fn write_all(
     Ok(written)
 }
 
+/// Removes a bundle, and its directory unless that has other files.
+fn remove(place: &Path) {
+    if !place.is_dir() {
+        return;
+    }
+    for name in FILES {
+        let _ = std::fs::remove_file(place.join(name));
+    }
+    let _ = std::fs::remove_dir_all(place.join(SEQUENCES));
+    let _ = std::fs::remove_dir(place);
+}
+
 fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String> {
     let write = |name: &str, contents: &[u8]| {
         let file = place.join(name);
@@ -224,15 +236,15 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
             std::fs::create_dir_all(directory).and_then(|()| std::fs::write(&file, contents));
         written.map_err(|error| format!("cannot write {}: {error}", file.display()))
     };
+
     let json = serde_json::to_string_pretty(bundle).map_err(|error| error.to_string())?;
     write("bundle.json", format!("{json}\n").as_bytes())?;
-    write(
-        "failure.txt",
-        console::problem(outcome, bundle.run.seed).unwrap_or_default().as_bytes(),
-    )?;
+    let failure = console::problem(outcome, bundle.run.seed).unwrap_or_default();
+    write("failure.txt", failure.as_bytes())?;
     if let Some(log) = &outcome.log {
         write("node.log", format!("{log}\n").as_bytes())?;
     }
+
     for finding in &outcome.checked.model.findings {
         let name = file_name(&finding.check.to_string());
         write(&format!("{SEQUENCES}/{name}.json"), finding.file.as_bytes())?;
@@ -240,6 +252,7 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
     if let Some(file) = &outcome.checked.model.error_file {
         write(&format!("{SEQUENCES}/error.json"), file.as_bytes())?;
     }
+
     if let Some(cluster) = &outcome.cluster {
         // These are the suite's public test keys, which `observe --key-file` needs.
         if cluster.is_encrypted {
@@ -247,8 +260,11 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
         }
         return write(CAPTURE, &cluster.pcap);
     }
-    let lines =
-        outcome.transcript.iter().map(|it| format!("{}\n", datagram::value(it, usize::MAX)));
+
+    let lines = outcome
+        .transcript
+        .iter()
+        .map(|logged| format!("{}\n", datagram::value(logged, usize::MAX)));
     write("datagrams.ndjson", lines.collect::<String>().as_bytes())?;
     let began = chrono::DateTime::parse_from_rfc3339(&bundle.run.started)
         .map_or(0, |at| u64::try_from(at.timestamp_millis()).unwrap_or(0));
@@ -260,8 +276,8 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
 fn file_name(text: &str) -> String {
     let plain: String = text
         .chars()
-        .map(|c| match c {
-            'a'..='z' | 'A'..='Z' | '0'..='9' | '-' | '_' | '.' => c,
+        .map(|character| match character {
+            'a'..='z' | 'A'..='Z' | '0'..='9' | '-' | '_' | '.' => character,
             _ => '.',
         })
         .collect();

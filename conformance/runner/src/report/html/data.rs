@@ -2,6 +2,7 @@
 //! index.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -36,10 +37,12 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
     let fault: BTreeMap<&str, &str> =
         cases.iter().map(|case| (case.id.as_str(), case.fault.as_str())).collect();
     let implementations = implementations(results);
-    let implementation_index = |name: &str| implementations.iter().position(|i| i["name"] == name);
+    let implementation_index =
+        |name: &str| implementations.iter().position(|known| known["name"] == name);
 
     let mut table = CaseTable::default();
-    let (mut open, mut passed) = (PackedDatagrams::default(), PackedDatagrams::default());
+    let mut open = PackedDatagrams::default();
+    let mut passed = PackedDatagrams::default();
     let mut outcomes = Vec::new();
     for (index, outcome) in results.outcomes.iter().enumerate() {
         let case = table.index(outcome, &fault, &requirement_index);
@@ -54,22 +57,14 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
             outcome.needs.name(),
             case,
             outcome.status(),
-            (outcome.took.as_secs_f64() * 10_000.0).round() / 10.0,
+            milliseconds(outcome.took),
             details(outcome, about.seed),
         ]));
     }
-    let replay: Vec<Option<String>> = implementations
-        .iter()
-        .map(|it| {
-            let (program, arguments) = (facts::program(), it["arguments"].as_str()?);
-            Some(format!("{program} run --case {CASE} --seed {} {arguments}", about.seed))
-        })
-        .collect();
-    let index_of = |it: &Outcome| results.outcomes.iter().position(|other| std::ptr::eq(other, it));
-    let problems = in_order(results).into_iter().filter(|it| it.is_problem());
-    let problems =
-        Vec::from_iter(problems.chain(results.retried().map(|(it, _)| it)).map(index_of));
-    let names = implementations.iter().filter_map(|it| it["name"].as_str());
+
+    let replay =
+        Vec::from_iter(implementations.iter().map(|node| replay_template(node, about.seed)));
+    let names = implementations.iter().filter_map(|node| node["name"].as_str());
     let standings = Vec::from_iter(names.map(|name| Standing::of(name, results)));
     let data = json!({
         "about": about.to_json(),
@@ -92,11 +87,32 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         // The notes below the interop matrix include the warnings.
         "warnings": if results.mode == Mode::Run { adapter::with_warnings(results) } else { Vec::new() },
         "replay": replay,
-        "problems": problems,
+        "problems": problem_indices(results),
         "interop": (results.mode == Mode::Interop).then(|| interop(results)),
         "exchanges": open.into_value(),
     });
     (data, pack::pack(&passed.into_value()))
+}
+
+/// Rounds to a tenth of a millisecond.
+fn milliseconds(duration: Duration) -> f64 {
+    (duration.as_secs_f64() * 10_000.0).round() / 10.0
+}
+
+/// Returns the command that repeats any test case on an implementation, with [`CASE`] for the id.
+fn replay_template(implementation: &Value, seed: u64) -> Option<String> {
+    let arguments = implementation["arguments"].as_str()?;
+    Some(format!("{} run --case {CASE} --seed {seed} {arguments}", facts::program()))
+}
+
+/// Returns the indices of the problems in the order of the reports, followed by those of the
+/// outcomes that passed after a retry.
+fn problem_indices(results: &Results) -> Vec<Option<usize>> {
+    let index_of =
+        |outcome: &Outcome| results.outcomes.iter().position(|other| std::ptr::eq(other, outcome));
+    let problems = in_order(results).into_iter().filter(|outcome| outcome.is_problem());
+    let retried = results.retried().map(|(outcome, _)| outcome);
+    problems.chain(retried).map(index_of).collect()
 }
 
 /// Returns what the page shows about an outcome, apart from its transcript.
@@ -104,6 +120,7 @@ fn details(outcome: &Outcome, seed: u64) -> Value {
     if outcome.status() == OutcomeStatus::Pass && outcome.retry.is_none() {
         return Value::Null;
     }
+
     let facts_of = |outcome: &Outcome| {
         let mut facts = facts::of(outcome, seed, Depth::Full);
         facts.retain(|(label, _)| !["replay", "first try"].contains(label));

@@ -25,10 +25,13 @@ pub fn page(results: &Results, about: &About, cases: &[Case]) -> String {
     let script = SCRIPT.replace("\r\n", "\n");
     let hash = format!("'sha256-{}'", STANDARD.encode(Sha256::digest(&script)));
     let data = script_safe(&data.to_string());
+
     // Marks are replaced in the template only, never in inserted text.
     let mut page = String::with_capacity(data.len() + packed.len() + 100_000);
-    for (index, part) in PAGE.split("{{").enumerate() {
-        let Some((mark, rest)) = part.split_once("}}").filter(|_| index > 0) else {
+    let mut parts = PAGE.split("{{");
+    page.push_str(parts.next().unwrap_or_default());
+    for part in parts {
+        let Some((mark, rest)) = part.split_once("}}") else {
             page.push_str(part);
             continue;
         };

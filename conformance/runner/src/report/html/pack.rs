@@ -28,6 +28,7 @@ impl<'a> PackedDatagrams<'a> {
         if kept.is_empty() {
             return;
         }
+
         let mut row = vec![json!(left_out)];
         for logged in kept {
             row.push(json!(logged.at_ms));
@@ -40,11 +41,11 @@ impl<'a> PackedDatagrams<'a> {
 
     fn peer(&mut self, logged: &LoggedDatagram) -> Option<usize> {
         let name = logged.peer?.to_string();
-        let known = self.peers.iter().position(|peer| *peer == name);
-        Some(known.unwrap_or_else(|| {
-            self.peers.push(name);
-            self.peers.len() - 1
-        }))
+        if let Some(index) = self.peers.iter().position(|peer| *peer == name) {
+            return Some(index);
+        }
+        self.peers.push(name);
+        Some(self.peers.len() - 1)
     }
 
     fn datagram(&mut self, bytes: &'a [u8]) -> usize {
@@ -72,14 +73,16 @@ fn explain(bytes: &[u8]) -> Value {
         .map(|text| text.chars().take(MAX_PAYLOAD).collect::<String>());
     let is_text = text.as_ref().is_some_and(|text| text.as_bytes() == bytes);
     let hex = (!is_text).then(|| hex::encode(&bytes[..bytes.len().min(MAX_PAYLOAD)]));
-    let head = json!([bytes.len(), name, text, hex]);
-    let tail = match oracle::decode(&readable) {
+
+    let length = bytes.len();
+    match oracle::decode(&readable) {
         Decoded::Accepted { message, skipped } => {
-            json!([null, skipped, message["type"], message["senderId"]])
+            json!([length, name, text, hex, null, skipped, message["type"], message["senderId"]])
         }
-        Decoded::Rejected { reason, .. } => json!([reason, [], null, null]),
-    };
-    head.as_array().into_iter().chain(tail.as_array()).flatten().cloned().collect()
+        Decoded::Rejected { reason, .. } => {
+            json!([length, name, text, hex, reason, [], null, null])
+        }
+    }
 }
 
 /// A value as base64 of zlib of JSON.
