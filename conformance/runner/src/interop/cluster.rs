@@ -1,25 +1,18 @@
 //! The node processes of one scenario: starts and stops them, and waits for their member lists.
 
 use std::io;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant, SystemTime};
 
 use serde_json::Value;
 
+use super::Participant;
 use super::failure::StepFailure;
-use super::observer::{Observer, Unreadable};
-use super::relay::{Relay, Role};
-use super::{Blame, NodeLog, Participant};
-use crate::implementation::node::process::free_port;
+use super::node::ProcessNode;
+use super::relay::{Record, Relay, Role};
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, Timing, shortage};
-use crate::oracle::is_name;
 use crate::run::crash;
-use crate::udp::{LOCALHOST, Timeout, await_late_exit};
-use crate::verdict::Violation;
-
-/// `deadRetention` in gossip rounds. It is short so that a partition can outlast it.
-const DEAD_RETENTION_ROUNDS: u32 = 5;
+use crate::udp::{Timeout, await_late_exit};
 
 /// Why a scenario stopped before its end.
 #[derive(Debug)]
@@ -32,6 +25,12 @@ pub enum ScenarioError {
     Unsupported(String),
 }
 
+impl ScenarioError {
+    fn unsupported(node: &ProcessNode<'_>, reason: &str) -> Self {
+        Self::Unsupported(format!("{}: {reason}", node.participant.name()))
+    }
+}
+
 impl From<StepFailure> for ScenarioError {
     fn from(failure: StepFailure) -> Self {
         Self::Failed(failure)
@@ -40,119 +39,6 @@ impl From<StepFailure> for ScenarioError {
 
 /// The result of a scenario, or of one of its steps.
 pub type StepResult<T = ()> = Result<T, ScenarioError>;
-
-/// One node of a cluster, which keeps its address and observer across restarts.
-pub struct ProcessNode<'a> {
-    /// The node's implementation.
-    pub participant: &'a Participant,
-    /// The node id, which is also the node's name in reports.
-    pub id: String,
-    /// The address at which other nodes know this node.
-    pub address: SocketAddr,
-    /// The settings for the next start.
-    pub settings: NodeSettings,
-    /// Reads and writes the node's state.
-    pub observer: Observer,
-    process: Option<Box<dyn NodeProcess>>,
-    /// The output of the node's previous runs.
-    previous_logs: Vec<String>,
-    /// How the node crashed, if any of its runs did.
-    crash: Option<String>,
-    /// Whether that crash followed a stop signal.
-    is_crash_during_stop: bool,
-    /// The invalid datagrams that the node sent to the launcher, which the relay does not see.
-    pub invalid_answers: Vec<Vec<u8>>,
-}
-
-impl<'a> ProcessNode<'a> {
-    fn new(
-        participant: &'a Participant,
-        number: usize,
-        relay: &Relay,
-        is_relayed: bool,
-        round: Duration,
-    ) -> io::Result<Self> {
-        let port = free_port((LOCALHOST, 0).into()).map_err(io::Error::other)?;
-        let listen = SocketAddr::from((LOCALHOST, port));
-        let public = relay.add(Role::Node(number), listen)?;
-        let name = Some(participant.name()).filter(|name| is_name(name, 48)).unwrap_or("node");
-        let id = format!("{name}-{}", number + 1);
-        let round_ms = u64::try_from(round.as_millis()).unwrap_or(u64::MAX);
-        // No scenario has seen that node, so the first scenario reports its crash.
-        let crash = participant.crash_in_preparation();
-        Ok(Self {
-            participant,
-            settings: NodeSettings {
-                id: id.clone(),
-                listen,
-                advertise: is_relayed.then_some(public),
-                gossip_interval_ms: round_ms,
-                dead_retention_ms: Some(round_ms * u64::from(DEAD_RETENTION_ROUNDS)),
-                ..NodeSettings::default()
-            },
-            id,
-            address: if is_relayed { public } else { listen },
-            observer: Observer::attach(relay, number, public, 4 * round)?,
-            process: None,
-            previous_logs: Vec::from_iter(crash.as_ref().and_then(|exit| exit.log.clone())),
-            is_crash_during_stop: crash.as_ref().is_some_and(|exit| exit.is_during_stop()),
-            crash: crash.map(|exit| exit.to_string()),
-            invalid_answers: Vec::new(),
-        })
-    }
-
-    /// Returns the intervals and timeouts that this node actually uses.
-    pub fn timing(&self) -> Timing {
-        self.participant.launcher.timing(&self.settings)
-    }
-
-    /// Describes why the node's state could not be read.
-    pub fn unreadable(&self, reason: Unreadable) -> StepFailure {
-        StepFailure::with_differences([format!("{} {reason}", self.id)])
-    }
-
-    /// Attributes a violation to this node.
-    pub fn finding(&self, violation: Violation) -> Blame {
-        Blame::new(self.participant.name(), &self.id, violation)
-    }
-
-    /// Returns the end of the output of each of the node's runs.
-    pub fn log(&self) -> NodeLog {
-        let mut runs = self.previous_logs.clone();
-        runs.extend(self.process.as_ref().map(|process| output(&**process)));
-        let text =
-            if runs.is_empty() { "not started".to_owned() } else { runs.join("\n(restarted)\n") };
-        NodeLog { node: self.id.clone(), address: self.address, text }
-    }
-
-    fn unsupported(&self, reason: &str) -> ScenarioError {
-        ScenarioError::Unsupported(format!("{}: {reason}", self.participant.name()))
-    }
-
-    fn note_crash(&mut self) {
-        if self.crash.is_none() {
-            self.crash = self.process.as_mut().and_then(|process| process.unexpected_exit());
-            let exit = self.process.as_mut().and_then(|process| process.exit());
-            self.is_crash_during_stop = exit.is_some_and(|it| it.is_crash() && it.is_during_stop());
-        }
-    }
-
-    /// Stops the node's process with `stop`, and keeps its output.
-    fn end(&mut self, stop: fn(&mut (dyn NodeProcess + 'static))) {
-        self.note_crash();
-        let Some(process) = &mut self.process else { return };
-        stop(&mut **process);
-        self.previous_logs.push(output(&**process));
-        self.invalid_answers.extend(process.invalid_answer());
-        // The stop itself can crash the node.
-        self.note_crash();
-        self.process = None;
-    }
-}
-
-fn output(process: &dyn NodeProcess) -> String {
-    process.log().unwrap_or_else(|| "(no output)".to_owned())
-}
 
 /// The nodes of one scenario, and the relay between them. Dropping it stops the nodes.
 pub struct ProcessCluster<'a> {
@@ -174,12 +60,17 @@ impl<'a> ProcessCluster<'a> {
         // Each cluster has dozens of sockets, so many clusters at once exceed the usual limit of
         // 1,024.
         shortage::raise_file_limit();
+
         let mut wanted = NodeSettings::default();
         wanted.gossip_interval_ms *= slowdown;
         // All nodes need the same interval, so one without the placeholder sets the pace.
-        let intervals = participants.iter().map(|it| it.launcher.timing(&wanted).gossip_interval);
+        let intervals = participants
+            .iter()
+            .map(|participant| participant.launcher.timing(&wanted).gossip_interval);
         let round = Duration::from_millis(intervals.max().unwrap_or(wanted.gossip_interval_ms));
-        let is_relayed = participants.iter().all(|it| it.has_placeholder("advertise"));
+
+        let is_relayed =
+            participants.iter().all(|participant| participant.has_placeholder("advertise"));
         let relay = Relay::start(seed)?;
         let nodes = participants
             .iter()
@@ -206,6 +97,7 @@ impl<'a> ProcessCluster<'a> {
         let seeds = seed.map(|seed| self.nodes[seed].address).into_iter().collect();
         let node = &mut self.nodes[number];
         node.settings.seeds = seeds;
+
         let began = SystemTime::now();
         let mut error = match node.participant.launcher.launch(&node.settings) {
             Ok(process) => {
@@ -214,9 +106,12 @@ impl<'a> ProcessCluster<'a> {
             }
             Err(error) => error,
         };
+
         // The relay needs a moment to read the node's last datagrams.
         Timeout::after(self.round).wait();
-        if !self.relay.records(|it| it.from == Role::Node(number) && it.at >= began).is_empty() {
+        let sent =
+            self.relay.records(|record| record.from == Role::Node(number) && record.at >= began);
+        if !sent.is_empty() {
             error = error.after_first_datagram();
         }
         if let NotLaunched::Crashed(exit) = &error {
@@ -254,7 +149,8 @@ impl<'a> ProcessCluster<'a> {
     pub fn kill(&mut self, number: usize) -> StepResult {
         let node = &mut self.nodes[number];
         if node.process.as_mut().is_some_and(|process| !process.can_be_killed()) {
-            return Err(node.unsupported(
+            return Err(ScenarioError::unsupported(
+                node,
                 "SIGKILL does not reach the node, because it runs behind a client such as \
                  `docker run`; run the suite where the node runs",
             ));
@@ -270,7 +166,7 @@ impl<'a> ProcessCluster<'a> {
         let node = &mut self.nodes[number];
         let status = node.process.as_mut().and_then(|process| process.terminate(deadline));
         if node.process.as_mut().is_some_and(|process| process.has_outlived_its_wrapper()) {
-            return Err(node.unsupported(&swallowed_sigterm()));
+            return Err(ScenarioError::unsupported(node, &swallowed_sigterm()));
         }
         node.end(NodeProcess::kill);
         Ok(status)
@@ -304,7 +200,8 @@ impl<'a> ProcessCluster<'a> {
         summary: &str,
         mut check: impl FnMut(&Self) -> Result<T, StepFailure>,
     ) -> StepResult<T> {
-        let (began, timeout) = (Instant::now(), Timeout::after(limit));
+        let began = Instant::now();
+        let timeout = Timeout::after(limit);
         loop {
             self.expect_no_crash()?;
             let polled = Instant::now();
@@ -378,7 +275,8 @@ impl<'a> ProcessCluster<'a> {
                 .map(|(_, peer)| peer.id.as_str())
                 .collect();
             if listed != expected {
-                let (listed, expected) = (list(&listed), list(&expected));
+                let listed = list(&listed);
+                let expected = list(&expected);
                 differences
                     .push(format!("{} lists {listed} as ALIVE; expected {expected}", node.id));
             }
@@ -397,6 +295,6 @@ impl<'a> ProcessCluster<'a> {
         let records = self.relay.records(|record| {
             record.from == Role::Node(from) && record.at >= since && is_wanted(record.to)
         });
-        records.iter().filter_map(super::relay::Record::message).collect()
+        records.iter().filter_map(Record::message).collect()
     }
 }

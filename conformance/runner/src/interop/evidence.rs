@@ -6,11 +6,12 @@ use std::time::UNIX_EPOCH;
 
 use super::cluster::ProcessCluster;
 use super::failure::StepFailure;
+use super::node::ProcessNode;
 use super::relay::{Record, Role};
 use super::{Blame, ClusterEvidence};
 use crate::observe::capture::Capture;
-use crate::observe::observe;
 use crate::observe::writer::pcap_of_packets;
+use crate::observe::{ObservedViolation, observe};
 use crate::oracle::{Keyring, Plain, Sender, check_datagram, sealed};
 use crate::spec::parameters;
 use crate::spec::requirements::reason_not_to_judge;
@@ -30,16 +31,18 @@ pub fn invalid_messages(cluster: &ProcessCluster<'_>) -> Vec<Blame> {
         let profiles = &node.participant.implementation.profiles;
         let records = cluster.relay.records(|record| record.from == Role::Node(number));
         let relayed = records.iter().map(|record| &*record.payload);
+
         let mut violated = BTreeSet::new();
         for datagram in relayed.chain(node.invalid_answers.iter().map(Vec::as_slice)) {
             let Err(violation) = check_datagram(&sealed::readable(datagram), &sender, None) else {
                 continue;
             };
             let finding = node.finding(violation);
-            if finding.is_proven
-                && reason_not_to_judge(finding.requirement, profiles).is_none()
-                && violated.insert(finding.requirement)
-            {
+            if !finding.is_proven || reason_not_to_judge(finding.requirement, profiles).is_some() {
+                continue;
+            }
+            let is_new = violated.insert(finding.requirement);
+            if is_new {
                 findings.push(finding);
             }
         }
@@ -63,10 +66,11 @@ pub fn collect(cluster: &ProcessCluster<'_>, failure: StepFailure) -> ClusterEvi
             None => findings.push(finding),
         }
     }
+
     ClusterEvidence {
         differences: failure.differences,
         findings,
-        logs: cluster.nodes.iter().map(super::cluster::ProcessNode::log).collect(),
+        logs: cluster.nodes.iter().map(ProcessNode::log).collect(),
         pcap,
         ..ClusterEvidence::default()
     }
@@ -82,6 +86,7 @@ fn capture(cluster: &ProcessCluster<'_>) -> Vec<u8> {
             Role::Observer(number) => cluster.nodes[number].observer.address,
         }
     };
+
     let mut records = cluster.relay.records(|record| record.is_delivered);
     records.retain(|record| !is_polling(record));
     pcap_of_packets(records.iter().map(|record| {
@@ -107,10 +112,13 @@ fn check_traffic(cluster: &ProcessCluster<'_>, pcap: &[u8]) -> Vec<Blame> {
     capture.unseal(Some(&keys));
     let max_packet_size = usize::try_from(parameters::default("maxPacketSize"));
     let observation = observe(&capture, max_packet_size.unwrap_or(usize::MAX));
-    let attribute = |finding: crate::observe::ObservedViolation| {
+
+    let attribute = |finding: ObservedViolation| {
+        // `observe` names a node by its id and its address.
         let node = cluster.nodes.iter().find(|node| {
             finding.node.split_whitespace().next_back() == Some(&node.address.to_string())
         })?;
+
         let requirement = finding.violation.requirement.as_str();
         let profiles = &node.participant.implementation.profiles;
         // Without the traffic between nodes, the first node that is seen with an altered value may

@@ -51,8 +51,13 @@ impl<'a> Lineup<'a> {
     /// Creates a lineup with one node for each participant. `seed` seeds the relay's random faults,
     /// and `slowdown` multiplies the nodes' timers in a first attempt.
     pub fn new(participants: Vec<&'a Participant>, seed: u64, slowdown: u64) -> Self {
-        let (retries, cannot_join) = Default::default();
-        Self { participants, seed, slowdown, retries, cannot_join }
+        Self {
+            participants,
+            seed,
+            slowdown,
+            retries: RetryPolicy::default(),
+            cannot_join: AtomicBool::new(false),
+        }
     }
 
     /// Returns the name of the lineup in reports, such as `rust + java`.
@@ -62,14 +67,13 @@ impl<'a> Lineup<'a> {
 
     /// Explains why the lineup's scenarios will be slow, if they will.
     pub fn describe_speed(&self) -> String {
-        describe_speed(
-            &Vec::from_iter(self.participants.iter().map(|it| &it.implementation)),
-            self.slowdown,
-        )
+        let implementations =
+            self.participants.iter().map(|participant| &participant.implementation);
+        describe_speed(&Vec::from_iter(implementations), self.slowdown)
     }
 
     fn names(&self) -> Vec<String> {
-        self.participants.iter().map(|it| it.name().to_owned()).collect()
+        self.participants.iter().map(|participant| participant.name().to_owned()).collect()
     }
 
     /// Returns the id of a scenario with this lineup. The order of the nodes does not affect it.
@@ -84,13 +88,14 @@ impl<'a> Lineup<'a> {
         let outcome = self.retries.run(self.slowdown, self.participants.len(), |slowdown| {
             let load = Timeout::after(Duration::ZERO);
             let outcome = self.attempt(scenario, slowdown.unwrap_or(self.slowdown));
-            let met = Circumstances {
+            let circumstances = Circumstances {
                 was_machine_busy: load.was_machine_busy(),
                 longest_stall: load.longest_stall(),
                 ..Circumstances::default()
             };
-            (outcome, met)
+            (outcome, circumstances)
         });
+
         if scenario.phase() == Phase::Prerequisite && outcome.verdict != Verdict::Pass {
             self.cannot_join.store(true, Ordering::Relaxed);
         }
@@ -100,33 +105,21 @@ impl<'a> Lineup<'a> {
     /// Runs a scenario once, with timers that are longer by the factor `slowdown`.
     pub fn attempt(&self, scenario: &'static InteropScenario, slowdown: u64) -> Outcome {
         let began = Instant::now();
-        let mut evidence = ClusterEvidence::default();
-        let mut has_crashed = false;
-        let mut is_crash_during_stop = false;
-        let verdict = if let Some(missing) = scenario.missing(&self.participants) {
-            evidence.lacking = scenario.lacking(&self.participants);
-            Verdict::Skipped(missing)
-        } else if self.cannot_join.load(Ordering::Relaxed) {
-            Verdict::Skipped("join must pass first".to_owned())
-        } else {
-            match ProcessCluster::new(&self.participants, slowdown, self.seed) {
-                Ok(mut cluster) => {
-                    let verdict;
-                    (verdict, evidence) = play(scenario, &mut cluster);
-                    has_crashed = cluster.has_crashed();
-                    is_crash_during_stop = cluster.has_crashed_only_during_stop();
-                    verdict
-                }
-                Err(error) => {
-                    Verdict::Error(format!("cannot set up the relay: {error}; try fewer --jobs"))
-                }
-            }
+        let Played { verdict, evidence, has_crashed, is_crash_during_stop } =
+            self.play_unless_skipped(scenario, slowdown);
+
+        let evidence = ClusterEvidence {
+            nodes: self.names(),
+            scenario: scenario.name,
+            is_encrypted: scenario.is_encrypted(),
+            ..evidence
         };
-        let (nodes, is_encrypted) = (self.names(), scenario.is_encrypted());
-        let evidence = ClusterEvidence { nodes, scenario: scenario.name, is_encrypted, ..evidence };
         let is_basic = scenario.phase() == Phase::Prerequisite;
-        let proofs = evidence.findings.iter().filter(|it| it.is_proven);
-        let proofs = proofs.map(|it| Violation::proven(it.requirement, &it.expected, &it.actual));
+        let proofs = evidence
+            .findings
+            .iter()
+            .filter(|blame| blame.is_proven)
+            .map(|blame| Violation::proven(blame.requirement, &blame.expected, &blame.actual));
         let mut outcome = Outcome {
             // Any other finding may be a consequence of the crash.
             further_proofs: if has_crashed { Vec::new() } else { proofs.collect() },
@@ -138,21 +131,51 @@ impl<'a> Lineup<'a> {
             arguments: self.arguments(),
             ..Outcome::empty(&self.name(), Needs::Wire, verdict, began.elapsed())
         };
-        let known = self.participants.iter().flat_map(|it| &it.implementation.known_failures);
+
+        let known = self
+            .participants
+            .iter()
+            .flat_map(|participant| &participant.implementation.known_failures);
         apply_known_failures(&mut outcome, known);
         outcome
+    }
+
+    fn play_unless_skipped(&self, scenario: &InteropScenario, slowdown: u64) -> Played {
+        if let Some(missing) = scenario.missing(&self.participants) {
+            let mut skipped = Played::without_cluster(Verdict::Skipped(missing));
+            skipped.evidence.lacking = scenario.lacking(&self.participants);
+            return skipped;
+        }
+        if self.cannot_join.load(Ordering::Relaxed) {
+            return Played::without_cluster(Verdict::Skipped("join must pass first".to_owned()));
+        }
+
+        let mut cluster = match ProcessCluster::new(&self.participants, slowdown, self.seed) {
+            Ok(cluster) => cluster,
+            Err(error) => {
+                let why = format!("cannot set up the relay: {error}; try fewer --jobs");
+                return Played::without_cluster(Verdict::Error(why));
+            }
+        };
+        let (verdict, evidence) = play(scenario, &mut cluster);
+        Played {
+            verdict,
+            evidence,
+            has_crashed: cluster.has_crashed(),
+            is_crash_during_stop: cluster.has_crashed_only_during_stop(),
+        }
     }
 
     /// Returns the options that select this lineup again, quoted for a shell.
     fn arguments(&self) -> String {
         let mut words = vec![format!("--nodes {}", quote(&self.names().join(",")))];
-        if self
-            .participants
-            .iter()
-            .any(|it| it.implementation.limits.shutdown == Shutdown::Graceful)
-        {
+        let stops_gracefully = |participant: &&Participant| {
+            participant.implementation.limits.shutdown == Shutdown::Graceful
+        };
+        if self.participants.iter().any(stops_gracefully) {
             words.push("--graceful-stop".to_owned());
         }
+
         for participant in &self.participants {
             let timeout = participant.implementation.limits.start;
             let timeout = (timeout != Limits::default().start)
@@ -167,6 +190,21 @@ impl<'a> Lineup<'a> {
     }
 }
 
+/// What one attempt at a scenario has observed.
+struct Played {
+    verdict: Verdict,
+    evidence: ClusterEvidence,
+    has_crashed: bool,
+    is_crash_during_stop: bool,
+}
+
+impl Played {
+    fn without_cluster(verdict: Verdict) -> Self {
+        let evidence = ClusterEvidence::default();
+        Self { verdict, evidence, has_crashed: false, is_crash_during_stop: false }
+    }
+}
+
 /// Plays a scenario in a new cluster. A crash or an invalid message fails the scenario, whatever
 /// else happened.
 fn play(
@@ -177,6 +215,7 @@ fn play(
     for number in cluster.numbers() {
         cluster.stop(number);
     }
+
     let invalid = evidence::invalid_messages(cluster);
     let mut failure = match (cluster.expect_no_crash().and(result), invalid.first()) {
         (Err(ScenarioError::Failed(failure)), _) => failure,

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::cluster::{ProcessCluster, ProcessNode, ScenarioError, StepResult};
+use super::cluster::{ProcessCluster, ScenarioError, StepResult};
 use super::failure::StepFailure;
+use super::node::ProcessNode;
 use super::observer::StoreContents;
 use crate::oracle::json_equal;
 use crate::oracle::pattern::short;
@@ -73,6 +74,7 @@ impl ExpectedStore {
         cluster: &mut ProcessCluster<'_>,
         writes: &[ObserverWrite],
     ) -> StepResult {
+        // Even an earlier write of this batch must be newer than all writes of the previous batch.
         self.clock = wall_ms().max(self.clock + 2);
         let mut pending = vec![StoreContents::new(); cluster.nodes.len()];
         for write in writes {
@@ -84,11 +86,13 @@ impl ExpectedStore {
                 registered: false,
             };
             pending[write.node].insert(write.key.clone(), entry.clone());
+
             let held = self.entries.get(&write.key);
             if held.is_none_or(|held| entry.order(&held.entry, &write.key) == Ordering::Greater) {
                 self.entries.insert(write.key.clone(), Expected { entry, needs_sync: false });
             }
         }
+
         let summary = "a node did not store the entries that its observer sent";
         cluster.wait(cluster.deadline(), summary, |cluster| {
             for (node, entries) in cluster.nodes.iter().zip(&pending) {
@@ -143,6 +147,7 @@ impl ExpectedStore {
             StepFailure::unless_empty(differences(node, &store, written.iter()))?;
             Ok(written)
         })?;
+
         for (key, entry) in written {
             self.entries.insert(key, Expected { entry, needs_sync: true });
         }
@@ -159,20 +164,25 @@ impl ExpectedStore {
         cluster.wait(limit, summary, |cluster| {
             let mut stores = Vec::new();
             for (_, node) in cluster.running() {
-                stores
-                    .push((node, node.observer.store().map_err(|reason| node.unreadable(reason))?));
+                let store = node.observer.store().map_err(|reason| node.unreadable(reason))?;
+                stores.push((node, store));
             }
+
             // A writer may renew its registration at any time, and the newest version must then win.
             let renewed = |key: &String, entry: &Entry| {
+                if !entry.registered {
+                    return entry.clone();
+                }
                 let held = stores.iter().filter_map(|(_, store)| store.get(key));
-                let timestamps = held.filter(|_| entry.registered).map(|held| held.timestamp);
-                Entry { timestamp: timestamps.fold(entry.timestamp, u64::max), ..entry.clone() }
+                let timestamp = held.map(|held| held.timestamp).fold(entry.timestamp, u64::max);
+                Entry { timestamp, ..entry.clone() }
             };
+
             let mut all = Vec::new();
             for (node, store) in &stores {
                 let syncs = node.participant.claims("anti-entropy");
                 let due = self.entries.iter().filter(|(_, expected)| syncs || !expected.needs_sync);
-                let due = Vec::from_iter(due.map(|(key, it)| (key, renewed(key, &it.entry))));
+                let due = Vec::from_iter(due.map(|(key, due)| (key, renewed(key, &due.entry))));
                 all.extend(differences(node, store, due.iter().map(|(key, entry)| (*key, entry))));
             }
             StepFailure::unless_empty(all)
@@ -185,6 +195,7 @@ fn confirm(node: &ProcessNode<'_>, pending: &mut StoreContents) -> Result<(), St
     if pending.is_empty() {
         return Ok(());
     }
+
     let store = node.observer.store().map_err(|reason| node.unreadable(reason))?;
     pending.retain(|key, sent| {
         // An altered copy of the write counts as merged. The convergence check reports it.
@@ -194,6 +205,7 @@ fn confirm(node: &ProcessNode<'_>, pending: &mut StoreContents) -> Result<(), St
         };
         !store.get(key).is_some_and(is_merged)
     });
+
     let Some((key, sent)) = pending.first_key_value() else { return Ok(()) };
     let violation = Violation::new(
         "MGP1-STO-006",
@@ -215,6 +227,7 @@ fn differences<'a>(
     let wrong: Vec<_> = expected
         .filter(|(key, entry)| !store.get(*key).is_some_and(|held| is_equal(held, entry)))
         .collect();
+
     let id = &node.id;
     let mut lines: Vec<String> = wrong
         .iter()

@@ -90,6 +90,7 @@ impl Observer {
     /// node computes digests incorrectly.
     pub fn store(&self) -> Result<StoreContents, Unreadable> {
         self.probe()?;
+
         let mut store = StoreContents::new();
         let mut prefixes = vec![String::new()];
         let mut requests = 0;
@@ -99,6 +100,7 @@ impl Observer {
             if requests > MAX_REQUESTS {
                 return Err("keeps naming more prefixes in its SYNC responses");
             }
+
             let mark = self.peer.received_count();
             for prefix in &batch {
                 self.request(prefix, &json!({}));
@@ -108,6 +110,7 @@ impl Observer {
                     Some(response) => response,
                     None => self.sync(prefix, &json!({}))?,
                 };
+
                 let entries = response.get("data/localData").as_object().into_iter().flatten();
                 store.extend(
                     entries.filter_map(|(key, entry)| Some((key.clone(), Entry::read(entry)?))),
@@ -134,21 +137,7 @@ impl Observer {
 
     /// Sends entries to the node, which is expected to store and broadcast them.
     pub fn send<'a>(&self, entries: impl IntoIterator<Item = (&'a String, &'a Entry)>) {
-        let mut batches: Vec<Map<String, Value>> = Vec::new();
-        let mut room = 0;
-        for (key, entry) in entries {
-            let entry = entry.to_value();
-            let size = json!({key: entry}).to_string().len();
-            if size > room {
-                batches.push(Map::new());
-                room = BATCH_BYTES;
-            }
-            room = room.saturating_sub(size);
-            if let Some(batch) = batches.last_mut() {
-                batch.insert(key.clone(), entry);
-            }
-        }
-        for (index, batch) in batches.into_iter().enumerate() {
+        for (index, batch) in batches(entries).into_iter().enumerate() {
             // The answer shows that the node has worked through the earlier datagrams.
             if index > 0 && index % WINDOW == 0 && self.probe().is_err() {
                 return;
@@ -156,4 +145,25 @@ impl Observer {
             self.peer.send_entries(Value::Object(batch));
         }
     }
+}
+
+/// Packs entries into the `localData` of as many datagrams as they need.
+fn batches<'a>(
+    entries: impl IntoIterator<Item = (&'a String, &'a Entry)>,
+) -> Vec<Map<String, Value>> {
+    let mut batches: Vec<Map<String, Value>> = Vec::new();
+    let mut room = 0;
+    for (key, entry) in entries {
+        let entry = entry.to_value();
+        let size = json!({key: entry}).to_string().len();
+        if size > room {
+            batches.push(Map::new());
+            room = BATCH_BYTES;
+        }
+        room = room.saturating_sub(size);
+        if let Some(batch) = batches.last_mut() {
+            batch.insert(key.clone(), entry);
+        }
+    }
+    batches
 }

@@ -133,7 +133,8 @@ impl Relay {
             self.runtime.spawn(forward(Arc::clone(&socket), role, Arc::clone(&self.network)));
             io::Result::Ok(socket)
         };
-        let (socket, nat_socket) = (listen()?, listen()?);
+        let socket = listen()?;
+        let nat_socket = listen()?;
         let address = socket.local_addr()?;
         lock(&self.network).endpoints.push(Endpoint { role, real_address, socket, nat_socket });
         Ok(address)
@@ -189,6 +190,7 @@ impl RelayState {
         let sender = self.endpoints.iter().find(|endpoint| endpoint.real_address == source);
         let receiver = self.endpoints.iter().find(|endpoint| endpoint.role == to);
         let (Some(sender), Some(receiver)) = (sender, receiver) else { return Vec::new() };
+
         let from = sender.role;
         let (socket, delays) = match (from, to) {
             (Role::Node(a), Role::Node(b)) => (
@@ -201,6 +203,7 @@ impl RelayState {
             // An observer that reached other nodes would bridge partitions and hide failures.
             _ => return Vec::new(),
         };
+
         let deliveries: Vec<Delivery> = delays
             .into_iter()
             .map(|delay| Delivery { socket: Arc::clone(socket), to: receiver.real_address, delay })
@@ -239,11 +242,13 @@ impl Faults {
         if let Some(partition) = &self.partition
             && partition.inside.contains(&from) != partition.inside.contains(&to)
         {
-            if !(partition.heals_from_inside && partition.inside.contains(&from)) {
+            let heals = partition.heals_from_inside && partition.inside.contains(&from);
+            if !heals {
                 return Vec::new();
             }
             self.partition = None;
         }
+
         if self.max_payload.is_some_and(|max| length > max) || random.random_bool(self.loss) {
             return Vec::new();
         }
@@ -288,6 +293,7 @@ mod tests {
         let relay = Relay::start(1).unwrap();
         let [a, b, observer] =
             [Role::Node(0), Role::Node(1), Role::Observer(0)].map(|role| Host::new(&relay, role));
+
         observer.send("blocked", b.public);
         a.send("hello", b.public);
         assert_eq!(b.receive(), ("hello".to_owned(), a.public));
@@ -298,9 +304,11 @@ mod tests {
         let relay = Relay::start(1).unwrap();
         let [a, b] = [Role::Node(0), Role::Node(1)].map(|role| Host::new(&relay, role));
         relay.set_faults(Faults { has_nat: true, ..Faults::default() });
+
         a.send("ping", b.public);
         let (_, source) = b.receive();
         assert_ne!(source, a.public);
+
         b.send("pong", source);
         assert_eq!(a.receive().0, "pong");
     }
@@ -309,19 +317,21 @@ mod tests {
     fn only_a_datagram_from_the_inside_heals_a_partition() {
         let partition = Some(Partition { inside: 0..1, heals_from_inside: true });
         let faults = &mut Faults { partition, ..Faults::default() };
-        assert_eq!(copies(faults, 1, 2, 10), 1);
-        assert_eq!(copies(faults, 1, 0, 10), 0);
-        assert_eq!(copies(faults, 0, 1, 10), 1);
-        assert_eq!(copies(faults, 1, 0, 10), 1);
+
+        assert_eq!(copies(faults, 1, 2, 10), 1, "between two nodes outside");
+        assert_eq!(copies(faults, 1, 0, 10), 0, "into the partition");
+        assert_eq!(copies(faults, 0, 1, 10), 1, "out of the partition");
+        assert_eq!(copies(faults, 1, 0, 10), 1, "into the healed partition");
     }
 
     #[test]
     fn large_datagrams_and_the_configured_share_are_dropped() {
         let faults = &mut Faults { max_payload: Some(100), ..Faults::default() };
-        assert_eq!((copies(faults, 0, 1, 100), copies(faults, 0, 1, 101)), (1, 0));
+        assert_eq!(copies(faults, 0, 1, 100), 1);
+        assert_eq!(copies(faults, 0, 1, 101), 0);
 
-        let (mut faults, mut random) =
-            (Faults { loss: 0.2, ..Faults::default() }, ChaCha8Rng::seed_from_u64(1));
+        let mut faults = Faults { loss: 0.2, ..Faults::default() };
+        let mut random = ChaCha8Rng::seed_from_u64(1);
         let delivered: usize = (0..1_000).map(|_| faults.delays(0, 1, 1, &mut random).len()).sum();
         assert!((750..850).contains(&delivered), "{delivered}");
     }

@@ -5,9 +5,10 @@ use std::time::SystemTime;
 use serde_json::{Value, json};
 
 use super::values::{awkward, hard_to_canonicalize, own_entry};
-use crate::interop::cluster::{ProcessCluster, ProcessNode, StepResult};
+use crate::interop::cluster::{ProcessCluster, StepResult};
 use crate::interop::failure::StepFailure;
 use crate::interop::model::{ExpectedStore, ObserverWrite};
+use crate::interop::node::ProcessNode;
 use crate::interop::observer::StoreContents;
 use crate::oracle::json_equal;
 use crate::oracle::pattern::short;
@@ -21,6 +22,7 @@ const TIES: usize = 16;
 
 pub fn values(cluster: &mut ProcessCluster<'_>) -> StepResult {
     cluster.form(0)?;
+
     let mut writes = Vec::new();
     for (number, node) in cluster.running() {
         let values = awkward(&node.id, &node.observer.id);
@@ -28,6 +30,7 @@ pub fn values(cluster: &mut ProcessCluster<'_>) -> StepResult {
             .extend(values.into_iter().map(|(key, value)| ObserverWrite::set(number, key, value)));
         writes.push(ObserverWrite::set(number, format!("{}/कुंजी 🔑\"\\", node.id), json!(number)));
     }
+
     ExpectedStore::default().spread(cluster, &writes, cluster.deadline())
 }
 
@@ -36,6 +39,7 @@ pub fn own_writes(cluster: &mut ProcessCluster<'_>) -> StepResult {
         node.settings.set = awkward(&node.id, &node.id);
     }
     cluster.form(0)?;
+
     let mut model = ExpectedStore::default();
     for number in cluster.numbers() {
         let node = &cluster.nodes[number];
@@ -49,6 +53,7 @@ pub fn own_writes(cluster: &mut ProcessCluster<'_>) -> StepResult {
 
 pub fn digests(cluster: &mut ProcessCluster<'_>) -> StepResult {
     cluster.form(0)?;
+
     let mut writes = Vec::new();
     for (number, node) in cluster.running() {
         let key = |name: &str| format!("{}/{name}", node.id);
@@ -91,6 +96,7 @@ fn check_response(node: &ProcessNode<'_>, digests: &Value) -> Result<(), StepFai
     if keys.is_empty() && more.is_empty() {
         return Ok(());
     }
+
     let actual = format!("the entries {} and `more` = {more:?}", short(&json!(keys)));
     let difference = format!("{} responds to the digests of its own store with {actual}", node.id);
     let expected = "an empty response to a request with the digests of the node's own store";
@@ -104,7 +110,8 @@ fn check_requests(
     sent: &[Value],
     digests: &Value,
 ) -> Result<(), StepFailure> {
-    let bodies = sent.iter().filter(|message| message["type"] == "SYNC").map(|it| &it["data"]);
+    let bodies =
+        sent.iter().filter(|message| message["type"] == "SYNC").map(|message| &message["data"]);
     let mut requests = bodies.filter(|data| data["prefix"] == "" && data["digests"].is_object());
     let difference = match requests.next_back().map(|data| &data["digests"]) {
         Some(actual) if json_equal(actual, digests) => return Ok(()),
@@ -116,12 +123,15 @@ fn check_requests(
 
 pub fn conflict(cluster: &mut ProcessCluster<'_>) -> StepResult {
     cluster.form(0)?;
+
     let mut writes = Vec::new();
     for (number, node) in cluster.running() {
         let value = json!(node.id);
         writes.extend(
             (0..TIES).map(|tie| ObserverWrite::set(number, format!("tie/{tie}"), value.clone())),
         );
+
+        // Each node has three keys for which its own write is the latest.
         for (winner, winning_node) in cluster.running() {
             let key = |name: &str| format!("{name}-by/{}", winning_node.id);
             let set = |name: &str| ObserverWrite::set(number, key(name), value.clone());
@@ -134,6 +144,7 @@ pub fn conflict(cluster: &mut ProcessCluster<'_>) -> StepResult {
             });
         }
     }
+
     ExpectedStore::default().spread(cluster, &writes, cluster.deadline())
 }
 
@@ -142,6 +153,7 @@ pub fn late_join(cluster: &mut ProcessCluster<'_>) -> StepResult {
     let write = |index: usize| ObserverWrite::set(0, format!("key-{index}"), json!(index));
     let mut model = ExpectedStore::default();
     model.write(cluster, &(0..LATE_JOIN_ENTRIES).map(write).collect::<Vec<_>>())?;
+
     // The first node has the last turn, for which it restarts with an empty store.
     for newcomer in cluster.numbers().skip(1).chain([0]) {
         cluster.stop(newcomer);

@@ -79,6 +79,7 @@ fn expect_announcement(
     } else {
         vec![(Role::Observer(leaver), cluster.nodes[leaver].observer.id.clone())]
     };
+
     let summary = format!("{} did not announce that it leaves", cluster.nodes[leaver].id);
     cluster.wait(10 * cluster.round, &summary, |cluster| {
         for (receiver, id) in &receivers {
@@ -86,9 +87,8 @@ fn expect_announcement(
             if !sent.iter().any(|message| message["type"] == "MEMBERSHIP") {
                 let expected = format!("a MEMBERSHIP message to {id}");
                 let violation = Violation::new("MGP1-LIV-019", expected, "none");
-                return Err(
-                    StepFailure::default().blaming(cluster.nodes[leaver].finding(violation))
-                );
+                let finding = cluster.nodes[leaver].finding(violation);
+                return Err(StepFailure::default().blaming(finding));
             }
         }
         Ok(())
@@ -120,6 +120,7 @@ pub fn restart(cluster: &mut ProcessCluster<'_>) -> StepResult {
         cluster.kill(number)?;
         cluster.nodes[number].settings.register = vec![(format!("{id}/kept"), json!("second run"))];
         cluster.add(number)?;
+
         let mut expected = registrations(cluster, number);
         let tombstone = Entry { deleted: true, ..own_entry(&id, Value::Null) };
         expected.insert(format!("{id}/stale"), tombstone);

@@ -158,12 +158,12 @@ impl InteropScenario {
     /// Names the placeholders that a node's command lacks, and the profiles that are not claimed.
     pub(super) fn lacking(&self, nodes: &[&Participant]) -> Vec<String> {
         let name = |need: Need| match need {
-            Placeholder(it) if !nodes.iter().all(|node| node.has_placeholder(it)) => {
-                Some(format!("{{{it}}}"))
+            Placeholder(name) if !nodes.iter().all(|node| node.has_placeholder(name)) => {
+                Some(format!("{{{name}}}"))
             }
-            Profile(it) if !nodes.iter().all(|node| node.claims(it)) => Some(it.to_owned()),
-            ProfileInOneNode(it) if !nodes.iter().any(|node| node.claims(it)) => {
-                Some(it.to_owned())
+            Profile(name) if !nodes.iter().all(|node| node.claims(name)) => Some(name.to_owned()),
+            ProfileInOneNode(name) if !nodes.iter().any(|node| node.claims(name)) => {
+                Some(name.to_owned())
             }
             _ => None,
         };
@@ -179,8 +179,9 @@ impl Need {
     fn unmet_by(self, node: &Participant, cluster: &[&Participant]) -> Option<String> {
         let name = node.name();
         match self {
-            Placeholder(placeholder) => (!node.has_placeholder(placeholder))
-                .then(|| format!("the command of {name} has no {{{placeholder}}}")),
+            Placeholder(placeholder) if !node.has_placeholder(placeholder) => {
+                Some(format!("the command of {name} has no {{{placeholder}}}"))
+            }
             Profile(profile) if !node.claims(profile) => {
                 Some(format!("{name} does not claim the profile {profile}"))
             }
@@ -188,8 +189,10 @@ impl Need {
                 let unavailable = node.implementation.unavailable_profile()?;
                 (unavailable.profile == profile).then(|| format!("{name}: {}", unavailable.reason))
             }
-            ProfileInOneNode(profile) => (!cluster.iter().any(|node| node.claims(profile)))
-                .then(|| format!("no node claims the profile {profile}")),
+            ProfileInOneNode(profile) if !cluster.iter().any(|node| node.claims(profile)) => {
+                Some(format!("no node claims the profile {profile}"))
+            }
+            Placeholder(_) | ProfileInOneNode(_) => None,
         }
     }
 }

@@ -27,6 +27,7 @@ pub fn loss(cluster: &mut ProcessCluster<'_>) -> StepResult {
         max_delay,
         ..Faults::default()
     });
+
     let writes = one_per_node(cluster, "loss");
     let mut model = ExpectedStore::default();
     for _ in 0..5 {
@@ -48,6 +49,7 @@ fn expect_no_false_death(cluster: &mut ProcessCluster<'_>, since: SystemTime) ->
             unlisted.extend(missing.map(|(peer, _)| (number, peer)));
         }
     })?;
+
     // PINGs from the join may still have been under way when the faults began.
     let since = since + 2 * cluster.round;
     let is_dead = |(number, peer): &(usize, usize)| {
@@ -69,6 +71,7 @@ pub fn rejoin(cluster: &mut ProcessCluster<'_>) -> StepResult {
         // If the partition simply healed, a peer's probes would cover for a node that sends none.
         let partition = Some(Partition { inside: isolated..isolated + 1, heals_from_inside: true });
         cluster.relay.set_faults(Faults { partition, ..Faults::default() });
+
         let summary = format!("{} did not rejoin", cluster.nodes[isolated].id);
         cluster.wait(cluster.deadline(), &summary, |cluster| {
             let members = cluster.check_members(|_, _| true);
@@ -130,6 +133,7 @@ pub fn nat(cluster: &mut ProcessCluster<'_>) -> StepResult {
 pub fn small_mtu(cluster: &mut ProcessCluster<'_>) -> StepResult {
     cluster.relay.set_faults(Faults { max_payload: Some(SMALL_PAYLOAD), ..Faults::default() });
     cluster.form(0)?;
+
     let mut writes = Vec::new();
     for (number, node) in cluster.running() {
         // Entries of many sizes fill the datagrams up to the node's limit.
@@ -139,6 +143,7 @@ pub fn small_mtu(cluster: &mut ProcessCluster<'_>) -> StepResult {
         }));
     }
     let converged = ExpectedStore::default().spread(cluster, &writes, cluster.deadline());
+
     // Whether the stores converge despite dropped datagrams is a matter of luck, so any drop fails.
     let findings: Vec<Blame> =
         cluster.numbers().filter_map(|number| large_datagrams(cluster, number)).collect();

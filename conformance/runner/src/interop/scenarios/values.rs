@@ -45,8 +45,10 @@ pub fn awkward(prefix: &str, writer: &str) -> Vec<(String, Value)> {
         ("null", Value::Null),
         ("nested", nested),
     ];
+
     let mut entries: Vec<(String, Value)> =
         values.into_iter().map(|(name, value)| (format!("{prefix}/{name}"), value)).collect();
+
     let key = format!("{prefix}/largest");
     let empty = own_entry(writer, json!(""));
     let padding = "x".repeat(MAX_ENTRY_SIZE - empty.canonical(&key).len());

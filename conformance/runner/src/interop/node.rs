@@ -1,0 +1,137 @@
+//! One node of an interop cluster: its process, its output and its crashes.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use super::failure::StepFailure;
+use super::observer::{Observer, Unreadable};
+use super::relay::{Relay, Role};
+use super::{Blame, NodeLog, Participant};
+use crate::implementation::node::process::free_port;
+use crate::implementation::{NodeProcess, NodeSettings, Timing};
+use crate::oracle::is_name;
+use crate::udp::LOCALHOST;
+use crate::verdict::Violation;
+
+/// `deadRetention` in gossip rounds. It is short so that a partition can outlast it.
+const DEAD_RETENTION_ROUNDS: u32 = 5;
+/// The longest name of an implementation that becomes part of a node id.
+const MAX_NAME: usize = 48;
+
+/// One node of a cluster, which keeps its address and observer across restarts.
+pub struct ProcessNode<'a> {
+    /// The node's implementation.
+    pub participant: &'a Participant,
+    /// The node id, which is also the node's name in reports.
+    pub id: String,
+    /// The address at which other nodes know this node.
+    pub address: SocketAddr,
+    /// The settings for the next start.
+    pub settings: NodeSettings,
+    /// Reads and writes the node's state.
+    pub observer: Observer,
+    /// The process, while the node is running.
+    pub(super) process: Option<Box<dyn NodeProcess>>,
+    /// The output of the node's previous runs.
+    previous_logs: Vec<String>,
+    /// How the node crashed, if any of its runs did.
+    pub(super) crash: Option<String>,
+    /// Whether that crash followed a stop signal.
+    pub(super) is_crash_during_stop: bool,
+    /// The invalid datagrams that the node sent to the launcher, which the relay does not see.
+    pub invalid_answers: Vec<Vec<u8>>,
+}
+
+impl<'a> ProcessNode<'a> {
+    /// Prepares the node with this number, and attaches it and its observer to the relay.
+    pub(super) fn new(
+        participant: &'a Participant,
+        number: usize,
+        relay: &Relay,
+        is_relayed: bool,
+        round: Duration,
+    ) -> io::Result<Self> {
+        let port = free_port((LOCALHOST, 0).into()).map_err(io::Error::other)?;
+        let listen = SocketAddr::from((LOCALHOST, port));
+        let public = relay.add(Role::Node(number), listen)?;
+
+        let name = if is_name(participant.name(), MAX_NAME) { participant.name() } else { "node" };
+        let id = format!("{name}-{}", number + 1);
+        let round_ms = u64::try_from(round.as_millis()).unwrap_or(u64::MAX);
+        // No scenario has seen the node that checked the participant's command, so the first
+        // scenario reports its crash.
+        let crash = participant.crash_in_preparation();
+
+        Ok(Self {
+            participant,
+            settings: NodeSettings {
+                id: id.clone(),
+                listen,
+                advertise: is_relayed.then_some(public),
+                gossip_interval_ms: round_ms,
+                dead_retention_ms: Some(round_ms * u64::from(DEAD_RETENTION_ROUNDS)),
+                ..NodeSettings::default()
+            },
+            id,
+            address: if is_relayed { public } else { listen },
+            observer: Observer::attach(relay, number, public, 4 * round)?,
+            process: None,
+            previous_logs: Vec::from_iter(crash.as_ref().and_then(|exit| exit.log.clone())),
+            is_crash_during_stop: crash.as_ref().is_some_and(|exit| exit.is_during_stop()),
+            crash: crash.map(|exit| exit.to_string()),
+            invalid_answers: Vec::new(),
+        })
+    }
+
+    /// Returns the intervals and timeouts that this node actually uses.
+    pub fn timing(&self) -> Timing {
+        self.participant.launcher.timing(&self.settings)
+    }
+
+    /// Describes why the node's state could not be read.
+    pub fn unreadable(&self, reason: Unreadable) -> StepFailure {
+        StepFailure::with_differences([format!("{} {reason}", self.id)])
+    }
+
+    /// Attributes a violation to this node.
+    pub fn finding(&self, violation: Violation) -> Blame {
+        Blame::new(self.participant.name(), &self.id, violation)
+    }
+
+    /// Returns the end of the output of each of the node's runs.
+    pub fn log(&self) -> NodeLog {
+        let mut runs = self.previous_logs.clone();
+        runs.extend(self.process.as_ref().map(|process| output(&**process)));
+        let text =
+            if runs.is_empty() { "not started".to_owned() } else { runs.join("\n(restarted)\n") };
+        NodeLog { node: self.id.clone(), address: self.address, text }
+    }
+
+    /// Records how the process has crashed, unless an earlier crash is known.
+    pub(super) fn note_crash(&mut self) {
+        if self.crash.is_none() {
+            self.crash = self.process.as_mut().and_then(|process| process.unexpected_exit());
+            let exit = self.process.as_mut().and_then(|process| process.exit());
+            self.is_crash_during_stop =
+                exit.is_some_and(|exit| exit.is_crash() && exit.is_during_stop());
+        }
+    }
+
+    /// Stops the node's process with `stop`, and keeps its output.
+    pub(super) fn end(&mut self, stop: fn(&mut (dyn NodeProcess + 'static))) {
+        self.note_crash();
+        let Some(process) = &mut self.process else { return };
+        stop(&mut **process);
+        self.previous_logs.push(output(&**process));
+        self.invalid_answers.extend(process.invalid_answer());
+
+        // The stop itself can crash the node.
+        self.note_crash();
+        self.process = None;
+    }
+}
+
+fn output(process: &dyn NodeProcess) -> String {
+    process.log().unwrap_or_else(|| "(no output)".to_owned())
+}
