@@ -74,14 +74,16 @@ const SHORTENED: [(&str, &[ShortOption]); 6] = [
 pub(super) fn command() -> Command {
     let suite = Cli::command();
     let is_advanced = |command: &Command| ADVANCED.contains(&command.get_name());
+
     // clap has only one list of commands, so a second parser renders the second list.
     let advanced = Command::new("advanced")
-        .subcommands(suite.get_subcommands().filter(|it| is_advanced(it)).cloned())
+        .subcommands(suite.get_subcommands().filter(|command| is_advanced(command)).cloned())
         .subcommand_help_heading("Advanced commands")
         .disable_help_subcommand(true)
         .disable_help_flag(true)
         .help_template("{all-args}")
         .render_help();
+
     suite
         .after_help(format!("Advanced commands:\n  {}", ADVANCED.join(", ")))
         .after_long_help(format!("{}\n{}", advanced.ansi(), super::EXIT_STATUS))
@@ -95,6 +97,7 @@ fn shorten(command: Command) -> Command {
     let Some((_, shown)) = SHORTENED.iter().find(|(name, _)| *name == command.get_name()) else {
         return command;
     };
+
     let arrange = |option: Arg| match shown.iter().find(|(id, _)| option.get_id() == id) {
         Some((_, short)) => {
             let long = option.get_long_help().or(option.get_help()).cloned().unwrap_or_default();
@@ -102,6 +105,7 @@ fn shorten(command: Command) -> Command {
         }
         None => option.hide_short_help(true),
     };
+
     let notes = command.get_after_help().cloned().unwrap_or_default();
     command.mut_args(arrange).after_long_help(notes).after_help("--help lists all options.")
 }
@@ -130,8 +134,9 @@ mod tests {
         for command in Cli::command().get_subcommands() {
             let name = command.get_name();
             assert!(overview.contains(&format!("\n  {name} ")), "{name}: {overview}");
+
             let text = help(&format!("{name} --help"));
-            let options = command.get_arguments().filter(|it| !it.is_hide_set());
+            let options = command.get_arguments().filter(|option| !option.is_hide_set());
             for flag in options.filter_map(Arg::get_long) {
                 assert!(text.contains(&format!("--{flag}")), "{flag}: {text}");
             }

@@ -1,6 +1,6 @@
 //! The options that select implementations and set their limits.
 
-use std::net::ToSocketAddrs;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
 use std::time::Duration;
 
@@ -127,43 +127,36 @@ impl ImplementationOptions {
             selected.push(named(wanted)?);
         }
         selected.extend(self.given_by_command()?);
+
         let mut not_run = Vec::new();
         if selected.is_empty() {
             if checkout().is_err() {
                 return Err(NO_NODE.to_owned());
             }
             selected = built_in();
-            not_run.extend(
-                absent()
-                    .into_iter()
-                    .map(|absent| NotRun::by_choice(&absent.name, Part::Everything, absent.why)),
-            );
+            for absent in absent() {
+                not_run.push(NotRun::by_choice(&absent.name, Part::Everything, absent.why));
+            }
         }
+
         for implementation in &mut selected {
-            implementation.limits = Limits {
-                start: Duration::from_secs(self.nodes.start_timeout),
-                answer: Duration::from_secs(self.answer_timeout),
-                case: Duration::from_secs(self.case_timeout),
-                run: Duration::from_secs(self.run_timeout),
-                jobs: self.jobs(),
-                failures: self.max_failures,
-                is_shared: false,
-                shutdown: if self.nodes.graceful_stop {
-                    Shutdown::Graceful
-                } else {
-                    Shutdown::Kill
-                },
-            };
+            implementation.limits = self.limits();
         }
-        let mut names: Vec<&str> = selected.iter().map(|node| node.name.as_str()).collect();
-        names.sort_unstable();
-        if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(format!(
-                "two implementations are named {}; rename one with --name",
-                pair[0]
-            ));
-        }
+        check_unique_names(&selected)?;
         Ok((selected, not_run))
+    }
+
+    fn limits(&self) -> Limits {
+        Limits {
+            start: Duration::from_secs(self.nodes.start_timeout),
+            answer: Duration::from_secs(self.answer_timeout),
+            case: Duration::from_secs(self.case_timeout),
+            run: Duration::from_secs(self.run_timeout),
+            jobs: self.jobs(),
+            failures: self.max_failures,
+            is_shared: false,
+            shutdown: if self.nodes.graceful_stop { Shutdown::Graceful } else { Shutdown::Kill },
+        }
     }
 
     /// Whether [`Self::select`] finds nothing to test.
@@ -181,51 +174,55 @@ impl ImplementationOptions {
             wires.push(show(&self.nodes.command));
         }
         wires.extend(self.target.clone());
-        let pairs: Vec<(Option<&String>, Option<&String>)> = match (&wires[..], &self.adapter[..]) {
-            ([wire], [adapter]) => vec![(Some(wire), Some(adapter))],
-            (wires, []) => wires.iter().map(|wire| (Some(wire), None)).collect(),
-            ([], adapters) => adapters.iter().map(|adapter| (None, Some(adapter))).collect(),
-            _ => {
-                return Err("--wire and --adapter can form only one pair; to test more implementations, write a file for each (`mumbai-conformance init`)".to_owned());
-            }
-        };
-        if let Some(name) = self.nodes.name.get(pairs.len()) {
-            return Err(format!(
-                "--name {name} has no --wire or --adapter; for --impl, set `name` in the implementation file"
-            ));
-        }
-        if !self.nodes.profiles.is_empty() {
-            if pairs.is_empty() {
-                return Err(
-                    "--profile needs a --wire or --adapter; for --impl, set `profiles` in the file"
-                        .to_owned(),
-                );
-            }
-            check_profiles(&self.nodes.profiles).map_err(|why| format!("--profile: {why}"))?;
-        }
+        let pairs = pair_up(&wires, &self.adapter)?;
+        self.check_names_and_profiles(pairs.len())?;
+
         let mut found: Vec<Implementation> = Vec::new();
-        for (index, (wire, adapter)) in pairs.into_iter().enumerate() {
-            let name = self.nodes.name.get(index).cloned().unwrap_or_else(|| {
-                let command = wire.filter(|_| self.target.is_none()).or(adapter);
-                let program = command.and_then(|command| command.split_whitespace().next());
-                let base = program.and_then(|program| name_of(Path::new(program)));
-                let base = base.unwrap_or_else(|| "node".to_owned());
-                let numbered = (2..).map(|number| format!("{base}-{number}"));
-                let mut names = std::iter::once(base.clone()).chain(numbered);
-                let is_free = |name: &String| found.iter().all(|node| node.name != *name);
-                names.find(is_free).unwrap_or(base.clone())
-            });
-            found.push(self.given_by(&name, wire, adapter)?);
+        for (index, commands) in pairs.into_iter().enumerate() {
+            let name = match self.nodes.name.get(index) {
+                Some(name) => name.clone(),
+                None => self.default_name(commands, &found),
+            };
+            found.push(self.given_by(&name, commands)?);
         }
         Ok(found)
     }
 
-    fn given_by(
-        &self,
-        name: &str,
-        wire: Option<&String>,
-        adapter: Option<&String>,
-    ) -> Result<Implementation, String> {
+    /// Checks that `--name` and `--profile` fit this number of implementations.
+    fn check_names_and_profiles(&self, count: usize) -> Result<(), String> {
+        if let Some(name) = self.nodes.name.get(count) {
+            return Err(format!(
+                "--name {name} has no --wire or --adapter; for --impl, set `name` in the implementation file"
+            ));
+        }
+        if self.nodes.profiles.is_empty() {
+            return Ok(());
+        }
+        if count == 0 {
+            return Err(
+                "--profile needs a --wire or --adapter; for --impl, set `profiles` in the file"
+                    .to_owned(),
+            );
+        }
+        check_profiles(&self.nodes.profiles).map_err(|why| format!("--profile: {why}"))
+    }
+
+    /// Names an implementation after its executable, with a number if that name is taken.
+    fn default_name(&self, commands: Commands<'_>, taken: &[Implementation]) -> String {
+        let Commands { wire, adapter } = commands;
+        let command = if self.target.is_some() { adapter } else { wire.or(adapter) };
+        let program = command.and_then(|command| command.split_whitespace().next());
+        let base = program.and_then(|program| name_of(Path::new(program)));
+        let base = base.unwrap_or_else(|| "node".to_owned());
+
+        let numbered = (2..).map(|number| format!("{base}-{number}"));
+        let mut names = std::iter::once(base.clone()).chain(numbered);
+        let is_free = |name: &String| taken.iter().all(|node| node.name != *name);
+        names.find(is_free).unwrap_or(base.clone())
+    }
+
+    fn given_by(&self, name: &str, commands: Commands<'_>) -> Result<Implementation, String> {
+        let Commands { wire, adapter } = commands;
         let mut implementation = Implementation::named(name, String::new());
         let mut arguments = vec![format!("--name {}", quote(name))];
         if !self.nodes.profiles.is_empty() {
@@ -233,6 +230,7 @@ impl ImplementationOptions {
             implementation.has_given_profiles = true;
             arguments.push(format!("--profile {}", self.nodes.profiles.join(",")));
         }
+
         let default = Limits::default();
         for (option, seconds, default) in [
             ("--start-timeout", self.nodes.start_timeout, default.start),
@@ -242,6 +240,7 @@ impl ImplementationOptions {
                 arguments.push(format!("{option} {seconds}"));
             }
         }
+
         if let Some(text) = adapter {
             let command = CommandLine::parse(text).map_err(|why| format!("--adapter: {why}"))?;
             if let Some(name) = command.placeholder() {
@@ -252,19 +251,9 @@ impl ImplementationOptions {
             implementation.adapter_command = Some(command);
             arguments.push(format!("--adapter {}", quote(text)));
         }
+
         if let Some(target) = &self.target {
-            let mut addresses = target.to_socket_addrs().map_err(|error| {
-                format!("--target {target}: {error}; expected HOST:PORT, such as 127.0.0.1:9100")
-            })?;
-            // The suite uses IPv4 on its own host.
-            implementation.target =
-                addresses.find(|address| address.is_ipv4() || !address.ip().is_loopback());
-            if implementation.target.is_none() {
-                return Err(format!(
-                    "--target {target}: the suite reaches nodes on its own host over IPv4 only; \
-                     let the node listen on 127.0.0.1"
-                ));
-            }
+            implementation.target = Some(resolve_target(target)?);
             arguments.push(format!("--target {}", quote(target)));
         } else if let Some(text) = wire {
             let is_last = *text == show(&self.nodes.command);
@@ -274,9 +263,53 @@ impl ImplementationOptions {
             arguments.push(format!("-- {}", show(command.words())));
             implementation.wire_command = Some(command);
         }
+
         implementation.arguments = arguments.join(" ");
         Ok(implementation)
     }
+}
+
+/// The commands of one implementation. With `--target`, `wire` is the node's address instead.
+#[derive(Clone, Copy)]
+struct Commands<'a> {
+    wire: Option<&'a String>,
+    adapter: Option<&'a String>,
+}
+
+/// One node and one adapter form one implementation. Otherwise each command is an implementation.
+fn pair_up<'a>(wires: &'a [String], adapters: &'a [String]) -> Result<Vec<Commands<'a>>, String> {
+    let only_wire = |wire| Commands { wire: Some(wire), adapter: None };
+    let only_adapter = |adapter| Commands { wire: None, adapter: Some(adapter) };
+    match (wires, adapters) {
+        ([wire], [adapter]) => Ok(vec![Commands { wire: Some(wire), adapter: Some(adapter) }]),
+        (_, []) => Ok(wires.iter().map(only_wire).collect()),
+        ([], _) => Ok(adapters.iter().map(only_adapter).collect()),
+        _ => Err("--wire and --adapter can form only one pair; to test more implementations, \
+                  write a file for each (`mumbai-conformance init`)"
+            .to_owned()),
+    }
+}
+
+fn resolve_target(target: &str) -> Result<SocketAddr, String> {
+    let mut addresses = target.to_socket_addrs().map_err(|error| {
+        format!("--target {target}: {error}; expected HOST:PORT, such as 127.0.0.1:9100")
+    })?;
+    // The suite uses IPv4 on its own host.
+    addresses.find(|address| address.is_ipv4() || !address.ip().is_loopback()).ok_or_else(|| {
+        format!(
+            "--target {target}: the suite reaches nodes on its own host over IPv4 only; \
+             let the node listen on 127.0.0.1"
+        )
+    })
+}
+
+fn check_unique_names(implementations: &[Implementation]) -> Result<(), String> {
+    let mut names = Vec::from_iter(implementations.iter().map(|node| node.name.as_str()));
+    names.sort_unstable();
+    if let Some(pair) = names.windows(2).find(|pair| pair[0] == pair[1]) {
+        return Err(format!("two implementations are named {}; rename one with --name", pair[0]));
+    }
+    Ok(())
 }
 
 /// The implementation with that name or in that file.
@@ -287,6 +320,7 @@ fn named(wanted: &str) -> Result<Implementation, String> {
     if let Some(absent) = absent().into_iter().find(|node| node.name == wanted) {
         return Err(format!("--impl {wanted}: {}", absent.why));
     }
+
     let path = Path::new(wanted);
     if path.is_file() || path.components().count() > 1 || wanted.ends_with(".toml") {
         return implementation::read(path).map_err(|mistake| mistake.to_string());
@@ -300,8 +334,10 @@ fn named(wanted: &str) -> Result<Implementation, String> {
 /// A file name without its extension, as the name of an implementation. `None` if nothing is left.
 pub(super) fn name_of(file: &Path) -> Option<String> {
     let stem = file.file_stem()?.to_string_lossy();
-    let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
-    Some(stem.chars().filter(is_plain).collect()).filter(|name: &String| !name.is_empty())
+    let is_plain =
+        |character: &char| character.is_ascii_alphanumeric() || "-_.".contains(*character);
+    let name: String = stem.chars().filter(is_plain).collect();
+    if name.is_empty() { None } else { Some(name) }
 }
 
 #[cfg(test)]

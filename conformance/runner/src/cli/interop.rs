@@ -98,21 +98,25 @@ fn skip_pattern(text: &str) -> Result<String, String> {
 
 pub(super) fn main(options: &Interop) -> Result<u8, String> {
     let selected = options.select()?;
-    let own = selected.iter().map(|it| &it.implementation).filter(|it| it.reference.is_none());
-    let own: Vec<Implementation> = own.cloned().collect();
+    let all = selected.iter().map(|selected| &selected.implementation);
+    let own = Vec::from_iter(all.filter(|node| node.reference.is_none()).cloned());
     options.output.check(&own)?;
+
     let about = about_this_run(options.seed);
     let focus = if options.scenarios.is_empty() { Focus::WholeRun } else { Focus::NamedCases };
     let recorder = Arc::new(Recorder::new());
     let report_finished = {
-        let (recorder, output, about, own) =
-            (Arc::clone(&recorder), options.output.clone(), about.clone(), own.clone());
+        let recorder = Arc::clone(&recorder);
+        let output = options.output.clone();
+        let about = about.clone();
+        let own = own.clone();
         move || {
             if let Some(results) = recorder.interrupted(Mode::Interop, about.seed) {
                 output.report(results, focus, &about, &[], &own);
             }
         }
     };
+
     let results = unless_interrupted(report_finished, || options.run(selected, &*recorder));
     Ok(options.output.report(results, focus, &about, &[], &own))
 }
@@ -125,14 +129,16 @@ impl Interop {
             if !(2..=MAX_NODES).contains(&self.nodes.len()) {
                 return Err(format!("--nodes needs 2 to {MAX_NODES} names, for example rust,java"));
             }
-            let names = Vec::from_iter(selected.iter().map(|it| it.implementation.name.as_str()));
+            let names =
+                Vec::from_iter(selected.iter().map(|node| node.implementation.name.as_str()));
             if let Some(unknown) = self.nodes.iter().find(|name| !names.contains(&name.as_str())) {
                 return Err(format!("--nodes: unknown name `{unknown}`; use {}", names.join(", ")));
             }
-            selected.retain(|it| self.nodes.contains(&it.implementation.name));
-            selected.iter_mut().for_each(|it| it.is_required = true);
+            selected.retain(|node| self.nodes.contains(&node.implementation.name));
+            selected.iter_mut().for_each(|node| node.is_required = true);
         }
-        if self.only_mine && selected.iter().all(|it| it.implementation.reference.is_some()) {
+
+        if self.only_mine && selected.iter().all(|node| node.implementation.reference.is_some()) {
             return Err("--only-mine needs your node; give its command after `--`".to_owned());
         }
         Ok(selected)
@@ -141,7 +147,8 @@ impl Interop {
     /// Builds the implementations, and runs the selected scenarios in each of their clusters.
     pub(super) fn run(&self, selected: Vec<Selected>, progress: &dyn Progress) -> Results {
         let mut results = Results { mode: Mode::Interop, seed: self.seed, ..Results::default() };
-        let (mut participants, mut has_required) = (Vec::new(), false);
+        let mut participants = Vec::new();
+        let mut has_required = false;
         for Selected { implementation, is_required } in selected {
             let name = implementation.name.clone();
             match Participant::prepare(implementation) {
@@ -155,14 +162,28 @@ impl Interop {
                 }
             }
         }
+
         // If the clusters that the user asked for cannot form, other results would only distract.
         if !has_required || (participants.len() == 1 && !results.not_run.is_empty()) {
             return results;
         }
+
         let lineups = self.lineups(&Vec::from_iter(&participants));
+        self.run_scenarios(&lineups, progress, &mut results);
+        self.review_known_failures(&participants, &mut results);
+        results
+    }
+
+    fn run_scenarios(
+        &self,
+        lineups: &[Lineup<'_>],
+        progress: &dyn Progress,
+        results: &mut Results,
+    ) {
         let mut cells = Vec::new();
-        for lineup in &lineups {
-            let scenarios = Vec::from_iter(SCENARIOS.iter().filter(|it| self.selects(lineup, it)));
+        for lineup in lineups {
+            let scenarios =
+                Vec::from_iter(SCENARIOS.iter().filter(|scenario| self.selects(lineup, scenario)));
             progress.plan(&lineup.name(), scenarios.len());
             progress.begin(
                 &lineup.name(),
@@ -171,9 +192,11 @@ impl Interop {
             );
             cells.extend(scenarios.into_iter().map(|scenario| (lineup, scenario)));
         }
+
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
         let jobs = [self.jobs.map_or(JOBS_PER_CPU * cpus, usize::from); 3];
-        let (began, limit) = (Instant::now(), self.run_timeout.map(Duration::from_secs));
+        let began = Instant::now();
+        let limit = self.run_timeout.map(Duration::from_secs);
         let scheduler = Scheduler { jobs, deadline: limit.map(|limit| began + limit), progress };
         results.outcomes = scheduler.run(
             &cells,
@@ -181,13 +204,22 @@ impl Interop {
             |(lineup, scenario)| lineup.run(scenario),
         );
         results.took = began.elapsed();
-        if let (Some(limit), left @ 1..) = (limit, cells.len() - results.outcomes.len()) {
+
+        let left = cells.len() - results.outcomes.len();
+        if let Some(limit) = limit
+            && left > 0
+        {
             results.not_run.push(NotRun::out_of_time("interop", Part::Udp, limit, left));
         }
-        let ids = Vec::from_iter(SCENARIOS.iter().map(|it| format!("{ID_PREFIX}{}", it.name)));
-        for Implementation { name, known_failures, .. } in
-            participants.iter().map(|it| &it.implementation)
-        {
+    }
+
+    /// Settles each participant's known failures, and notes those that are outdated or stale.
+    fn review_known_failures(&self, participants: &[Participant], results: &mut Results) {
+        let ids = Vec::from_iter(
+            SCENARIOS.iter().map(|scenario| format!("{ID_PREFIX}{}", scenario.name)),
+        );
+        for participant in participants {
+            let Implementation { name, known_failures, .. } = &participant.implementation;
             results.outdated.extend(settle_known_failures(
                 known_failures,
                 name,
@@ -197,18 +229,21 @@ impl Interop {
             let ids = ids.iter().map(String::as_str);
             results.stale.extend(stale_failures(known_failures, name, &results.outcomes, ids));
         }
-        results
     }
 
     fn lineups<'a>(&self, participants: &[&'a Participant]) -> Vec<Lineup<'a>> {
         let mut clusters = if self.nodes.is_empty() {
             combinations(participants)
         } else {
-            let named = |name: &String| participants.iter().copied().find(|it| it.name() == name);
-            self.nodes.iter().map(named).collect::<Option<Vec<_>>>().into_iter().collect()
+            let named =
+                |name: &String| participants.iter().copied().find(|node| node.name() == name);
+            // The cluster cannot form if one of its nodes is missing.
+            let cluster: Option<Vec<_>> = self.nodes.iter().map(named).collect();
+            Vec::from_iter(cluster)
         };
         if self.only_mine {
-            clusters.retain(|nodes| nodes.iter().any(|it| it.implementation.reference.is_none()));
+            clusters
+                .retain(|nodes| nodes.iter().any(|node| node.implementation.reference.is_none()));
         }
         let slowdown = initial_slowdown();
         clusters.into_iter().map(|nodes| Lineup::new(nodes, self.seed, slowdown)).collect()
@@ -232,31 +267,33 @@ fn with_reference_nodes(nodes: &NodeOptions) -> Result<Vec<Selected>, String> {
     if !nodes.names_any() {
         named.retain(|implementation| implementation.reference.is_some());
     }
+
     for implementation in &mut named {
         let name = &implementation.name;
         if implementation.wire_command.is_none() {
             return Err(format!("{name} has no `wire` command, so it cannot run as a process"));
         }
         // A command such as `java -jar node.jar` gets the same name as a reference node.
-        if implementation.reference.is_none() && Reference::ALL.iter().any(|it| it.name() == name) {
+        if implementation.reference.is_none()
+            && Reference::ALL.iter().any(|known| known.name() == name)
+        {
             implementation.name = format!("my-{name}");
         }
     }
+
     let mut selected = Vec::new();
     if named.iter().all(|implementation| implementation.reference.is_none()) {
         // An installed suite contains only the Rust node.
         let exists = |node: &Implementation| {
-            node.reference.is_some_and(|it| it == Reference::Rust || checkout().is_ok())
+            node.reference
+                .is_some_and(|reference| reference == Reference::Rust || checkout().is_ok())
         };
-        selected.extend(
-            built_in()
-                .into_iter()
-                .filter(exists)
-                .map(|implementation| Selected { implementation, is_required: false }),
-        );
+        for implementation in built_in().into_iter().filter(exists) {
+            selected.push(Selected { implementation, is_required: false });
+        }
     }
-    selected.extend(
-        named.into_iter().map(|implementation| Selected { implementation, is_required: true }),
-    );
+    for implementation in named {
+        selected.push(Selected { implementation, is_required: true });
+    }
     Ok(selected)
 }

@@ -95,18 +95,23 @@ impl LastFailures {
         serde_json::from_str(text).ok()
     }
 
+    /// Forgets the failures that a run has refuted, and records the run's own failures.
     fn update(&mut self, implementation: &Implementation, results: &Results, extent: &Extent) {
         let is_graceful = implementation.limits.shutdown == Shutdown::Graceful;
-        let own = results.outcomes.iter().filter(|it| it.implementation == implementation.name);
+        let own =
+            results.outcomes.iter().filter(|outcome| outcome.implementation == implementation.name);
         let outcomes = BTreeMap::from_iter(own.map(|outcome| (&outcome.case, outcome)));
+
         // An interrupted run has no coverage.
-        let coverage = results.coverage.iter().find(|it| it.implementation == implementation.name);
-        let is_cut_short = coverage.is_none_or(|it| it.not_started > 0)
+        let coverage =
+            results.coverage.iter().find(|own| own.implementation == implementation.name);
+        let is_cut_short = coverage.is_none_or(|coverage| coverage.not_started > 0)
             || outcomes.values().any(|outcome| outcome.is_blocked());
         let has_run_selection = !extent.is_narrowed && !is_cut_short;
 
         let is_refuted = |id: &String, failure: &Failure| {
-            if failure.seed != results.seed || failure.needs_graceful_stop && !is_graceful {
+            let lacks_graceful_stop = failure.needs_graceful_stop && !is_graceful;
+            if failure.seed != results.seed || lacks_graceful_stop {
                 return false;
             }
             let has_run_causes =
@@ -140,7 +145,9 @@ impl LastFailures {
         if self.failures.is_empty() {
             return fs::remove_file(file);
         }
-        file.parent().map_or(Ok(()), fs::create_dir_all)?;
+        if let Some(directory) = file.parent() {
+            fs::create_dir_all(directory)?;
+        }
         files::write(file, &serde_json::to_vec(self)?)
     }
 }
@@ -173,8 +180,10 @@ pub(super) fn record(implementations: &[Implementation], results: &mut Results, 
 /// the node's flags.
 fn file(implementation: &Implementation) -> io::Result<PathBuf> {
     let Implementation { name, wire_command, adapter_command, is_sealed, .. } = implementation;
-    let directory = wire_command.iter().chain(adapter_command).find_map(|it| it.directory());
+    let directory =
+        wire_command.iter().chain(adapter_command).find_map(|command| command.directory());
     let directory = directory.unwrap_or(Path::new(".")).canonicalize()?;
+
     let key = Sha256::digest(format!("{}\0{name}\0{is_sealed}", directory.display()));
     let cache = etcetera::choose_base_strategy().map_err(io::Error::other)?.cache_dir();
     Ok(cache.join(super::NAME).join(format!("failed-{}.json", hex::encode(&key[..16]))))
@@ -195,12 +204,11 @@ mod tests {
             ..Results::default()
         };
         let failure = Verdict::fail("MGP1-JSN-004", "x", "y").into();
-        let (mut last, node) = (LastFailures::default(), Implementation::named("", String::new()));
-        last.update(
-            &node,
-            &run(vec![Outcome { history: history.clone(), ..failure }], 7),
-            &whole(),
-        );
+        let failure = Outcome { history: history.clone(), ..failure };
+        let node = Implementation::named("", String::new());
+
+        let mut last = LastFailures::default();
+        last.update(&node, &run(vec![failure], 7), &whole());
         last.update(&node, &run(Vec::from_iter(later), seed), extent);
         last.failures.is_empty()
     }
@@ -215,6 +223,7 @@ mod tests {
         let narrowed = Extent { is_narrowed: true, ..whole() };
         let mut selected = whole();
         selected.selection.cases.insert("one".to_owned());
+
         for history in [History::Alone, History::None, History::WholeRun] {
             assert!(is_forgotten(&history, pass(), 7, &whole()));
             assert!(!is_forgotten(&history, pass(), 1, &whole()));
@@ -229,6 +238,7 @@ mod tests {
     fn a_whole_run_forgets_a_case_that_is_gone_but_not_a_case_that_was_blocked() {
         let skipped = Verdict::Skipped(String::new()).into();
         let blocked = Outcome { omission: Some(Omission::Blocked), ..skipped };
+
         assert!(is_forgotten(&History::Alone, None, 7, &whole()));
         assert!(!is_forgotten(&History::Alone, Some(blocked), 7, &whole()));
     }
@@ -236,7 +246,8 @@ mod tests {
     #[test]
     fn a_record_with_a_single_seed_still_opens() {
         let failures = LastFailures::parse(r#"{"seed":7,"cases":["a"]}"#).unwrap().failures;
-        assert_eq!((failures["a"].seed, failures["a"].repeats), (7, Repeats::Unknown));
+        assert_eq!(failures["a"].seed, 7);
+        assert_eq!(failures["a"].repeats, Repeats::Unknown);
     }
 
     #[test]

@@ -20,7 +20,8 @@ pub(super) fn main(list: &ListOptions) -> Result<u8, String> {
     if list.requirements {
         let suite = cases::all(list.cases.seed());
         for requirement in requirements::all() {
-            let (id, keyword) = (&requirement.id, requirement.keyword.name());
+            let id = &requirement.id;
+            let keyword = requirement.keyword.name();
             let cases = count(&suite, id);
             print(&format!("{id} {:<12} {keyword:<10} {cases}\n", requirement.profile));
         }
@@ -40,11 +41,11 @@ fn count(cases: &[Case], requirement: &str) -> String {
     for case in cases.iter().filter(|case| case.requirements.iter().any(|id| id == requirement)) {
         *counts.entry(case.needs.name()).or_default() += 1;
     }
-    if let Some(untested) = requirements::untested_reason(requirement).filter(|_| counts.is_empty())
-    {
-        return format!("{}: {}", untested.kind.name(), untested.reason);
+    if counts.is_empty() {
+        return match requirements::untested_reason(requirement) {
+            Some(untested) => format!("{}: {}", untested.kind.name(), untested.reason),
+            None => "no case".to_owned(),
+        };
     }
-    let counts: Vec<String> =
-        counts.iter().map(|(through, count)| format!("{count} {through}")).collect();
-    if counts.is_empty() { "no case".to_owned() } else { counts.join(", ") }
+    Vec::from_iter(counts.iter().map(|(through, count)| format!("{count} {through}"))).join(", ")
 }

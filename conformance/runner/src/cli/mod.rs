@@ -144,6 +144,7 @@ fn parse(mut arguments: Vec<OsString>) -> Result<Command, String> {
     if arguments.get(1).is_none_or(is_for_run) {
         arguments.insert(arguments.len().min(1), "run".into());
     }
+
     let takes_node = arguments.get(1).is_some_and(|command| {
         ["run", "smoke", "interop", "explain"].iter().any(|name| command == name)
     });
@@ -152,6 +153,8 @@ fn parse(mut arguments: Vec<OsString>) -> Result<Command, String> {
         Ok(cli) => return Ok(cli.command),
         Err(mistake) => mistake,
     };
+
+    // Two common mistakes get better advice than clap gives.
     match mistake.get(ContextKind::InvalidArg) {
         Some(ContextValue::String(word))
             if takes_node
@@ -169,7 +172,8 @@ fn parse(mut arguments: Vec<OsString>) -> Result<Command, String> {
 
 /// Describes the run that this process is about to start.
 fn about_this_run(seed: u64) -> About {
-    let arguments = std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned());
+    let arguments =
+        std::env::args_os().skip(1).map(|argument| argument.to_string_lossy().into_owned());
     About::this_process(seed, SystemTime::now(), arguments.collect())
 }
 
@@ -215,11 +219,15 @@ mod tests {
 
     #[test]
     fn every_command_and_argument_has_help_text() {
-        let (mut commands, mut missing) = (vec![Cli::command()], Vec::new());
+        let mut commands = vec![Cli::command()];
+        let mut missing = Vec::new();
         while let Some(command) = commands.pop() {
             let name = command.get_name();
-            missing.extend(command.get_about().is_none().then(|| name.to_owned()));
-            let arguments = command.get_arguments().filter(|it| it.get_help().is_none());
+            if command.get_about().is_none() {
+                missing.push(name.to_owned());
+            }
+            let arguments =
+                command.get_arguments().filter(|argument| argument.get_help().is_none());
             missing.extend(arguments.map(|argument| format!("{name} {}", argument.get_id())));
             commands.extend(command.get_subcommands().cloned());
         }

@@ -49,23 +49,26 @@ pub(super) fn main(options: &Observe) -> Result<u8, String> {
             "observe reads one capture; merge the files with `mergecap -w all.pcapng {files}`"
         ));
     }
+
     let in_file = |why: String| format!("{}: {why}", path.display());
     let source: Box<dyn Read> = if path == Path::new("-") {
         Box::new(io::stdin())
     } else {
-        Box::new(File::open(path).map_err(|e| in_file(e.to_string()))?)
+        Box::new(File::open(path).map_err(|error| in_file(error.to_string()))?)
     };
     let mut capture = Capture::read(source, &options.ports).map_err(in_file)?;
-    capture.unseal(options.key_file.as_deref().map(read_keys).transpose()?.as_ref());
+    let keys = options.key_file.as_deref().map(read_keys).transpose()?;
+    capture.unseal(keys.as_ref());
+
     let observation =
         observe(&capture, usize::try_from(options.max_packet_size).unwrap_or(usize::MAX));
     print(&report::render(&capture, &observation));
+
+    if !observation.findings.is_empty() {
+        return Ok(1);
+    }
     let is_unchecked = observation.nodes.is_empty() || capture.has_unread_rest;
-    Ok(match (observation.findings.is_empty(), is_unchecked) {
-        (false, _) => 1,
-        (true, true) => BROKEN,
-        (true, false) => 0,
-    })
+    Ok(if is_unchecked { BROKEN } else { 0 })
 }
 
 /// Reads a key file. Error messages never include the file's contents.

@@ -94,22 +94,32 @@ impl Output {
         cases: &[Case],
         implementations: &[Implementation],
     ) -> u8 {
-        (results.fails_on_retry, results.is_strict) = (self.fail_on_retry, self.strict);
+        results.fails_on_retry = self.fail_on_retry;
+        results.is_strict = self.strict;
         results.input_warnings = crate::warnings::all();
         let bundles = self.bundle.clone().or_else(|| temporary_bundle_directory(&results));
         if let Some(directory) = &bundles {
             bundle::assign_captures(directory, &mut results);
         }
+
+        self.print_report(&results, focus, about.seed);
+        let is_written = self.write(&results, about, cases, implementations, bundles.as_deref());
+        if is_written { results.exit_status() } else { BROKEN }
+    }
+
+    fn print_report(&self, results: &Results, focus: Focus, seed: u64) {
         // A report on standard output must not be mixed with text for people.
         let uses_stdout = self.reports().any(|(_, _, file)| is_standard_output(file));
         let screen = if uses_stdout { Screen::stderr() } else { Screen::stdout() };
         let saves_evidence = self.html.is_some() || self.bundle.is_some();
         let follows_progress = uses_stdout || Screen::is_shared();
         let layout = Layout { screen, focus, saves_evidence, follows_progress };
-        let mut text = layout.render(&results, about.seed);
+
+        let mut text = layout.render(results, seed);
         if self.timings {
-            text += &timings::render(&results);
+            text += &timings::render(results);
         }
+
         // Standard output starts with the first failure and ends with the totals, for scripts.
         eprintln!("tested with {}", suite_and_specification());
         if uses_stdout {
@@ -117,8 +127,6 @@ impl Output {
         } else {
             print(&text);
         }
-        let is_written = self.write(&results, about, cases, implementations, bundles.as_deref());
-        if is_written { results.exit_status() } else { BROKEN }
     }
 
     /// Returns the option, format and destination of each requested report.
@@ -136,17 +144,37 @@ impl Output {
 
     /// Creates missing directories, and checks before the run that the files can be written.
     pub(super) fn check(&self, implementations: &[Implementation]) -> Result<(), String> {
+        self.check_destinations()?;
+        if let Some(file) = &self.write_known_failures {
+            let [implementation] = implementations else {
+                return Err("--write-known-failures needs a run of one implementation".to_owned());
+            };
+            check_known_failures(file, implementation)
+                .map_err(|why| format!("--write-known-failures: {why}"))?;
+        }
+        if let Some(directory) = &self.bundle {
+            files::check_writable(&directory.join("bundle.json")).map_err(|error| {
+                format!("--bundle: cannot write to {}: {error}", directory.display())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Checks that no report shares its path with another option, and that each can be written.
+    fn check_destinations(&self) -> Result<(), String> {
         let others =
             [("--bundle", &self.bundle), ("--write-known-failures", &self.write_known_failures)];
         let mut taken: Vec<(&str, &Path)> = Vec::new();
-        for (option, path) in others.iter().filter_map(|(it, path)| Some((*it, path.as_deref()?))) {
+        for (option, path) in others {
+            let Some(path) = path.as_deref() else { continue };
             if is_standard_output(path) {
                 return Err(format!("{option} cannot write to standard output; name a path"));
             }
             taken.push((option, path));
         }
+
         for (option, _, file) in self.reports() {
-            let is_device = file.metadata().is_ok_and(|it| !it.is_file() && !it.is_dir());
+            let is_device = file.metadata().is_ok_and(|kind| !kind.is_file() && !kind.is_dir());
             if let Some((other, _)) = taken.iter().find(|(_, path)| *path == file && !is_device) {
                 let file = file.display();
                 return Err(format!(
@@ -159,18 +187,6 @@ impl Output {
                     format!("{option}: cannot write {}: {error}", file.display())
                 })?;
             }
-        }
-        if let Some(file) = &self.write_known_failures {
-            let [implementation] = implementations else {
-                return Err("--write-known-failures needs a run of one implementation".to_owned());
-            };
-            check_known_failures(file, implementation)
-                .map_err(|why| format!("--write-known-failures: {why}"))?;
-        }
-        if let Some(directory) = &self.bundle {
-            files::check_writable(&directory.join("bundle.json")).map_err(|error| {
-                format!("--bundle: cannot write to {}: {error}", directory.display())
-            })?;
         }
         Ok(())
     }
@@ -190,6 +206,7 @@ impl Output {
             is_written &= result.is_ok();
             eprintln!("{}", result.unwrap_or_else(|why| format!("mumbai-conformance: {why}")));
         };
+
         for (_, format, file) in self.reports() {
             announce(format.render(results, about, cases).and_then(|text| put(file, &text)));
         }
@@ -218,16 +235,23 @@ impl Output {
 /// without `--bundle`.
 fn temporary_bundle_directory(results: &Results) -> Option<PathBuf> {
     let mut outcomes = results.outcomes.iter();
-    let has_capture =
-        outcomes.any(|it| it.cluster.is_some() && (it.is_problem() || it.retry.is_some()));
-    let is_needed = has_capture && results.exit_status() != 0;
-    let directory = is_needed.then(|| tempfile::TempDir::with_prefix("mumbai-interop-"))?;
-    directory
-        .inspect_err(|error| eprintln!("cannot save the captures: {error}; use --bundle DIR"))
-        .ok()
-        .map(tempfile::TempDir::keep)
+    let has_capture = outcomes.any(|outcome| {
+        outcome.cluster.is_some() && (outcome.is_problem() || outcome.retry.is_some())
+    });
+    if !has_capture || results.exit_status() == 0 {
+        return None;
+    }
+
+    match tempfile::TempDir::with_prefix("mumbai-interop-") {
+        Ok(directory) => Some(directory.keep()),
+        Err(error) => {
+            eprintln!("cannot save the captures: {error}; use --bundle DIR");
+            None
+        }
+    }
 }
 
+/// Writes a report to a file or to standard output, and returns a line that says so.
 fn put(file: &Path, text: &str) -> Result<String, String> {
     let (name, written) = if is_standard_output(file) {
         ("the report to standard output".to_owned(), std::io::stdout().write_all(text.as_bytes()))

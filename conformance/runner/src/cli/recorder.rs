@@ -62,17 +62,20 @@ impl Recorder {
     /// Returns the results so far, if anything has finished.
     pub(super) fn interrupted(&self, mode: Mode, seed: u64) -> Option<Results> {
         let mut outcomes = lock(&self.finished).clone();
+        if outcomes.is_empty() {
+            return None;
+        }
         outcomes.sort_by(|a, b| a.implementation.cmp(&b.implementation));
+
         let (command, part, tasks) = match mode {
             Mode::Run => ("run", Part::Everything, "cases"),
             Mode::Interop => ("interop", Part::Udp, "scenarios"),
         };
         let why = format!("a signal ended the run before all {tasks} had finished");
-        let (not_run, took) = (vec![NotRun::failed(command, part, why)], self.began.elapsed());
+        let not_run = vec![NotRun::failed(command, part, why)];
+        let took = self.began.elapsed();
         let announced = self.announced();
-        let results =
-            Results { mode, seed, outcomes, not_run, took, announced, ..Results::default() };
-        Some(results).filter(|results| !results.outcomes.is_empty())
+        Some(Results { mode, seed, outcomes, not_run, took, announced, ..Results::default() })
     }
 }
 

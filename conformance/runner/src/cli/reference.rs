@@ -46,6 +46,7 @@ fn check_page(page: &str, parts: &[(&str, String)]) {
         let part = find(&start) + start.len()..find(&end);
         current.replace_range(part, &format!("\n\n{}\n\n", text.trim()));
     }
+
     if current != committed {
         let may_update = std::env::var_os("UPDATE_DOCS").is_some();
         assert!(may_update, "{page} is out of date; regenerate it with `{REGENERATE}`");
@@ -78,10 +79,12 @@ fn commands() -> String {
     let mut suite = Cli::command();
     suite.build();
     let shared = SharedOptions::all();
+
     let overview = subcommands(&suite).map(|command| {
         let name = command.get_name();
         format!("| [`{name}`](#{name}) | {} |", escape(&command.get_about().unwrap().to_string()))
     });
+
     let mut blocks = vec![table(&["Command", "Purpose"], overview)];
     for command in subcommands(&suite) {
         blocks.extend(section(command, command.get_name(), &shared));
@@ -108,6 +111,7 @@ fn section(command: &Command, name: &str, shared: &[SharedOptions]) -> Vec<Strin
         format!("{}.", escape(about.trim_end_matches('.'))),
         format!("```text\n{}\n```", usage.trim_start_matches("Usage: ")),
     ];
+
     let mut rows = option_rows(command);
     let mut links = Vec::new();
     for options in shared {
@@ -123,6 +127,7 @@ fn section(command: &Command, name: &str, shared: &[SharedOptions]) -> Vec<Strin
     if !links.is_empty() {
         blocks.push(format!("Shared options: {}.", links.join(", ")));
     }
+
     // The placeholders are listed with the implementation file.
     let notes = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     let notes = notes.replace(&placeholders::help(), "");
@@ -154,6 +159,7 @@ fn option_row(option: &Arg) -> String {
             effect += &format!(" [default: {}]", defaults.join(","));
         }
     }
+
     let separator = if option.is_last_set() { "-- " } else { "" };
     format!("| `{separator}{}` | {} |", option.to_string().replace('|', "\\|"), escape(&effect))
 }
@@ -211,6 +217,7 @@ fn placeholder_table() -> String {
         ],
         ..two_seeds()
     };
+
     let rows = PLACEHOLDERS.map(|(name, meaning)| {
         let expansion = expand(&format!("--{} {{{name}}}", name.replace('_', "-")), &settings);
         assert!(!expansion.is_empty(), "give {{{name}}} a value in the example settings");

@@ -30,14 +30,21 @@ pub(super) fn main(replay: &Replay) -> Result<u8, String> {
         saves_evidence: true,
         follows_progress: Screen::is_shared(),
     };
+
     if let [bundle] = &bundles[..] {
         let results = run(bundle)?;
         print(&layout.render(&results, results.seed));
         print(&layout.screen.fill("", &comparison(bundle, &results)));
         return Ok(results.exit_status());
     }
-    let (mut all, mut lines) = (Results::default(), Vec::new());
-    for bundle in &bundles {
+    replay_several(&bundles, layout)
+}
+
+/// Prints the problems of each bundle, then one line for each, and then the totals.
+fn replay_several(bundles: &[Bundle], layout: Layout) -> Result<u8, String> {
+    let mut all = Results::default();
+    let mut lines = Vec::new();
+    for bundle in bundles {
         let results = run(bundle)?;
         print(&layout.render_problems(&results));
         let Bundle { implementation, case, .. } = bundle;
@@ -45,20 +52,24 @@ pub(super) fn main(replay: &Replay) -> Result<u8, String> {
         lines.push((results.exit_status(), line));
         merge(&mut all, results);
     }
+
     // What still fails comes last, so that it stays on the screen.
     lines.sort_by_key(|(status, _)| *status != 0);
     print(&format!("\nReplayed {} bundles:\n", bundles.len()));
-    lines.iter().for_each(|(_, line)| print(&layout.screen.fill("  ", line)));
+    for (_, line) in &lines {
+        print(&layout.screen.fill("  ", line));
+    }
     print(&layout.last_line(&all, all.seed));
-    Ok(lines.into_iter().map(|(status, _)| status).filter(|it| *it != 0).min().unwrap_or(0))
+    Ok(lines.into_iter().map(|(status, _)| status).filter(|status| *status != 0).min().unwrap_or(0))
 }
 
 /// Adds the results of one bundle to the totals. A basic case that fails for every bundle counts
 /// once.
 fn merge(all: &mut Results, results: Results) {
     for outcome in results.outcomes {
-        let is_same =
-            |it: &Outcome| (it.title(), it.status()) == (outcome.title(), outcome.status());
+        let is_same = |known: &Outcome| {
+            known.title() == outcome.title() && known.status() == outcome.status()
+        };
         if !all.outcomes.iter().any(is_same) {
             all.outcomes.push(outcome);
         }
@@ -84,11 +95,13 @@ fn run(bundle: &Bundle) -> Result<Results, String> {
 
 /// Prints the bundle's command before it runs, because a bundle can come from anyone.
 fn announce(bundle: &Bundle) {
-    let (written_by, version) = (&bundle.run.suite_version, env!("CARGO_PKG_VERSION"));
+    let written_by = &bundle.run.suite_version;
+    let version = env!("CARGO_PKG_VERSION");
     if written_by != version {
         let written_by = printable(written_by);
         eprintln!("the bundle is from version {written_by}, not {version}; the case may differ");
     }
+
     let directory = std::env::current_dir().unwrap_or_default();
     if directory.display().to_string() != bundle.directory {
         eprintln!("the original run was in {}", printable(&bundle.directory));
@@ -101,6 +114,7 @@ fn comparison(bundle: &Bundle, results: &Results) -> String {
     let Some(outcome) = results.outcomes.iter().find(|outcome| outcome.case == bundle.case) else {
         return "the case did not run this time".to_owned();
     };
+
     let now = verdict(outcome.status(), &Details::of(outcome));
     let before = verdict(bundle.verdict, &bundle.details);
     if now == before {

@@ -25,11 +25,12 @@ impl Rerun {
 /// Returns the runs that repeat these failures. `given_seed` is the value of `--seed`.
 pub(super) fn plan(failures: &[(String, Failure)], given_seed: Option<u64>) -> Vec<Rerun> {
     if let Some(seed) = given_seed
-        && let Some((id, failure)) = failures.iter().find(|(_, it)| it.seed != seed)
+        && let Some((id, failure)) = failures.iter().find(|(_, failure)| failure.seed != seed)
     {
         let reason = format!("{id} failed with seed {}, which --seed overrides", failure.seed);
         return vec![Rerun::of_all(seed, &reason)];
     }
+
     let mut reruns = Vec::new();
     for seed in BTreeSet::from_iter(failures.iter().map(|(_, failure)| failure.seed)) {
         let group = Vec::from_iter(failures.iter().filter(|(_, failure)| failure.seed == seed));
@@ -38,6 +39,7 @@ pub(super) fn plan(failures: &[(String, Failure)], given_seed: Option<u64>) -> V
             reruns.push(Rerun::of_all(seed, &format!("{id} does not fail alone")));
             continue;
         }
+
         let only = BTreeSet::from_iter(group.iter().map(|(id, _)| id.clone()));
         let explanation =
             format!("rerunning {} with seed {seed}", counted(only.len(), "test case"));
@@ -47,6 +49,7 @@ pub(super) fn plan(failures: &[(String, Failure)], given_seed: Option<u64>) -> V
             reruns.push(Rerun::of_all(seed, &format!("{id} may fail only after other cases")));
         }
     }
+
     // The quick runs come first.
     reruns.sort_by_key(|rerun| rerun.only.is_empty());
     reruns

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::about_this_run;
 use super::implementations::ImplementationOptions;
-use super::last_failures::{self, Extent, LastFailures, Patterns, Repeats};
+use super::last_failures::{self, Extent, Failure, LastFailures, Patterns, Repeats};
 use super::output::Output;
 use super::recorder::{Recorder, print_interrupted};
 use super::reruns::{self, Rerun};
@@ -15,7 +15,8 @@ use crate::implementation::command::process_group::unless_interrupted;
 use crate::implementation::{Implementation, Shutdown};
 use crate::report::console::Focus;
 use crate::run::{
-    self, Coverage, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, stale_failures,
+    self, Coverage, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, StaleFailure,
+    stale_failures,
 };
 use crate::spec::requirements;
 use crate::warnings::warn;
@@ -82,10 +83,14 @@ impl CaseOptions {
         let named = self.cases.iter().chain(&self.recorded);
         let named = Vec::from_iter(named.filter(|id| id.ends_with(OVER_UDP)));
         if !named.is_empty() {
-            suite.extend(cases::single_vectors().into_iter().filter(|it| named.contains(&&it.id)));
+            suite.extend(
+                cases::single_vectors().into_iter().filter(|vector| named.contains(&&vector.id)),
+            );
         }
+
         for (option, patterns) in [("--case", &self.cases), ("--skip", &self.skipped)] {
-            let is_unknown = |pattern: &&String| !suite.iter().any(|it| matches(pattern, &it.id));
+            let is_unknown =
+                |pattern: &&String| !suite.iter().any(|case| matches(pattern, &case.id));
             if let Some(unknown) = patterns.iter().find(is_unknown) {
                 return Err(format!(
                     "{option} '{unknown}' matches no case; see `mumbai-conformance list`"
@@ -97,12 +102,12 @@ impl CaseOptions {
 
     /// Lets the id of a vector select its case over UDP, if no adapter could run the vector.
     fn adapt_to(&mut self, implementations: &[Implementation]) {
-        if self.cases.is_empty() || implementations.iter().any(|it| it.offers(Needs::Codec)) {
+        if self.cases.is_empty() || implementations.iter().any(|node| node.offers(Needs::Codec)) {
             return;
         }
         let vectors = cases::single_vectors();
         for pattern in &mut self.cases {
-            if vectors.iter().any(|it| it.id.strip_suffix(OVER_UDP) == Some(pattern)) {
+            if vectors.iter().any(|vector| vector.id.strip_suffix(OVER_UDP) == Some(pattern)) {
                 pattern.push_str(OVER_UDP);
             }
         }
@@ -118,7 +123,7 @@ impl CaseOptions {
     fn skips(&self, id: &str) -> bool {
         // `--skip '*/over-udp'` is meant for the timelines, and not for a vector that was named.
         static VECTORS: LazyLock<BTreeSet<String>> =
-            LazyLock::new(|| cases::single_vectors().into_iter().map(|it| it.id).collect());
+            LazyLock::new(|| cases::single_vectors().into_iter().map(|vector| vector.id).collect());
         self.skipped.iter().any(|pattern| matches(pattern, id)) && !VECTORS.contains(id)
     }
 }
@@ -129,6 +134,7 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
     }
     let (implementations, _) = selection.implementations.select()?;
     selection.cases.adapt_to(&implementations);
+
     let mut reruns = if selection.failed { selection.plan_reruns()? } else { Vec::new() };
     loop {
         if !reruns.is_empty() {
@@ -140,19 +146,17 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
             selection.cases.seed = Some(seed);
             selection.cases.failures = only;
         }
+
         let suite = selection.cases.suite()?;
         output.check(&implementations)?;
         let about = about_this_run(selection.cases.seed());
         let mut results = selection.run(&suite, output.strict)?;
-        (results.fails_on_retry, results.is_strict) = (output.fail_on_retry, output.strict);
+        results.fails_on_retry = output.fail_on_retry;
+        results.is_strict = output.strict;
+
         if reruns.is_empty() || results.exit_status() != 0 {
-            return Ok(output.report(
-                results,
-                selection.cases.focus(),
-                &about,
-                &suite,
-                &implementations,
-            ));
+            let focus = selection.cases.focus();
+            return Ok(output.report(results, focus, &about, &suite, &implementations));
         }
     }
 }
@@ -168,29 +172,16 @@ fn has_seen_violation(outcome: &Outcome) -> bool {
 impl Selection {
     /// Returns the runs of `--failed`, of which there is at least one.
     fn plan_reruns(&mut self) -> Result<Vec<Rerun>, String> {
-        let mut failures = Vec::new();
-        for implementation in self.implementations()?.0 {
-            let Some(mut last) = LastFailures::read(&implementation) else { continue };
-            for (id, failure) in &last.failures {
-                self.cases.recorded.insert(id.clone());
-                self.cases.recorded.extend(failure.selection.cases.iter().cloned());
-            }
-            for case in self.cases.suite()? {
-                // An adapter can still add to the default profiles.
-                let may_apply =
-                    !implementation.has_given_profiles || case.applies_to(&implementation.profiles);
-                if self.selects(&case) && implementation.offers(case.needs) && may_apply {
-                    failures.extend(last.failures.remove_entry(&case.id));
-                }
-            }
-        }
+        let failures = self.selected_failures()?;
         if self.cases.recorded.is_empty() {
             return Ok(vec![Rerun::of_all(self.cases.seed(), "no failure is recorded")]);
         }
         if failures.is_empty() {
             return Ok(vec![Rerun::of_all(self.cases.seed(), "no recorded failure is selected")]);
         }
-        self.needs_graceful_stop = failures.iter().any(|(_, it)| it.needs_graceful_stop);
+
+        self.needs_graceful_stop = failures.iter().any(|(_, failure)| failure.needs_graceful_stop);
+
         let selection = self.cases.extent().selection;
         for (id, failure) in &failures {
             if failure.repeats != Repeats::Alone
@@ -203,6 +194,29 @@ impl Selection {
             }
         }
         Ok(reruns::plan(&failures, self.cases.seed))
+    }
+
+    /// Reads the records, and returns their failures that are selected, each with its id. Notes all
+    /// recorded ids and patterns in `recorded`.
+    fn selected_failures(&mut self) -> Result<Vec<(String, Failure)>, String> {
+        let mut failures = Vec::new();
+        for implementation in self.implementations()?.0 {
+            let Some(mut last) = LastFailures::read(&implementation) else { continue };
+            for (id, failure) in &last.failures {
+                self.cases.recorded.insert(id.clone());
+                self.cases.recorded.extend(failure.selection.cases.iter().cloned());
+            }
+
+            for case in self.cases.suite()? {
+                // An adapter can still add to the default profiles.
+                let may_apply =
+                    !implementation.has_given_profiles || case.applies_to(&implementation.profiles);
+                if self.selects(&case) && implementation.offers(case.needs) && may_apply {
+                    failures.extend(last.failures.remove_entry(&case.id));
+                }
+            }
+        }
+        Ok(failures)
     }
 
     /// Returns the implementations to test, and the reference nodes that are missing here.
@@ -228,11 +242,34 @@ impl Selection {
     pub(super) fn run(&self, suite: &[Case], is_strict: bool) -> Result<Results, String> {
         let (mut implementations, missing) = self.implementations()?;
         implementations.iter_mut().for_each(|implementation| implementation.is_strict = is_strict);
+
+        let mut results = self.run_cases(&implementations, suite);
+        results.not_run.extend(missing);
+        results.seed = self.cases.seed();
+        results.is_selection = self.cases.focus() == Focus::NamedCases
+            || !self.cases.skipped.is_empty()
+            || self.sealed;
+
+        results.stale.extend(stale_failures_of(&implementations, suite, &results.outcomes));
+        results.profiles = run::assess(&results, suite, |case| self.selects(case));
+        results.not_run.extend(self.unclaimed(suite, &results));
+        let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
+        let coverage = implementations.iter().map(|node| Coverage::of(node, &selected, &results));
+        results.coverage = coverage.collect();
+
+        last_failures::record(&implementations, &mut results, &self.cases.extent());
+        Ok(results)
+    }
+
+    /// Runs the planned test cases. If a signal ends the run, records and prints its failures.
+    fn run_cases(&self, implementations: &[Implementation], suite: &[Case]) -> Results {
         let jobs = self.implementations.jobs();
         let recorder = Arc::new(Recorder::describing(self.cases.seed()));
         let print_failures = {
-            let (recorder, seed) = (Arc::clone(&recorder), self.cases.seed());
-            let (implementations, extent) = (implementations.clone(), self.cases.extent());
+            let recorder = Arc::clone(&recorder);
+            let seed = self.cases.seed();
+            let implementations = implementations.to_vec();
+            let extent = self.cases.extent();
             move || {
                 if let Some(mut results) = recorder.interrupted(Mode::Run, seed) {
                     last_failures::record(&implementations, &mut results, &extent);
@@ -240,32 +277,15 @@ impl Selection {
                 }
             }
         };
+
         let mut results = unless_interrupted(print_failures, || {
-            run::run(&implementations, &self.plan(suite), jobs, &*recorder)
+            run::run(implementations, &self.plan(suite), jobs, &*recorder)
         });
-        results.outcomes.retain(|it| self.cases.selects(&it.case) || has_seen_violation(it));
+        results
+            .outcomes
+            .retain(|outcome| self.cases.selects(&outcome.case) || has_seen_violation(outcome));
         results.announced = recorder.announced();
-        results.not_run.extend(missing);
-        results.seed = self.cases.seed();
-        results.is_selection = self.cases.focus() == Focus::NamedCases
-            || !self.cases.skipped.is_empty()
-            || self.sealed;
-        for implementation in implementations.iter().filter(|it| !it.known_failures.is_empty()) {
-            let (known, name) = (&implementation.known_failures, &implementation.name);
-            results.stale.extend(stale_failures(
-                known,
-                name,
-                &results.outcomes,
-                suite.iter().chain(&cases::single_vectors()).map(|case| case.id.as_str()),
-            ));
-        }
-        results.profiles = run::assess(&results, suite, |case| self.selects(case));
-        results.not_run.extend(self.unclaimed(suite, &results));
-        let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
-        let coverage = implementations.iter().map(|it| Coverage::of(it, &selected, &results));
-        results.coverage = coverage.collect();
-        last_failures::record(&implementations, &mut results, &self.cases.extent());
-        Ok(results)
+        results
     }
 
     fn selects(&self, case: &Case) -> bool {
@@ -278,7 +298,8 @@ impl Selection {
         let is_basic = |case: &&Case| case.needs == Needs::Wire && case.level == Level::Basic;
         let selected = || suite.iter().filter(|case| self.selects(case));
         let has_udp = selected().any(|case| case.needs == Needs::Wire);
-        let basic = suite.iter().filter(is_basic).filter(|it| has_udp && !self.cases.skips(&it.id));
+        let basic =
+            suite.iter().filter(is_basic).filter(|case| has_udp && !self.cases.skips(&case.id));
         if basic.clone().any(|case| !self.selects(case)) {
             eprintln!("running the basic cases first, because most other cases need them");
         }
@@ -295,6 +316,22 @@ impl Selection {
         });
         hints.collect()
     }
+}
+
+fn stale_failures_of(
+    implementations: &[Implementation],
+    suite: &[Case],
+    outcomes: &[Outcome],
+) -> Vec<StaleFailure> {
+    let mut stale = Vec::new();
+    for Implementation { known_failures, name, .. } in implementations {
+        if !known_failures.is_empty() {
+            let vectors = cases::single_vectors();
+            let ids = suite.iter().chain(&vectors).map(|case| case.id.as_str());
+            stale.extend(stale_failures(known_failures, name, outcomes, ids));
+        }
+    }
+    stale
 }
 
 /// If none of these cases applies, names the fewest further profiles that one of them needs.

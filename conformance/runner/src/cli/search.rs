@@ -52,20 +52,25 @@ pub(super) struct SearchOptions {
     output: PathBuf,
 }
 
-pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
-    let mix = match (&options.adapter, &options.mix[..]) {
-        (Some(_), []) => vec!["adapter".to_owned()],
-        (Some(_), mix) if !mix.iter().any(|name| name == "adapter") => {
-            let mix = mix.join(",");
-            return Err(format!(
-                "--mix leaves out the nodes of --adapter; use --mix {mix},adapter"
-            ));
+impl SearchOptions {
+    /// Returns the names of the implementations that the nodes get in turn.
+    fn mix(&self) -> Result<Vec<String>, String> {
+        match (&self.adapter, &self.mix[..]) {
+            (Some(_), []) => Ok(vec!["adapter".to_owned()]),
+            (Some(_), mix) if !mix.iter().any(|name| name == "adapter") => {
+                let mix = mix.join(",");
+                Err(format!("--mix leaves out the nodes of --adapter; use --mix {mix},adapter"))
+            }
+            // An installed suite contains only the Rust node.
+            (None, []) if checkout().is_err() => Ok(vec!["rust".to_owned()]),
+            (None, []) => Ok(repository_nodes()),
+            (_, mix) => Ok(mix.to_vec()),
         }
-        // An installed suite contains only the Rust node.
-        (None, []) if checkout().is_err() => vec!["rust".to_owned()],
-        (None, []) => repository_nodes(),
-        (_, mix) => mix.to_vec(),
-    };
+    }
+}
+
+pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
+    let mix = options.mix()?;
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let search = Search {
         mix: mix.clone(),
@@ -75,18 +80,21 @@ pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
         jobs: options.jobs.unwrap_or(processors).min(MAX_JOBS),
         shrinking: Duration::from_secs(60),
     };
+
     let result = search
         .run(|| Ok(Box::new(adapters(&mix, options.adapter.as_ref())?)), progress_printer())?;
     if result.schedules == 0 {
         return Err("no schedule ran; raise --time or --schedules".to_owned());
     }
     print(&summary(&result, &mix, options.seed));
+
     let Some(found) = &result.counterexample else { return Ok(0) };
     print(&format!(
         "\n{}{}\n",
         describe(&found.violation),
         printable(&found.violation.steps.join("\n"))
     ));
+
     let file = options.output.join(format!("found-{}-{}.toml", options.seed, found.number));
     save(found, &file).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
     print(&format!(
@@ -102,7 +110,8 @@ fn progress_printer() -> impl Fn(SearchProgress) + Sync {
     let began = Instant::now();
     let next = Mutex::new(PROGRESS_INTERVAL);
     move |progress| {
-        let (elapsed, mut next) = (began.elapsed(), lock(&next));
+        let elapsed = began.elapsed();
+        let mut next = lock(&next);
         let text = match progress {
             SearchProgress::Ran(_) if elapsed < *next => return,
             SearchProgress::Ran(count) => format!("{count} schedules in {} s", elapsed.as_secs()),
@@ -131,16 +140,18 @@ fn summary(result: &SearchResult, mix: &[String], seed: u64) -> String {
     };
     let mix = mix.join(", ");
     let mut text = format!("{} schedules ({mix}), seed {seed}: {verdict}\n", result.schedules);
+
     let times = &result.converged;
     if let Some(longest) = times.last() {
         text +=
             &format!("{} clusters converged within {longest} of their schedule's end", times.len());
         if times.len() >= MIN_SAMPLES {
-            text +=
-                &format!(", 99% of them within {}", times[(times.len() * 99).div_ceil(100) - 1]);
+            let percentile = times[(times.len() * 99).div_ceil(100) - 1];
+            text += &format!(", 99% of them within {percentile}");
         }
         text += "\n";
     }
+
     let features = result.features;
     for (is_used, name, need) in [
         (features.leases, "leases", "the profile `leases` and the adapter capability `lease`"),
@@ -183,7 +194,8 @@ mod tests {
             let converged = (1..=schedules).map(Micros::seconds).collect();
             summary(&SearchResult { schedules, converged, ..SearchResult::default() }, &[], 1)
         };
-        assert!(text(4).contains("4 clusters converged within 4s") && !text(4).contains('%'));
+        assert!(text(4).contains("4 clusters converged within 4s"));
+        assert!(!text(4).contains('%'));
         assert!(text(200).contains("99% of them within 198s"));
     }
 }

@@ -76,6 +76,7 @@ impl ClusterOptions {
             }),
             ..ScenarioEvent::default()
         };
+
         let parameters = self.parameters.iter();
         Scenario {
             nodes: self.nodes,
@@ -104,6 +105,7 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
         }
     };
     scenario.check()?;
+
     if command.is_some() && !scenario.mix.iter().any(|name| name == "adapter") {
         note(&format!(
             "running all nodes through --adapter instead of {}",
@@ -111,21 +113,24 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
         ));
         scenario.mix = vec!["adapter".to_owned()];
     }
+
     let mut adapter = adapters(&scenario.mix, command)?;
-    let (began, mut steps) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut steps = Vec::new();
     let result = scenario.run_with(&mut adapter, true, has_steps.then_some(&mut steps));
     if !steps.is_empty() {
         print(&printable(&format!("{}\n", steps.join("\n"))));
     }
+
     match result {
         Ok(result) => {
             print(&printable(&result.to_string()));
-            if let Some(violation) = result.violation().filter(|_| !has_steps) {
+            if !has_steps && let Some(violation) = result.violation() {
                 let steps = printable(&violation.steps.join("\n"));
                 print(&format!("\nSteps before the first violation:\n{steps}\n"));
             }
             note(&format!("took {:.1} s", began.elapsed().as_secs_f64()));
-            Ok(u8::from(!result.holds()))
+            Ok(if result.holds() { 0 } else { 1 })
         }
         Err(CaseError::Violated(violation)) => {
             print(&describe(&violation));

@@ -20,26 +20,35 @@ pub(super) fn main(options: &ImplementationOptions) -> Result<u8, String> {
     let (selected, not_run) = options.select()?;
     let mut status = 0;
     for implementation in &selected {
-        if let Err(why) = implementation.prepare() {
-            print_text("", &format!("{}: {why}", implementation.name));
+        if !check(implementation) {
             status = BROKEN;
-            continue;
-        }
-        for (needs, check) in
-            [(Needs::Core, check_adapter as fn(&Implementation) -> bool), (Needs::Wire, check_node)]
-        {
-            if implementation.offers(needs) {
-                print(&format!("{}, {}\n", implementation.name, implementation.transport(needs)));
-                if !check(implementation) {
-                    status = BROKEN;
-                }
-            }
         }
     }
     for part in &not_run {
         print_text("", &format!("not checked: {}: {}", part.implementation, part.why));
     }
     Ok(status)
+}
+
+/// Checks the adapter and the node of an implementation, and returns whether all steps passed.
+fn check(implementation: &Implementation) -> bool {
+    if let Err(why) = implementation.prepare() {
+        print_text("", &format!("{}: {why}", implementation.name));
+        return false;
+    }
+
+    let print_heading =
+        |needs| print(&format!("{}, {}\n", implementation.name, implementation.transport(needs)));
+    let mut has_passed = true;
+    if implementation.offers(Needs::Core) {
+        print_heading(Needs::Core);
+        has_passed &= check_adapter(implementation);
+    }
+    if implementation.offers(Needs::Wire) {
+        print_heading(Needs::Wire);
+        has_passed &= check_node(implementation);
+    }
+    has_passed
 }
 
 fn print_text(label: &str, text: &str) {
@@ -64,15 +73,21 @@ fn print_failure(why: &str) -> bool {
 }
 
 fn check_adapter(implementation: &Implementation) -> bool {
-    if implementation.transport != Transport::Stdio {
-        let mut adapter = match implementation.adapter() {
-            Ok(adapter) => adapter,
-            Err(why) => return print_failure(&why),
-        };
-        let Ok(info) = preflight::smoke(adapter.as_mut(), &mut print_step) else { return false };
-        print_diagnosis(adapter.as_mut(), &info);
-        return true;
+    if implementation.transport == Transport::Stdio {
+        return check_stdio_adapter(implementation);
     }
+
+    let mut adapter = match implementation.adapter() {
+        Ok(adapter) => adapter,
+        Err(why) => return print_failure(&why),
+    };
+    let Ok(info) = preflight::smoke(adapter.as_mut(), &mut print_step) else { return false };
+    print_diagnosis(adapter.as_mut(), &info);
+    true
+}
+
+/// Also checks that the adapter's process exits when it should.
+fn check_stdio_adapter(implementation: &Implementation) -> bool {
     let mut adapter = match implementation.stdio_adapter() {
         Ok(adapter) => adapter,
         Err(why) => return print_failure(&why),
@@ -83,6 +98,7 @@ fn check_adapter(implementation: &Implementation) -> bool {
     if step.result.is_err() {
         return false;
     }
+
     // The diagnosis gets a new process, so that nothing in it can change the exit status.
     print_diagnosis(&mut adapter, &info);
     if let Err(why) = adapter.finish() {
@@ -102,6 +118,7 @@ fn print_diagnosis(adapter: &mut dyn Adapter, info: &AdapterInfo) {
             }
         }
     };
+
     let mut mistakes = Vec::new();
     if info.offers(Needs::Codec) {
         mistakes.extend(diagnose_decoder(adapter, &mut print));

@@ -26,12 +26,14 @@ pub(super) fn main(spec: &Spec) -> Result<u8, String> {
         }
         return Ok(0);
     };
+
     // The id of a test case starts with the id of its requirement.
     let id = wanted.split('/').next().unwrap_or_default().to_uppercase();
     if let Some(section) = texts::section_with(&format!("- **{id}**")) {
         print(&format!("{}\n", section.trim_end()));
         return Ok(0);
     }
+
     let text = texts::all().into_iter().find(|text| text.name == *wanted).ok_or_else(|| {
         format!(
             "`{wanted}` is not a requirement, a chapter or a page; see `mumbai-conformance spec` \

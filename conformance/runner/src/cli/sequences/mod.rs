@@ -60,12 +60,14 @@ pub(super) fn main(options: &Sequences) -> Result<u8, String> {
     for part in &missing {
         print(&format!("not checked: {}: {}\n", part.implementation, part.why));
     }
+
     let seed = options.seed.unwrap_or_else(wall_ms);
     let mut output = None;
     if replayed.is_none() {
         print(&format!("generating sequences from seed {seed}\n"));
         output = check_output(&options.output);
     }
+
     let status = |implementation: &Implementation| {
         let status = implementation.prepare().and_then(|()| {
             let mut adapter = implementation.adapter()?;
@@ -87,7 +89,8 @@ pub(super) fn main(options: &Sequences) -> Result<u8, String> {
 /// Returns the directory if it is writable or can be created. Otherwise only warns, because a search
 /// that finds nothing needs no directory.
 fn check_output(directory: &Path) -> Option<&Path> {
-    let existing = directory.ancestors().find(|it| it.exists()).unwrap_or(Path::new("."));
+    let existing =
+        directory.ancestors().find(|ancestor| ancestor.exists()).unwrap_or(Path::new("."));
     let Err(error) = tempfile::tempfile_in(existing) else { return Some(directory) };
     let directory = printable(&directory.display().to_string());
     eprintln!(
@@ -104,6 +107,7 @@ fn replay(subject: &mut Subject<'_>, sequence: &Sequence) -> u8 {
     for finding in &played.findings {
         print(&printable(&format!("\n{}", describe(finding, &[]))));
     }
+
     let place = format!("action {} of {}", played.actions, sequence.length());
     let obstacle = end.obstacle();
     if let Some(why) = &obstacle {
@@ -112,6 +116,7 @@ fn replay(subject: &mut Subject<'_>, sequence: &Sequence) -> u8 {
         let event = if matches!(end, End::Done) { "left the cluster" } else { "failed" };
         print(&format!("\nThe node {event} at {place}, so the rest was not played.\n"));
     }
+
     if played.is_cut_short() && matches!(end, End::Failed(_)) {
         print("A profile that the node does not claim may therefore explain the finding.\n");
         return BROKEN;

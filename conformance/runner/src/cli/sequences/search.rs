@@ -36,6 +36,8 @@ pub(super) struct Search<'a> {
     confirmed: BTreeSet<Check>,
     /// The number of sequences that ended with an error.
     errors: u64,
+    /// How many of the latest sequences in a row have ended with an error.
+    consecutive_errors: u64,
 }
 
 impl<'a> Search<'a> {
@@ -44,64 +46,94 @@ impl<'a> Search<'a> {
         implementation: &'a Implementation,
         output: Option<&Path>,
     ) -> Self {
-        let (output, tally) = (output.map(Path::to_owned), Tally::default());
-        Self { subject, implementation, output, tally, confirmed: BTreeSet::new(), errors: 0 }
+        Self {
+            subject,
+            implementation,
+            output: output.map(Path::to_owned),
+            tally: Tally::default(),
+            confirmed: BTreeSet::new(),
+            errors: 0,
+            consecutive_errors: 0,
+        }
     }
 
     /// Returns the exit status. Only the time for playing new sequences counts toward `--time`.
     pub fn run(mut self, seed: u64, options: &Sequences) -> Result<u8, String> {
         let limit = Duration::from_micros(options.time.0);
-        let (mut spent, mut next_progress) = (Duration::ZERO, MIN_PROGRESS_INTERVAL);
-        let (mut number, mut consecutive_errors) = (0, 0);
+        let mut spent = Duration::ZERO;
+        let mut next_progress = MIN_PROGRESS_INTERVAL;
+        let mut number = 0;
+
         while options.count.is_none_or(|count| number < count)
             && spent < limit
-            && consecutive_errors < MAX_CONSECUTIVE_ERRORS
+            && self.consecutive_errors < MAX_CONSECUTIVE_ERRORS
         {
-            let sequence = fresh_sequence(number, Seed(seed).number(&format!("sequence {number}")));
-            let began = Instant::now();
-            let Trial { played, end } = self.subject.trial(&sequence, Detail::Actions);
-            spent += began.elapsed();
-            if let End::Failed(error) = &end {
-                consecutive_errors += 1;
-                self.report_error(&sequence, number, &error.to_string());
-            } else {
-                consecutive_errors = 0;
-                if let Some(why) = end.obstacle() {
-                    eprintln!("warning: sequence {number} was not played to its end: {why}");
-                }
-            }
-            if !matches!(end, End::Declined(_)) {
-                self.tally.add(&sequence, &played);
-            }
-            for finding in &played.findings {
-                if !self.confirmed.contains(&finding.check) {
-                    self.report(Counterexample::new(finding, &sequence, &played), number);
-                }
-            }
+            spent += self.play(seed, number);
             number += 1;
             if spent >= next_progress {
                 next_progress =
                     spent + (spent / 4).clamp(MIN_PROGRESS_INTERVAL, MAX_PROGRESS_INTERVAL);
-                let (name, failed) = (&self.implementation.name, self.tally.failed.len());
-                let (spent, limit) = (spent.as_secs(), limit.as_secs());
-                eprintln!(
-                    "{name}: {number} sequences in {spent} of {limit} s; {failed} checks did not hold"
-                );
+                self.print_progress(number, spent, limit);
             }
         }
         if number == 0 {
             return Err("no sequence ran; raise --time or --count".to_owned());
         }
+
         self.print_summary(seed, options.checks);
-        if let Some(count) = options.count.filter(|count| number < *count && spent >= limit) {
+        if let Some(count) = options.count
+            && number < count
+            && spent >= limit
+        {
             print(&format!(
                 "  only {number} of {count} sequences ran; raise --time for the rest\n"
             ));
         }
-        if consecutive_errors == MAX_CONSECUTIVE_ERRORS {
-            print(&format!("  the search gave up after {consecutive_errors} errors in a row\n"));
+        if self.consecutive_errors == MAX_CONSECUTIVE_ERRORS {
+            print(&format!(
+                "  the search gave up after {MAX_CONSECUTIVE_ERRORS} errors in a row\n"
+            ));
         }
         Ok(self.exit_status())
+    }
+
+    /// Plays the sequence with this number, and reports its error or its findings. Returns the time
+    /// that the playing itself took.
+    fn play(&mut self, seed: u64, number: u64) -> Duration {
+        let sequence = fresh_sequence(number, Seed(seed).number(&format!("sequence {number}")));
+        let began = Instant::now();
+        let Trial { played, end } = self.subject.trial(&sequence, Detail::Actions);
+        let took = began.elapsed();
+
+        if let End::Failed(error) = &end {
+            self.consecutive_errors += 1;
+            self.report_error(&sequence, number, &error.to_string());
+        } else {
+            self.consecutive_errors = 0;
+            if let Some(why) = end.obstacle() {
+                eprintln!("warning: sequence {number} was not played to its end: {why}");
+            }
+        }
+
+        if !matches!(end, End::Declined(_)) {
+            self.tally.add(&sequence, &played);
+        }
+        for finding in &played.findings {
+            if !self.confirmed.contains(&finding.check) {
+                self.report(Counterexample::new(finding, &sequence, &played), number);
+            }
+        }
+        took
+    }
+
+    fn print_progress(&self, played: u64, spent: Duration, limit: Duration) {
+        let name = &self.implementation.name;
+        let failed = self.tally.failed.len();
+        let spent = spent.as_secs();
+        let limit = limit.as_secs();
+        eprintln!(
+            "{name}: {played} sequences in {spent} of {limit} s; {failed} checks did not hold"
+        );
     }
 
     fn exit_status(&self) -> u8 {
@@ -133,6 +165,7 @@ impl<'a> Search<'a> {
             let text = format!("\n{name}: {check} did not hold in sequence {number}\n{replay}");
             print(&printable(&text));
         }
+
         let note = if matches!(self.subject.find(&found.sequence, check), Ok(None)) {
             if !is_first {
                 return;
@@ -143,6 +176,7 @@ impl<'a> Search<'a> {
             let error = self.subject.shrink_in_place(&mut found, MAX_ATTEMPTS).err();
             error.map(|error| format!("the sequence is not fully shrunk: {error}"))
         };
+
         let note = note.map(|note| format!("  note:     {note}\n")).unwrap_or_default();
         let level = if check.can_fail() { "FAIL" } else { "WARN" };
         let description = describe(&found.finding, &found.steps);
@@ -183,8 +217,11 @@ impl<'a> Search<'a> {
             requirements.len(),
             failed.len()
         ));
-        let listed: BTreeSet<&Check> =
-            checks.keys().filter(|_| lists_all).chain(failed.keys()).collect();
+
+        let mut listed = BTreeSet::from_iter(failed.keys());
+        if lists_all {
+            listed.extend(checks.keys());
+        }
         for check in listed {
             let failures = failed.get(check).map_or(0, |(_, count)| *count);
             let applied = checks.get(check).map_or(failures, |count| failures.max(*count));
