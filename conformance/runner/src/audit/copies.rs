@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use super::faults::{Base, Fault};
+use super::faults::{Base, Fault, Paths};
 use crate::cases::glob::matches;
 use crate::implementation::node::placeholders::PLACEHOLDERS;
 use crate::implementation::reference::Reference;
@@ -47,9 +47,10 @@ impl Copy {
         patched: &[(PathBuf, String)],
         omitted: &[&str],
     ) -> Result<Self, String> {
-        let folder = TempDir::new().map_err(|e| format!("cannot copy the {node:?} node: {e}"))?;
+        let folder =
+            TempDir::new().map_err(|error| format!("cannot copy the {node:?} node: {error}"))?;
         let file = write_node(node, repository, patched, omitted, folder.path())?;
-        let mut implementation = implementation::read(&file).map_err(|e| e.to_string())?;
+        let mut implementation = implementation::read(&file).map_err(|error| error.to_string())?;
         implementation.reference = (node == Base::Python).then_some(Reference::Python);
         Ok(Self { implementation, folder })
     }
@@ -64,15 +65,18 @@ pub(super) fn write_node(
     omitted: &[&str],
     directory: &Path,
 ) -> Result<PathBuf, String> {
-    let cannot = |e| format!("cannot copy the {node:?} node to {}: {e}", directory.display());
-    let [sources, _, file] = node.paths();
+    let cannot =
+        |error| format!("cannot copy the {node:?} node to {}: {error}", directory.display());
+    let Paths { directory: root, implementation_file: file, .. } = node.paths();
+    copy(&repository.join(root), &directory.join(root)).map_err(cannot)?;
+
     let implementation = directory.join(file);
-    copy(&repository.join(sources), &directory.join(sources)).map_err(cannot)?;
     let text = std::fs::read_to_string(repository.join(file)).map_err(cannot)?;
-    let text = without_placeholders(&text, omitted).map_err(|e| format!("{file}: {e}"))?;
+    let text = without_placeholders(&text, omitted).map_err(|error| format!("{file}: {error}"))?;
     std::fs::create_dir_all(implementation.parent().unwrap_or(directory))
         .and_then(|()| std::fs::write(&implementation, text))
         .map_err(cannot)?;
+
     for (path, text) in patched {
         std::fs::write(directory.join(path), text).map_err(cannot)?;
     }
@@ -92,6 +96,7 @@ fn without_placeholders(file: &str, omitted: &[&str]) -> Result<String, toml::de
     if omitted.is_empty() {
         return Ok(file.to_owned());
     }
+
     let mut table: toml::Table = file.parse()?;
     if let Some(toml::Value::String(command)) = table.get_mut("wire") {
         let mut words = Vec::new();
@@ -113,7 +118,8 @@ fn copy(from: &Path, to: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {
         let entry = entry?;
-        let (path, target) = (entry.path(), to.join(entry.file_name()));
+        let path = entry.path();
+        let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
             copy(&path, &target)?;
         } else if ["py", "pyc", "go", "mod"].iter().any(|extension| is_source(&path, extension)) {

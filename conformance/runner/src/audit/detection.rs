@@ -60,21 +60,29 @@ impl Row {
         let mut copy = Copy::new(repository, Some(fault))?;
         allow_for_load(&mut copy.implementation);
         let node = &copy.implementation;
+
         let mut broken = std::iter::once(&fault.breaks).chain(&fault.also);
         let is_modeled = broken.any(|id| can_fail_requirement(id));
         let cases = failed_cases(node, suite, fault)?;
         let recorded = committed.and_then(Self::checks).unwrap_or_default();
         let play = |count| failed_checks(node, sequences.ordered_for(fault).take(count), recorded);
-        let checks = match (is_modeled, cases.is_empty()) {
-            (false, _) => None,
-            (true, true) => Some(play(usize::MAX)?),
-            (true, false) => Some(match play(MAX_SEQUENCES)? {
-                checks if recorded.iter().all(|it| checks.contains(it)) => checks,
-                _ => play(usize::MAX)?,
-            }),
+
+        let checks = if !is_modeled {
+            None
+        } else if cases.is_empty() {
+            Some(play(usize::MAX)?)
+        } else {
+            let first = play(MAX_SEQUENCES)?;
+            let loses_check = recorded.iter().any(|check| !first.contains(check));
+            Some(if loses_check { play(usize::MAX)? } else { first })
         };
-        let (breaks, fault) = (fault.breaks.clone(), fault.name.clone());
-        Ok(Self { breaks, fault, cases, checks, other_case: None })
+        Ok(Self {
+            breaks: fault.breaks.clone(),
+            fault: fault.name.clone(),
+            cases,
+            checks,
+            other_case: None,
+        })
     }
 
     /// Keeps the other case of the committed row if that case still catches the fault. A new search
@@ -107,6 +115,7 @@ impl Row {
         if self.is_caught_over_udp(suite) || fault.survives.is_some() {
             return Ok(self);
         }
+
         let all = Vec::from_iter(suite.iter().filter(|case| !case.is_optional));
         let own = Vec::from_iter(all.iter().copied().filter(|case| fault.is_own_case(case)));
         // A fault with an excuse is tried too, because the excuse can be wrong.
@@ -155,8 +164,9 @@ impl Row {
         else {
             return None;
         };
+
         let list = |cell: &str| {
-            Vec::from_iter(cell.split(' ').filter(|it| *it != NOTHING).map(str::to_owned))
+            Vec::from_iter(cell.split(' ').filter(|item| *item != NOTHING).map(str::to_owned))
         };
         Some(Self {
             breaks: breaks.to_owned(),
@@ -168,13 +178,18 @@ impl Row {
     }
 }
 
+/// Runs the trials in order, and returns the id of the first case that fails.
 fn first_failure<'a>(
     repository: &Path,
     fault: &Fault,
     trials: impl IntoIterator<Item = (Way, &'a [&'a Case])>,
 ) -> Result<Option<String>, String> {
-    let run = |(way, cases)| find(repository, cases, way, Some(fault), &[]).map(|it| it.case);
-    trials.into_iter().map(run).find_map(Result::transpose).transpose()
+    for (way, cases) in trials {
+        if let Some(case) = find(repository, cases, way, Some(fault), &[])?.case {
+            return Ok(Some(case));
+        }
+    }
+    Ok(None)
 }
 
 fn failed_cases(
@@ -188,18 +203,22 @@ fn failed_cases(
             && fault.is_own_case(case)
     };
     let cases = Vec::from_iter(suite.iter().filter(is_wanted));
+
     if cases.is_empty() {
         return Ok(Vec::new());
     }
+
     let results = run::run(std::slice::from_ref(node), &cases, 1, &Silent);
-    if let Some(part) =
-        results.not_run.iter().find(|part| !part.asked && results.outcomes.is_empty())
+    if results.outcomes.is_empty()
+        && let Some(part) = results.not_run.iter().find(|part| !part.asked)
     {
         return Err(part.why.clone());
     }
+
     let failed = results.outcomes.iter().filter(|outcome| is_finding(outcome, fault.is_advisory()));
-    let mut names =
-        Vec::from_iter(failed.filter_map(|it| Some(it.case.split_once('/')?.1.to_owned())));
+    let mut names = Vec::from_iter(
+        failed.filter_map(|outcome| Some(outcome.case.split_once('/')?.1.to_owned())),
+    );
     names.sort();
     Ok(names)
 }
@@ -235,7 +254,9 @@ fn failed_checks<'a>(
     let mut adapter = node.adapter()?;
     let mut adapter = StatePrefetcher::new(adapter.as_mut());
     let mut subject = Subject::new(&mut adapter).map_err(|error| error.to_string())?;
-    let (mut checks, mut failed) = (Vec::new(), 0);
+
+    let mut checks = Vec::new();
+    let mut failed = 0;
     for sequence in sequences {
         let name = match subject.trial(sequence, Detail::None).end {
             End::Violated(finding) => finding.check.to_string().replacen("MGP1-", "", 1),
@@ -255,8 +276,8 @@ fn failed_checks<'a>(
 
 /// Reads the committed table.
 pub(crate) fn read(repository: &Path) -> Result<Vec<Row>, String> {
-    let text =
-        std::fs::read_to_string(repository.join(FILE)).map_err(|e| format!("{FILE}: {e}"))?;
+    let text = std::fs::read_to_string(repository.join(FILE))
+        .map_err(|error| format!("{FILE}: {error}"))?;
     let parse = |(index, line)| {
         Row::parse(line)
             .ok_or_else(|| format!("{FILE}:{}: expected five columns; restore the file", index + 1))
@@ -268,7 +289,7 @@ pub(crate) fn read(repository: &Path) -> Result<Vec<Row>, String> {
 pub(crate) fn write(repository: &Path, faults: &[Fault], rows: &[Row]) -> Result<(), String> {
     let rows = faults.iter().filter_map(|fault| rows.iter().find(|row| row.is_about(fault)));
     let text = rows.fold(format!("{HEADER}\n"), |text, row| text + &row.line() + "\n");
-    std::fs::write(repository.join(FILE), text).map_err(|e| format!("{FILE}: {e}"))
+    std::fs::write(repository.join(FILE), text).map_err(|error| format!("{FILE}: {error}"))
 }
 
 #[cfg(test)]
@@ -291,19 +312,21 @@ mod tests {
             rows.iter()
                 .any(|row| row.is_about(fault) && row.is_caught() == fault.survives.is_none())
         };
-        let wrong = Vec::from_iter(faults.iter().filter(|it| !has_row(it)).map(|it| &it.name));
+        let wrong =
+            Vec::from_iter(faults.iter().filter(|fault| !has_row(fault)).map(|fault| &fault.name));
         assert!(wrong.is_empty(), "{ADVICE}: {wrong:#?}");
         assert_eq!(rows.len(), faults.len());
     }
 
     #[test]
     fn no_fault_that_a_peer_has_seen_has_an_excuse() {
-        let ((faults, rows), suite) = (table(), crate::cases::quick(1));
+        let (faults, rows) = table();
+        let suite = crate::cases::quick(1);
         let is_seen = |fault: &&Fault| {
             rows.iter().any(|row| row.is_about(fault) && row.is_caught_over_udp(&suite))
         };
         let excused = faults.iter().filter(|fault| fault.udp.is_some());
-        let wrong = Vec::from_iter(excused.filter(is_seen).map(|it| &it.name));
+        let wrong = Vec::from_iter(excused.filter(is_seen).map(|fault| &fault.name));
         assert!(wrong.is_empty(), "remove the field `udp` of {wrong:#?}");
     }
 
@@ -312,7 +335,7 @@ mod tests {
         let (_, rows) = table();
         let fired = Vec::from_iter(rows.iter().filter_map(Row::checks).flatten());
         let idle =
-            Vec::from_iter(VETTED.iter().filter(|check| !fired.iter().any(|it| it == *check)));
+            Vec::from_iter(VETTED.iter().filter(|check| !fired.iter().any(|name| name == *check)));
         assert!(idle.is_empty(), "{ADVICE}: {idle:#?}");
     }
 }

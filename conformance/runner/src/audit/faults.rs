@@ -25,18 +25,28 @@ impl Base {
     /// All nodes that the audit changes.
     pub const ALL: [Self; 2] = [Self::Python, Self::Go];
 
-    /// Returns its directory, source directory and implementation file, relative to the repository.
-    pub(super) fn paths(self) -> [&'static str; 3] {
+    pub(super) fn paths(self) -> Paths {
         match self {
-            Self::Python => {
-                ["python-node", "python-node/mumbai_gossip", "implementations/python.toml"]
-            }
-            Self::Go => {
-                let folder = "examples/minimal-node";
-                [folder, folder, "examples/minimal-node/minimal-node.toml"]
-            }
+            Self::Python => Paths {
+                directory: "python-node",
+                sources: "python-node/mumbai_gossip",
+                implementation_file: "implementations/python.toml",
+            },
+            Self::Go => Paths {
+                directory: "examples/minimal-node",
+                sources: "examples/minimal-node",
+                implementation_file: "examples/minimal-node/minimal-node.toml",
+            },
         }
     }
+}
+
+/// Where a node is, relative to the repository.
+pub(super) struct Paths {
+    pub(super) directory: &'static str,
+    /// The directory to which the file of a patch is relative.
+    pub(super) sources: &'static str,
+    pub(super) implementation_file: &'static str,
 }
 
 /// One mistake of an implementer.
@@ -98,13 +108,14 @@ pub(super) fn read_directory<T: DeserializeOwned>(
 ) -> Result<Vec<(PathBuf, T)>, String> {
     let mut files: Vec<PathBuf> = std::fs::read_dir(repository.join(directory))
         .and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect())
-        .map_err(|e| format!("{directory}: {e}"))?;
+        .map_err(|error| format!("{directory}: {error}"))?;
     files.retain(|file| is_source(file, "toml"));
     files.sort();
+
     let parse = |file: PathBuf| {
         let name = file.display();
-        let text = std::fs::read_to_string(&file).map_err(|e| format!("{name}: {e}"))?;
-        let content = toml::from_str(&text).map_err(|e| format!("{name}: {e}"))?;
+        let text = std::fs::read_to_string(&file).map_err(|error| format!("{name}: {error}"))?;
+        let content = toml::from_str(&text).map_err(|error| format!("{name}: {error}"))?;
         Ok((file, content))
     };
     files.into_iter().map(parse).collect()
@@ -138,12 +149,12 @@ impl Fault {
     /// node that it starts.
     pub fn is_own_case(&self, case: &Case) -> bool {
         case.requirements.first() == Some(&self.breaks)
-            || case.needs == Needs::Wire && case.requirements.iter().any(|id| self.breaks(id))
+            || (case.needs == Needs::Wire && case.requirements.iter().any(|id| self.breaks(id)))
     }
 
     /// Whether the fault breaks a SHOULD, so that a case reports it as a warning.
     pub(super) fn is_advisory(&self) -> bool {
-        requirements::find(&self.breaks).is_some_and(|it| !it.keyword.is_absolute())
+        requirements::find(&self.breaks).is_some_and(|rule| !rule.keyword.is_absolute())
     }
 
     /// Whether the report may begin with that requirement.
@@ -160,9 +171,9 @@ pub(super) fn locate(
     file: &str,
     old: &str,
 ) -> Result<(PathBuf, String, usize), String> {
-    let path = Path::new(node.paths()[1]).join(file);
+    let path = Path::new(node.paths().sources).join(file);
     let text = std::fs::read_to_string(repository.join(&path))
-        .map_err(|e| format!("{}: {e}", path.display()))?;
+        .map_err(|error| format!("{}: {error}", path.display()))?;
     match Vec::from_iter(text.match_indices(old).map(|(offset, _)| offset))[..] {
         [offset] => Ok((path, text, offset)),
         ref all => Err(format!(

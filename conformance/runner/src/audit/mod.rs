@@ -51,7 +51,8 @@ pub struct FirstFailure {
 
 impl FirstFailure {
     fn of(results: &Results, counts_warnings: bool) -> Self {
-        let first = in_order(results).into_iter().find(|it| is_finding(it, counts_warnings));
+        let first =
+            in_order(results).into_iter().find(|outcome| is_finding(outcome, counts_warnings));
         Self {
             case: first.map(|outcome| outcome.case.clone()),
             names_first: first.and_then(|outcome| Details::of(outcome).broken),
@@ -92,7 +93,10 @@ pub enum Way {
 }
 
 /// A selection of test cases, and the number of failures after which the rest are skipped.
-type CaseGroup = (fn(&Case) -> bool, Option<usize>);
+struct CaseGroup {
+    is_wanted: fn(&Case) -> bool,
+    max_failures: Option<usize>,
+}
 
 impl Way {
     /// Returns the groups of cases to try. The first group is faster, and often enough.
@@ -101,18 +105,20 @@ impl Way {
         fn is_written(case: &Case, needs: Needs) -> bool {
             case.needs == needs && !case.is_optional && case.timeline().is_none()
         }
+        let group = |is_wanted, max_failures| CaseGroup { is_wanted, max_failures };
+
         match self {
             Self::Udp(_) => [
-                (|case| is_written(case, Needs::Wire), None),
-                (|case| case.timeline().is_some(), Some(1)),
+                group(|case| is_written(case, Needs::Wire), None),
+                group(|case| case.timeline().is_some(), Some(1)),
             ],
             Self::Adapter => [
-                (|case| is_written(case, Needs::Codec), Some(MAX_FAILURES)),
-                (|case| is_written(case, Needs::Core), Some(MAX_FAILURES)),
+                group(|case| is_written(case, Needs::Codec), Some(MAX_FAILURES)),
+                group(|case| is_written(case, Needs::Core), Some(MAX_FAILURES)),
             ],
             Self::Clusters => [
-                (|case| case.id.starts_with(CASE_PREFIX), Some(1)),
-                (|case| is_written(case, Needs::Cluster), Some(1)),
+                group(|case| case.id.starts_with(CASE_PREFIX), Some(1)),
+                group(|case| is_written(case, Needs::Cluster), Some(1)),
             ],
         }
     }
@@ -135,13 +141,15 @@ pub fn find(
     let mut copy = Copy::of(node, repository, fault, omitted)?;
     // Several audits run at once, and their nodes must not wait for each other to start.
     copy.implementation.limits.is_shared = true;
+
     let mut found = FirstFailure::default();
-    for (is_wanted, max_failures) in way.groups() {
+    for CaseGroup { is_wanted, max_failures } in way.groups() {
         copy.implementation.limits.failures = max_failures;
         let cases = Vec::from_iter(cases.iter().copied().filter(|case| is_wanted(case)));
         if cases.is_empty() {
             continue;
         }
+
         let results = run::run(&[copy.implementation.clone()], &cases, 1, &Silent);
         let first = FirstFailure::of(&results, fault.is_some_and(Fault::is_advisory));
         if first.case.is_some() {
@@ -153,13 +161,21 @@ pub fn find(
                 FirstFailure { case: Some(START.to_owned()), ..FirstFailure::default() };
             return if part.is_unanswered { Ok(unanswered) } else { Err(part.why.clone()) };
         }
-        let profile = fault.and_then(|it| requirements::find(&it.breaks)).map(|it| &it.profile);
-        found.is_partial |= !omitted.is_empty()
-            && run::assess(&results, cases, |_| true).iter().any(|verdict| {
-                Some(&verdict.profile) == profile
-                    && verdict.verdict != Conformance::Conformant
-                    && verdict.skipped_cases > 0
-            });
+        if !omitted.is_empty()
+            && let Some(fault) = fault
+        {
+            found.is_partial |= is_partial(fault, &results, cases);
+        }
     }
     Ok(found)
+}
+
+/// Returns whether skipped cases keep the profile that a fault breaks from being conformant.
+fn is_partial(fault: &Fault, results: &Results, cases: Vec<&Case>) -> bool {
+    let Some(requirement) = requirements::find(&fault.breaks) else { return false };
+    run::assess(results, cases, |_| true).iter().any(|verdict| {
+        verdict.profile == requirement.profile
+            && verdict.verdict != Conformance::Conformant
+            && verdict.skipped_cases > 0
+    })
 }

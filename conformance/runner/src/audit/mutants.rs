@@ -55,14 +55,17 @@ impl From<Mutant> for Fault {
 /// # Errors
 /// Python is missing, or the script fails.
 pub fn sample(repository: &Path, count: usize, seed: u64) -> Result<Sample, String> {
-    let [_, package, _] = Base::Python.paths();
+    let package = Base::Python.paths().sources;
     let mut python = Command::new(python_executable()?);
     python.args([SCRIPT, package, &count.to_string(), &seed.to_string()]).current_dir(repository);
-    let output = spawn::output(&mut python).map_err(|e| format!("cannot run {SCRIPT}: {e}"))?;
+
+    let output =
+        spawn::output(&mut python).map_err(|error| format!("cannot run {SCRIPT}: {error}"))?;
     if !output.status.success() {
         return Err(format!("{SCRIPT} failed: {}", String::from_utf8_lossy(&output.stderr)));
     }
-    serde_json::from_slice(&output.stdout).map_err(|e| format!("the output of {SCRIPT}: {e}"))
+    serde_json::from_slice(&output.stdout)
+        .map_err(|error| format!("the output of {SCRIPT}: {error}"))
 }
 
 /// The most serious result of some test cases. The variants are ordered by severity.
@@ -110,7 +113,8 @@ impl WorstResult {
                 OutcomeStatus::Error | OutcomeStatus::Inconclusive => Severity::Error,
                 OutcomeStatus::Fail => Severity::Fail,
             };
-            let (case, summary) = (Some(outcome.case.clone()), Some(outcome.summary()));
+            let case = Some(outcome.case.clone());
+            let summary = Some(outcome.summary());
             Some(Self { severity, case, summary })
         });
         let not_run = results.not_run.iter().filter(|part| !part.asked).map(|part| Self {
@@ -150,6 +154,7 @@ pub fn measure(
     node.limits.failures = Some(1);
     node.limits.is_shared = true;
     node.limits.jobs = UDP_JOBS;
+
     let (model, written): (Vec<&Case>, Vec<&Case>) =
         cases.iter().partition(|case| case.id.starts_with(CASE_PREFIX));
     let (udp, mut adapter): (Vec<&Case>, Vec<&Case>) = written
@@ -158,6 +163,7 @@ pub fn measure(
         .partition(|case| case.needs == Needs::Wire);
     // The cheapest cases come first.
     adapter.sort_by_key(|case| case.needs);
+
     let mut found = WorstResult::of(&run_on(node, &adapter));
     if !found.fails_the_run() {
         found = found.or_worse(confirmed_over_udp(node, udp));

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use comfy_table::{Table, presets};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{Audit, Report, select, workers};
 use crate::audit::mutants::{self, Measurement, Mutant, Severity, WorstResult};
-use crate::cases;
+use crate::cases::{self, Case};
 use crate::run::in_parallel;
 use crate::spec::message::with;
 
@@ -20,28 +20,18 @@ pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Resu
         format!("--fault '{pattern}' matches no mutant of this sample; check --mutants and --seed")
     })?;
     let cases = audit.select_cases(cases::quick(cases::seed::DEFAULT))?;
-    let nodes = Vec::from_iter([None].into_iter().chain(sample.mutants.iter().map(Some)));
-    let done = AtomicUsize::new(0);
-    let measured = in_parallel(&nodes, workers(), |mutant| {
-        let measured = mutants::measure(repository, &cases, *mutant)?;
-        let count = done.fetch_add(1, Ordering::Relaxed) + 1;
-        let name = mutant.map_or("no mutant", |mutant| &mutant.name);
-        let (without, with) = (cell(&measured.without_model), cell(&measured.with_model));
-        let model =
-            if with == without { String::new() } else { format!("; with the model, {with}") };
-        eprintln!("{count}/{} {name}: {without}{model}", nodes.len());
-        Ok(measured)
-    });
-    let mut measured = measured.into_iter().collect::<Result<Vec<Measurement>, String>>()?;
-    let unchanged = measured.remove(0).with_model;
+
+    let (control, measured) = measure_all(repository, &cases, &sample.mutants)?;
+    let unchanged = control.with_model;
+
     let mut text = format!(
         "{}\n{} of {} mutants, seed {}\nwithout the model: {}\nwith the model: {}\n",
         table(&sample.mutants, &measured),
         measured.len(),
         sample.population,
         audit.seed,
-        totals(measured.iter().map(|it| &it.without_model)),
-        totals(measured.iter().map(|it| &it.with_model)),
+        totals(measured.iter().map(|measurement| &measurement.without_model)),
+        totals(measured.iter().map(|measurement| &measurement.with_model)),
     );
     if let Some(summary) = &unchanged.summary {
         text += &format!(
@@ -50,9 +40,37 @@ pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Resu
             cell(&unchanged)
         );
     }
+
     let rows = sample.mutants.iter().zip(&measured);
-    let rows: Value = rows.map(|(mutant, it)| with(json!(it), "mutant", json!(mutant))).collect();
+    let rows =
+        rows.map(|(mutant, measured)| with(json!(measured), "mutant", json!(mutant))).collect();
     Ok(Report { text, json: rows, has_problems: unchanged.severity != Severity::Pass })
+}
+
+/// Measures the node without a mutant and with each mutant, and prints a line of progress for each.
+fn measure_all(
+    repository: &Path,
+    cases: &[Case],
+    mutants: &[Mutant],
+) -> Result<(Measurement, Vec<Measurement>), String> {
+    let nodes = Vec::from_iter([None].into_iter().chain(mutants.iter().map(Some)));
+    let done = AtomicUsize::new(0);
+    let measured = in_parallel(&nodes, workers(), |mutant| {
+        let measured = mutants::measure(repository, cases, *mutant)?;
+
+        let count = done.fetch_add(1, Ordering::Relaxed) + 1;
+        let name = mutant.map_or("no mutant", |mutant| &mutant.name);
+        let without = cell(&measured.without_model);
+        let with = cell(&measured.with_model);
+        let model =
+            if with == without { String::new() } else { format!("; with the model, {with}") };
+        eprintln!("{count}/{} {name}: {without}{model}", nodes.len());
+        Ok(measured)
+    });
+
+    let mut measured = measured.into_iter().collect::<Result<Vec<Measurement>, String>>()?;
+    let control = measured.remove(0);
+    Ok((control, measured))
 }
 
 fn cell(finding: &WorstResult) -> String {
@@ -77,8 +95,9 @@ fn table(mutants: &[Mutant], measured: &[Measurement]) -> Table {
 
 fn totals<'a>(findings: impl Iterator<Item = &'a WorstResult> + Clone) -> String {
     let [failed, errors, warned, passed] =
-        [Severity::Fail, Severity::Error, Severity::Warning, Severity::Pass]
-            .map(|severity| findings.clone().filter(|it| it.severity == severity).count());
+        [Severity::Fail, Severity::Error, Severity::Warning, Severity::Pass].map(|severity| {
+            findings.clone().filter(|finding| finding.severity == severity).count()
+        });
     let found = failed + errors;
     format!(
         "{found} found ({errors} by an error), {warned} with only a warning, {passed} unnoticed"

@@ -16,49 +16,73 @@ use crate::sequences::requirement_of;
 /// Measures the selected faults. A row that differs from the table is a problem unless it is
 /// updated.
 pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, String> {
-    let (all, committed) = (audit::read(repository)?, detection::read(repository)?);
+    let all = audit::read(repository)?;
+    let committed = detection::read(repository)?;
     let faults = audit.select_faults(all.clone())?;
-    let (suite, sequences, done) = (cases::quick(1), Sequences::new()?, AtomicUsize::new(0));
-    let measured = in_parallel(&faults, workers(), |fault| {
-        let old = committed.iter().find(|row| row.is_about(fault));
-        let row = Row::measure(repository, &suite, &sequences, fault, old)
-            .and_then(|row| row.with_other_case_of(old, repository, &suite, fault))
-            .and_then(|row| match audit.update {
-                true => row.with_other_case(repository, &suite, fault),
-                false => Ok(row),
-            });
-        let count = done.fetch_add(1, Ordering::Relaxed) + 1;
-        let checks = row
-            .as_ref()
-            .map_or("error".to_owned(), |row| row.checks().unwrap_or_default().join(" "));
-        eprintln!("{count}/{} {}: {checks}", faults.len(), fault.name);
-        row
-    });
-    let (mut rows, mut problems) = (Vec::new(), Vec::new());
+    let suite = cases::quick(1);
+    let sequences = Sequences::new()?;
+
+    let committed_row = |fault: &Fault| committed.iter().find(|row| row.is_about(fault));
+    let measure = |fault: &Fault| {
+        let old = committed_row(fault);
+        let row = Row::measure(repository, &suite, &sequences, fault, old)?;
+        let row = row.with_other_case_of(old, repository, &suite, fault)?;
+        if audit.update { row.with_other_case(repository, &suite, fault) } else { Ok(row) }
+    };
+    let measured = measure_all(&faults, measure);
+
+    let mut rows = Vec::new();
+    let mut problems = Vec::new();
     for (fault, row) in faults.iter().zip(measured) {
-        let old = committed.iter().find(|row| row.is_about(fault));
+        let old = committed_row(fault);
         match row {
-            Err(why) => problems.push(format!("error: the node with `{}` was not tested: {why}", fault.name)),
+            Err(why) => {
+                let name = &fault.name;
+                problems.push(format!("error: the node with `{name}` was not tested: {why}"));
+            }
             Ok(row) if audit.update || old == Some(&row) => rows.push(row),
             Ok(row) => problems.push(format!(
-                "{FILE} differs; if the change is intended, run this command with --update\n- {}\n+ {}",
+                "{FILE} differs; if the change is intended, run this command with --update\n\
+                 - {}\n+ {}",
                 old.map(Row::line).unwrap_or_default(),
                 row.line()
             )),
         }
     }
+
     let mut text = problems.iter().fold(String::new(), |text, problem| text + problem + "\n");
     let verb = if audit.update { "updated" } else { "unchanged" };
     let _ = writeln!(text, "{} of {} rows {verb}", rows.len(), faults.len());
     let json = json!({"rows": Vec::from_iter(rows.iter().map(Row::line)), "problems": problems});
+
     if audit.update {
         rows.extend(committed);
         detection::write(repository, &all, &rows)?;
         records::update(repository, &suite)?;
     }
+
     let rows = detection::read(repository)?;
     text += &(records::shares(&all, &rows, &suite) + &summary(&all, &rows));
     Ok(Report { text, json, has_problems: !problems.is_empty() })
+}
+
+/// Measures faults in parallel, and prints a line of progress for each.
+fn measure_all(
+    faults: &[Fault],
+    measure: impl Fn(&Fault) -> Result<Row, String> + Sync,
+) -> Vec<Result<Row, String>> {
+    let done = AtomicUsize::new(0);
+    in_parallel(faults, workers(), |fault| {
+        let row = measure(fault);
+
+        let count = done.fetch_add(1, Ordering::Relaxed) + 1;
+        let checks = match &row {
+            Ok(row) => row.checks().unwrap_or_default().join(" "),
+            Err(_) => "error".to_owned(),
+        };
+        eprintln!("{count}/{} {}: {checks}", faults.len(), fault.name);
+        row
+    })
 }
 
 /// Says how well the model does in the whole table.
@@ -67,6 +91,7 @@ fn summary(faults: &[Fault], rows: &[Row]) -> String {
     let tried: Vec<(&Fault, &[String])> = faults.iter().filter_map(checks_of).collect();
     let first = |(fault, checks): &(_, &[String])| Some((*fault, requirement_of(checks.first()?)));
     let found: Vec<(&Fault, String)> = tried.iter().filter_map(first).collect();
+
     format!(
         "In the whole table, the model fails {} of the {} faults that it is tried on.\n\
          Its first failure names a violated requirement for {} of them, and the planted one for {}.\n",

@@ -79,12 +79,14 @@ enum Check {
 pub(super) fn try_all(audit: &Audit, repository: &Path) -> Result<Report, String> {
     let options = &audit.variant_options;
     let mut variants = variants::read(repository)?;
-    select(&mut variants, &options.patterns, |it| [&it.name, &it.chapter]).map_err(|pattern| {
-        format!("--variant '{pattern}' matches no variant or file in {}", variants::DIRECTORY)
-    })?;
+    select(&mut variants, &options.patterns, |variant| [&variant.name, &variant.chapter]).map_err(
+        |pattern| {
+            format!("--variant '{pattern}' matches no variant or file in {}", variants::DIRECTORY)
+        },
+    )?;
+
     let groups = groups::divide(&variants, options.groups.unwrap_or(1), Seed(audit.seed));
-    let json =
-        json!({"seed": audit.seed, "groups": Value::from_iter(groups.iter().map(|it| names(it)))});
+    let json = json!({"seed": audit.seed, "groups": Value::from_iter(groups.iter().map(|group| names(group)))});
     let mut report = Report { text: String::new(), json, has_problems: false };
     if let Some(directory) = &options.write {
         for (number, group) in (1..).zip(&groups) {
@@ -93,6 +95,7 @@ pub(super) fn try_all(audit: &Audit, repository: &Path) -> Result<Report, String
         }
         return Ok(report);
     }
+
     let original = Original::new(repository)?;
     if options.only != Some(Check::Changes) {
         check_alarms(audit, &original, &groups, &mut report)?;
@@ -118,42 +121,20 @@ fn check_alarms(
         let fresh = sequence_cases(audit.seed, options.sequences.unwrap_or(0));
         Vec::from_iter(cases::for_variants(audit.seed).into_iter().chain(fresh))
     };
-    let (suite, selected) = (all(), audit.select_cases(all())?);
+    let suite = all();
+    let selected = audit.select_cases(all())?;
     let is_wanted =
         |case: &&Case| options.kinds.is_empty() || options.kinds.contains(&Kind::of(case));
     let cases: Vec<&Case> = selected.iter().filter(is_wanted).collect();
     if cases.is_empty() {
         return Err("no test case matches both --case and --kind; leave one of them out".to_owned());
     }
+
     let runner = Runner { original, suite: &suite };
-    let numbered = Vec::from_iter((1..).zip(groups));
-    // One more than the CPUs, because a group mostly waits during its UDP cases.
-    let causes = in_parallel(&numbered, cpus() + 1, |(number, group)| {
-        let began = Instant::now();
-        let alarms = runner.alarms(group, &cases)?;
-        let (size, count, took) = (group.len(), alarms.len(), began.elapsed().as_secs());
-        eprintln!("group {number} of {}: {size} variants, {count} alarms, {took} s", groups.len());
-        if options.split || alarms.is_empty() {
-            // Splitting is slow, so the alarms must not wait for the report.
-            for alarm in &alarms {
-                eprintln!("  {}: {}", alarm.case.as_deref().unwrap_or("the run"), alarm.summary);
-            }
-            runner.split(group, &cases, alarms)
-        } else {
-            Ok(vec![Cause { variants: (*group).clone(), alarms }])
-        }
-    });
-    let causes: Vec<Cause<'_>> =
-        causes.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect();
+    let causes = find_causes(&runner, groups, &cases, options)?;
+
     for cause in &causes {
-        let _ = writeln!(report.text, "alarms with {}", describe(&cause.variants));
-        for alarm in &cause.alarms {
-            let case = alarm.case.as_deref().unwrap_or("the run");
-            let _ = writeln!(report.text, "  {case}: {}", alarm.summary);
-        }
-        if let [variant] = cause.variants[..] {
-            let _ = writeln!(report.text, "  allowed by: {}", variant.allowed_by.join(" "));
-        }
+        report.text += &describe_cause(cause);
     }
     let _ = writeln!(
         report.text,
@@ -167,11 +148,60 @@ fn check_alarms(
     if !options.split && causes.iter().any(|cause| cause.variants.len() > 1) {
         report.text += "--split names the variants that cause the alarms\n";
     }
-    let rows =
-        causes.iter().map(|it| json!({"variants": names(&it.variants), "alarms": it.alarms}));
+
+    let rows = causes
+        .iter()
+        .map(|cause| json!({"variants": names(&cause.variants), "alarms": cause.alarms}));
     report.json["causes"] = rows.collect();
     report.has_problems |= !causes.is_empty();
     Ok(())
+}
+
+/// Runs the cases on each group, and with `--split` finds the variants behind each alarm.
+fn find_causes<'v>(
+    runner: &Runner<'_>,
+    groups: &[Vec<&'v Variant>],
+    cases: &[&Case],
+    options: &Options,
+) -> Result<Vec<Cause<'v>>, String> {
+    let numbered = Vec::from_iter((1..).zip(groups));
+    // One more than the CPUs, because a group mostly waits during its UDP cases.
+    let by_group = in_parallel(&numbered, cpus() + 1, |(number, group)| {
+        let began = Instant::now();
+        let alarms = runner.alarms(group, cases)?;
+        let size = group.len();
+        let count = alarms.len();
+        let took = began.elapsed().as_secs();
+        eprintln!("group {number} of {}: {size} variants, {count} alarms, {took} s", groups.len());
+
+        if options.split || alarms.is_empty() {
+            // Splitting is slow, so the alarms must not wait for the report.
+            for alarm in &alarms {
+                eprintln!("  {}: {}", alarm.case.as_deref().unwrap_or("the run"), alarm.summary);
+            }
+            runner.split(group, cases, alarms)
+        } else {
+            Ok(vec![Cause { variants: (*group).clone(), alarms }])
+        }
+    });
+
+    let mut causes = Vec::new();
+    for of_group in by_group {
+        causes.extend(of_group?);
+    }
+    Ok(causes)
+}
+
+fn describe_cause(cause: &Cause<'_>) -> String {
+    let mut text = format!("alarms with {}\n", describe(&cause.variants));
+    for alarm in &cause.alarms {
+        let case = alarm.case.as_deref().unwrap_or("the run");
+        let _ = writeln!(text, "  {case}: {}", alarm.summary);
+    }
+    if let [variant] = cause.variants[..] {
+        let _ = writeln!(text, "  allowed by: {}", variant.allowed_by.join(" "));
+    }
+    text
 }
 
 fn check_changes(
@@ -184,6 +214,7 @@ fn check_changes(
     cases.retain(|case| Kind::of(case) != Kind::Model);
     cases.splice(0..0, sequence_cases(seed::DEFAULT, SEQUENCES_FOR_CHANGES));
     let comparison = Comparison::new(original, &cases)?;
+
     let found = in_parallel(variants, cpus(), |variant| {
         let found = comparison.find(variant);
         if let Ok(Evidence::Case(id)) = &found
@@ -193,6 +224,7 @@ fn check_changes(
         }
         found
     });
+
     let mut rows = Vec::new();
     for (variant, found) in variants.iter().zip(&found) {
         let (shown_by, error) = match found {
@@ -205,6 +237,7 @@ fn check_changes(
         };
         rows.push(json!({"variant": variant.name, "shownBy": shown_by, "error": error}));
     }
+
     let changed = found.iter().flatten().count();
     let _ =
         writeln!(report.text, "{changed} of {} variants change the node's behavior", found.len());
@@ -218,7 +251,8 @@ fn names<'a>(variants: &[&'a Variant]) -> Vec<&'a str> {
 }
 
 fn describe(variants: &[&Variant]) -> String {
-    let described = variants.iter().map(|it| format!("`{}` ({})", it.name, it.chapter));
+    let described =
+        variants.iter().map(|variant| format!("`{}` ({})", variant.name, variant.chapter));
     match variants.len() {
         0 => "the unpatched node".to_owned(),
         1..=5 => Vec::from_iter(described).join(" and "),

@@ -39,11 +39,16 @@ impl Runner<'_> {
         let node = self.original.with(group)?;
         let implementations = [node.implementation.clone()];
         let mut results = run::run(&implementations, cases, 1, &Silent);
+
         // Whatever `run` holds against a node counts at once. Only the alarms that the audit adds, a
         // retry or a skip for lateness, must occur twice, because the audit itself loads the machine.
-        let is_doubtful = |it: &mut Outcome| {
-            let is_accepted = matches!(it.status(), OutcomeStatus::Pass | OutcomeStatus::Skipped);
-            it.needs == Needs::Wire && is_accepted && !it.is_blocked() && is_alarm(it, group)
+        let is_doubtful = |outcome: &mut Outcome| {
+            let is_accepted =
+                matches!(outcome.status(), OutcomeStatus::Pass | OutcomeStatus::Skipped);
+            outcome.needs == Needs::Wire
+                && is_accepted
+                && !outcome.is_blocked()
+                && is_alarm(outcome, group)
         };
         let doubtful: Vec<Outcome> = results.outcomes.extract_if(.., is_doubtful).collect();
         let repeated = named(cases, doubtful.iter().map(|outcome| &outcome.case));
@@ -52,13 +57,18 @@ impl Runner<'_> {
             results.outcomes.extend(again.outcomes);
             results.not_run.extend(again.not_run);
         }
+
         let not_run = results.not_run.iter().filter(|part| !part.asked);
         let mut alarms =
             Vec::from_iter(not_run.map(|part| Alarm { case: None, summary: part.why.clone() }));
-        let (alarming, rest): (Vec<&Outcome>, Vec<&Outcome>) = (results.outcomes.iter())
+        let (alarming, rest): (Vec<&Outcome>, Vec<&Outcome>) = results
+            .outcomes
+            .iter()
             .filter(|outcome| !outcome.is_blocked())
             .partition(|outcome| is_alarm(outcome, group));
-        alarms.extend(alarming.into_iter().map(|it| Alarm::of(it, it.status().name())));
+        alarms.extend(
+            alarming.into_iter().map(|outcome| Alarm::of(outcome, outcome.status().name())),
+        );
         alarms.extend(self.lower_verdicts(&results.claims, &rest));
         Ok(alarms)
     }
@@ -70,23 +80,29 @@ impl Runner<'_> {
         cases: &[&Case],
         mut alarms: Vec<Alarm>,
     ) -> Result<Vec<Cause<'v>>, String> {
-        let cases_of = |alarms: &[Alarm]| match alarms.iter().map(|it| it.case.as_ref()).collect() {
-            Some::<Vec<_>>(ids) => named(cases, ids),
-            None => cases.to_vec(),
+        // An alarm about the whole run needs all cases.
+        let cases_of = |alarms: &[Alarm]| {
+            let ids: Option<Vec<_>> = alarms.iter().map(|alarm| alarm.case.as_ref()).collect();
+            match ids {
+                Some(ids) => named(cases, ids),
+                None => cases.to_vec(),
+            }
         };
+
         let mut causes = Vec::new();
         while !alarms.is_empty() {
             let first = cases_of(&alarms[..1]);
             let raises = |variants: &[&Variant]| -> Result<bool, String> {
-                Ok(self.alarms(variants, &first)?.iter().any(|it| it.case == alarms[0].case))
+                Ok(self.alarms(variants, &first)?.iter().any(|alarm| alarm.case == alarms[0].case))
             };
             // Bisecting for an alarm that does not recur would take hundreds of runs.
             let variants =
                 if raises(group)? { groups::minimize(group, raises)? } else { group.to_vec() };
+
             let mut own = self.alarms(&variants, &cases_of(&alarms))?;
-            own.retain(|own| alarms.iter().any(|it| it.case == own.case));
-            if own.iter().any(|it| it.case == alarms[0].case) {
-                alarms.retain(|it| own.iter().all(|own| own.case != it.case));
+            own.retain(|own| alarms.iter().any(|alarm| alarm.case == own.case));
+            if own.iter().any(|alarm| alarm.case == alarms[0].case) {
+                alarms.retain(|alarm| own.iter().all(|own| own.case != alarm.case));
                 causes.push(Cause { variants, alarms: own });
             } else {
                 // The alarm comes and goes, so the search has proved nothing about any variant.
@@ -99,9 +115,11 @@ impl Runner<'_> {
     /// Returns an alarm for each skipped case or permitted warning that lowers a verdict.
     fn lower_verdicts(&self, claims: &[Claim], outcomes: &[&Outcome]) -> Vec<Alarm> {
         let Some(summary) = self.lower_verdict(claims, outcomes) else { return Vec::new() };
-        let unfinished = outcomes.iter().filter(|it| it.status() != OutcomeStatus::Pass);
+        let unfinished = outcomes.iter().filter(|outcome| outcome.status() != OutcomeStatus::Pass);
         let alarms: Vec<Alarm> = unfinished
-            .filter_map(|it| Some(Alarm::of(it, &self.lower_verdict(claims, &[it])?)))
+            .filter_map(|outcome| {
+                Some(Alarm::of(outcome, &self.lower_verdict(claims, &[outcome])?))
+            })
             .collect();
         if alarms.is_empty() { vec![Alarm { case: None, summary }] } else { alarms }
     }
@@ -109,7 +127,8 @@ impl Runner<'_> {
     /// Describes a profile that these outcomes keep from being conformant, assuming that every other
     /// case passes. That assumption gives a verdict even if only a few cases ran.
     fn lower_verdict(&self, claims: &[Claim], outcomes: &[&Outcome]) -> Option<String> {
-        let ran: BTreeMap<&String, &Outcome> = outcomes.iter().map(|it| (&it.case, *it)).collect();
+        let ran: BTreeMap<&String, &Outcome> =
+            outcomes.iter().map(|outcome| (&outcome.case, *outcome)).collect();
         let name = &claims.first()?.implementation;
         let outcomes = self.suite.iter().map(|case| match ran.get(&case.id) {
             Some(outcome) => (*outcome).clone(),
@@ -117,8 +136,9 @@ impl Runner<'_> {
         });
         let results =
             Results { outcomes: outcomes.collect(), claims: claims.to_vec(), ..Results::default() };
+
         let verdicts = run::assess(&results, self.suite, |_| true);
-        let lower = verdicts.iter().find(|it| it.verdict != Conformance::Conformant)?;
+        let lower = verdicts.iter().find(|profile| profile.verdict != Conformance::Conformant)?;
         Some(format!("{} is {} ({})", lower.profile, lower.verdict.name(), lower.detail))
     }
 }
@@ -126,18 +146,17 @@ impl Runner<'_> {
 impl Alarm {
     fn of(outcome: &Outcome, effect: &str) -> Self {
         let violated = outcome.violated().iter().fold(String::new(), |text, id| text + ", " + id);
-        let summary = format!("{effect}{violated}: {}", outcome.summary());
-        let retry = outcome
-            .retry
-            .as_ref()
-            .map(|it| format!(", but the first attempt {}", it.first_failure));
-        let summary = summary + &retry.unwrap_or_default();
+        let mut summary = format!("{effect}{violated}: {}", outcome.summary());
+        if let Some(retry) = &outcome.retry {
+            summary += &format!(", but the first attempt {}", retry.first_failure);
+        }
         Self { case: Some(outcome.case.clone()), summary }
     }
 }
 
 fn is_alarm(outcome: &Outcome, group: &[&Variant]) -> bool {
-    let is_ignored = |id: &&str| group.iter().any(|it| it.ignores.iter().any(|own| own == id));
+    let is_ignored =
+        |id: &&str| group.iter().any(|variant| variant.ignores.iter().any(|own| own == id));
     match outcome.status() {
         // A retry would hide a race between a case and a concurrent variant. Larger groups run beside
         // each other, so load causes their retries.

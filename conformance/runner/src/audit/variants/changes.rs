@@ -21,6 +21,8 @@ use crate::lock;
 use crate::spec::requirements;
 
 const DEMO_TIME_LIMIT: Duration = Duration::from_secs(60);
+/// The number of generated sequences that count as [`Relevance::FirstSequence`].
+const FIRST_SEQUENCES: u64 = 10;
 
 /// What shows that a variant differs from the unpatched node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +54,7 @@ impl Relevance {
             Self::Named
         } else if variant.allowed_by.iter().chain(&variant.ignores).any(cites) {
             Self::Cited
-        } else if sequence_number(case).is_some_and(|number| number < 10) {
+        } else if sequence_number(case).is_some_and(|number| number < FIRST_SEQUENCES) {
             Self::FirstSequence
         } else if variant.chapter.starts_with(&format!("{:02}", own.chapter)) {
             Self::SameChapter
@@ -105,10 +107,13 @@ impl<'a> Comparison<'a> {
             case.needs != Needs::Cluster || Relevance::of(case, variant) == Relevance::Named
         });
         order.sort_by_cached_key(|(case, _)| Relevance::of(case, variant));
+
         let mut adapter = node.implementation.adapter()?;
         for (case, recording) in order {
             let recording = recording.get_or_init(|| self.record(case));
-            if differs(adapter.as_mut(), recording).map_err(|e| format!("{}: {e}", case.id))? {
+            let has_changed = differs(adapter.as_mut(), recording)
+                .map_err(|error| format!("{}: {error}", case.id))?;
+            if has_changed {
                 self.rule_out_chance(case, recording)?;
                 return Ok(Evidence::Case(case.id.clone()));
             }
@@ -154,6 +159,7 @@ fn differs(adapter: &mut dyn Adapter, recording: &Recording) -> Result<bool, Ada
         AdapterError::Refused { code, .. } => code == "internal",
         _ => true,
     };
+
     for (request, recorded) in recording {
         match (adapter.request(request.clone()), recorded) {
             (Err(error), _) if has_crashed(&error) => return Err(error),
@@ -180,18 +186,21 @@ impl Adapter for Recorder<'_> {
 
 /// Runs Python code in the node's directory, and returns what the code prints.
 fn run_demo(node: &Copy, demo: &str) -> Result<String, String> {
-    let python = CommandLine::parse("python3 -c").map_err(|e| e.to_string())?;
-    let directory = node.folder.path().join(Base::Python.paths()[0]);
+    let python = CommandLine::parse("python3 -c").map_err(|error| error.to_string())?;
+    let directory = node.folder.path().join(Base::Python.paths().directory);
     let python = node.implementation.complete(&python.in_directory(directory))?;
     let words = [python.words(), &[demo.to_owned()]].concat();
     let mut process = python.spawn(&words, Stdio::null())?;
-    let (output, errors) = (Tail::default(), Tail::default());
+
+    let output = Tail::default();
+    let errors = Tail::default();
     output.follow(process.stdout.take());
     errors.follow(process.stderr.take());
     let status = process.wait_within(DEMO_TIME_LIMIT);
     process.kill();
     output.settle();
     errors.settle();
+
     match status {
         Some(status) if status.success() => Ok(output.text()),
         Some(status) => Err(format!("its `demo` failed ({status}): {}", errors.text())),

@@ -18,6 +18,7 @@ pub(crate) fn divide(variants: &[Variant], wanted: usize, seed: Seed) -> Vec<Vec
         let conflicts = variants.iter().filter(|other| !variant.combines_with(other)).count();
         (Reverse(conflicts), seed.number(&variant.name))
     });
+
     (wanted.max(1)..variants.len())
         .find_map(|count| fill(&order, count, seed))
         .unwrap_or_else(alone)
@@ -28,8 +29,8 @@ fn fill<'a>(order: &[&'a Variant], count: usize, seed: Seed) -> Option<Vec<Vec<&
     for variant in order {
         let preferred = usize::try_from(seed.number(&variant.name) % count as u64).ok()?;
         let mut indices = (preferred..count).chain(0..preferred);
-        let index =
-            indices.find(|it| groups[*it].iter().all(|other| other.combines_with(variant)))?;
+        let index = indices
+            .find(|index| groups[*index].iter().all(|other| other.combines_with(variant)))?;
         groups[index].push(variant);
     }
     groups.retain(|group| !group.is_empty());
@@ -45,7 +46,8 @@ pub(super) fn minimize<T: Copy, E>(
     let mut needed = Vec::new();
     while !group.is_empty() && !raises(&needed)? {
         // Together with `needed`, the first `enough` items raise the alarm and the first `too_few` do not.
-        let (mut too_few, mut enough) = (0, group.len());
+        let mut too_few = 0;
+        let mut enough = group.len();
         while enough - too_few > 1 {
             let middle = usize::midpoint(too_few, enough);
             if raises(&[&needed, &group[..middle]].concat())? {

@@ -93,7 +93,8 @@ struct Edit {
 /// # Errors
 /// One line for each variant whose patch does not apply, or that names something unknown.
 pub(crate) fn read(repository: &Path) -> Result<Vec<Variant>, String> {
-    let (mut variants, mut problems) = (Vec::new(), Vec::new());
+    let mut variants = Vec::new();
+    let mut problems = Vec::new();
     for (file, chapter) in read_directory::<Chapter>(repository, DIRECTORY)? {
         let stem = file.file_stem().unwrap_or_default().to_string_lossy();
         for listed in chapter.variant {
@@ -104,18 +105,33 @@ pub(crate) fn read(repository: &Path) -> Result<Vec<Variant>, String> {
             }
         }
     }
-    let mut names = BTreeSet::new();
-    for Variant { name, .. } in variants.iter().filter(|it| !names.insert(&it.name)) {
-        problems.push(format!("{DIRECTORY}: two variants are named `{name}`; rename one"));
-    }
-    names.extend(variants.iter().map(|variant| &variant.chapter));
-    for Variant { name, conflicts, .. } in &variants {
-        let unknown = conflicts.iter().filter(|it| !names.iter().any(|name| matches(it, name)));
-        problems.extend(unknown.map(|other| {
-            format!("{DIRECTORY}: `{name}` conflicts with `{other}`, which is no variant or file")
-        }));
-    }
+
+    problems.extend(check_names(&variants));
     if problems.is_empty() { Ok(variants) } else { Err(problems.join("\n")) }
+}
+
+/// Returns a line for each name that two variants share, and for each unknown name in `conflicts`.
+fn check_names(variants: &[Variant]) -> Vec<String> {
+    let mut problems = Vec::new();
+    let mut names = BTreeSet::new();
+    for Variant { name, .. } in variants {
+        let is_new = names.insert(name);
+        if !is_new {
+            problems.push(format!("{DIRECTORY}: two variants are named `{name}`; rename one"));
+        }
+    }
+
+    names.extend(variants.iter().map(|variant| &variant.chapter));
+    for Variant { name, conflicts, .. } in variants {
+        for other in conflicts {
+            if !names.iter().any(|known| matches(other, known)) {
+                problems.push(format!(
+                    "{DIRECTORY}: `{name}` conflicts with `{other}`, which is no variant or file"
+                ));
+            }
+        }
+    }
+    problems
 }
 
 impl Variant {
@@ -127,16 +143,18 @@ impl Variant {
     ) -> Result<Self, String> {
         let Listed { name, allowed_by, ignores, conflicts, shown_by, demo, file, old, new, .. } =
             listed;
+
         let is_should = |id: &str| {
             requirements::find(id)
-                .is_some_and(|it| !it.keyword.is_absolute() && it.keyword != Keyword::May)
+                .is_some_and(|rule| !rule.keyword.is_absolute() && rule.keyword != Keyword::May)
         };
         if let Some(id) = ignores.iter().find(|id| !is_should(id)) {
             return Err(format!("`ignores` lists {id}, which is not a SHOULD"));
         }
+
         let mut edits: Vec<Edit> = Vec::new();
         if let Some(base) = listed.extends {
-            let Some(base) = earlier.iter().find(|it| it.name == base) else {
+            let Some(base) = earlier.iter().find(|variant| variant.name == base) else {
                 return Err(format!("`extends` names `{base}`, which is not an earlier variant"));
             };
             edits.clone_from(&base.edits);
@@ -151,22 +169,21 @@ impl Variant {
             }
             edits.push(edit);
         }
+
         let chapter = chapter.to_owned();
         Ok(Self { name, chapter, allowed_by, ignores, conflicts, shown_by, demo, edits })
     }
 
     /// Returns whether one node can have both variants.
     fn combines_with(&self, other: &Self) -> bool {
-        let collides = |edit: &Edit| other.edits.iter().any(|it| it.collides_with(edit));
+        let collides = |edit: &Edit| other.edits.iter().any(|theirs| theirs.collides_with(edit));
         !self.excludes(other) && !other.excludes(self) && !self.edits.iter().any(collides)
     }
 
     fn excludes(&self, other: &Self) -> bool {
-        self.name != other.name
-            && self
-                .conflicts
-                .iter()
-                .any(|it| matches(it, &other.name) || matches(it, &other.chapter))
+        let names_other =
+            |pattern: &String| matches(pattern, &other.name) || matches(pattern, &other.chapter);
+        self.name != other.name && self.conflicts.iter().any(names_other)
     }
 }
 
@@ -175,8 +192,10 @@ impl Edit {
     /// variants can use the same anchor.
     fn new(file: PathBuf, start: usize, old: &str, new: &str) -> Self {
         let end = start + old.len();
-        let before = new.strip_suffix(old).filter(|it| it.trim_end_matches(' ').ends_with('\n'));
-        let after = new.strip_prefix(old).filter(|it| it.starts_with('\n') || old.ends_with('\n'));
+        let before =
+            new.strip_suffix(old).filter(|lines| lines.trim_end_matches(' ').ends_with('\n'));
+        let after =
+            new.strip_prefix(old).filter(|lines| lines.starts_with('\n') || old.ends_with('\n'));
         let (range, new) = match (before, after) {
             (Some(lines), _) => (start..start, lines),
             (_, Some(lines)) => (end..end, lines),
@@ -199,10 +218,11 @@ fn patch(repository: &Path, group: &[&Variant]) -> Result<Vec<(PathBuf, String)>
     let mut edits: Vec<&Edit> = group.iter().flat_map(|variant| &variant.edits).collect();
     edits.sort_by_key(|edit| (&edit.file, edit.range.start, edit.range.end, &edit.new));
     edits.dedup();
+
     let patch_file = |edits: &[&Edit]| {
         let file = &edits[0].file;
         let mut text = std::fs::read_to_string(repository.join(file))
-            .map_err(|e| format!("{}: {e}", file.display()))?;
+            .map_err(|error| format!("{}: {error}", file.display()))?;
         // Going backward keeps the positions of the remaining edits valid.
         for edit in edits.iter().rev() {
             text.replace_range(edit.range.clone(), &edit.new);
@@ -229,7 +249,7 @@ impl Original {
     pub(crate) fn new(repository: &Path) -> Result<Self, String> {
         let original = Self(node_with(repository, &[])?);
         let hello = serde_json::json!({"op": "hello", "adapter": 1});
-        original.0.implementation.adapter()?.request(hello).map_err(|e| e.to_string())?;
+        original.0.implementation.adapter()?.request(hello).map_err(|error| error.to_string())?;
         Ok(original)
     }
 

@@ -27,22 +27,29 @@ fn names<'a>(group: &[&'a Variant]) -> Vec<&'a str> {
 
 /// Returns the variants and the summaries of each cause of an alarm in the cases that match.
 fn causes(group: &[&Variant], pattern: &str) -> Vec<(String, String)> {
-    let (original, suite) = (Original::new(&checkout().unwrap()).unwrap(), cases::quick(1));
-    let cases = Vec::from_iter(suite.iter().filter(|it| cases::glob::matches(pattern, &it.id)));
+    let original = Original::new(&checkout().unwrap()).unwrap();
+    let suite = cases::quick(1);
+    let cases = Vec::from_iter(suite.iter().filter(|case| cases::glob::matches(pattern, &case.id)));
     assert!(!cases.is_empty());
+
     let runner = Runner { original: &original, suite: &suite };
     let alarms = runner.alarms(group, &cases).unwrap();
     let causes = runner.split(group, &cases, alarms).unwrap();
-    causes.iter().map(|it| (names(&it.variants).join(", "), it.alarms[0].summary.clone())).collect()
+    causes
+        .iter()
+        .map(|cause| (names(&cause.variants).join(", "), cause.alarms[0].summary.clone()))
+        .collect()
 }
 
 #[test]
 fn every_listed_variant_applies_and_belongs_to_exactly_one_compatible_group() {
     let variants = read(&checkout().unwrap()).unwrap_or_else(|problems| panic!("{problems}"));
     assert!(!variants.is_empty());
+
     let groups = groups::divide(&variants, 1, Seed(1));
     let grouped = BTreeSet::from_iter(names(&groups.concat()));
-    assert_eq!([grouped.len(), groups.concat().len()], [variants.len(); 2]);
+    assert_eq!(grouped.len(), variants.len());
+    assert_eq!(groups.concat().len(), variants.len());
     for group in groups {
         assert!(group.iter().all(|a| group.iter().all(|b| a.combines_with(b))));
     }
@@ -50,9 +57,12 @@ fn every_listed_variant_applies_and_belongs_to_exactly_one_compatible_group() {
 
 #[test]
 fn insertions_at_one_anchor_combine_but_overlapping_or_conflicting_variants_do_not() {
-    let (a, b) = (harmless("a"), harmless("b"));
+    let a = harmless("a");
+    let b = harmless("b");
     let [(_, text)] = &patch(&checkout().unwrap(), &[&a, &b, &a]).unwrap()[..] else { panic!() };
-    assert!(a.combines_with(&b) && text.contains("\n\n# a\n# b\ndef receive("));
+    assert!(a.combines_with(&b));
+    assert!(text.contains("\n\n# a\n# b\ndef receive("));
+
     let overlapping = variant("c", RECEIVE, "(node, m, probe_sent)", "(node, m, 0)");
     assert!(!overlapping.combines_with(&ignores_answers()));
     assert!(!a.combines_with(&Variant { conflicts: vec!["a".to_owned()], ..b }));
@@ -61,8 +71,9 @@ fn insertions_at_one_anchor_combine_but_overlapping_or_conflicting_variants_do_n
 #[test]
 fn the_random_seed_alone_decides_the_groups() {
     let variants = Vec::from_iter((0..20).map(|number| harmless(&number.to_string())));
-    let divide =
-        |seed| Vec::from_iter(groups::divide(&variants, 3, Seed(seed)).iter().map(|it| names(it)));
+    let divide = |seed| {
+        Vec::from_iter(groups::divide(&variants, 3, Seed(seed)).iter().map(|group| names(group)))
+    };
     assert_eq!(divide(1).len(), 3);
     assert_eq!(divide(1), divide(1));
     assert_ne!(divide(1), divide(2));
@@ -71,7 +82,7 @@ fn the_random_seed_alone_decides_the_groups() {
 #[test]
 fn splitting_finds_items_that_raise_an_alarm_only_together() {
     let minimize = |needed: &[u32]| {
-        let raises = |group: &[u32]| Ok::<_, ()>(needed.iter().all(|it| group.contains(it)));
+        let raises = |group: &[u32]| Ok::<_, ()>(needed.iter().all(|item| group.contains(item)));
         groups::minimize(&Vec::from_iter(0..50), raises).unwrap()
     };
     for needed in [&[][..], &[0], &[49], &[31, 7]] {
@@ -82,7 +93,8 @@ fn splitting_finds_items_that_raise_an_alarm_only_together() {
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn an_alarm_is_traced_to_the_python_variant_that_causes_it() {
-    let (a, b) = (harmless("a"), harmless("b"));
+    let a = harmless("a");
+    let b = harmless("b");
     assert_eq!(causes(&[&a, &b], FIRST_MEMBER), []);
     let [(culprit, _)] = &causes(&[&a, &ignores_answers(), &b], FIRST_MEMBER)[..] else { panic!() };
     assert_eq!(culprit, "ignores answers");
@@ -111,8 +123,10 @@ fn a_skipped_case_that_lowers_a_verdict_of_the_python_node_is_an_alarm() {
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_variant_must_change_a_response_or_the_output_of_its_demo() {
-    let (original, mut cases) = (Original::new(&checkout().unwrap()).unwrap(), cases::quick(1));
+    let original = Original::new(&checkout().unwrap()).unwrap();
+    let mut cases = cases::quick(1);
     cases.retain(|case| case.id == FIRST_MEMBER);
+
     let comparison = Comparison::new(&original, &cases).unwrap();
     assert_eq!(comparison.find(&ignores_answers()), Ok(Evidence::Case(FIRST_MEMBER.to_owned())));
     assert!(comparison.find(&harmless("a")).is_err());
@@ -140,6 +154,7 @@ fn a_proven_failure_of_a_python_variant_is_an_alarm_even_if_it_never_recurs() {
             os.mkdir(mark)
             heartbeats = {{node.config.address: 1}}"
     );
+
     let once = variant("lists itself once", RECEIVE, old, &new);
     let [(_, summary)] = &causes(&[&once], "MGP1-LIV-003/plain-pong")[..] else { panic!() };
     assert!(summary.contains("MGP1-DIS-002"), "{summary}");
