@@ -132,7 +132,8 @@ pub(super) fn run(
     let rest = Mutex::new(rest);
     thread::scope(|scope| {
         for _ in 1..processes.min(cases.len()) {
-            // The slowest cases are the last. If an adapter does not start, the others do its work.
+            // The slowest cases are the last, so further workers start at the end of the queue. If
+            // an adapter does not start, the other workers do its share.
             let _ = thread::Builder::new().spawn_scoped(scope, || {
                 if let Ok((adapter, info)) = start(implementation) {
                     let mut worker = Worker::new(OpenAdapter { adapter, info });
@@ -220,17 +221,18 @@ impl Tally {
 struct Worker {
     open: OpenAdapter,
     /// The number of consecutive cases in which it has broken down.
-    consecutive: usize,
+    breakdowns: usize,
     /// The indices of the cases that it has run.
     finished: Vec<usize>,
 }
 
 impl Worker {
     fn new(open: OpenAdapter) -> Self {
-        Self { open, consecutive: 0, finished: Vec::new() }
+        Self { open, breakdowns: 0, finished: Vec::new() }
     }
 }
 
+/// What the workers of one implementation share.
 struct AdapterRun<'a> {
     implementation: &'a Implementation,
     cases: &'a [&'a Case],
@@ -269,10 +271,10 @@ impl AdapterRun<'_> {
             let mut tally = lock(&self.tally);
             self.record(&mut tally, worker, index, outcome);
             if let Some(error) = breakdown {
-                worker.consecutive += 1;
-                tally.add_breakdown(worker.consecutive, began, error);
+                worker.breakdowns += 1;
+                tally.add_breakdown(worker.breakdowns, began, error);
             } else {
-                worker.consecutive = 0;
+                worker.breakdowns = 0;
             }
         }
     }
@@ -422,9 +424,10 @@ fn settle_profiles(implementation: &mut Implementation, claimed: &[String]) -> R
     let unavailable = implementation.unavailable_profile();
     let is_excused =
         |profile: &String| unavailable.as_ref().is_some_and(|missing| missing.profile == *profile);
-    if claimed.iter().all(|profile| given.contains(profile))
-        && given.iter().all(|profile| claimed.contains(profile) || is_excused(profile))
-    {
+    let claims_only_given = claimed.iter().all(|profile| given.contains(profile));
+    let claims_all_given =
+        given.iter().all(|profile| claimed.contains(profile) || is_excused(profile));
+    if claims_only_given && claims_all_given {
         return Ok(());
     }
     Err(format!(

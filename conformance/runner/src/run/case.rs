@@ -18,7 +18,7 @@ pub fn run_case<R: Into<Outcome>>(
     procedure: impl FnOnce() -> R,
 ) -> Outcome {
     let began = Instant::now();
-    let mut run: Outcome = match reason_to_skip(implementation, case) {
+    let mut outcome: Outcome = match reason_to_skip(implementation, case) {
         Some(reason) => Verdict::Skipped(reason).into(),
         None => catch_unwind(AssertUnwindSafe(|| procedure().into())).unwrap_or_else(|panic| {
             let message = panic_message(&*panic);
@@ -26,20 +26,20 @@ pub fn run_case<R: Into<Outcome>>(
         }),
     };
 
-    if let Verdict::Fail(failure) = &run.verdict
+    if let Verdict::Fail(failure) = &outcome.verdict
         && requirements::reason_not_to_judge(&failure.requirement, &implementation.profiles)
             .is_some()
     {
-        let id = failure.requirement;
-        run.omission = Some(Omission::Unclaimed);
-        run.verdict = Verdict::Skipped(format!("the case relies on {id}, which does not apply"));
+        let reason = format!("the case relies on {}, which does not apply", failure.requirement);
+        outcome.omission = Some(Omission::Unclaimed);
+        outcome.verdict = Verdict::Skipped(reason);
     }
 
     // A procedure that waits for nodes to start measures its own time.
-    if run.took.is_zero() {
-        run.took = began.elapsed();
+    if outcome.took.is_zero() {
+        outcome.took = began.elapsed();
     }
-    complete(implementation, case, run)
+    complete(implementation, case, outcome)
 }
 
 fn panic_message(panic: &(dyn Any + Send)) -> &str {
@@ -48,9 +48,9 @@ fn panic_message(panic: &(dyn Any + Send)) -> &str {
 }
 
 /// Names the implementation and the test case in an outcome, and applies the known failures.
-pub(super) fn complete(implementation: &Implementation, case: &Case, mut run: Outcome) -> Outcome {
-    if !run.is_problem() {
-        run.log = None;
+pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: Outcome) -> Outcome {
+    if !bare.is_problem() {
+        bare.log = None;
     }
 
     let mut outcome = Outcome {
@@ -61,7 +61,7 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut run: Ou
         needs: case.needs,
         level: case.level,
         requirements: case.requirements.clone(),
-        ..run
+        ..bare
     };
 
     outcome.limit_size();

@@ -110,10 +110,9 @@ pub(in crate::run) fn blame_precondition(
         None => verdict,
         // The precondition is a MUST, so blaming it would turn this warning into a failure.
         Some(Violation { requirement, .. }) if symptom.is_warning() => {
+            let note = format!("the case relies on {requirement}, which the node violates");
             let mut warning = symptom.clone();
-            warning
-                .steps
-                .push(format!("the case relies on {requirement}, which the node violates"));
+            warning.steps.push(note);
             Verdict::Fail(warning)
         }
         // The model and a control agree, so the case has only seen a consequence.
@@ -179,7 +178,6 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
         replay_under_model(adapter, profiles, |adapter| drop(run(case, adapter)))
     };
     let seen = replay(case, adapter);
-
     if let Some(cause) = confirmed(&seen, adapter) {
         return Some(cause);
     }
@@ -193,13 +191,15 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
         Replay::NotCovered => case.requirements.iter().any(|id| id == candidate.requirement),
         Replay::NothingFound => false,
     };
-    musts()
-        .filter(is_candidate)
-        .flat_map(|precondition| precondition.controls(Part::Adapter))
-        .find_map(|control| {
-            let cause = confirmed(&replay(control, adapter), adapter)?;
-            Some(Violation { actual: format!("in {}, {}", control.id, cause.actual), ..cause })
-        })
+    for precondition in musts().filter(is_candidate) {
+        for control in precondition.controls(Part::Adapter) {
+            if let Some(cause) = confirmed(&replay(control, adapter), adapter) {
+                let actual = format!("in {}, {}", control.id, cause.actual);
+                return Some(Violation { actual, ..cause });
+            }
+        }
+    }
+    None
 }
 
 /// Returns the violation that the model saw, if it is about a precondition whose control fails.

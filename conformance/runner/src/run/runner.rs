@@ -50,7 +50,7 @@ pub fn run(
         let is_last = last.is_some_and(|last| std::ptr::eq(last, *implementation));
         let adapters = if is_last { adapters.max(2).min(cpus).min(jobs) } else { adapters };
 
-        // The adapter can replace the default profiles.
+        // Work on a copy, because the adapter can replace the default profiles.
         let mut implementation = (*implementation).clone();
         let mut results = match prepared.clone() {
             Ok(()) => run_one(&mut implementation, cases, slowdown, adapters, progress),
@@ -157,9 +157,10 @@ fn run_one(
         }
     }
 
+    // The failures through the adapter count toward `--max-failures` too.
     if implementation.limits.failures.is_some() {
-        for of_adapter in &results.outcomes {
-            udp.count(of_adapter);
+        for outcome in &results.outcomes {
+            udp.count(outcome);
         }
     }
     udp.run(&udp_cases, || ());

@@ -18,8 +18,11 @@ pub(super) struct Monitored<'a> {
     began: Instant,
     /// The time limit of the case. A node could ask for a tick every millisecond.
     limit: Duration,
+    /// The extra time that the case has asked for.
     extension: Duration,
+    /// Whether the adapter offers `encode`.
     encodes: bool,
+    /// Whether the case has asked for `encode` in vain.
     lacked_encode: bool,
     /// How the node failed at a datagram, if its adapter says so.
     internal_error: Option<String>,
@@ -43,8 +46,7 @@ impl<'a> Monitored<'a> {
         }
     }
 
-    /// Corrects a verdict if the adapter lacked a function or crashed, whatever the case made of
-    /// it.
+    /// Corrects the case's verdict if the adapter crashed, or lacked an operation.
     pub(super) fn explain(&mut self, verdict: Verdict) -> Outcome {
         let lacked_encode = std::mem::take(&mut self.lacked_encode);
         let internal_error = self.internal_error.take();

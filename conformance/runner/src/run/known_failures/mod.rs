@@ -1,8 +1,13 @@
 //! Known failures are test cases that an implementation does not pass yet.
 //!
-//! 1. An entry covers the cases that it names, if they violate its requirement.
-//! 2. While one of those cases still fails, the entry also covers the failures that its bug may cause
-//!    in newer cases, with a warning. A newer suite then keeps the exit status of an unchanged node.
+//! An *entry* in the implementation file names test cases, and optionally a requirement and the
+//! [revision](history) of the suite that recorded it. Four rules say what an entry *covers*:
+//!
+//! 1. An entry covers the cases that it names, if they violate its requirement. It *lists* those
+//!    failures.
+//! 2. While one of those cases still fails, the entry also covers the failures that its bug may
+//!    cause in newer cases, with a warning. A newer suite then keeps the exit status of an
+//!    unchanged node.
 //! 3. An entry whose case passes is [stale](stale::stale_failures), and fails the run.
 //! 4. A known failure hides no proven violation of a requirement that no entry names, except for
 //!    the effects of an invalid datagram that the node has accepted.
@@ -98,6 +103,7 @@ fn settle(
     entries.iter().flat_map(Entry::warnings).collect()
 }
 
+/// Applies the first two rules to each finding of an outcome.
 fn apply(outcome: &mut Outcome, entries: &mut [Entry<'_>]) {
     let is_interop = outcome.cluster.is_some();
     let mut entries = Vec::from_iter(
@@ -211,12 +217,14 @@ struct Entry<'a> {
 
 impl<'a> Entry<'a> {
     fn new(known: &'a KnownFailure, history: &'a CaseRevisions) -> Self {
-        let in_id = known.case.split('/').next().unwrap_or_default();
+        // The id of a test case begins with its requirement.
+        let requirement_in_id = known.case.split('/').next().unwrap_or_default();
+        let requirement = known.requirement.as_deref().unwrap_or(requirement_in_id);
         Self {
             known,
             history,
             revision: known.revision(history),
-            requirements: BTreeSet::from([known.requirement.as_deref().unwrap_or(in_id)]),
+            requirements: BTreeSet::from([requirement]),
             still_fails: false,
             has_passed_weakly: false,
             has_problem: false,
@@ -230,8 +238,8 @@ impl<'a> Entry<'a> {
             return;
         }
 
-        let is_proof = self.known.is_refuted_by(&outcome.case, self.history);
-        self.has_passed_weakly |= outcome.verdict == Verdict::Pass && !is_proof;
+        let pass_would_refute = self.known.is_refuted_by(&outcome.case, self.history);
+        self.has_passed_weakly |= outcome.verdict == Verdict::Pass && !pass_would_refute;
         self.has_problem |= outcome.is_problem();
 
         let further = Vec::from_iter(outcome.further_findings().map(|(_, alone)| alone));
@@ -369,6 +377,7 @@ impl<'a> Entry<'a> {
         Some(format!("the known failure at {} {why}", self.known.place))
     }
 
+    /// Returns advice on how to bring the entry up to date.
     fn warnings(&self) -> impl Iterator<Item = String> {
         let KnownFailure { place, case, revision, .. } = self.known;
         let line = format!("`revision = {}`", self.history.current());

@@ -89,7 +89,8 @@ pub fn write_known_failures(
     // Find the problems that the entries no longer cover once they have the current revision.
     let revised = Vec::from_iter(implementation.known_failures.iter().map(revise));
     let mut problems = Vec::from_iter(own.clone().filter(|outcome| outcome.is_problem()).cloned());
-    settle_known_failures(&revised, &implementation.name, &mut problems, false);
+    let is_strict = false;
+    settle_known_failures(&revised, &implementation.name, &mut problems, is_strict);
     let entries = new_entries(&problems, &revised);
 
     let cannot = |error: String| format!("cannot write {}: {error}", path.display());
@@ -222,7 +223,6 @@ mod tests {
         let head = "# Our node.\nname = 'n'\nwire = './n {id} {port}'\n";
 
         // Each row has the rest of a file, and the number of entries in it.
-
         for (rest, entries) in [
             ("# no line feed", 0),
             ("[environment]\nA = 'b'\n", 0),
@@ -250,8 +250,11 @@ mod tests {
                 let (after, found) = files::read_with_encoding(&path).unwrap();
                 assert_eq!(found, encoding);
                 assert_eq!(after.matches('\n').count(), after.matches(newline).count(), "{after}");
+
+                // The old text is a subsequence of the new text.
                 let mut remaining = after.chars();
                 assert!(before.chars().all(|kept| remaining.any(|found| found == kept)), "{after}");
+
                 let read = implementation::read(&path).unwrap().known_failures;
                 assert_eq!(read.len(), entries + 2, "{after}");
                 assert_eq!(read[entries].requirement.as_deref(), Some("MGP1-FRM-010"));
@@ -268,6 +271,7 @@ mod tests {
         let now = format!("revision = {}", HISTORY.current());
         let table = |rest: &str| format!("[[known_failures]]\r\ncase = '{OWN}'{rest}\r\n");
         let inline = |rest: &str| format!("known_failures = [{{ case = '{OWN}', {rest} }}");
+
         // Each row has an entry before and after recording, and the text that ends the file.
         for (before, after, end) in [
             (
@@ -292,6 +296,7 @@ mod tests {
             settle_known_failures(&implementation.known_failures, "n", &mut outcomes, false);
             assert_eq!(outcomes[1].status(), OutcomeStatus::Known);
             assert_eq!(write_known_failures(&path, &implementation, &outcomes), Ok(1));
+
             let text = std::fs::read_to_string(&path).unwrap();
             assert!(text.contains(&after), "{text}");
             let written = implementation::read(&path).unwrap().known_failures;

@@ -9,15 +9,21 @@ pub(super) fn outcome(case: &str, verdict: Verdict) -> Outcome {
     Outcome { case: case.to_owned(), ..Outcome::empty("n", Needs::Wire, verdict, Duration::ZERO) }
 }
 
-fn known(case: &str) -> Vec<KnownFailure> {
-    vec![KnownFailure {
+/// Returns an entry with neither a requirement nor a revision.
+fn entry_for(case: &str) -> KnownFailure {
+    KnownFailure {
         case: case.to_owned(),
         reason: "not yet".to_owned(),
         place: "n.toml:7".to_owned(),
         requirement: None,
         crashes: false,
         revision: None,
-    }]
+    }
+}
+
+/// Returns the known failures of a file with one entry.
+fn known(case: &str) -> Vec<KnownFailure> {
+    vec![entry_for(case)]
 }
 
 pub(super) const IDS: [&str; 2] = ["MGP1-FRM-010/a", "MGP1-FRM-010/b"];
@@ -55,7 +61,7 @@ fn only_an_entry_of_a_release_covers_the_cause_of_a_symptom_that_the_model_used_
     const CASE: &str = "MGP1-ERR-004/sequences-1";
     let status = |revision, violated| {
         let requirement = Some("MGP1-LEA-004".to_owned());
-        let entry = KnownFailure { requirement, revision, ..known(CASE).remove(0) };
+        let entry = KnownFailure { requirement, revision, ..entry_for(CASE) };
         let mut failure = outcome(CASE, Verdict::fail(violated, "x", "y"));
         apply_known_failures(&mut failure, [&entry]);
         failure.status()
@@ -87,14 +93,15 @@ fn run_and_interop_each_ignore_the_entries_of_the_other() {
 #[test]
 fn an_interop_entry_may_name_the_cluster_in_any_order() {
     for case in ["interop/join/rust+n", "interop/join/n+rust", "interop/join/rust + n"] {
-        assert!(known(case)[0].names("interop/join/n+rust"), "{case}");
-        assert!(!known(case)[0].names("interop/join/java+n"), "{case}");
+        assert!(entry_for(case).names("interop/join/n+rust"), "{case}");
+        assert!(!entry_for(case).names("interop/join/java+n"), "{case}");
     }
 }
 
 const ADDED: &str = "MGP1-FRM-010/added";
 const CHANGED: &str = "MGP1-JSN-004/changed";
 
+/// Returns a history whose second revision has added one case and changed another.
 fn history() -> CaseRevisions {
     let text = format!("[[revisions]]\nrevision = 2\nadded = ['{ADDED}']\nchanged = ['{CHANGED}']");
     CaseRevisions::parse(&text).unwrap()
@@ -115,7 +122,7 @@ fn violates(case: &str, requirement: &str) -> Outcome {
 #[test]
 fn a_newer_case_may_find_a_listed_bug_again_but_no_other_bug() {
     let requirement = Some("MGP1-STO-006".to_owned());
-    let entry = KnownFailure { requirement, ..known(IDS[0]).remove(0) };
+    let entry = KnownFailure { requirement, ..entry_for(IDS[0]) };
     for case in [ADDED, CHANGED] {
         assert_eq!(status(&entry, violates(case, "MGP1-STO-006")), OutcomeStatus::Known);
         assert_eq!(status(&entry, violates(case, "MGP1-FRM-010")), OutcomeStatus::Fail);
@@ -130,15 +137,16 @@ fn a_newer_case_may_find_a_listed_bug_again_but_no_other_bug() {
 fn an_older_entry_for_a_failed_stop_covers_a_crash_only_during_a_stop() {
     const CASE: &str = "MGP1-LIV-020/before-joining";
     let check = |revision, case, is_crash_during_stop| {
-        let entry = KnownFailure { revision: Some(revision), ..known(CASE).remove(0) };
+        let entry = KnownFailure { revision: Some(revision), ..entry_for(CASE) };
         let failure = violates(case, "MGP1-ERR-004");
         status(&entry, Outcome { has_crashed: true, is_crash_during_stop, ..failure })
     };
 
-    assert_eq!(check(9, CASE, true), OutcomeStatus::Known);
-    assert_eq!(check(1, CHANGED, true), OutcomeStatus::Known);
-    assert_eq!(check(9, CASE, false), OutcomeStatus::Fail);
-    assert_eq!(check(10, CASE, true), OutcomeStatus::Fail);
+    let older = CRASHES_DURING_STOP - 1;
+    assert_eq!(check(older, CASE, true), OutcomeStatus::Known);
+    assert_eq!(check(1, CHANGED, true), OutcomeStatus::Known, "in a case that has changed");
+    assert_eq!(check(older, CASE, false), OutcomeStatus::Fail, "no stop signal");
+    assert_eq!(check(CRASHES_DURING_STOP, CASE, true), OutcomeStatus::Fail, "a newer entry");
 }
 
 #[test]
@@ -148,7 +156,7 @@ fn a_pass_refutes_an_older_entry_unless_the_check_of_its_requirement_has_changed
     let is_refuted = |requirement: &str| {
         let case = "MGP1-JSN-004/datagrams";
         let requirement = Some(requirement.to_owned());
-        let entry = KnownFailure { requirement, revision: Some(9), ..known(case).remove(0) };
+        let entry = KnownFailure { requirement, revision: Some(9), ..entry_for(case) };
         entry.is_refuted_by(case, &history)
     };
 
@@ -163,7 +171,7 @@ fn an_older_entry_covers_its_requirement_in_a_case_that_has_gained_vectors() {
     for (revision, status) in [(13, OutcomeStatus::Known), (14, OutcomeStatus::Fail)] {
         let requirement = Some("MGP1-FRM-010".to_owned());
         let revision = Some(revision);
-        let entry = KnownFailure { requirement, revision, ..known(IDS[0]).remove(0) };
+        let entry = KnownFailure { requirement, revision, ..entry_for(IDS[0]) };
         let mut outcomes = IDS.map(|case| violates(case, "MGP1-FRM-010"));
         settle(&[entry], "n", &mut outcomes, false, &history);
         assert_eq!(outcomes[1].status(), status);
@@ -174,7 +182,7 @@ fn an_older_entry_covers_its_requirement_in_a_case_that_has_gained_vectors() {
 /// the same failure in a case about stops.
 fn status_beside_a_known_stop(revision: Revision, failure: Outcome) -> OutcomeStatus {
     const LISTED: &str = "MGP1-LIV-019/sigterm";
-    let entry = KnownFailure { revision: Some(revision), crashes: true, ..known(LISTED).remove(0) };
+    let entry = KnownFailure { revision: Some(revision), crashes: true, ..entry_for(LISTED) };
     let mut outcomes = ["MGP1-NET-001/each-start", LISTED]
         .map(|case| Outcome { case: case.to_owned(), ..failure.clone() });
     settle(&[entry], "n", &mut outcomes, false, &HISTORY);
@@ -196,13 +204,13 @@ fn the_history_may_show_a_listed_bug_in_any_case_and_any_bug_to_an_older_file() 
     let check = |revision, requirement| {
         let violation =
             Violation { history_check: Some(0), ..Violation::new(requirement, "x", "y") };
-        let entry = KnownFailure { revision: Some(revision), ..known(IDS[0]).remove(0) };
+        let entry = KnownFailure { revision: Some(revision), ..entry_for(IDS[0]) };
         status(&entry, outcome("MGP1-LIV-001/other", Verdict::Fail(violation.into())))
     };
 
-    assert_eq!(check(9, "MGP1-FRM-010"), OutcomeStatus::Known);
-    assert_eq!(check(9, "MGP1-SYN-001"), OutcomeStatus::Fail);
-    assert_eq!(check(8, "MGP1-SYN-001"), OutcomeStatus::Known);
+    assert_eq!(check(9, "MGP1-FRM-010"), OutcomeStatus::Known, "the listed bug");
+    assert_eq!(check(9, "MGP1-SYN-001"), OutcomeStatus::Fail, "another bug");
+    assert_eq!(check(8, "MGP1-SYN-001"), OutcomeStatus::Known, "another bug, in an older file");
 }
 
 const TIMELINE: &str = "MGP1-LIV-008/suspect/over-udp";
@@ -210,13 +218,15 @@ const TIMELINE: &str = "MGP1-LIV-008/suspect/over-udp";
 #[test]
 fn a_case_that_the_file_cannot_know_only_warns_until_the_file_is_recorded_again() {
     let check = |revision, case| {
-        let entries = [KnownFailure { revision, ..known(IDS[0]).remove(0) }];
+        let entries = [KnownFailure { revision, ..entry_for(IDS[0]) }];
         let mut outcomes = [violates(case, "MGP1-LIV-008"), violates(IDS[0], "MGP1-FRM-010")];
         let warnings = settle_known_failures(&entries, "n", &mut outcomes, false);
         (outcomes[0].status(), warnings.concat().contains(case))
     };
+
     let warns = (OutcomeStatus::Known, true);
     let fails = (OutcomeStatus::Fail, false);
+    // Revision 7 has added the timelines over UDP.
     assert_eq!(check(None, TIMELINE), warns);
     assert_eq!(check(Some(6), TIMELINE), warns);
     assert_eq!(check(Some(7), TIMELINE), fails);
@@ -228,7 +238,7 @@ fn a_case_that_the_file_cannot_know_only_warns_until_the_file_is_recorded_again(
 #[test]
 fn only_an_entry_that_fails_in_this_run_covers_a_newer_case_and_only_without_strict() {
     let status = |own: Option<Verdict>, is_strict| {
-        let entries = [KnownFailure { revision: Some(6), ..known(IDS[0]).remove(0) }];
+        let entries = [KnownFailure { revision: Some(6), ..entry_for(IDS[0]) }];
         let mut outcomes = vec![violates(TIMELINE, "MGP1-FRM-010")];
         outcomes.extend(own.map(|verdict| outcome(IDS[0], verdict)));
         settle_known_failures(&entries, "n", &mut outcomes, is_strict);
@@ -245,14 +255,14 @@ fn only_an_entry_that_fails_in_this_run_covers_a_newer_case_and_only_without_str
 
 #[test]
 fn a_timeline_that_passes_over_udp_makes_no_entry_stale() {
-    let entries = [KnownFailure { revision: Some(7), ..known("MGP1-LIV-008/suspect").remove(0) }];
+    let entries = [KnownFailure { revision: Some(7), ..entry_for("MGP1-LIV-008/suspect") }];
     let outcomes = [outcome(TIMELINE, Verdict::Pass)];
     assert_eq!(stale_failures(&entries, "n", &outcomes, [TIMELINE].into_iter()), []);
 }
 
 #[test]
 fn a_case_that_passed_when_the_entry_was_written_must_still_pass() {
-    let old = known(IDS[0]).remove(0);
+    let old = entry_for(IDS[0]);
     assert_eq!(status(&old, violates(IDS[1], "MGP1-FRM-010")), OutcomeStatus::Fail);
     assert_eq!(status(&old, violates(ADDED, "MGP1-FRM-010")), OutcomeStatus::Known);
     let new = KnownFailure { revision: Some(2), ..old };
@@ -275,7 +285,7 @@ fn an_entry_without_a_requirement_lists_what_its_case_violates() {
 #[test]
 fn a_newer_case_that_passes_gives_advice_instead_of_making_an_entry_stale() {
     let check = |pattern, revision, case| {
-        let entries = [KnownFailure { revision, ..known(pattern).remove(0) }];
+        let entries = [KnownFailure { revision, ..entry_for(pattern) }];
         let mut outcomes = [outcome(case, Verdict::Pass)];
         let stale = stale(&entries, "n", &outcomes, [case].into_iter(), &history());
         let warnings = settle(&entries, "n", &mut outcomes, false, &history());
@@ -285,7 +295,6 @@ fn a_newer_case_that_passes_gives_advice_instead_of_making_an_entry_stale() {
 
     let only_advice = (0, 1);
     let only_stale = (1, 0);
-
     assert_eq!(check("MGP1-FRM-010/*", None, ADDED), only_advice);
     assert_eq!(check(CHANGED, None, CHANGED), only_advice);
     assert_eq!(check("MGP1-FRM-010/*", None, IDS[0]), only_stale);
@@ -294,7 +303,7 @@ fn a_newer_case_that_passes_gives_advice_instead_of_making_an_entry_stale() {
 }
 
 fn warnings(revision: Option<Revision>, outcomes: &mut [Outcome]) -> Vec<String> {
-    let entries = [KnownFailure { revision, ..known(IDS[0]).remove(0) }];
+    let entries = [KnownFailure { revision, ..entry_for(IDS[0]) }];
     settle(&entries, "n", outcomes, false, &history())
 }
 
@@ -341,7 +350,7 @@ fn an_entry_whose_own_case_passes_excuses_no_inconclusive_case() {
 fn an_entry_covers_its_failure_after_it_was_traced_to_a_precondition() {
     let status = |listed: &str| {
         let requirement = Some(listed.to_owned());
-        let entry = KnownFailure { requirement, revision: Some(2), ..known(IDS[0]).remove(0) };
+        let entry = KnownFailure { requirement, revision: Some(2), ..entry_for(IDS[0]) };
         let symptom = Some(RequirementId::new("MGP1-NET-004"));
         let traced = Violation { symptom, ..Violation::new("MGP1-LIV-009", "x", "y") };
         status(&entry, outcome(IDS[0], Verdict::Fail(Box::new(traced))))
@@ -360,7 +369,7 @@ fn status_after_invalid_datagram(
     further: &str,
 ) -> &'static str {
     let requirement = Some(listed.to_owned());
-    let entry = KnownFailure { requirement, revision: Some(10), ..known(IDS[0]).remove(0) };
+    let entry = KnownFailure { requirement, revision: Some(10), ..entry_for(IDS[0]) };
     let evidence = vec![LoggedDatagram { at_ms: 0, direction, peer: None, bytes: b"{".to_vec() }];
     let failure = Violation { evidence, ..Violation::proven(listed, "x", "y") };
 
@@ -401,7 +410,7 @@ fn a_known_failure_hides_no_proof_about_a_requirement_that_no_entry_names() {
         let entry = |id: &&str| KnownFailure {
             requirement: Some((*id).to_owned()),
             revision: Some(revision),
-            ..known(IDS[0]).remove(0)
+            ..entry_for(IDS[0])
         };
         let entries = Vec::from_iter(requirements.iter().map(entry));
 

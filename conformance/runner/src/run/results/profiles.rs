@@ -234,11 +234,14 @@ fn applied_cases<'a>(
 }
 
 /// Returns whether a requirement applies to a node. A requirement of a claimed profile can still be
-/// about a feature that the node lacks. All cases that are named after it then need another profile.
+/// about a feature that the node lacks. All of the requirement's own cases then need another
+/// profile.
 fn applies(requirement: &Requirement, claim: &Claim, suite: &[&Case]) -> bool {
+    if requirements::reason_not_to_judge(&requirement.id, &claim.profiles).is_some() {
+        return false;
+    }
     let mut own = suite.iter().filter(|case| case.requirements[0] == requirement.id).peekable();
-    requirements::reason_not_to_judge(&requirement.id, &claim.profiles).is_none()
-        && (own.peek().is_none() || own.any(|case| case.applies_to(&claim.profiles)))
+    own.peek().is_none() || own.any(|case| case.applies_to(&claim.profiles))
 }
 
 /// Returns `None` if the outcome shows that the case does not apply to this node after all.
@@ -308,7 +311,7 @@ fn assess_profile(
     applied: &[Applied<'_>],
 ) -> ProfileVerdict {
     let evidence = Evidence::of(profile, applicable, applied);
-    let (verdict, count) = evidence.verdict();
+    let (verdict, summary) = evidence.verdict();
     let retried = evidence.retried();
     let Evidence { testable, checked, unchecked, violations, incomplete, .. } = evidence;
 
@@ -332,8 +335,8 @@ fn assess_profile(
         implementation: claim.implementation.clone(),
         profile: profile.to_owned(),
         verdict,
-        detail: clauses(&[&count, &remedy.describe(), &remarks]),
-        finding: clauses(&[&count, &remarks]),
+        detail: clauses(&[&summary, &remedy.describe(), &remarks]),
+        finding: clauses(&[&summary, &remarks]),
         obstacle: remedy.obstacle,
         explicit: claim.is_explicit,
         checked: checked.len(),
@@ -475,6 +478,7 @@ fn name_some(ids: &BTreeSet<&str>) -> String {
 struct Remedy {
     /// An adapter or a node command that the implementation lacks.
     means: Option<String>,
+    /// Whatever else keeps the profile incomplete.
     obstacle: Option<String>,
 }
 
@@ -523,7 +527,10 @@ impl Remedy {
 /// Returns the distinct texts, the most frequent first.
 fn by_frequency(texts: Vec<&str>) -> Vec<&str> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
-    texts.into_iter().for_each(|text| *counts.entry(text).or_default() += 1);
+    for text in texts {
+        *counts.entry(text).or_default() += 1;
+    }
+
     let mut distinct: Vec<&str> = counts.keys().copied().collect();
     distinct.sort_by_key(|text| Reverse(counts[text]));
     distinct

@@ -30,6 +30,7 @@ impl RecordedAttempt {
 
 /// The attempts at one case, oldest first.
 pub(in crate::run) struct Attempts {
+    /// The leniency of the first attempt.
     first: Leniency,
     list: Vec<RecordedAttempt>,
     /// What the machine lacked most recently.
@@ -43,7 +44,8 @@ impl Attempts {
 
     /// Returns the leniency of the next attempt, if the case needs one.
     pub(in crate::run) fn next(&self) -> Option<Leniency> {
-        match self.decide(true) {
+        let may_continue = true;
+        match self.decide(may_continue) {
             Decision::Again(leniency) => Some(leniency),
             Decision::Accept(_) | Decision::Undecided => None,
         }
@@ -73,10 +75,10 @@ impl Attempts {
         reservation: Reservation,
         leniency: Leniency,
         outcome: Outcome,
-        met: &Circumstances,
+        circumstances: &Circumstances,
     ) -> AttemptResult {
         let is_beyond_doubt = outcome.verdict == Verdict::Pass || outcome.is_proven();
-        let is_late = matches!(met.disturbance, Some(Cause::Late | Cause::Slow));
+        let is_late = matches!(circumstances.disturbance, Some(Cause::Late | Cause::Slow));
         // A lack of threads shows only in a test, which is too costly for each late timeline.
         if outcome.is_problem() && !is_beyond_doubt && !is_late {
             shortage::check_threads();
@@ -84,7 +86,7 @@ impl Attempts {
 
         let shortage = reservation.release(is_beyond_doubt);
         self.shortage = shortage.or(self.shortage);
-        let result = AttemptResult::of(&outcome, met, shortage);
+        let result = AttemptResult::of(&outcome, circumstances, shortage);
         self.list.push(RecordedAttempt { leniency, result, outcome });
         result
     }
@@ -102,9 +104,7 @@ impl Attempts {
 
     /// Returns the outcome of a case whose expectations have turned out not to apply to the node.
     pub(in crate::run) fn withdraw(&mut self, mut skipped: Outcome) -> Outcome {
-        if let Some(failed) =
-            self.list.iter().find(|attempt| !attempt.outcome.violated().is_empty())
-        {
+        if let Some(failed) = self.first_violation() {
             skipped.verdict = skip(&failed.outcome.verdict, skipped.summary());
         }
         let unsupported =
@@ -115,7 +115,8 @@ impl Attempts {
     /// Returns the outcome of the case. `skipped` says why it gets no further attempt, if the run
     /// has prevented one.
     pub(in crate::run) fn finish(&mut self, skipped: Option<Outcome>) -> Outcome {
-        let (mut outcome, accepted) = match self.decide(false) {
+        let may_continue = false;
+        let (mut outcome, accepted) = match self.decide(may_continue) {
             Decision::Accept(0) if self.list.len() == 1 => return self.list.remove(0).outcome,
             Decision::Accept(index) => (self.result_of(&self.list[index]), Some(index)),
             _ => (self.without_result(skipped), None),
@@ -138,6 +139,11 @@ impl Attempts {
             attempt.outcome.transcript = Vec::new();
         }
         Outcome { attempts: std::mem::take(&mut self.list), ..outcome }
+    }
+
+    /// Returns the first attempt that has violated a requirement.
+    fn first_violation(&self) -> Option<&RecordedAttempt> {
+        self.list.iter().find(|attempt| !attempt.outcome.violated().is_empty())
     }
 
     fn result_of(&self, accepted: &RecordedAttempt) -> Outcome {
@@ -165,7 +171,7 @@ impl Attempts {
         }
 
         // A warning does not fail the run, so the lack of its confirmation must not either.
-        if let Some(first) = self.list.iter().find(|attempt| !attempt.outcome.violated().is_empty())
+        if let Some(first) = self.first_violation()
             && first.outcome.status() == OutcomeStatus::Warning
         {
             return first.outcome.clone();

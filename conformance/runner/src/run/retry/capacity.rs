@@ -15,7 +15,9 @@ static MEMORY_WARNING: Once = Once::new();
 static USAGE: Mutex<Usage> = Mutex::new(Usage::NONE);
 static RELEASED: Condvar = Condvar::new();
 
+/// What the attempts of this process use at the moment.
 struct Usage {
+    /// The number of attempts that hold a reservation.
     running: usize,
     /// How many nodes the running attempts may still start. They stay reserved after their start,
     /// because a node grows, and because some cases start a second node.
@@ -37,7 +39,8 @@ impl Usage {
     /// Halves the limit after a shortage, and raises it slowly again, because cases differ in size.
     fn adapt(&mut self, shortage: Option<Shortage>) {
         match shortage {
-            // Attempts beyond the limit have met a shortage that has lowered the limit already.
+            // While more attempts run than the limit allows, the limit has just been lowered for
+            // the same shortage.
             Some(Shortage::Files | Shortage::Threads | Shortage::Memory(_))
                 if self.running <= self.limit =>
             {

@@ -1,6 +1,10 @@
 //! Turns the attempts at a Rust case, a timeline or an interop scenario into one decision.
 //!
 //! [`decide`] is the table in `docs/retries.md`, row by row. It does no I/O and reads no clock.
+//!
+//! Each attempt has an [`AttemptResult`], which says how far its verdict can be trusted, and a
+//! [`Leniency`], which says how much time the node got. A *problem* is the result
+//! [`Suspect`](AttemptResult::Suspect), which counts only once it has repeated.
 
 use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency};
 
@@ -69,10 +73,10 @@ fn pass_after_last_problem(attempts: &[Summary], may_continue: bool) -> Option<u
     let was_idle = attempts
         .iter()
         .any(|(_, result)| matches!(result, AttemptResult::Suspect { is_busy: false, .. }));
-    let needed = if was_idle && may_continue { 2 } else { 1 };
+    let needed_passes = if was_idle && may_continue { 2 } else { 1 };
 
     let after_problem = attempts.iter().rposition(is_suspect).map_or(0, |index| index + 1);
-    if count(&attempts[after_problem..], AttemptResult::Pass) < needed {
+    if count(&attempts[after_problem..], AttemptResult::Pass) < needed_passes {
         return None;
     }
     latest(attempts, AttemptResult::Pass)

@@ -174,7 +174,7 @@ fn further_proofs(attempt: &Attempt, verdict: &Verdict) -> Vec<Violation> {
     further
 }
 
-/// What an attempt has met, apart from its outcome.
+/// The conditions under which an attempt ran.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Circumstances {
     /// Why the attempt has not measured what its case is about, if it has not.
@@ -199,13 +199,17 @@ impl Circumstances {
 
 impl AttemptResult {
     /// Says how an attempt counts. `shortage` is what the machine lacked during the attempt.
-    pub(super) fn of(outcome: &Outcome, met: &Circumstances, shortage: Option<Shortage>) -> Self {
+    pub(super) fn of(
+        outcome: &Outcome,
+        circumstances: &Circumstances,
+        shortage: Option<Shortage>,
+    ) -> Self {
         let status = outcome.status();
         if status == OutcomeStatus::Pass {
             return Self::Pass;
         }
         // A retry on a node of its own shows whether this case has caused the crash.
-        if met.disturbance == Some(Cause::SharedCrash) {
+        if circumstances.disturbance == Some(Cause::SharedCrash) {
             return Self::Void(Cause::SharedCrash);
         }
         if outcome.is_proven() {
@@ -220,14 +224,15 @@ impl AttemptResult {
         }
 
         // Timelines are often late, which must not pass for the failure that is expected of them.
-        let is_late_timeline = outcome.level == Level::Timeline && met.disturbance.is_some();
+        let is_late_timeline =
+            outcome.level == Level::Timeline && circumstances.disturbance.is_some();
         if status == OutcomeStatus::Known && !is_late_timeline {
             return Self::Expected;
         }
-        if met.has_stalled() {
+        if circumstances.has_stalled() {
             return Self::Void(Cause::Stall);
         }
-        if let Some(cause) = met.disturbance {
+        if let Some(cause) = circumstances.disturbance {
             return Self::Void(cause);
         }
 
@@ -247,8 +252,8 @@ impl AttemptResult {
         Self::Suspect {
             status,
             requirement,
-            step: met.step,
-            is_busy: met.was_machine_busy || is_rate,
+            step: circumstances.step,
+            is_busy: circumstances.was_machine_busy || is_rate,
         }
     }
 }
@@ -260,12 +265,12 @@ mod tests {
     #[test]
     fn a_stall_discards_a_failure_only_if_it_is_long_enough_and_nothing_is_proven() {
         let count = |verdict: &Verdict, stall, interval| {
-            let met = Circumstances {
+            let circumstances = Circumstances {
                 longest_stall: Duration::from_millis(stall),
                 gossip_interval: Some(Duration::from_millis(interval)),
                 ..Circumstances::default()
             };
-            AttemptResult::of(&verdict.clone().into(), &met, None).name()
+            AttemptResult::of(&verdict.clone().into(), &circumstances, None).name()
         };
 
         let failure = Verdict::fail("MGP1-SEA-013", "x", "y");

@@ -83,7 +83,8 @@ impl<'a> CaseRunner<'a> {
         })
     }
 
-    /// Returns the ids of the cases that have used the node at this address, in the order of their ends.
+    /// Returns the ids of the cases that have used the node at this address, in the order in which
+    /// they ended.
     pub(super) fn users_of(&self, node: SocketAddr) -> Vec<String> {
         lock(&self.users).get(&node).cloned().unwrap_or_default()
     }
@@ -97,7 +98,7 @@ impl<'a> CaseRunner<'a> {
         }
     }
 
-    /// Makes an attempt through [`run_case`].
+    /// Makes an attempt through [`run_case`], which catches a panic and completes the outcome.
     fn complete(
         &self,
         case: &Case,
@@ -170,7 +171,8 @@ impl<'a> CaseRunner<'a> {
         }
 
         let shared = Vec::from_iter(used.iter().filter(|node| nodes.is_shared(node)));
-        if !matches!(attempt.result, Ok(()) | Err(CaseError::Skipped(_))) {
+        let has_gone_wrong = !matches!(attempt.result, Ok(()) | Err(CaseError::Skipped(_)));
+        if has_gone_wrong {
             shared.iter().for_each(|node| node.kill_if_hung(nodes.timeout()));
         }
         if shared.is_empty() && self.implementation.target.is_none() {
@@ -211,6 +213,7 @@ impl<'a> CaseRunner<'a> {
                 continue;
             }
 
+            // The case gets new nodes at the same speed, and no other failure may block it.
             let mut nodes = self.nodes.slower(self.nodes.slowdown());
             nodes.blockers = Arc::default();
             let (alone, _) = self.attempt(case, &nodes);
@@ -298,8 +301,9 @@ mod tests {
         let mut attempts = Attempts::new(Leniency::Patience(false));
         while let Some(leniency) = attempts.next() {
             let reservation = attempts.reserve(1);
-            let (outcome, met) = runner.play(case, &mut PlayOptions::default(), STARTS.acquire());
-            attempts.add(reservation, leniency, outcome, &met);
+            let (outcome, circumstances) =
+                runner.play(case, &mut PlayOptions::default(), STARTS.acquire());
+            attempts.add(reservation, leniency, outcome, &circumstances);
         }
 
         let error = Verdict::Error("internal error in the suite: a bug".to_owned());

@@ -106,6 +106,7 @@ impl<'a> UdpSession<'a> {
         }
 
         let began = Instant::now();
+        // The time of `work` does not count as time over UDP.
         let mut worked = Duration::ZERO;
         let work = || {
             let began = Instant::now();
@@ -156,7 +157,9 @@ impl<'a> UdpSession<'a> {
             };
 
             let mut why = format!("the node did not start: {error}");
-            match reservation.release(matches!(error, NotLaunched::Crashed(_))) {
+            let has_crashed = matches!(error, NotLaunched::Crashed(_));
+            // No shortage excuses a crash.
+            match reservation.release(has_crashed) {
                 Some(_) if tries < MAX_SHORTAGES => continue,
                 // The error names what the node's own process lacked.
                 Some(Shortage::Memory(_) | Shortage::Port(_)) | None => {}
@@ -174,7 +177,7 @@ impl<'a> UdpSession<'a> {
         let Self { implementation, progress, deadline, .. } = *self;
         let runner = CaseRunner::new(implementation, nodes);
         let jobs = Permits::new(implementation.limits.jobs);
-        let batch = Batch { run: self, runner, jobs, rust_cases: OnceLock::new() };
+        let batch = Batch { session: self, runner, jobs, rust_cases: OnceLock::new() };
         let played = batch.run_all(cases, nodes, work);
 
         let Batch { runner, rust_cases, .. } = batch;
@@ -277,7 +280,7 @@ impl<'a> UdpSession<'a> {
 
 /// The test cases that share one set of nodes.
 struct Batch<'a> {
-    run: &'a UdpSession<'a>,
+    session: &'a UdpSession<'a>,
     runner: CaseRunner<'a>,
     /// Rust cases and timelines can run together, and `--jobs` limits their sum.
     jobs: Permits,
@@ -286,10 +289,10 @@ struct Batch<'a> {
 }
 
 impl Batch<'_> {
-    /// Runs the Rust cases on another thread. Once those that load would disturb have finished,
-    /// calls `work` and plays the timelines. Returns the outcomes of the timelines.
+    /// Runs the Rust cases on another thread. Once the cases that are sensitive to load have
+    /// finished, calls `work` and plays the timelines. Returns the outcomes of the timelines.
     fn run_all(&self, cases: &[&Case], nodes: &Nodes, work: impl FnOnce()) -> Vec<Outcome> {
-        let UdpSession { implementation, progress, deadline, .. } = *self.run;
+        let UdpSession { implementation, progress, deadline, .. } = *self.session;
         let (timelines, rust_cases): (Vec<&Case>, Vec<&Case>) =
             cases.iter().partition(|case| case.timeline().is_some());
         if !rust_cases.is_empty() {
@@ -319,35 +322,38 @@ impl Batch<'_> {
     }
 
     fn run_rust_cases(&self, cases: &[&Case], notify: &(dyn Fn(&Case) + Sync)) -> Vec<Outcome> {
-        let UdpSession { implementation, progress, deadline, .. } = *self.run;
+        let UdpSession { implementation, progress, deadline, .. } = *self.session;
         let phase = |case: &&Case| match case.level {
             Level::Basic => Phase::Prerequisite,
             // With --target, all cases share one node, so a case that disturbs the node must wait.
             _ if case.runs_last && implementation.target.is_some() => Phase::Last,
             _ => Phase::Main,
         };
-        let jobs = [1, implementation.limits.jobs.min(MAX_RUST_CASE_JOBS), 1];
+        let main_jobs = implementation.limits.jobs.min(MAX_RUST_CASE_JOBS);
+        // The cases of the first and the last phase run one at a time.
+        let jobs = [1, main_jobs, 1];
 
         Scheduler { jobs, deadline: Some(deadline), progress }.run(cases, phase, |case| {
-            let outcome = match self.run.blocked(Scope::All) {
+            let outcome = match self.session.blocked(Scope::All) {
                 Some(blocked) => run_case(implementation, case, || blocked),
                 None => {
                     let _job = self.jobs.acquire();
                     self.runner.run(case)
                 }
             };
-            self.run.note(case, &outcome);
+            self.session.note(case, &outcome);
             notify(case);
             outcome
         })
     }
 
-    /// Timelines rely on the node's defaults wherever a timing placeholder is missing.
+    /// Returns a skip if the node's defaults differ from the specification's. Timelines rely on
+    /// those defaults wherever a timing placeholder is missing.
     fn other_default(&self) -> Option<Outcome> {
-        let reason = "the node has other defaults than chapter 11, and lacks a timing placeholder";
-        if !self.run.has_other_default.load(Ordering::Relaxed) {
+        if !self.session.has_other_default.load(Ordering::Relaxed) {
             return None;
         }
+        let reason = "the node has other defaults than chapter 11, and lacks a timing placeholder";
         Some(Verdict::Skipped(reason.to_owned()).into())
     }
 }
@@ -358,7 +364,7 @@ impl TimelineRun for Batch<'_> {
             Procedure::Timeline(timeline) if timeline.0.data.reads_state() => Scope::SyncRequests,
             _ => Scope::All,
         };
-        self.run.blocked(scope).or_else(|| self.other_default())
+        self.session.blocked(scope).or_else(|| self.other_default())
     }
 
     fn attempt(
@@ -371,7 +377,7 @@ impl TimelineRun for Batch<'_> {
     }
 
     fn exemption(&self) -> Option<Outcome> {
-        if missing_timing_placeholders(self.run.implementation).is_empty() {
+        if missing_timing_placeholders(self.session.implementation).is_empty() {
             return None;
         }
         // The cases that check the defaults may still be running.
@@ -380,10 +386,10 @@ impl TimelineRun for Batch<'_> {
     }
 
     fn finish(&self, case: &Case, outcome: Outcome) -> Outcome {
-        let UdpSession { implementation, progress, .. } = *self.run;
+        let UdpSession { implementation, progress, .. } = *self.session;
         let outcome = run_case(implementation, case, || outcome);
         self.runner.note_result(&outcome);
-        self.run.note(case, &outcome);
+        self.session.note(case, &outcome);
         progress.end(&outcome);
         outcome
     }

@@ -349,10 +349,14 @@ mod tests {
         }
     }
 
-    /// Plays 30 timelines, one at a time, and returns their outcomes and the ids of all attempts.
+    const TIMELINES: usize = 30;
+
+    /// Plays [`TIMELINES`] timelines, one at a time, and returns their outcomes and the ids of all
+    /// attempts.
     fn play(late: usize, time: Duration) -> (Vec<Outcome>, Vec<String>) {
         let suite = cases::quick(1);
-        let cases = Vec::from_iter(suite.iter().filter(|case| case.timeline().is_some()).take(30));
+        let timelines = suite.iter().filter(|case| case.timeline().is_some());
+        let cases = Vec::from_iter(timelines.take(TIMELINES));
         let run = Late { late, attempts: Mutex::default() };
         let outcomes = Schedule::new(&run, &Permits::new(1), Instant::now() + time).play(&cases);
         (outcomes, run.attempts.into_inner().unwrap())
@@ -364,22 +368,22 @@ mod tests {
     fn late_timelines_are_replayed_after_all_others() {
         let (outcomes, attempts) = play(1, HOUR);
         assert!(outcomes.iter().all(|outcome| outcome.status() == OutcomeStatus::Pass));
-        assert_eq!(BTreeSet::from_iter(&attempts[..30]).len(), 30);
-        assert_eq!(attempts.len(), 60);
+        assert_eq!(BTreeSet::from_iter(&attempts[..TIMELINES]).len(), TIMELINES);
+        assert_eq!(attempts.len(), 2 * TIMELINES);
     }
 
     #[test]
     fn replays_stop_if_all_of_them_are_late() {
         let (outcomes, attempts) = play(usize::MAX, HOUR);
         assert!(outcomes.iter().all(|outcome| outcome.omission == Some(Omission::Unmeasured)));
-        assert_eq!(attempts.len(), 30 + MAX_LATE_REPLAYS);
+        assert_eq!(attempts.len(), TIMELINES + MAX_LATE_REPLAYS);
     }
 
     #[test]
     fn no_timeline_starts_after_the_deadline() {
         let (outcomes, attempts) = play(0, Duration::ZERO);
         assert!(outcomes.iter().all(|outcome| outcome.omission == Some(Omission::OutOfTime)));
-        assert_eq!(outcomes.len(), 30);
+        assert_eq!(outcomes.len(), TIMELINES);
         assert_eq!(attempts.len(), 0);
     }
 

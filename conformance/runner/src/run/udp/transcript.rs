@@ -31,8 +31,8 @@ pub(super) fn attach(
     }
 }
 
-/// Adds the evidence that a long transcript has lost with its middle. Returns the time of the most
-/// telling datagram.
+/// Adds the evidence that is missing from a transcript, because a long transcript loses its middle.
+/// Returns the time of the most telling datagram.
 fn include(evidence: &[LoggedDatagram], transcript: &mut Vec<LoggedDatagram>) -> Option<Duration> {
     let mut times = Vec::new();
     for datagram in evidence {

@@ -55,23 +55,24 @@ impl Coverage {
         let absent =
             Vec::from_iter(selected.iter().copied().filter(|case| !has_outcome.contains(&case.id)));
 
-        let mut all = Self {
+        let mut coverage = Self {
             implementation: name.clone(),
             selected: outcomes.len() + absent.len(),
             ..Self::default()
         };
-        let mut unplayed = all.count_outcomes(&outcomes);
-        unplayed.extend(all.count_absent(&absent, implementation, results));
-        all.timelines = all.timelines_played + unplayed.len();
+        let mut unplayed = coverage.count_outcomes(&outcomes);
+        unplayed.extend(coverage.count_absent(&absent, implementation, results));
+        coverage.timelines = coverage.timelines_played + unplayed.len();
 
         // After a failure, the next step is to fix the node.
-        let has_failed = all.counts.fail > 0 || all.not_started > 0;
+        let has_failed = coverage.counts.fail > 0 || coverage.not_started > 0;
         if !unplayed.is_empty() && !has_failed {
-            all.rest = Some(wording::command_for(&unplayed, &implementation.arguments));
+            coverage.rest = Some(wording::command_for(&unplayed, &implementation.arguments));
         }
+
         let retried = outcomes.iter().filter(|outcome| outcome.retry.is_some()).count();
-        all.summary = all.sum_up(&implementation.transport, results, retried);
-        all
+        coverage.summary = coverage.sum_up(&implementation.transport, results, retried);
+        coverage
     }
 
     /// Counts the test cases that have an outcome, and returns the ids of the timelines among them

@@ -60,6 +60,8 @@ impl Coverage {
         let mut verdicts =
             results.profiles.iter().filter(|profile| profile.implementation == self.implementation);
         let has_verdict = verdicts.clone().next().is_some();
+        let is_conformant =
+            has_verdict && verdicts.all(|profile| profile.verdict == Conformance::Conformant);
         let undecided = inconclusive + error + self.missed();
 
         let verdict = if fail > 0 {
@@ -71,8 +73,7 @@ impl Coverage {
             format!("has no{new} failure, but {} gave no result", cases(undecided))
         } else if known > 0 {
             return format!("has {} and no new failure", counted(known, "known failure"));
-        } else if has_verdict && verdicts.all(|profile| profile.verdict == Conformance::Conformant)
-        {
+        } else if is_conformant {
             "conforms to every profile that it claims".to_owned()
         } else if results.is_selection || !has_verdict {
             let selected = if results.is_selection { "selected " } else { "" };
