@@ -25,9 +25,9 @@ pub use self::CapturedDatagram as Datagram;
 const GZIP: &[u8] = &[0x1F, 0x8B];
 /// The magic number of pcapng.
 const PCAPNG: &[u8] = &[0x0A, 0x0D, 0x0D, 0x0A];
-/// The magic numbers of pcap.
+/// The magic number of pcap.
 const PCAP: u64 = 0xA1B2_C3D4;
-/// The magic numbers of other compressed formats, each with the command that unpacks it.
+/// Other compressed formats: the magic number, the name, and the command that unpacks the format.
 const PACKED: [(&[u8], &str, &str); 5] = [
     (&[0x28, 0xB5, 0x2F, 0xFD], "zstd", "zstd -d"),
     (&[0xFD, b'7', b'z', b'X'], "xz", "xz -d"),
@@ -113,8 +113,8 @@ impl Capture {
 
     fn read_plain(source: impl Read, ports: &[u16]) -> Result<Self, String> {
         let (magic, source) = peek(source)?;
-        if let Some((_, name, command)) = PACKED.iter().find(|(known, ..)| magic.starts_with(known))
-        {
+        let packed = PACKED.iter().find(|(known, ..)| magic.starts_with(known));
+        if let Some((_, name, command)) = packed {
             return Err(format!("compressed by {name}: unpack it with `{command}`"));
         }
 
@@ -153,9 +153,10 @@ impl Capture {
     /// Datagrams of other protocols stay, even if they begin like a sealed datagram.
     pub fn unseal(&mut self, keys: Option<&Keyring>) {
         self.has_keys = keys.is_some();
-        for datagram in
-            self.datagrams.iter_mut().filter(|datagram| sealed::is_sealed(&datagram.payload))
-        {
+        for datagram in &mut self.datagrams {
+            if !sealed::is_sealed(&datagram.payload) {
+                continue;
+            }
             // The time in the datagram says when it was sealed.
             let time = sealed::time(&datagram.payload);
             if let Some(frame) = keys.and_then(|keys| keys.open(&datagram.payload, time).ok()) {
@@ -180,7 +181,7 @@ impl Capture {
 /// Returns the first four bytes of a stream, and a reader that still begins with them.
 fn peek<R: Read>(mut source: R) -> Result<(Vec<u8>, CaptureStream<R>), String> {
     let mut magic = Vec::new();
-    source.by_ref().take(4).read_to_end(&mut magic).map_err(|e| e.to_string())?;
+    source.by_ref().take(4).read_to_end(&mut magic).map_err(|error| error.to_string())?;
     Ok((magic.clone(), Cursor::new(magic).chain(source)))
 }
 
@@ -203,6 +204,8 @@ impl CaptureReader<'_> {
             // Some programs write a snapshot length of 0, or one that is smaller than their
             // packets.
             let packet = packet?.try_into_pcap_packet(ts_resolution, u32::MAX)?;
+            // The header of a second file looks like an empty packet, with the magic number as its
+            // time.
             if packet.data().is_empty() && packet.timestamp().as_secs() == PCAP {
                 return Err("another capture begins there; join captures with `mergecap`".into());
             }
@@ -255,10 +258,10 @@ impl CaptureReader<'_> {
         let capture = &mut self.capture;
         let Packet { from, to, id, payload, .. } = *packet;
         let identity = identity(id, from, to, payload);
-        if let Some(place) = self.seen.get(&identity)
-            && at.abs_diff(capture.datagrams[*place].at) < COPY_WINDOW
+        if let Some(index) = self.seen.get(&identity)
+            && at.abs_diff(capture.datagrams[*index].at) < COPY_WINDOW
         {
-            capture.datagrams[*place].copies += 1;
+            capture.datagrams[*index].copies += 1;
             return;
         }
 
@@ -279,15 +282,16 @@ impl CaptureReader<'_> {
         }
     }
 
-    /// Keeps only what a node sent or received: a capture can have gigabytes of other protocols.
+    /// Keeps only what a node sent or received, because a capture can have gigabytes of other
+    /// protocols.
     fn drop_others(&mut self) {
         let capture = &mut self.capture;
         let nodes = node_addresses(&capture.datagrams);
-        let mut places = HashMap::new();
+        let mut new_indices = HashMap::new();
         let mut kept = Vec::new();
-        for (place, datagram) in std::mem::take(&mut capture.datagrams).into_iter().enumerate() {
+        for (index, datagram) in std::mem::take(&mut capture.datagrams).into_iter().enumerate() {
             if nodes.contains(&datagram.from) || nodes.contains(&datagram.to) {
-                places.insert(place, kept.len());
+                new_indices.insert(index, kept.len());
                 kept.push(datagram);
             } else {
                 capture.dropped.add(datagram.number);
@@ -295,7 +299,7 @@ impl CaptureReader<'_> {
         }
 
         let seen = std::mem::take(&mut self.seen).into_iter();
-        self.seen = seen.filter_map(|(id, place)| Some((id, *places.get(&place)?))).collect();
+        self.seen = seen.filter_map(|(id, index)| Some((id, *new_indices.get(&index)?))).collect();
         self.bytes = kept
             .iter()
             .map(|datagram| datagram.payload.len() + size_of::<CapturedDatagram>())

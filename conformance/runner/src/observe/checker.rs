@@ -48,7 +48,9 @@ pub(super) struct CaptureChecker {
     /// The Unix time of the capture's first packet.
     start: Duration,
     max_packet_size: usize,
+    /// A lower bound for the nodes' `gossipInterval`, in milliseconds.
     gossip_interval: u64,
+    /// The best estimate of the `gossipInterval` of most nodes, in milliseconds.
     usual_interval: u64,
     pub(super) nodes: BTreeMap<NodeKey, ObservedNode>,
     pub(super) findings: BTreeMap<(NodeKey, RequirementId), ObservedViolation>,
@@ -56,7 +58,7 @@ pub(super) struct CaptureChecker {
     entries: BTreeMap<String, ObservedEntries>,
     statistics: Statistics,
     pub(super) traffic: Traffic,
-    /// Hashes of the messages so far, without answers.
+    /// The fingerprints of all messages so far, except PONGs.
     seen: HashSet<u64>,
     /// Probes that their receiver must reject, each with the reason.
     rejected: HashMap<Probe, &'static str>,
@@ -85,7 +87,7 @@ impl CaptureChecker {
     }
 
     /// Checks a valid message, and reports the first violation in it.
-    pub(super) fn message(&mut self, datagram: &CapturedDatagram, message: &Value) {
+    pub(super) fn check_message(&mut self, datagram: &CapturedDatagram, message: &Value) {
         // The network can repeat a datagram so late that the capture has it twice.
         if message["type"] != "PONG" {
             let is_first_copy = self.seen.insert(fingerprint(datagram));
@@ -109,7 +111,7 @@ impl CaptureChecker {
         // Check the message against the earlier messages of its sender.
         let key = NodeKey { address: named, host: datagram.from.ip() };
         let interval = self.gossip_interval;
-        let node = self.node(key, datagram);
+        let node = self.count_datagram(key, datagram);
         let has_changed = node.updated != Some(updated);
         if has_changed {
             node.note_change(&sender, interval);
@@ -131,9 +133,9 @@ impl CaptureChecker {
 
         // Record it for the statistics, for the hints, and for the checks of its receiver.
         if named == datagram.from {
-            self.statistics.message(datagram, message);
+            self.statistics.record_message(datagram, message);
         }
-        self.traffic.message(datagram, message);
+        self.traffic.record_message(datagram, message);
         if let Some(receiver) = self.nodes.get_mut(&NodeKey::at(datagram.to)) {
             for _ in 0..=datagram.copies {
                 receiver.checker.received_message(datagram.from, message);
@@ -156,8 +158,8 @@ impl CaptureChecker {
     }
 
     /// Checks a datagram that receivers must reject.
-    pub(super) fn invalid(&mut self, datagram: &CapturedDatagram) {
-        self.statistics.invalid(datagram);
+    pub(super) fn check_invalid(&mut self, datagram: &CapturedDatagram) {
+        self.statistics.record_invalid(datagram);
         if let Decoded::Rejected { reason } = decode(&datagram.payload)
             && let Some(ping_id) = ping_id(&datagram.payload)
         {
@@ -166,7 +168,7 @@ impl CaptureChecker {
 
         let key = NodeKey::at(datagram.from);
         let sender = self.unknown_sender(datagram);
-        let node = self.node(key, datagram);
+        let node = self.count_datagram(key, datagram);
         if node.id.is_empty()
             && let Ok((_, text)) = frame::text_of(&datagram.payload)
             && let Ok(value) = serde_json::from_slice::<Value>(&text)
@@ -197,7 +199,7 @@ impl CaptureChecker {
     }
 
     /// Counts a datagram, and returns the node that sent it.
-    fn node(&mut self, key: NodeKey, datagram: &CapturedDatagram) -> &mut ObservedNode {
+    fn count_datagram(&mut self, key: NodeKey, datagram: &CapturedDatagram) -> &mut ObservedNode {
         let unknown = self.unknown_sender(datagram);
         let node = self
             .nodes
@@ -320,7 +322,7 @@ fn overhead(datagram: &CapturedDatagram) -> usize {
     if datagram.is_sealed { sealed::OVERHEAD } else { 0 }
 }
 
-/// The `pingId` in a datagram whose JSON can be invalid.
+/// Finds the `pingId` in a datagram by a text search, because its JSON may be invalid.
 fn ping_id(payload: &[u8]) -> Option<String> {
     let (_, text) = frame::text_of(payload).ok()?;
     let text = String::from_utf8_lossy(&text);

@@ -48,7 +48,7 @@ pub(super) struct Traffic {
 }
 
 impl Traffic {
-    pub(super) fn message(&mut self, datagram: &CapturedDatagram, message: &Value) {
+    pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Value) {
         let is_probe = message["data"]["pingId"].is_string();
         self.count(datagram, |sent| {
             sent.all += 1;
@@ -69,7 +69,7 @@ impl Traffic {
         }
     }
 
-    pub(super) fn other(&mut self, datagram: &CapturedDatagram) {
+    pub(super) fn record_other(&mut self, datagram: &CapturedDatagram) {
         self.count(datagram, |sent| sent.others += 1);
     }
 
@@ -150,6 +150,7 @@ fn about_node(node: &ObservedNode, capture: &Capture, summary: &CaptureSummary) 
     hints
 }
 
+/// Finds nodes of one cluster that use the same id at the same time.
 fn shared_ids(nodes: &[ObservedNode]) -> Vec<String> {
     let mut by_id: BTreeMap<(&str, &str), Vec<&ObservedNode>> = BTreeMap::new();
     for node in nodes.iter().filter(|node| !node.id.is_empty()) {
@@ -184,24 +185,29 @@ fn shared_ids(nodes: &[ObservedNode]) -> Vec<String> {
 fn clocks(nodes: &[ObservedNode]) -> Vec<String> {
     let mut clocks: Vec<i64> = nodes.iter().filter_map(|node| node.clock).chain([0]).collect();
     clocks.sort_unstable();
+    // Of two middle values, the one closer to the capturing host's clock counts as the median.
     let middle = [clocks[(clocks.len() - 1) / 2], clocks[clocks.len() / 2]];
-    let middle = middle.into_iter().min_by_key(|clock| clock.abs()).unwrap_or_default();
+    let median = middle.into_iter().min_by_key(|clock| clock.abs()).unwrap_or_default();
 
     let allowed = parameters::default("clockWarning");
     let describe = |name: String, clock: i64| {
-        let difference = clock.abs_diff(middle);
-        let direction = if clock > middle { "ahead of" } else { "behind" };
-        (difference > allowed).then(|| {
-            let seconds = difference as f64 / 1_000.0;
-            format!("the clock of {name} is {seconds:.1} s {direction} its peers; synchronize it, for example with NTP")
-        })
+        let difference = clock.abs_diff(median);
+        if difference <= allowed {
+            return None;
+        }
+        let seconds = difference as f64 / 1_000.0;
+        let direction = if clock > median { "ahead of" } else { "behind" };
+        Some(format!(
+            "the clock of {name} is {seconds:.1} s {direction} its peers; synchronize it, for \
+             example with NTP"
+        ))
     };
 
     let of_nodes = nodes.iter().filter_map(|node| describe(node.name(), node.clock?));
     of_nodes.chain(describe("the capturing host".to_owned(), 0)).collect()
 }
 
-/// Addresses that answer at most half of the probes that they get.
+/// Finds addresses that answer at most half of the probes that they get.
 fn silent_targets(by_address: &ByAddress<'_>, traffic: &Traffic) -> Vec<String> {
     let mut hints = Vec::new();
     for (target, received) in &traffic.targets {
@@ -212,20 +218,23 @@ fn silent_targets(by_address: &ByAddress<'_>, traffic: &Traffic) -> Vec<String> 
         if probes < MIN_PROBES || answers * 2 > probes {
             continue;
         }
+
         hints.push(match node {
             Some(node) => format!(
-                "{} answered {answers} of {probes} probes, but sends other datagrams; either the network drops the probes or the node violates MGP1-LIV-001",
+                "{} answered {answers} of {probes} probes, but sends other datagrams; either the \
+                 network drops the probes or the node violates MGP1-LIV-001",
                 node.name()
             ),
             None => format!(
-                "{target} got {probes} probes and sent nothing; no node is running there, a firewall drops the probes, or the capture lacks its datagrams"
+                "{target} got {probes} probes and sent nothing; no node is running there, a \
+                 firewall drops the probes, or the capture lacks its datagrams"
             ),
         });
     }
     hints
 }
 
-/// Nodes that get no answers, or that find no member despite their answers.
+/// Finds nodes that get no answers, or that have no member although they get answers.
 fn unanswered_senders(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
     let to_live_targets = traffic.pairs.keys().filter(|(_, to)| traffic.sent_by(*to).answers > 0);
     let with_live_target: BTreeSet<SocketAddr> = to_live_targets.map(|(from, _)| *from).collect();
@@ -238,12 +247,14 @@ fn unanswered_senders(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> 
         let has_live_target = with_live_target.contains(&node.address);
         if probes >= MIN_PROBES && answers == 0 && has_live_target {
             hints.push(format!(
-                "{} got no answer to its {probes} probes, although its peers got answers; its probes do not arrive, or the answers go elsewhere",
+                "{} got no answer to its {probes} probes, although its peers got answers; its \
+                 probes do not arrive, or the answers go elsewhere",
                 node.name()
             ));
         } else if sent.pings >= MIN_PROBES && answers >= MIN_PROBES && sent.gossips == 0 {
             hints.push(format!(
-                "{} got {answers} answers and still has no member; a firewall drops the answers, or the node advertises the wrong address",
+                "{} got {answers} answers and still has no member; a firewall drops the answers, \
+                 or the node advertises the wrong address",
                 node.name()
             ));
         }
@@ -251,24 +262,32 @@ fn unanswered_senders(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> 
     hints
 }
 
+/// Counts the datagrams that the nodes of one cluster send to those of another.
 fn other_clusters(by_address: &ByAddress<'_>, traffic: &Traffic) -> Vec<String> {
-    let mut crossing: BTreeMap<(&str, &str), (u64, String)> = BTreeMap::new();
+    struct Crossing {
+        count: u64,
+        example: String,
+    }
+
+    let mut by_clusters: BTreeMap<(&str, &str), Crossing> = BTreeMap::new();
     for ((from, to), sent) in &traffic.pairs {
         if let (Some(from), Some(to)) = (by_address.get(from), by_address.get(to))
             && from.cluster != to.cluster
         {
-            let example = || (0, format!("{} to {}", from.name(), to.name()));
-            let (count, _) = crossing.entry((&from.cluster, &to.cluster)).or_insert_with(example);
-            *count += sent.all;
+            let first =
+                || Crossing { count: 0, example: format!("{} to {}", from.name(), to.name()) };
+            by_clusters.entry((&from.cluster, &to.cluster)).or_insert_with(first).count += sent.all;
         }
     }
 
-    let describe = |((from, to), (count, example)): ((&str, &str), (u64, String))| {
-        format!(
-            "{count} datagrams from cluster {from:?} to cluster {to:?}, which rejects them (for example from {example}); check the seeds and the cluster names"
-        )
-    };
-    crossing.into_iter().map(describe).collect()
+    let mut hints = Vec::new();
+    for ((from, to), Crossing { count, example }) in by_clusters {
+        hints.push(format!(
+            "{count} datagrams from cluster {from:?} to cluster {to:?}, which rejects them (for \
+             example from {example}); check the seeds and the cluster names"
+        ));
+    }
+    hints
 }
 
 /// Returns the parts of each cluster, where two nodes that gossip belong to the same part if one
@@ -304,7 +323,7 @@ fn connected_parts<'a>(
     clusters
 }
 
-/// Parts of a cluster that exchange no answers with each other.
+/// Finds clusters whose parts exchange no answers with each other.
 fn separate_parts(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
     let clusters = connected_parts(nodes, traffic);
     let mut hints = Vec::new();
@@ -314,7 +333,8 @@ fn separate_parts(nodes: &[ObservedNode], traffic: &Traffic) -> Vec<String> {
         };
         let parts = Vec::from_iter(parts.iter().map(describe)).join(" | ");
         hints.push(format!(
-            "cluster {cluster:?} is partitioned into {parts}; a firewall separates the parts, or they have no seed in common"
+            "cluster {cluster:?} is partitioned into {parts}; a firewall separates the parts, or \
+             they have no seed in common"
         ));
     }
     hints

@@ -129,12 +129,12 @@ pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
 
     for datagram in &capture.datagrams {
         match content(datagram, |source| summary.sources.contains(source)) {
-            Content::Message(message) => checker.message(datagram, &message),
-            Content::Invalid => checker.invalid(datagram),
+            Content::Message(message) => checker.check_message(datagram, &message),
+            Content::Invalid => checker.check_invalid(datagram),
             Content::Legacy => legacy.add(datagram.number),
             Content::Other => {
                 others.add(datagram.number);
-                checker.traffic.other(datagram);
+                checker.traffic.record_other(datagram);
             }
         }
     }

@@ -99,8 +99,8 @@ fn link_layer(link: DataLink, data: &[u8]) -> Result<Option<LaxSlicedPacket<'_>>
     let link = DataLink::from(u32::from(link) & 0xFFFF);
     let packet = match link {
         DataLink::ETHERNET => ethernet(data),
-        DataLink::LINUX_SLL => after_header(data, 16, 14),
-        DataLink::LINUX_SLL2 => after_header(data, 20, 0),
+        DataLink::LINUX_SLL => after_header(data, Header { length: 16, type_offset: 14 }),
+        DataLink::LINUX_SLL2 => after_header(data, Header { length: 20, type_offset: 0 }),
         // Four bytes name the address family, differently on each system.
         DataLink::NULL | DataLink::LOOP => data.get(4..).and_then(ip),
         // Some systems write their own numbers for raw IP, 12 or 14.
@@ -120,12 +120,21 @@ fn ip(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
     LaxSlicedPacket::from_ip(data).ok()
 }
 
-/// Returns the payload after a header of the given length, whose EtherType is at the given offset.
-fn after_header(data: &[u8], length: usize, offset: usize) -> Option<LaxSlicedPacket<'_>> {
+/// The layout of a header that names the type of its payload, in bytes.
+struct Header {
+    length: usize,
+    /// Where the header has the EtherType.
+    type_offset: usize,
+}
+
+/// Parses the payload that follows a header.
+fn after_header(data: &[u8], header: Header) -> Option<LaxSlicedPacket<'_>> {
     /// An Ethernet frame in GRE or Geneve.
     const BRIDGED: u16 = 0x6558;
+
+    let Header { length, type_offset } = header;
     let content = data.get(length..)?;
-    match u16::from_be_bytes([*data.get(offset)?, *data.get(offset + 1)?]) {
+    match u16::from_be_bytes([*data.get(type_offset)?, *data.get(type_offset + 1)?]) {
         BRIDGED => ethernet(content),
         kind => Some(LaxSlicedPacket::from_ether_type(EtherType(kind), content)),
     }
@@ -136,7 +145,7 @@ fn ppp(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
     // 0x21 stands for IPv4, and 0x57 for IPv6.
     match data.strip_prefix(&[0xFF, 0x03]).unwrap_or(data) {
         [0x00, 0x21 | 0x57, content @ ..] | [0x21 | 0x57, content @ ..] => ip(content),
-        control => after_header(control, 2, 0),
+        control => after_header(control, Header { length: 2, type_offset: 0 }),
     }
 }
 
@@ -144,7 +153,8 @@ fn ppp(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
 fn mpls(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
     let last = data.chunks_exact(4).position(|label| label[2] & 1 == 1)?;
     let content = &data[4 * (last + 1)..];
-    match content.first()? >> 4 {
+    let ip_version = content.first()? >> 4;
+    match ip_version {
         4 | 6 => ip(content),
         // An Ethernet frame after a control word.
         _ => ethernet(content.get(4..)?),
@@ -152,9 +162,10 @@ fn mpls(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
 }
 
 fn gre(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
-    // The GRE header can have a checksum, a key and a sequence number.
+    // Three flags say whether the header has a checksum, a key and a sequence number, each of which
+    // takes four bytes.
     let options = (data.first()? & 0b1011_0000).count_ones() as usize;
-    after_header(data, 4 + 4 * options, 2)
+    after_header(data, Header { length: 4 + 4 * options, type_offset: 2 })
 }
 
 /// Recognizes VXLAN and Geneve on any port, because no datagram of a node begins like their
@@ -174,7 +185,7 @@ fn geneve(payload: &[u8]) -> Option<LaxSlicedPacket<'_>> {
         | [options @ 0..0x40, flags, 0x86, 0xDD, _, _, _, 0, ..]
             if flags & 0x3F == 0 =>
         {
-            after_header(payload, 8 + 4 * usize::from(*options), 2)
+            after_header(payload, Header { length: 8 + 4 * usize::from(*options), type_offset: 2 })
         }
         _ => None,
     }

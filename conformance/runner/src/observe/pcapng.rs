@@ -20,7 +20,7 @@ use pcap_file::{DataLink, Endianness};
 const BYTE_ORDER_MAGIC: u32 = 0x1A2B_3C4D;
 /// The bytes of a block around its body: the type, and the length before and after the body.
 const FRAME_SIZE: u32 = 12;
-/// A greater length is taken for damage.
+/// A block with a greater length counts as damaged.
 const MAX_BLOCK_SIZE: u32 = 16 << 20;
 /// The codes of the interface options `if_tsresol` and `if_tsoffset`, which define timestamps.
 const TIME_OPTIONS: [u16; 2] = [9, 14];
@@ -84,7 +84,6 @@ fn read_block(source: &mut impl Read, mut order: Endianness) -> io::Result<RawBl
 
     let mut body = first_word.to_vec();
     let rest = u64::from(initial_len - FRAME_SIZE);
-
     let read = source.take(rest).read_to_end(&mut body)?;
     if (read as u64) < rest {
         return Err(if has_trailer(&body, order) {
@@ -132,6 +131,8 @@ fn needed_parts(block: &RawBlock<'_>, order: Endianness) -> Option<Vec<u8>> {
     }
 }
 
+/// Keeps only the interface options that define timestamps. Each option has a code, a length, and a
+/// value that is padded to four bytes.
 fn time_options(mut options: &[u8], order: Endianness) -> Vec<u8> {
     let mut kept = Vec::new();
     while let Some(&[a, b, c, d]) = options.first_chunk() {

@@ -64,7 +64,8 @@ fn describe_unchecked(capture: &Capture, observation: &Observation, text: &mut S
         let most = most(&capture.other_packets);
         let _ = writeln!(
             text,
-            "not checked: {count} packets without UDP, most of {most}: if they carry gossip, run `tcpdump -i any` on a node's host"
+            "not checked: {count} packets without UDP, most of {most}: if they carry gossip, run \
+             `tcpdump -i any` on a node's host"
         );
     }
 }
@@ -153,7 +154,6 @@ fn table(capture: &Capture, nodes: &[ObservedNode]) -> Table {
     }
 
     // The columns from "datagrams" to "clock s" have numbers.
-
     for column in table.column_iter_mut().skip(3).take(5) {
         column.set_cell_alignment(CellAlignment::Right);
     }

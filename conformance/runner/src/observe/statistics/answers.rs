@@ -10,7 +10,7 @@ use crate::observe::ObservedViolation;
 use crate::verdict::Violation;
 
 /// An answer is matched against this many of the latest requests.
-const MAX_LATER: usize = 100;
+const MAX_CANDIDATES: usize = 100;
 
 /// Added to the denominator of a measured rate, so that a small sample gives a low estimate.
 const CAUTION: u64 = 3;
@@ -67,14 +67,15 @@ struct Silence {
     other_answered: u64,
 }
 
-/// All requests.
+/// The requests in a capture, each with its answers.
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     /// The requests for each sender and receiver.
     sent: BTreeMap<(SocketAddr, SocketAddr), Vec<Asked>>,
-    /// The number of answers whose probe is in the capture. `all` counts every answer.
-    matched: u64,
-    all: u64,
+    /// The number of PONGs in the capture.
+    pongs: u64,
+    /// The number of PONGs whose probe is in the capture too.
+    matched_pongs: u64,
 }
 
 impl Requests {
@@ -102,14 +103,14 @@ impl Requests {
         }
 
         let requests = self.sent.entry((message.datagram.to, message.datagram.from)).or_default();
-        let recent = requests.iter_mut().rev().take(MAX_LATER);
+        let recent = requests.iter_mut().rev().take(MAX_CANDIDATES);
         // A node sends identical SYNC requests, so a response can belong to any unanswered one.
         let request = recent
             .filter(|request| request.id == id && (request.kind == "SYNC") == is_sync)
             .find(|request| !is_sync || request.answers.is_empty());
         if !is_sync {
-            self.all += 1;
-            self.matched += u64::from(request.is_some());
+            self.pongs += 1;
+            self.matched_pongs += u64::from(request.is_some());
         }
 
         let request = request?;
@@ -120,7 +121,7 @@ impl Requests {
 
     /// Returns a lower bound for the fraction of all datagrams that the capture has.
     pub(super) fn captured_share(&self) -> f64 {
-        self.matched as f64 / (self.all + CAUTION) as f64
+        self.matched_pongs as f64 / (self.pongs + CAUTION) as f64
     }
 
     /// Returns, for each node, how often it answered a probe exactly once, and the rate to expect

@@ -45,7 +45,7 @@ pub(super) struct Broadcasts {
 }
 
 impl Broadcasts {
-    pub(super) fn sends(
+    pub(super) fn on_sent(
         &mut self,
         message: &ObservedMessage<'_>,
         interval: u64,
@@ -120,7 +120,7 @@ impl Broadcasts {
     }
 
     /// Returns whether the message has entries that the node did not have.
-    pub(super) fn receives(&mut self, message: &ObservedMessage<'_>) -> bool {
+    pub(super) fn on_received(&mut self, message: &ObservedMessage<'_>) -> bool {
         let mut has_new = false;
         for (key, entry) in message.entries.into_iter().flatten() {
             let version = (key.clone(), entry["timestamp"].as_u64().unwrap_or_default());

@@ -8,12 +8,15 @@ use super::rule::Rules;
 use super::{ObservedMessage, Settings};
 use crate::oracle::canonical;
 
+/// The unit of the age in a heartbeat.
+const AGE_UNIT_MS: u64 = 100;
+
 /// The last heartbeat that a node sent for a member.
 #[derive(Debug)]
 struct Heartbeat {
     /// The timestamp of the message.
     sent: u64,
-    /// The age in the heartbeat, in units of 100 ms.
+    /// The age in the heartbeat, in units of [`AGE_UNIT_MS`].
     age: u64,
 }
 
@@ -41,7 +44,7 @@ pub(super) struct Contents {
 
 impl Contents {
     /// Notes that `updated` has changed, because the node restarted or changed its metadata.
-    pub(super) fn begins(&mut self, is_first: bool, message: &ObservedMessage<'_>) {
+    pub(super) fn on_new_updated(&mut self, is_first: bool, message: &ObservedMessage<'_>) {
         // A new node has no members, so its first message is a PING or an answer to one.
         self.has_kept_members = !is_first
             && (matches!(message.kind, "GOSSIP" | "SYNC") || message.heartbeats.is_some());
@@ -49,7 +52,7 @@ impl Contents {
         self.written.clear();
     }
 
-    pub(super) fn sends(
+    pub(super) fn on_sent(
         &mut self,
         message: &ObservedMessage<'_>,
         settings: &Settings,
@@ -92,6 +95,7 @@ impl Contents {
         }
     }
 
+    /// Checks that `updated` changes only after a restart, or together with the metadata.
     fn check_updated(&mut self, message: &ObservedMessage<'_>, rules: &mut Rules) {
         let metadata = message.data["metadata"].clone();
         if let Some((before, old_metadata)) = &self.last_answer
@@ -107,6 +111,7 @@ impl Contents {
         self.last_answer = Some((message.updated, metadata));
     }
 
+    /// Checks that a round has a heartbeat for each member that must still be ALIVE.
     fn check_heartbeats(
         &mut self,
         message: &ObservedMessage<'_>,
@@ -116,7 +121,7 @@ impl Contents {
         // A member is ALIVE for 3.5 intervals after it was last heard from. The check uses 2.5
         // intervals to allow for delays.
         self.alive.retain(|_, heartbeat| {
-            let silence = message.timestamp.abs_diff(heartbeat.sent) + heartbeat.age * 100;
+            let silence = message.timestamp.abs_diff(heartbeat.sent) + heartbeat.age * AGE_UNIT_MS;
             2 * silence <= 5 * interval
         });
         if self.alive.is_empty() {
@@ -133,6 +138,7 @@ impl Contents {
         });
     }
 
+    /// Checks that a message has at least one of the node's recent writes that fit into `room`.
     fn check_entries(
         &mut self,
         message: &ObservedMessage<'_>,

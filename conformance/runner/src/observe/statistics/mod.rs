@@ -3,6 +3,10 @@
 //! A single failure can have a harmless cause, such as a lost datagram, a pause or a clock step. A
 //! node is therefore reported only if it fails so often that chance cannot explain it. The module
 //! `rule` makes that decision for all checks.
+//!
+//! Each message is recorded in the [`NodeHistory`] of its sender and of its receiver. Whenever a
+//! node had to do something, the history counts a success or a failure under the name of a *rule*,
+//! such as `"probes senders"`. [`Statistics::findings`] weighs those counts at the end.
 
 mod answers;
 mod broadcasts;
@@ -146,16 +150,16 @@ impl Statistics {
     }
 
     /// Notes a datagram that other nodes reject.
-    pub(super) fn invalid(&mut self, datagram: &CapturedDatagram) {
+    pub(super) fn record_invalid(&mut self, datagram: &CapturedDatagram) {
         self.unreadable.insert(datagram.from);
     }
 
     /// Notes a message that comes from the address that it names.
-    pub(super) fn message(&mut self, datagram: &CapturedDatagram, message: &Value) {
+    pub(super) fn record_message(&mut self, datagram: &CapturedDatagram, message: &Value) {
         let message = &ObservedMessage::new(datagram, message);
         let node = self.nodes.entry(message.datagram.from).or_default();
         if node.updated != message.updated {
-            node.begins(message);
+            node.on_new_updated(message);
         }
         if let Some(digests) = message.digests
             && message.prefix.is_empty()
@@ -164,13 +168,13 @@ impl Statistics {
         }
 
         let node = self.nodes.entry(message.datagram.from).or_default();
-        node.sends(message, &self.settings);
+        node.on_sent(message, &self.settings);
         self.answer(message);
         self.requests.add(message);
 
         // The receiver is assumed to get the message. The statistics allow for those that are lost.
         let receiver = self.nodes.entry(message.datagram.to).or_default();
-        receiver.receives(message, &self.settings);
+        receiver.on_received(message, &self.settings);
     }
 
     /// Checks an answer, and notes whether its sender must now verify the requester (MGP1-LIV-005).
@@ -220,8 +224,8 @@ impl Statistics {
 
         let silences = ["GOSSIP", "SYNC"].iter().flat_map(|kind| self.requests.silences(kind));
         let silences = silences.filter(|(address, ..)| !self.unreadable.contains(address));
-        for (address, rule, share) in silences.chain(self.requests.repetitions()) {
-            findings.extend(rule.broken(share, nodes).map(|failure| (address, failure)));
+        for (address, rule, rate) in silences.chain(self.requests.repetitions()) {
+            findings.extend(rule.broken(rate, nodes).map(|failure| (address, failure)));
         }
 
         for (address, node) in self.nodes {
@@ -234,40 +238,40 @@ impl Statistics {
 
 impl NodeHistory {
     /// Notes that `updated` has changed, because the node restarted or changed its metadata.
-    fn begins(&mut self, message: &ObservedMessage<'_>) {
-        self.contents.begins(self.updated == 0, message);
-        self.sync.begins();
+    fn on_new_updated(&mut self, message: &ObservedMessage<'_>) {
+        self.contents.on_new_updated(self.updated == 0, message);
+        self.sync.on_new_updated();
         self.expected_probes.0.clear();
         self.updated = message.updated;
     }
 
-    fn sends(&mut self, message: &ObservedMessage<'_>, settings: &Settings) {
+    fn on_sent(&mut self, message: &ObservedMessage<'_>, settings: &Settings) {
         let rules = &mut self.rules;
-        self.randomness.sends(message);
-        self.contents.sends(message, settings, rules);
-        self.broadcasts.sends(message, settings.interval, rules);
+        self.randomness.on_sent(message);
+        self.contents.on_sent(message, settings, rules);
+        self.broadcasts.on_sent(message, settings.interval, rules);
 
         // After this time, a node has done what it must do at once or in the next round.
         let grace_period = 3 * settings.usual_interval;
         let overdue = message.datagram.at.saturating_sub(grace_period);
-        self.sync.expected.expires(overdue, rules.entry("follows responses").or_default());
-        self.expected_probes.expires(overdue, rules.entry("probes senders").or_default());
+        self.sync.expected.count_overdue(overdue, rules.entry("follows responses").or_default());
+        self.expected_probes.count_overdue(overdue, rules.entry("probes senders").or_default());
 
         if message.is_request() {
-            self.sync.requests(message, rules);
+            self.sync.on_request(message, rules);
         } else if message.is_probe() {
             self.contact(message.datagram.to, message.datagram.at, settings);
         }
     }
 
-    fn receives(&mut self, message: &ObservedMessage<'_>, settings: &Settings) {
+    fn on_received(&mut self, message: &ObservedMessage<'_>, settings: &Settings) {
         if message.kind == "PONG" {
             self.verified.insert(message.datagram.from, message.updated);
             self.contact(message.datagram.from, message.datagram.at, settings);
         }
-        let has_new = self.broadcasts.receives(message);
+        let has_new = self.broadcasts.on_received(message);
         if message.is_response() {
-            self.sync.receives(message, has_new);
+            self.sync.on_received(message, has_new);
         }
     }
 
@@ -293,9 +297,11 @@ impl NodeHistory {
         // probe is therefore the immediate one.
         let at_once = settings.usual_interval * 3 / 4;
         let rule = self.rules.entry("probes senders").or_default();
-        self.expected_probes.happens(address, at.saturating_sub(at_once), rule);
+        self.expected_probes.count_sent(address, at.saturating_sub(at_once), rule);
     }
 
+    /// Returns the node's findings. `share` is the fraction of the traffic that the capture has, and
+    /// `nodes` is the number of nodes in the capture.
     fn failures(mut self, interval: u64, share: f64, nodes: usize) -> Vec<ObservedViolation> {
         self.broadcasts.finish(self.randomness.end_of_broadcasts(interval), &mut self.rules);
         let mut failures = self.randomness.failures(interval, nodes);

@@ -43,7 +43,7 @@ pub(super) struct Randomness {
 }
 
 impl Randomness {
-    pub(super) fn sends(&mut self, message: &ObservedMessage<'_>) {
+    pub(super) fn on_sent(&mut self, message: &ObservedMessage<'_>) {
         self.most_members = self.most_members.max(message.heartbeats.map_or(0, |all| all.len()));
         if message.is_probe() {
             self.targets.insert(message.datagram.to);
@@ -86,6 +86,7 @@ impl Randomness {
         found.map(finding).collect()
     }
 
+    /// Finds rounds that follow each other at a fixed interval, to within 1%.
     fn intervals(&self, interval: u64, nodes: usize) -> Option<Pattern> {
         let gaps = self.rounds.windows(2).map(|pair| pair[1].timestamp - pair[0].timestamp);
         let mut gaps: Vec<u64> = gaps.collect();
@@ -108,6 +109,7 @@ impl Randomness {
         })
     }
 
+    /// Finds a fixed order of targets, in which each target always has the same successor.
     fn order(&self, nodes: usize) -> Option<Pattern> {
         let mut targets: Vec<SocketAddr> = Vec::new();
         for Round { target, .. } in &self.rounds {
@@ -118,11 +120,11 @@ impl Randomness {
             }
         }
 
-        let mut next: HashMap<SocketAddr, SocketAddr> = HashMap::new();
+        let mut successors: HashMap<SocketAddr, SocketAddr> = HashMap::new();
         let mut same = 0;
         let mut all = 0;
         for pair in targets.windows(2) {
-            if let Some(before) = next.insert(pair[0], pair[1]) {
+            if let Some(before) = successors.insert(pair[0], pair[1]) {
                 all += 1;
                 same += u64::from(before == pair[1]);
             }
@@ -131,10 +133,11 @@ impl Randomness {
         if is_chance(all - same, all, DIFFERENT_WAYS, nodes) {
             return None;
         }
+        let members = successors.len();
         Some(Pattern {
             count: same,
             expected: "a random member in each round",
-            actual: format!("the same order of {} members in {same} of {all} rounds", next.len()),
+            actual: format!("the same order of {members} members in {same} of {all} rounds"),
         })
     }
 }

@@ -20,6 +20,7 @@ pub(super) struct Rule {
 }
 
 impl Rule {
+    /// Counts a success or a failure. Only the first failure is kept as a finding.
     pub(super) fn count(&mut self, is_success: bool, failure: impl FnOnce() -> ObservedViolation) {
         if is_success {
             self.successes += 1;
@@ -64,13 +65,13 @@ impl DueDatagrams {
     }
 
     /// Counts a success for each datagram to this address that has become due since `since`.
-    pub(super) fn happens(&mut self, to: SocketAddr, since: Duration, rule: &mut Rule) {
+    pub(super) fn count_sent(&mut self, to: SocketAddr, since: Duration, rule: &mut Rule) {
         let is_done = |finding: &mut ObservedViolation| finding.to == to && finding.at >= since;
         self.0.extract_if(.., is_done).for_each(|finding| rule.count(true, || finding));
     }
 
     /// Counts a failure for each datagram that became due before `before`.
-    pub(super) fn expires(&mut self, before: Duration, rule: &mut Rule) {
+    pub(super) fn count_overdue(&mut self, before: Duration, rule: &mut Rule) {
         let is_late = |finding: &mut ObservedViolation| finding.at < before;
         self.0.extract_if(.., is_late).for_each(|finding| rule.count(false, || finding));
     }
@@ -84,9 +85,13 @@ pub(super) fn is_chance(successes: u64, all: u64, rate: f64, nodes: usize) -> bo
     let rate = rate.clamp(0.01, 0.99);
     let share = successes as f64 / all.max(1) as f64;
 
+    // The Chernoff bound for the probability of this share is `exp(-surprise)`.
     let term = |share: f64, rate: f64| if share > 0.0 { share * (share / rate).ln() } else { 0.0 };
     let surprise = all as f64 * (term(share, rate) + term(1.0 - share, 1.0 - rate));
-    share >= rate || surprise < (CAPTURES * RULES * nodes as f64).ln()
+
+    // Each rule of each node is another opportunity for a false alarm.
+    let tests = CAPTURES * RULES * nodes as f64;
+    share >= rate || surprise < tests.ln()
 }
 
 #[cfg(test)]

@@ -28,15 +28,15 @@ pub(super) struct SyncHistory {
 }
 
 impl SyncHistory {
-    pub(super) fn begins(&mut self) {
+    pub(super) fn on_new_updated(&mut self) {
         self.has_restarted = true;
         self.responses.clear();
         self.expected.0.clear();
     }
 
-    pub(super) fn requests(&mut self, message: &ObservedMessage<'_>, rules: &mut Rules) {
+    pub(super) fn on_request(&mut self, message: &ObservedMessage<'_>, rules: &mut Rules) {
         let rule = rules.entry("follows responses").or_default();
-        self.expected.happens(message.datagram.to, Duration::ZERO, rule);
+        self.expected.count_sent(message.datagram.to, Duration::ZERO, rule);
         if message.prefix.is_empty() {
             return;
         }
@@ -49,7 +49,7 @@ impl SyncHistory {
         });
     }
 
-    pub(super) fn receives(&mut self, message: &ObservedMessage<'_>, has_new: bool) {
+    pub(super) fn on_received(&mut self, message: &ObservedMessage<'_>, has_new: bool) {
         let prefix = message.prefix;
         let more = message.more;
         let from = message.datagram.from;
@@ -76,13 +76,14 @@ impl SyncHistory {
 pub(super) fn check_responses(
     nodes: &mut BTreeMap<SocketAddr, NodeHistory>,
     message: &ObservedMessage<'_>,
-    now: &Map<String, Value>,
+    current: &Map<String, Value>,
 ) {
     let node = &mut nodes.entry(message.datagram.from).or_default().sync;
     let responses = std::mem::take(&mut node.responses);
     let has_restarted = std::mem::take(&mut node.has_restarted);
     let before = node.digests.last().map(|(_, digests)| digests.clone());
-    node.digests.push((message.datagram.at, now.clone()));
+    node.digests.push((message.datagram.at, current.clone()));
+
     let Some(before) = before else { return };
     if has_restarted {
         return;
@@ -90,11 +91,11 @@ pub(super) fn check_responses(
 
     for (data, mut finding) in responses {
         let requester = nodes.get(&finding.to);
-        let others = requester.and_then(|node| node.sync.digests_around(finding.at));
-        let Some(others) = others else { continue };
+        let theirs = requester.and_then(|node| node.sync.digests_around(finding.at));
+        let Some(theirs) = theirs else { continue };
         let is_due = |(digit, digest): &(&String, &Value)| {
             let differs = |other: &Map<String, Value>| other.get(*digit) != Some(*digest);
-            !differs(now) && others.iter().all(|(_, other)| differs(other))
+            !differs(current) && theirs.iter().all(|(_, other)| differs(other))
         };
         let due: Vec<(&String, &Value)> = before.iter().filter(is_due).collect();
         if due.is_empty() {
