@@ -69,14 +69,13 @@ struct Failures<'a>(Vec<&'a Outcome>);
 
 impl<'a> Failures<'a> {
     fn of_each_implementation(results: &'a Results) -> Vec<Self> {
+        let outcomes = by_distance(results).into_iter();
+        let failures = outcomes.filter(|outcome| violated_must(outcome).is_some());
+
         let mut all: Vec<Self> = Vec::new();
-        for outcome in
-            by_distance(results).into_iter().filter(|outcome| violated_must(outcome).is_some())
-        {
-            match all
-                .iter_mut()
-                .find(|known| known.first().implementation == outcome.implementation)
-            {
+        for outcome in failures {
+            let name = &outcome.implementation;
+            match all.iter_mut().find(|known| known.first().implementation == *name) {
                 Some(failures) => failures.0.push(outcome),
                 None => all.push(Self(vec![outcome])),
             }
@@ -95,6 +94,7 @@ impl<'a> Failures<'a> {
 
     /// Returns the first failure of the requirement that most failures violate.
     fn most_common(&self) -> &'a Outcome {
+        // Unlike `max_by_key`, this keeps the first of equal elements.
         let most = self.0.iter().min_by_key(|failure| Reverse(self.count_like(failure)));
         most.copied().unwrap_or(self.first())
     }

@@ -30,6 +30,16 @@ const MAX_NAMED: usize = 2;
 
 /// The number of characters in a line of a note.
 const NOTE_WIDTH: usize = 600;
+/// The number of lines in the note about a stale known failure.
+const STALE_LINES: usize = 5;
+/// The number of lines with details below the reason for a skip.
+const SKIP_DETAIL_LINES: usize = 12;
+
+// The number of characters to which other texts are shortened.
+const MAX_KNOWN_REASON: usize = 150;
+const MAX_KEY_FACT: usize = 170;
+const MAX_UNCONFIRMED: usize = 300;
+const MAX_NOT_RUN_REASON: usize = 8_000;
 
 /// Describes an outcome in full. Returns `None` if the test case passed or was skipped.
 pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
@@ -148,18 +158,21 @@ impl Layout {
 
         for outcome in problems.iter().take(MAX_SHOWN) {
             if !is_described(outcome) {
-                let reason = clip(outcome.known_failure.as_deref().unwrap_or_default(), 1, 150);
+                let reason = outcome.known_failure.as_deref().unwrap_or_default();
+                let reason = clip(reason, 1, MAX_KNOWN_REASON);
                 rest += &block(self.screen, &heading(outcome), &[("known", reason)]);
                 continue;
             }
 
             let subject = outcome.cluster.is_none().then_some(&outcome.implementation);
-            let is_full = introduced.insert(subject) || Crash::of(outcome).is_some();
+            let is_first = introduced.insert(subject);
+            let is_full = is_first || Crash::of(outcome).is_some();
             let depth = if is_full { Depth::Normal } else { Depth::Brief };
+
             let description = |depth| describe_on(self.screen, outcome, seed, depth);
-            let is_above =
+            let was_just_shown =
                 self.follows_progress && results.announced.contains(&description(Depth::Normal));
-            let description = if is_above { String::new() } else { description(depth) };
+            let description = if was_just_shown { String::new() } else { description(depth) };
             sections.push(description + &self.same_crash(outcome, results));
         }
 
@@ -252,7 +265,7 @@ fn key_facts(problem: &Outcome, seed: u64) -> Vec<Fact> {
             continue;
         }
         let stays_whole = ["rule", "replay"].contains(&label);
-        facts.push((label, if stays_whole { text } else { clip(&text, 1, 170) }));
+        facts.push((label, if stays_whole { text } else { clip(&text, 1, MAX_KEY_FACT) }));
     }
     facts
 }
@@ -286,7 +299,7 @@ pub(super) fn notes(results: &Results) -> String {
 fn remarks(results: &Results) -> String {
     let mut notes = not_run(results);
     for stale in results.stale.iter().take(MAX_SHOWN) {
-        let _ = writeln!(notes, "{}", clip(&stale.to_string(), 5, NOTE_WIDTH));
+        let _ = writeln!(notes, "{}", clip(&stale.to_string(), STALE_LINES, NOTE_WIDTH));
     }
     if let more @ 1.. = results.stale.len().saturating_sub(MAX_SHOWN) {
         let _ =
@@ -301,7 +314,7 @@ fn remarks(results: &Results) -> String {
     }
     for (outcome, first) in results.unconfirmed().filter(|(outcome, _)| !outcome.is_blocked()) {
         let title = outcome.title();
-        let summary = shorten(&first.summary(), 300);
+        let summary = shorten(&first.summary(), MAX_UNCONFIRMED);
         let _ = writeln!(notes, "not confirmed: {title}. One attempt ended with: {summary}.");
     }
     notes
@@ -333,7 +346,8 @@ pub(super) fn retried(outcome: &Outcome, retry: &Retry) -> String {
     format!("{}. The first attempt {}.", outcome.title(), retry.first_failure.trim_end_matches('.'))
 }
 
-/// Says where each implementation stands, lists the verdicts of its profiles, and accounts for its cases.
+/// Says where each implementation stands, lists the verdicts of its profiles, and accounts for its
+/// test cases.
 fn verdicts(results: &Results, screen: Screen) -> String {
     let covered = results.coverage.iter().map(|coverage| &coverage.implementation);
     let assessed = results.profiles.iter().map(|profile| &profile.implementation);
@@ -405,7 +419,7 @@ pub(super) fn others(problems: &[&Outcome]) -> String {
 pub fn not_run(results: &Results) -> String {
     let describe = |part: &NotRun| {
         let NotRun { implementation, what, why, asked, .. } = part;
-        let why = shorten(why, 8_000);
+        let why = shorten(why, MAX_NOT_RUN_REASON);
         if results.mode == Mode::Interop && *what == Part::Everything {
             format!("{implementation} did not take part: {why}\n")
         } else if *asked {
@@ -418,8 +432,8 @@ pub fn not_run(results: &Results) -> String {
 }
 
 /// Lists the skipped test cases by reason, the most frequent first. Reasons that differ only in
-/// their last word, such as the name of a placeholder, share a line. The further lines of a reason are
-/// details, which only the first case that has any shows.
+/// their last word, such as the name of a placeholder, share a line. If a reason has further lines
+/// with details, they are shown for one case only.
 fn skipped(results: &Results) -> String {
     #[derive(Default)]
     struct Group<'a> {
@@ -450,9 +464,12 @@ fn skipped(results: &Results) -> String {
         let why = list(&Vec::from_iter(last_words), "or");
         let names = name_some(outcomes.iter().map(name));
         let _ = writeln!(text, "{} skipped: {stem}{why} ({names})", outcomes.len());
-        let details = |outcome: &&Outcome| Some(outcome.summary().split_once('\n')?.1.to_owned());
+
+        let details = |outcome: &&Outcome| {
+            outcome.summary().split_once('\n').map(|(_, details)| details.to_owned())
+        };
         if let Some(details) = outcomes.iter().find_map(details) {
-            let _ = writeln!(text, "{}", clip(&details, 12, NOTE_WIDTH));
+            let _ = writeln!(text, "{}", clip(&details, SKIP_DETAIL_LINES, NOTE_WIDTH));
         }
     }
     text

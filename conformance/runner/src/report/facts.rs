@@ -13,7 +13,7 @@ use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 /// A label and its text, which can have several lines.
 pub type Fact = (&'static str, String);
 
-/// The number of characters that a fact has of another attempt's summary.
+/// The number of characters to which the summary of another attempt is shortened.
 const MAX_SUMMARY: usize = 300;
 
 /// How much room a report has for one outcome.
@@ -51,8 +51,9 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     facts.extend(of_model(outcome, depth));
 
     for (label, text) in &mut facts {
-        let width = if *label == "datagrams" { [230, 450, 1_500] } else { [150, 600, usize::MAX] };
-        *text = clip(text, depth.pick([2, 30, usize::MAX]), depth.pick(width));
+        let height = depth.pick([2, 30, usize::MAX]);
+        let widths = if *label == "datagrams" { [230, 450, 1_500] } else { [150, 600, usize::MAX] };
+        *text = clip(text, height, depth.pick(widths));
     }
 
     facts.extend(logs(outcome, depth));
@@ -207,10 +208,8 @@ fn of_cluster(cluster: &ClusterEvidence, verdict: &Verdict, depth: Depth) -> Vec
     for finding in cluster.findings.iter().take(depth.pick([1, 3, usize::MAX])) {
         let packet =
             finding.packet.map(|number| format!(" in packet {number}")).unwrap_or_default();
-        facts.push((
-            "at fault",
-            format!("{} violates {}{packet}", finding.node, finding.requirement),
-        ));
+        let blame = format!("{} violates {}{packet}", finding.node, finding.requirement);
+        facts.push(("at fault", blame));
         if depth != Depth::Brief {
             facts.push(("rule", finding.rule.to_owned()));
         }
@@ -245,10 +244,8 @@ fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         && count > 0
     {
         for log in &cluster.logs {
-            facts.push((
-                "node log",
-                format!("[{} at {}]\n{}", log.node, log.address, end(&log.text)),
-            ));
+            let text = format!("[{} at {}]\n{}", log.node, log.address, end(&log.text));
+            facts.push(("node log", text));
         }
     }
     facts

@@ -166,6 +166,7 @@ pub fn requirement(requirement: &Requirement) -> Value {
 fn describe(outcome: &Outcome, fault: Option<&str>) -> Value {
     let (kept, left_out) = shown(outcome, PASSED_DATAGRAMS);
     let longest = if is_brief(outcome) { PASSED_BYTES } else { usize::MAX };
+    let datagrams = Vec::from_iter(kept.into_iter().map(|logged| datagram::value(logged, longest)));
     let mut value = json!({
         "implementation": outcome.implementation,
         "through": outcome.needs.name(),
@@ -175,7 +176,7 @@ fn describe(outcome: &Outcome, fault: Option<&str>) -> Value {
         "requirements": outcome.requirements,
         "verdict": outcome.status(),
         "milliseconds": outcome.took.as_secs_f64() * 1_000.0,
-        "datagrams": kept.into_iter().map(|logged| datagram::value(logged, longest)).collect::<Vec<_>>(),
+        "datagrams": datagrams,
         "datagramsLeftOut": left_out,
     });
 

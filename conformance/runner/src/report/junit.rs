@@ -82,11 +82,8 @@ impl Suites<'_> {
                 }
                 None => {
                     let suite = format!("{}.{}", outcome.implementation, outcome.needs.name());
-                    (
-                        suite.clone(),
-                        format!("{suite}.{}", groups::of(&outcome.case)),
-                        &*outcome.case,
-                    )
+                    let class = format!("{suite}.{}", groups::of(&outcome.case));
+                    (suite, class, outcome.case.as_str())
                 }
             };
             let mut case = case(name, outcome, cause, self.about.seed);
@@ -102,7 +99,7 @@ impl Suites<'_> {
             let (suite, class, name) = match results.mode {
                 Mode::Run => (
                     format!("{implementation}.not-run"),
-                    &**implementation,
+                    implementation.as_str(),
                     format!("not run: {what}"),
                 ),
                 Mode::Interop => (

@@ -112,24 +112,18 @@ pub fn of_scenarios(results: &Results, screen: Screen) -> String {
     let mut table = scenario_table(results, &grid, grid.columns.iter().map(|name| printable(name)));
     let mut legend = String::new();
     if !screen.fits(&table, spare) {
-        table = scenario_table(
-            results,
-            &grid,
-            (1..=grid.columns.len()).map(|number| number.to_string()),
-        );
+        let numbers = (1..=grid.columns.len()).map(|number| number.to_string());
+        table = scenario_table(results, &grid, numbers);
         let names = grid.columns.iter().zip(1..).map(|(name, number)| format!("{number} = {name}"));
         legend = screen.fill("Clusters: ", &Vec::from_iter(names).join(", "));
     }
-    if results
-        .outcomes
-        .iter()
-        .flat_map(|outcome| &outcome.cluster)
-        .any(|cluster| !cluster.lacking.is_empty())
-    {
+    let mut clusters = results.outcomes.iter().flat_map(|outcome| &outcome.cluster);
+    if clusters.any(|cluster| !cluster.lacking.is_empty()) {
         legend +=
             &screen.fill("", "Needs: a profile to claim, or a {placeholder} for the command.");
     }
 
+    // Put each reason beside its row.
     let lines = Vec::from_iter(table.lines());
     let (header, rows) = lines.split_at(lines.len() - reasons.len());
     let rows = rows.iter().zip(&reasons).map(|(row, reason)| match reason.as_str() {
@@ -255,8 +249,8 @@ fn group_table(
         colors.insert(line, row_colors);
         // A name with line breaks makes its row several lines high.
         line += implementation.split('\n').count();
-        table
-            .add_row([Cell::new(implementation), Cell::new(needs.name())].into_iter().chain(cells));
+        let labels = [Cell::new(implementation), Cell::new(needs.name())];
+        table.add_row(labels.into_iter().chain(cells));
     }
 
     let lines = table.lines().enumerate().map(|(number, line)| match colors.get(&number) {

@@ -85,8 +85,9 @@ impl Ticker {
         let mut announced = lock(&self.announced);
         let is_first = outcome.status() == OutcomeStatus::Fail
             && !announced.contains_key(&outcome.implementation);
-        let Some(seed) = self.seed.filter(|_| is_first) else {
-            return Screen::stderr().fill("  ", &heading(outcome));
+        let seed = match self.seed {
+            Some(seed) if is_first => seed,
+            _ => return Screen::stderr().fill("  ", &heading(outcome)),
         };
 
         let description = describe_on(Screen::stderr(), outcome, seed, Depth::Normal);
@@ -145,7 +146,8 @@ impl Progress for Ticker {
         };
         if self.terminal.is_term() {
             // Clearing a line that has wrapped would leave its first row behind.
-            let width = usize::from(self.terminal.size().1).saturating_sub(1).max(1);
+            let (_, columns) = self.terminal.size();
+            let width = usize::from(columns).saturating_sub(1).max(1);
             let _ = self.terminal.write_str(&console::truncate_str(&status, width, "…"));
         } else if running.printed.elapsed() >= LOG_INTERVAL {
             running.printed = Instant::now();
@@ -154,7 +156,8 @@ impl Progress for Ticker {
     }
 }
 
-/// `fail 2, pass 120`. The wording differs from the final totals, for which scripts search.
+/// Counts the outcomes, as in `fail 2, pass 120`. The wording differs from the final totals, for
+/// which scripts search.
 fn tally(results: &Results) -> String {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for outcome in &results.outcomes {
@@ -168,7 +171,8 @@ fn tally(results: &Results) -> String {
 }
 
 impl StatusLine {
-    /// `  java 31/1816, python 1200/1816`, without the implementations that have finished.
+    /// Returns a line such as `  java 31/1816, python 1200/1816`, without the implementations that
+    /// have finished.
     fn status(&self, elapsed: Duration) -> Option<String> {
         let unfinished = self.counts.iter().filter(|(_, count)| count.done < count.total);
         let counts: Vec<String> = unfinished

@@ -180,6 +180,7 @@ pub fn assign_captures(directory: &Path, results: &mut Results) {
     }
 }
 
+/// Returns the directory of an outcome's bundle.
 fn place(directory: &Path, outcome: &Outcome) -> PathBuf {
     match &outcome.cluster {
         Some(cluster) => directory.join(file_name(&cluster.nodes.join("_"))).join(cluster.scenario),
@@ -196,10 +197,10 @@ pub fn write_all(
     results: &Results,
     about: &About,
 ) -> Result<Vec<PathBuf>, String> {
+    let ran = results.outcomes.iter().filter(|outcome| outcome.status() != OutcomeStatus::Skipped);
+
     let mut written = Vec::new();
-    for outcome in
-        results.outcomes.iter().filter(|outcome| outcome.status() != OutcomeStatus::Skipped)
-    {
+    for outcome in ran {
         let place = place(directory, outcome);
         let attempts =
             [(place.join(FIRST_ATTEMPT), outcome.first_attempt.as_deref()), (place, Some(outcome))];
@@ -271,8 +272,8 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
     write("datagrams.pcap", &pcap(&outcome.transcript, began))
 }
 
-/// A file name for every file system. Characters other than letters, digits, `.`, `-` and `_`
-/// become dots, and it starts and ends without a dot.
+/// Returns a file name that every file system accepts. Characters other than letters, digits, `.`,
+/// `-` and `_` become dots, and dots at either end are removed.
 fn file_name(text: &str) -> String {
     let plain: String = text
         .chars()

@@ -41,14 +41,15 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         |name: &str| implementations.iter().position(|known| known["name"] == name);
 
     let mut table = CaseTable::default();
-    let mut open = PackedDatagrams::default();
+    // The datagrams of passed cases are compressed, because there are so many of them.
+    let mut not_passed = PackedDatagrams::default();
     let mut passed = PackedDatagrams::default();
     let mut outcomes = Vec::new();
     for (index, outcome) in results.outcomes.iter().enumerate() {
         let case = table.index(outcome, &fault, &requirement_index);
         let exchanges = match outcome.status() {
             OutcomeStatus::Pass => &mut passed,
-            _ => &mut open,
+            _ => &mut not_passed,
         };
         let (kept, left_out) = shown(outcome, PASSED_DATAGRAMS);
         exchanges.add(index, &kept, left_out);
@@ -66,6 +67,12 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         Vec::from_iter(implementations.iter().map(|node| replay_template(node, about.seed)));
     let names = implementations.iter().filter_map(|node| node["name"].as_str());
     let standings = Vec::from_iter(names.map(|name| Standing::of(name, results)));
+    // The notes below the interop matrix already include the warnings.
+    let warnings = match results.mode {
+        Mode::Run => adapter::with_warnings(results),
+        Mode::Interop => Vec::new(),
+    };
+
     let data = json!({
         "about": about.to_json(),
         "seconds": results.took.as_secs_f64(),
@@ -84,12 +91,11 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         "commonCauses": headlines(results),
         "notRun": Vec::from_iter(further_not_run(results)),
         "stale": results.stale,
-        // The notes below the interop matrix include the warnings.
-        "warnings": if results.mode == Mode::Run { adapter::with_warnings(results) } else { Vec::new() },
+        "warnings": warnings,
         "replay": replay,
         "problems": problem_indices(results),
         "interop": (results.mode == Mode::Interop).then(|| interop(results)),
-        "exchanges": open.into_value(),
+        "exchanges": not_passed.into_value(),
     });
     (data, pack::pack(&passed.into_value()))
 }
@@ -155,6 +161,7 @@ struct CaseTable<'a> {
 }
 
 impl<'a> CaseTable<'a> {
+    /// Returns the index of an outcome's test case, and adds a row if the case is new.
     fn index(
         &mut self,
         outcome: &'a Outcome,

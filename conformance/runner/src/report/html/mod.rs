@@ -1,7 +1,8 @@
 //! The report as one HTML page. It contains its data, style and script, and loads nothing else.
 //!
-//! Texts of an implementation can be hostile. They are JSON with `<`, `>` and `&` as escapes, and
-//! the script inserts them as text. The content security policy allows this one script by its hash.
+//! An implementation's texts can be hostile. They are embedded as JSON with `<`, `>` and `&`
+//! escaped, and the script inserts them only as text. The content security policy allows that one
+//! script by its hash.
 
 mod data;
 mod pack;

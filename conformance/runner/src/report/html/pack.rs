@@ -12,6 +12,7 @@ use crate::verdict::{Direction, LoggedDatagram};
 
 /// Longer payloads are cut in the page; bundles have them complete.
 const MAX_PAYLOAD: usize = 8_192;
+const BEST_COMPRESSION: u32 = 9;
 
 /// The datagrams of all outcomes. Equal ones are stored once.
 #[derive(Default)]
@@ -23,7 +24,8 @@ pub(super) struct PackedDatagrams<'a> {
 }
 
 impl<'a> PackedDatagrams<'a> {
-    /// Adds the datagrams of one outcome.
+    /// Adds the datagrams of the outcome with this index. Its row has the number of datagrams that
+    /// were left out, and then four values for each datagram.
     pub(super) fn add(&mut self, outcome: usize, kept: &[&'a LoggedDatagram], left_out: usize) {
         if kept.is_empty() {
             return;
@@ -85,7 +87,7 @@ fn explain(bytes: &[u8]) -> Value {
     }
 }
 
-/// A value as base64 of zlib of JSON.
+/// Returns a value as JSON, compressed with zlib and encoded in base64.
 pub(super) fn pack(value: &Value) -> String {
-    STANDARD.encode(frame::deflate(value.to_string().as_bytes(), 9))
+    STANDARD.encode(frame::deflate(value.to_string().as_bytes(), BEST_COMPRESSION))
 }
