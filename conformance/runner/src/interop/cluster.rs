@@ -72,13 +72,10 @@ impl<'a> ProcessCluster<'a> {
         let is_relayed =
             participants.iter().all(|participant| participant.has_placeholder("advertise"));
         let relay = Relay::start(seed)?;
-        let nodes = participants
-            .iter()
-            .enumerate()
-            .map(|(number, participant)| {
-                ProcessNode::new(participant, number, &relay, is_relayed, round)
-            })
-            .collect::<io::Result<_>>()?;
+        let mut nodes = Vec::new();
+        for (number, participant) in participants.iter().enumerate() {
+            nodes.push(ProcessNode::new(participant, number, &relay, is_relayed, round)?);
+        }
         Ok(Self { nodes, relay, is_relayed, round })
     }
 
@@ -213,7 +210,8 @@ impl<'a> ProcessCluster<'a> {
                 }
                 // Reading a large store keeps a node busy, so leave it at least half of the time.
                 Err(_) => {
-                    std::thread::sleep(polled.elapsed().clamp(self.round / 2, 5 * self.round))
+                    let pause = polled.elapsed().clamp(self.round / 2, 5 * self.round);
+                    std::thread::sleep(pause);
                 }
             }
         }

@@ -101,8 +101,8 @@ fn is_polling(record: &Record) -> bool {
     let has_no_entries = |message: serde_json::Value| {
         message["data"]["localData"].as_object().is_none_or(serde_json::Map::is_empty)
     };
-    !matches!((record.from, record.to), (Role::Node(_), Role::Node(_)))
-        && record.message().is_some_and(has_no_entries)
+    let is_between_nodes = matches!((record.from, record.to), (Role::Node(_), Role::Node(_)));
+    !is_between_nodes && record.message().is_some_and(has_no_entries)
 }
 
 /// Runs the checks of `observe`, and keeps the findings that a busy machine cannot explain.

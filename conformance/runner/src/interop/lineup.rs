@@ -15,6 +15,9 @@ use crate::run::{
 use crate::udp::{Timeout, slowdown};
 use crate::verdict::{Verdict, Violation};
 
+/// The largest factor by which the machine's load lengthens the timers of a first attempt.
+const MAX_INITIAL_SLOWDOWN: u64 = 3;
+
 /// Returns every pair of the items, followed by all items together if there are more than two.
 /// A single item is paired with itself.
 pub fn combinations<T: Copy>(items: &[T]) -> Vec<Vec<T>> {
@@ -34,7 +37,7 @@ pub fn combinations<T: Copy>(items: &[T]) -> Vec<Vec<T>> {
 /// Measures the machine's load, and returns the factor by which the nodes' timers should be longer
 /// in a first attempt. Scenarios take long, so the factor is smaller than that of test cases.
 pub fn initial_slowdown() -> u64 {
-    slowdown().min(3)
+    slowdown().min(MAX_INITIAL_SLOWDOWN)
 }
 
 /// The implementations of one column of the matrix. Each scenario starts a new cluster of them.
@@ -86,6 +89,7 @@ impl<'a> Lineup<'a> {
     /// Runs a scenario, and retries it if load may have made it fail.
     pub fn run(&self, scenario: &'static InteropScenario) -> Outcome {
         let outcome = self.retries.run(self.slowdown, self.participants.len(), |slowdown| {
+            // This timeout only measures the machine's load during the attempt.
             let load = Timeout::after(Duration::ZERO);
             let outcome = self.attempt(scenario, slowdown.unwrap_or(self.slowdown));
             let circumstances = Circumstances {

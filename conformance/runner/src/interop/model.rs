@@ -121,7 +121,9 @@ impl ExpectedStore {
                 let limit = if all_sync { limit } else { REWRITE_ROUNDS * cluster.round };
                 return self.expect_converged(cluster, limit, "the stores did not converge");
             }
+
             match self.expect_converged(cluster, REWRITE_ROUNDS * cluster.round, "") {
+                // The stores still differ, so write again.
                 Err(ScenarioError::Failed(failure)) if !failure.differences.is_empty() => {}
                 result => return result,
             }
@@ -178,14 +180,19 @@ impl ExpectedStore {
                 Entry { timestamp, ..entry.clone() }
             };
 
-            let mut all = Vec::new();
+            let mut all_differences = Vec::new();
             for (node, store) in &stores {
                 let syncs = node.participant.claims("anti-entropy");
-                let due = self.entries.iter().filter(|(_, expected)| syncs || !expected.needs_sync);
-                let due = Vec::from_iter(due.map(|(key, due)| (key, renewed(key, &due.entry))));
-                all.extend(differences(node, store, due.iter().map(|(key, entry)| (*key, entry))));
+                let mut due = Vec::new();
+                for (key, expected) in &self.entries {
+                    if syncs || !expected.needs_sync {
+                        due.push((key, renewed(key, &expected.entry)));
+                    }
+                }
+                let due = due.iter().map(|(key, entry)| (*key, entry));
+                all_differences.extend(differences(node, store, due));
             }
-            StepFailure::unless_empty(all)
+            StepFailure::unless_empty(all_differences)
         })
     }
 }

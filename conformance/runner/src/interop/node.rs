@@ -16,6 +16,8 @@ use crate::verdict::Violation;
 
 /// `deadRetention` in gossip rounds. It is short so that a partition can outlast it.
 const DEAD_RETENTION_ROUNDS: u32 = 5;
+/// The observer's timeout, in gossip rounds.
+const OBSERVER_TIMEOUT_ROUNDS: u32 = 4;
 /// The longest name of an implementation that becomes part of a node id.
 const MAX_NAME: usize = 48;
 
@@ -59,8 +61,8 @@ impl<'a> ProcessNode<'a> {
         let name = if is_name(participant.name(), MAX_NAME) { participant.name() } else { "node" };
         let id = format!("{name}-{}", number + 1);
         let round_ms = u64::try_from(round.as_millis()).unwrap_or(u64::MAX);
-        // No scenario has seen the node that checked the participant's command, so the first
-        // scenario reports its crash.
+        // `Participant::prepare` has started a node outside any scenario. If that node crashed, the
+        // scenario reports the crash.
         let crash = participant.crash_in_preparation();
 
         Ok(Self {
@@ -75,7 +77,7 @@ impl<'a> ProcessNode<'a> {
             },
             id,
             address: if is_relayed { public } else { listen },
-            observer: Observer::attach(relay, number, public, 4 * round)?,
+            observer: Observer::attach(relay, number, public, OBSERVER_TIMEOUT_ROUNDS * round)?,
             process: None,
             previous_logs: Vec::from_iter(crash.as_ref().and_then(|exit| exit.log.clone())),
             is_crash_during_stop: crash.as_ref().is_some_and(|exit| exit.is_during_stop()),

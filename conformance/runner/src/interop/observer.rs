@@ -83,6 +83,7 @@ impl Observer {
     /// Whether the node encrypts its answers with the suite's test key of this number.
     pub fn is_answered_with_key(&self, key: u8) -> Result<bool, Unreadable> {
         let bytes = self.probe()?.bytes;
+        // The id of the key follows the first byte of an encrypted datagram.
         Ok(sealed::is_sealed(&bytes) && bytes[1..5] == sealed::own_key(key).id())
     }
 
@@ -101,6 +102,7 @@ impl Observer {
                 return Err("keeps naming more prefixes in its SYNC responses");
             }
 
+            // Send all requests of the batch at once, and retry only those that get no response.
             let mark = self.peer.received_count();
             for prefix in &batch {
                 self.request(prefix, &json!({}));

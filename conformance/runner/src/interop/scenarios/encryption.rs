@@ -17,11 +17,8 @@ const RELOAD_TIME: Duration = Duration::from_secs(5);
 
 pub fn encrypted(cluster: &mut ProcessCluster<'_>) -> StepResult {
     form_with_key(cluster)?;
-    ExpectedStore::default().spread(
-        cluster,
-        &one_per_node(cluster, "encrypted"),
-        cluster.deadline(),
-    )
+    let writes = one_per_node(cluster, "encrypted");
+    ExpectedStore::default().spread(cluster, &writes, cluster.deadline())
 }
 
 /// Follows the rotation procedure of chapter 15.

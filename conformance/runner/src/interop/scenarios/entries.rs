@@ -25,9 +25,9 @@ pub fn values(cluster: &mut ProcessCluster<'_>) -> StepResult {
 
     let mut writes = Vec::new();
     for (number, node) in cluster.running() {
-        let values = awkward(&node.id, &node.observer.id);
-        writes
-            .extend(values.into_iter().map(|(key, value)| ObserverWrite::set(number, key, value)));
+        for (key, value) in awkward(&node.id, &node.observer.id) {
+            writes.push(ObserverWrite::set(number, key, value));
+        }
         writes.push(ObserverWrite::set(number, format!("{}/कुंजी 🔑\"\\", node.id), json!(number)));
     }
 
@@ -127,9 +127,10 @@ pub fn conflict(cluster: &mut ProcessCluster<'_>) -> StepResult {
     let mut writes = Vec::new();
     for (number, node) in cluster.running() {
         let value = json!(node.id);
-        writes.extend(
-            (0..TIES).map(|tie| ObserverWrite::set(number, format!("tie/{tie}"), value.clone())),
-        );
+        // All nodes write these keys with the same timestamp.
+        for tie in 0..TIES {
+            writes.push(ObserverWrite::set(number, format!("tie/{tie}"), value.clone()));
+        }
 
         // Each node has three keys for which its own write is the latest.
         for (winner, winning_node) in cluster.running() {

@@ -103,12 +103,14 @@ fn expect_dropped(cluster: &mut ProcessCluster<'_>, stopped: usize) -> StepResul
 }
 
 pub fn restart(cluster: &mut ProcessCluster<'_>) -> StepResult {
+    // Each node registers two keys in its first run, and only one of them in its second run.
     for node in &mut cluster.nodes {
         node.settings.register = ["kept", "stale"]
             .map(|name| (format!("{}/{name}", node.id), json!("first run")))
             .to_vec();
     }
     cluster.form(0)?;
+
     let mut model = ExpectedStore::default();
     for number in cluster.numbers() {
         model.adopt(cluster, number, &registrations(cluster, number))?;

@@ -41,6 +41,7 @@ pub fn loss(cluster: &mut ProcessCluster<'_>) -> StepResult {
 /// Heartbeats show only that a member is not ALIVE, and SUSPECT is normal under loss. A node that
 /// also probes the member with a PING instead of a GOSSIP considers it DEAD (chapter 1).
 fn expect_no_false_death(cluster: &mut ProcessCluster<'_>, since: SystemTime) -> StepResult {
+    // The pairs of a node and a peer that the node did not list as ALIVE at some time.
     let mut unlisted = BTreeSet::new();
     cluster.run_for(4 * cluster.longest(|timing| timing.failure_timeout), |cluster| {
         for (number, node) in cluster.running() {
@@ -94,6 +95,7 @@ pub fn partition(cluster: &mut ProcessCluster<'_>) -> StepResult {
     model.spread(cluster, &before, cluster.deadline())?;
 
     split(cluster, 0..cluster.nodes.len() / 2)?;
+    // Each node writes a new key, deletes its old key, and writes a key that all nodes contest.
     let mut during = one_per_node(cluster, "during");
     during.extend(before.iter().map(|write| ObserverWrite::delete(write.node, write.key.as_str())));
     during.extend(
