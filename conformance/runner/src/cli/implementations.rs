@@ -192,7 +192,8 @@ impl ImplementationOptions {
     fn check_names_and_profiles(&self, count: usize) -> Result<(), String> {
         if let Some(name) = self.nodes.name.get(count) {
             return Err(format!(
-                "--name {name} has no --wire or --adapter; for --impl, set `name` in the implementation file"
+                "--name {name} has no --wire or --adapter; for --impl, set `name` in the \
+                 implementation file"
             ));
         }
         if self.nodes.profiles.is_empty() {
@@ -221,6 +222,7 @@ impl ImplementationOptions {
         names.find(is_free).unwrap_or(base.clone())
     }
 
+    /// Creates an implementation from its commands, and records the arguments that select it again.
     fn given_by(&self, name: &str, commands: Commands<'_>) -> Result<Implementation, String> {
         let Commands { wire, adapter } = commands;
         let mut implementation = Implementation::named(name, String::new());
@@ -256,8 +258,8 @@ impl ImplementationOptions {
             implementation.target = Some(resolve_target(target)?);
             arguments.push(format!("--target {}", quote(target)));
         } else if let Some(text) = wire {
-            let is_last = *text == show(&self.nodes.command);
-            let source = if is_last { "the command after --" } else { "--wire" };
+            let is_after_dashes = *text == show(&self.nodes.command);
+            let source = if is_after_dashes { "the command after --" } else { "--wire" };
             let command = CommandLine::parse(text).map_err(|why| format!("{source}: {why}"))?;
             placeholders::check(&command).map_err(|why| format!("{source}: {why}"))?;
             arguments.push(format!("-- {}", show(command.words())));

@@ -184,16 +184,14 @@ impl Interop {
         for lineup in lineups {
             let scenarios =
                 Vec::from_iter(SCENARIOS.iter().filter(|scenario| self.selects(lineup, scenario)));
+            let transport = format!("UDP{}", lineup.describe_speed());
             progress.plan(&lineup.name(), scenarios.len());
-            progress.begin(
-                &lineup.name(),
-                &format!("UDP{}", lineup.describe_speed()),
-                scenarios.len(),
-            );
+            progress.begin(&lineup.name(), &transport, scenarios.len());
             cells.extend(scenarios.into_iter().map(|scenario| (lineup, scenario)));
         }
 
         let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        // All three phases have the same limit.
         let jobs = [self.jobs.map_or(JOBS_PER_CPU * cpus, usize::from); 3];
         let began = Instant::now();
         let limit = self.run_timeout.map(Duration::from_secs);
@@ -220,12 +218,11 @@ impl Interop {
         );
         for participant in participants {
             let Implementation { name, known_failures, .. } = &participant.implementation;
-            results.outdated.extend(settle_known_failures(
-                known_failures,
-                name,
-                &mut results.outcomes,
-                self.output.strict,
-            ));
+            let is_strict = self.output.strict;
+            let outdated =
+                settle_known_failures(known_failures, name, &mut results.outcomes, is_strict);
+            results.outdated.extend(outdated);
+
             let ids = ids.iter().map(String::as_str);
             results.stale.extend(stale_failures(known_failures, name, &results.outcomes, ids));
         }
@@ -242,9 +239,10 @@ impl Interop {
             Vec::from_iter(cluster)
         };
         if self.only_mine {
-            clusters
-                .retain(|nodes| nodes.iter().any(|node| node.implementation.reference.is_none()));
+            let is_mine = |node: &&Participant| node.implementation.reference.is_none();
+            clusters.retain(|nodes| nodes.iter().any(is_mine));
         }
+
         let slowdown = initial_slowdown();
         clusters.into_iter().map(|nodes| Lineup::new(nodes, self.seed, slowdown)).collect()
     }

@@ -84,7 +84,9 @@ struct SingleSeedRecord {
 impl LastFailures {
     /// Returns `None` if no failure is recorded, or if the record cannot be read.
     pub(super) fn read(implementation: &Implementation) -> Option<Self> {
-        Self::parse(&files::read_text(&file(implementation).ok()?).ok()?)
+        let file = file(implementation).ok()?;
+        let text = files::read_text(&file).ok()?;
+        Self::parse(&text)
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -163,8 +165,8 @@ fn is_missed(outcome: &Outcome) -> bool {
     outcome.omission.is_some_and(Omission::is_miss)
 }
 
-/// Updates the records, and notes in `results` how to rerun the failures. A record that cannot be
-/// written only costs that offer.
+/// Updates the records, and notes in `results` how to rerun the failures. If a record cannot be
+/// written, the report only lacks that hint.
 pub(super) fn record(implementations: &[Implementation], results: &mut Results, extent: &Extent) {
     for implementation in implementations {
         let mut last = LastFailures::read(implementation).unwrap_or_default();
@@ -195,7 +197,11 @@ mod tests {
     use crate::run::Coverage;
     use crate::verdict::Verdict;
 
-    /// Records a failure in a whole run with seed 7, and returns whether a later run forgets it.
+    /// The random seed of the run that has the failure.
+    const SEED: u64 = 7;
+    const OTHER_SEED: u64 = 1;
+
+    /// Records a failure in a whole run with [`SEED`], and returns whether a later run forgets it.
     fn is_forgotten(history: &History, later: Option<Outcome>, seed: u64, extent: &Extent) -> bool {
         let run = |outcomes, seed| Results {
             outcomes,
@@ -208,7 +214,7 @@ mod tests {
         let node = Implementation::named("", String::new());
 
         let mut last = LastFailures::default();
-        last.update(&node, &run(vec![failure], 7), &whole());
+        last.update(&node, &run(vec![failure], SEED), &whole());
         last.update(&node, &run(Vec::from_iter(later), seed), extent);
         last.failures.is_empty()
     }
@@ -225,11 +231,11 @@ mod tests {
         selected.selection.cases.insert("one".to_owned());
 
         for history in [History::Alone, History::None, History::WholeRun] {
-            assert!(is_forgotten(&history, pass(), 7, &whole()));
-            assert!(!is_forgotten(&history, pass(), 1, &whole()));
+            assert!(is_forgotten(&history, pass(), SEED, &whole()));
+            assert!(!is_forgotten(&history, pass(), OTHER_SEED, &whole()));
             for part in [&narrowed, &selected] {
-                assert_eq!(is_forgotten(&history, pass(), 7, part), history == History::Alone);
-                assert!(!is_forgotten(&history, None, 7, part));
+                assert_eq!(is_forgotten(&history, pass(), SEED, part), history == History::Alone);
+                assert!(!is_forgotten(&history, None, SEED, part));
             }
         }
     }
@@ -239,8 +245,8 @@ mod tests {
         let skipped = Verdict::Skipped(String::new()).into();
         let blocked = Outcome { omission: Some(Omission::Blocked), ..skipped };
 
-        assert!(is_forgotten(&History::Alone, None, 7, &whole()));
-        assert!(!is_forgotten(&History::Alone, Some(blocked), 7, &whole()));
+        assert!(is_forgotten(&History::Alone, None, SEED, &whole()));
+        assert!(!is_forgotten(&History::Alone, Some(blocked), SEED, &whole()));
     }
 
     #[test]
@@ -259,9 +265,9 @@ mod tests {
             extent
         };
 
-        assert!(is_forgotten(&History::None, pass(), 7, &skipping("*/over-udp")));
-        assert!(is_forgotten(&History::None, pass(), 7, &skipping("MGP1-LIV-*/over-udp")));
-        assert!(!is_forgotten(&History::None, pass(), 7, &skipping("*/datagrams")));
-        assert!(!is_forgotten(&History::None, None, 7, &skipping("*/over-udp")));
+        assert!(is_forgotten(&History::None, pass(), SEED, &skipping("*/over-udp")));
+        assert!(is_forgotten(&History::None, pass(), SEED, &skipping("MGP1-LIV-*/over-udp")));
+        assert!(!is_forgotten(&History::None, pass(), SEED, &skipping("*/datagrams")));
+        assert!(!is_forgotten(&History::None, None, SEED, &skipping("*/over-udp")));
     }
 }

@@ -135,6 +135,8 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
     let (implementations, _) = selection.implementations.select()?;
     selection.cases.adapt_to(&implementations);
 
+    // Without `--failed`, there is one run. With it, the planned reruns follow each other until one
+    // of them fails, and only the last run is reported.
     let mut reruns = if selection.failed { selection.plan_reruns()? } else { Vec::new() };
     loop {
         if !reruns.is_empty() {
@@ -199,8 +201,9 @@ impl Selection {
     /// Reads the records, and returns their failures that are selected, each with its id. Notes all
     /// recorded ids and patterns in `recorded`.
     fn selected_failures(&mut self) -> Result<Vec<(String, Failure)>, String> {
+        let (implementations, _) = self.implementations()?;
         let mut failures = Vec::new();
-        for implementation in self.implementations()?.0 {
+        for implementation in implementations {
             let Some(mut last) = LastFailures::read(&implementation) else { continue };
             for (id, failure) in &last.failures {
                 self.cases.recorded.insert(id.clone());
@@ -241,7 +244,9 @@ impl Selection {
     /// Runs the selected test cases of `suite`, and computes the verdicts.
     pub(super) fn run(&self, suite: &[Case], is_strict: bool) -> Result<Results, String> {
         let (mut implementations, missing) = self.implementations()?;
-        implementations.iter_mut().for_each(|implementation| implementation.is_strict = is_strict);
+        for implementation in &mut implementations {
+            implementation.is_strict = is_strict;
+        }
 
         let mut results = self.run_cases(&implementations, suite);
         results.not_run.extend(missing);

@@ -22,6 +22,8 @@ Exit status: 0 if no schedule violated an invariant, 1 if one did, 2 for invalid
 
 /// The time between two progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// The time for minimizing a failing schedule.
+const SHRINKING_TIME: Duration = Duration::from_secs(60);
 /// A 99th percentile needs at least this many samples.
 const MIN_SAMPLES: usize = 100;
 /// More threads than this would only exhaust memory.
@@ -78,7 +80,7 @@ pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
         time: Duration::from_micros(options.time.0),
         schedules: options.schedules,
         jobs: options.jobs.unwrap_or(processors).min(MAX_JOBS),
-        shrinking: Duration::from_secs(60),
+        shrinking: SHRINKING_TIME,
     };
 
     let result = search
@@ -184,8 +186,9 @@ mod tests {
     fn the_suggested_command_repeats_the_adapter_and_survives_a_shell() {
         let adapter = CommandLine::parse("python3 'my adapter.py'").unwrap();
         let words = split(&replay_command(Some(&adapter), Path::new("a b/found.toml"))).unwrap();
-        assert_eq!(split(&words[5]).unwrap(), ["python3", "my adapter.py"]);
-        assert_eq!(words[6], "a b/found.toml");
+        let [.., adapter, file] = &words[..7] else { panic!("{words:?}") };
+        assert_eq!(split(adapter).unwrap(), ["python3", "my adapter.py"]);
+        assert_eq!(file, "a b/found.toml");
     }
 
     #[test]
