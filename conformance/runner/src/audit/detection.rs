@@ -27,9 +27,9 @@ const NOT_TRIED: &str = "-";
 const NOTHING: &str = "none";
 
 /// To save time, a fault that an adapter case catches gets only this many sequences, unless its row
-/// would lose a check. No fault gets more once `FAILED_SEQUENCES` have failed, or once its row is
-/// confirmed.
+/// would lose a check.
 const MAX_SEQUENCES: usize = 14;
+/// A fault gets no further sequence once this many have failed.
 const FAILED_SEQUENCES: usize = 2;
 
 /// What catches one fault.
@@ -48,8 +48,8 @@ pub(crate) struct Row {
 }
 
 impl Row {
-    /// Runs the adapter cases and the model on the Python node with the fault. Their results
-    /// repeat.
+    /// Runs the adapter cases and the model on the Python node with the fault. Unlike the cases over
+    /// UDP, they give the same results in each run.
     pub(crate) fn measure(
         repository: &Path,
         suite: &[Case],
@@ -118,7 +118,8 @@ impl Row {
 
         let all = Vec::from_iter(suite.iter().filter(|case| !case.is_optional));
         let own = Vec::from_iter(all.iter().copied().filter(|case| fault.is_own_case(case)));
-        // A fault with an excuse is tried too, because the excuse can be wrong.
+        // Try UDP even if the fault's `udp` field says that no peer can see it, because that field
+        // can be wrong.
         let over_udp = [(Way::Udp(Base::Python), &own[..])];
         let slower = [(Way::Clusters, &own[..]), (Way::Adapter, &all)];
         let other_case = if self.is_caught() {
@@ -136,7 +137,8 @@ impl Row {
             || suite.iter().find(is_named).is_some_and(|case| case.needs == Needs::Wire)
     }
 
-    /// The model's checks do not count, because a change to its generator can lose a rare situation.
+    /// Returns whether a test case catches the fault. The model's checks do not count, because a
+    /// change to its generator can lose a rare situation.
     pub(crate) fn is_caught(&self) -> bool {
         !self.cases.is_empty() || self.other_case.is_some()
     }
@@ -192,6 +194,7 @@ fn first_failure<'a>(
     Ok(None)
 }
 
+/// Runs the fault's own adapter cases, and returns the names of those that catch it.
 fn failed_cases(
     node: &Implementation,
     suite: &[Case],
@@ -203,7 +206,6 @@ fn failed_cases(
             && fault.is_own_case(case)
     };
     let cases = Vec::from_iter(suite.iter().filter(is_wanted));
-
     if cases.is_empty() {
         return Ok(Vec::new());
     }
@@ -216,9 +218,8 @@ fn failed_cases(
     }
 
     let failed = results.outcomes.iter().filter(|outcome| is_finding(outcome, fault.is_advisory()));
-    let mut names = Vec::from_iter(
-        failed.filter_map(|outcome| Some(outcome.case.split_once('/')?.1.to_owned())),
-    );
+    let ids = failed.filter_map(|outcome| outcome.case.split_once('/'));
+    let mut names = Vec::from_iter(ids.map(|(_requirement, name)| name.to_owned()));
     names.sort();
     Ok(names)
 }
@@ -245,7 +246,8 @@ impl Sequences {
     }
 }
 
-/// Plays sequences without shrinking them.
+/// Plays sequences without shrinking them, and returns the checks that fail. Stops as soon as those
+/// are the `recorded` checks.
 fn failed_checks<'a>(
     node: &Implementation,
     sequences: impl Iterator<Item = &'a Sequence>,

@@ -49,28 +49,30 @@ pub(super) struct Paths {
     pub(super) implementation_file: &'static str,
 }
 
-/// One mistake of an implementer.
+/// A deliberate bug, as a patch for the Python node and optionally for the Go node.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fault {
     /// What the node does wrong.
     pub name: String,
-    /// The requirement that this breaks. It is empty for a mechanical mutant, which may break none.
+    /// The requirement that the fault violates. It is empty for a mechanical mutant, which may
+    /// violate none.
     pub breaks: String,
-    /// Others that the same change breaks.
+    /// Further requirements that the fault violates.
     #[serde(default)]
     pub also: Vec<String>,
     /// The changed module of the Python node.
     pub file: String,
     /// The text to replace, which the file has exactly once.
     pub old: String,
-    /// What takes its place.
+    /// The text that replaces `old`.
     pub new: String,
-    /// The same mistake in the Go node.
+    /// The same bug in the Go node.
     pub go: Option<Replacement>,
     /// Why no case can find this fault.
     pub survives: Option<String>,
-    /// Why no peer can see it, or that it needs a local write or a wrong clock.
+    /// Why no case over UDP can find this fault: no peer can see it, or it needs a local write or a
+    /// wrong clock.
     pub udp: Option<String>,
     /// Whether `search` must find the fault too.
     #[serde(default)]
@@ -122,15 +124,15 @@ pub(super) fn read_directory<T: DeserializeOwned>(
 }
 
 impl Fault {
-    /// Whether the collection says how that node makes this mistake.
+    /// Returns whether the fault has a patch for this node.
     pub fn is_for(&self, node: Base) -> bool {
         node == Base::Python || self.go.is_some()
     }
 
-    /// The changed file, relative to the repository, and its text.
+    /// Returns the path of the patched file, relative to the repository, and its new text.
     ///
     /// # Errors
-    /// That the text to replace is missing or not unique, with the name of the fault.
+    /// The text to replace is missing or not unique. The message names the fault.
     pub fn apply(&self, repository: &Path, node: Base) -> Result<(PathBuf, String), String> {
         let (file, old, new) = match (node, &self.go) {
             (Base::Python, _) => (&self.file, &self.old, &self.new),
@@ -157,7 +159,7 @@ impl Fault {
         requirements::find(&self.breaks).is_some_and(|rule| !rule.keyword.is_absolute())
     }
 
-    /// Whether the report may begin with that requirement.
+    /// Returns whether the fault violates this requirement.
     pub fn breaks(&self, requirement: &String) -> bool {
         self.breaks == *requirement || self.also.contains(requirement)
     }

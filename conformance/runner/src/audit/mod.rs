@@ -41,7 +41,7 @@ const START: &str = "start";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FirstFailure {
-    /// The first case that failed; none where the fault was not found.
+    /// The first case that failed, or `None` if the fault was not found.
     pub case: Option<String>,
     /// The requirement that the report names first.
     pub names_first: Option<String>,
@@ -68,7 +68,8 @@ fn is_finding(outcome: &Outcome, counts_warnings: bool) -> bool {
     }
 }
 
-/// The audit loads the machine, and a time limit that it causes says nothing about a test case.
+/// Raises the time limits. The audit loads the machine, and a timeout that this load causes says
+/// nothing about a test case.
 fn allow_for_load(implementation: &mut Implementation) {
     implementation.limits.answer = Duration::from_secs(60);
     implementation.limits.case = Duration::from_secs(600);
@@ -101,24 +102,25 @@ struct CaseGroup {
 impl Way {
     /// Returns the groups of cases to try. The first group is faster, and often enough.
     fn groups(self) -> [CaseGroup; 2] {
-        /// The optional cases check defaults or run the model.
+        /// Leaves out the timelines, and the optional cases, which check defaults or run the model.
         fn is_written(case: &Case, needs: Needs) -> bool {
             case.needs == needs && !case.is_optional && case.timeline().is_none()
         }
-        let group = |is_wanted, max_failures| CaseGroup { is_wanted, max_failures };
+        let whole = |is_wanted| CaseGroup { is_wanted, max_failures: None };
+        let until = |failures, is_wanted| CaseGroup { is_wanted, max_failures: Some(failures) };
 
         match self {
             Self::Udp(_) => [
-                group(|case| is_written(case, Needs::Wire), None),
-                group(|case| case.timeline().is_some(), Some(1)),
+                whole(|case| is_written(case, Needs::Wire)),
+                until(1, |case| case.timeline().is_some()),
             ],
             Self::Adapter => [
-                group(|case| is_written(case, Needs::Codec), Some(MAX_FAILURES)),
-                group(|case| is_written(case, Needs::Core), Some(MAX_FAILURES)),
+                until(MAX_FAILURES, |case| is_written(case, Needs::Codec)),
+                until(MAX_FAILURES, |case| is_written(case, Needs::Core)),
             ],
             Self::Clusters => [
-                group(|case| case.id.starts_with(CASE_PREFIX), Some(1)),
-                group(|case| is_written(case, Needs::Cluster), Some(1)),
+                until(1, |case| case.id.starts_with(CASE_PREFIX)),
+                until(1, |case| is_written(case, Needs::Cluster)),
             ],
         }
     }
@@ -155,12 +157,15 @@ pub fn find(
         if first.case.is_some() {
             return Ok(first);
         }
+
         if let Some(part) = results.not_run.iter().find(|part| !part.asked) {
-            // The author gets exit status 3, with the wrong answer or the rule for a missing one.
+            // A node that runs but does not answer counts as found, because the suite exits with
+            // status 3 and reports the wrong or missing answer.
             let unanswered =
                 FirstFailure { case: Some(START.to_owned()), ..FirstFailure::default() };
             return if part.is_unanswered { Ok(unanswered) } else { Err(part.why.clone()) };
         }
+
         if !omitted.is_empty()
             && let Some(fault) = fault
         {

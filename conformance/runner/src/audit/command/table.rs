@@ -56,6 +56,7 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
     let json = json!({"rows": Vec::from_iter(rows.iter().map(Row::line)), "problems": problems});
 
     if audit.update {
+        // A new row takes precedence over a committed row, because it comes first.
         rows.extend(committed);
         detection::write(repository, &all, &rows)?;
         records::update(repository, &suite)?;
@@ -87,17 +88,25 @@ fn measure_all(
 
 /// Says how well the model does in the whole table.
 fn summary(faults: &[Fault], rows: &[Row]) -> String {
-    let checks_of = |fault| Some((fault, rows.iter().find(|row| row.is_about(fault))?.checks()?));
-    let tried: Vec<(&Fault, &[String])> = faults.iter().filter_map(checks_of).collect();
-    let first = |(fault, checks): &(_, &[String])| Some((*fault, requirement_of(checks.first()?)));
-    let found: Vec<(&Fault, String)> = tried.iter().filter_map(first).collect();
+    let mut tried = 0;
+    let mut found = 0;
+    let mut names_violated = 0;
+    let mut names_planted = 0;
+    for fault in faults {
+        let row = rows.iter().find(|row| row.is_about(fault));
+        let Some(checks) = row.and_then(Row::checks) else { continue };
+        tried += 1;
+
+        let Some(first) = checks.first() else { continue };
+        let named = requirement_of(first);
+        found += 1;
+        names_violated += usize::from(fault.breaks(&named));
+        names_planted += usize::from(fault.breaks == named);
+    }
 
     format!(
-        "In the whole table, the model fails {} of the {} faults that it is tried on.\n\
-         Its first failure names a violated requirement for {} of them, and the planted one for {}.\n",
-        found.len(),
-        tried.len(),
-        found.iter().filter(|(fault, named)| fault.breaks(named)).count(),
-        found.iter().filter(|(fault, named)| fault.breaks == *named).count(),
+        "In the whole table, the model fails {found} of the {tried} faults that it is tried on.\n\
+         Its first failure names a violated requirement for {names_violated} of them, and the \
+         planted one for {names_planted}.\n"
     )
 }

@@ -79,14 +79,15 @@ enum Check {
 pub(super) fn try_all(audit: &Audit, repository: &Path) -> Result<Report, String> {
     let options = &audit.variant_options;
     let mut variants = variants::read(repository)?;
-    select(&mut variants, &options.patterns, |variant| [&variant.name, &variant.chapter]).map_err(
-        |pattern| {
-            format!("--variant '{pattern}' matches no variant or file in {}", variants::DIRECTORY)
-        },
-    )?;
+    let selection =
+        select(&mut variants, &options.patterns, |variant| [&variant.name, &variant.chapter]);
+    selection.map_err(|pattern| {
+        format!("--variant '{pattern}' matches no variant or file in {}", variants::DIRECTORY)
+    })?;
 
     let groups = groups::divide(&variants, options.groups.unwrap_or(1), Seed(audit.seed));
-    let json = json!({"seed": audit.seed, "groups": Value::from_iter(groups.iter().map(|group| names(group)))});
+    let group_names = Value::from_iter(groups.iter().map(|group| names(group)));
+    let json = json!({"seed": audit.seed, "groups": group_names});
     let mut report = Report { text: String::new(), json, has_problems: false };
     if let Some(directory) = &options.write {
         for (number, group) in (1..).zip(&groups) {
@@ -110,6 +111,7 @@ fn cpus() -> usize {
     available_parallelism().map_or(1, usize::from)
 }
 
+/// Reports everything that the suite holds against the node of each group.
 fn check_alarms(
     audit: &Audit,
     original: &Original,
@@ -204,6 +206,7 @@ fn describe_cause(cause: &Cause<'_>) -> String {
     text
 }
 
+/// Reports each variant that behaves exactly like the unpatched node.
 fn check_changes(
     original: &Original,
     variants: &[Variant],

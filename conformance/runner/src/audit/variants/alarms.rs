@@ -34,7 +34,7 @@ pub(crate) struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Runs the cases on a node that has all variants of the group.
+    /// Runs the cases on a node that has all variants of the group, and returns their alarms.
     pub(crate) fn alarms(&self, group: &[&Variant], cases: &[&Case]) -> Result<Vec<Alarm>, String> {
         let node = self.original.with(group)?;
         let implementations = [node.implementation.clone()];
@@ -66,9 +66,9 @@ impl Runner<'_> {
             .iter()
             .filter(|outcome| !outcome.is_blocked())
             .partition(|outcome| is_alarm(outcome, group));
-        alarms.extend(
-            alarming.into_iter().map(|outcome| Alarm::of(outcome, outcome.status().name())),
-        );
+        for outcome in alarming {
+            alarms.push(Alarm::of(outcome, outcome.status().name()));
+        }
         alarms.extend(self.lower_verdicts(&results.claims, &rest));
         Ok(alarms)
     }
@@ -99,11 +99,12 @@ impl Runner<'_> {
             let variants =
                 if raises(group)? { groups::minimize(group, raises)? } else { group.to_vec() };
 
-            let mut own = self.alarms(&variants, &cases_of(&alarms))?;
-            own.retain(|own| alarms.iter().any(|alarm| alarm.case == own.case));
-            if own.iter().any(|alarm| alarm.case == alarms[0].case) {
-                alarms.retain(|alarm| own.iter().all(|own| own.case != alarm.case));
-                causes.push(Cause { variants, alarms: own });
+            // These variants may explain other alarms too.
+            let mut explained = self.alarms(&variants, &cases_of(&alarms))?;
+            explained.retain(|raised| alarms.iter().any(|alarm| alarm.case == raised.case));
+            if explained.iter().any(|raised| raised.case == alarms[0].case) {
+                alarms.retain(|alarm| explained.iter().all(|raised| raised.case != alarm.case));
+                causes.push(Cause { variants, alarms: explained });
             } else {
                 // The alarm comes and goes, so the search has proved nothing about any variant.
                 causes.push(Cause { variants: group.to_vec(), alarms: vec![alarms.remove(0)] });
@@ -115,12 +116,14 @@ impl Runner<'_> {
     /// Returns an alarm for each skipped case or permitted warning that lowers a verdict.
     fn lower_verdicts(&self, claims: &[Claim], outcomes: &[&Outcome]) -> Vec<Alarm> {
         let Some(summary) = self.lower_verdict(claims, outcomes) else { return Vec::new() };
-        let unfinished = outcomes.iter().filter(|outcome| outcome.status() != OutcomeStatus::Pass);
-        let alarms: Vec<Alarm> = unfinished
-            .filter_map(|outcome| {
-                Some(Alarm::of(outcome, &self.lower_verdict(claims, &[outcome])?))
-            })
-            .collect();
+
+        let mut alarms = Vec::new();
+        for outcome in outcomes.iter().filter(|outcome| outcome.status() != OutcomeStatus::Pass) {
+            if let Some(effect) = self.lower_verdict(claims, &[outcome]) {
+                alarms.push(Alarm::of(outcome, &effect));
+            }
+        }
+        // If no outcome lowers the verdict by itself, the alarm is about the whole run.
         if alarms.is_empty() { vec![Alarm { case: None, summary }] } else { alarms }
     }
 
@@ -177,12 +180,14 @@ fn named<'c, 'i>(cases: &[&'c Case], ids: impl IntoIterator<Item = &'i String>) 
     cases.iter().copied().filter(|case| ids.contains(&case.id)).collect()
 }
 
+/// Returns the outcome of a case that has passed and has checked all its requirements.
 fn assumed_pass(implementation: &str, case: &Case) -> Outcome {
     let check_all = || case.requirements.iter().try_for_each(|id| expect(id, "").that(true, ""));
+    let (_, checked) = checks::record(check_all);
     Outcome {
         implementation: implementation.to_owned(),
         case: case.id.clone(),
-        checked: checks::record(check_all).1,
+        checked,
         ..Verdict::Pass.into()
     }
 }

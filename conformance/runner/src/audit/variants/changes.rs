@@ -121,6 +121,7 @@ impl<'a> Comparison<'a> {
         Err("no test case shows a change; correct the patch, or add a `demo`".to_owned())
     }
 
+    /// Fails unless a second unpatched node gives the recorded responses too.
     fn rule_out_chance(&self, case: &'a Case, recording: &Recording) -> Result<(), String> {
         if !lock(&self.repeatable).contains(case.id.as_str()) {
             let mut control = self.original.0.implementation.adapter()?;

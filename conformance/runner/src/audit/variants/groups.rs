@@ -24,6 +24,8 @@ pub(crate) fn divide(variants: &[Variant], wanted: usize, seed: Seed) -> Vec<Vec
         .unwrap_or_else(alone)
 }
 
+/// Puts each variant into the first of `count` groups that it combines with, starting at its
+/// preferred group. Returns `None` if a variant fits nowhere.
 fn fill<'a>(order: &[&'a Variant], count: usize, seed: Seed) -> Option<Vec<Vec<&'a Variant>>> {
     let mut groups: Vec<Vec<&Variant>> = vec![Vec::new(); count];
     for variant in order {
@@ -45,7 +47,8 @@ pub(super) fn minimize<T: Copy, E>(
 ) -> Result<Vec<T>, E> {
     let mut needed = Vec::new();
     while !group.is_empty() && !raises(&needed)? {
-        // Together with `needed`, the first `enough` items raise the alarm and the first `too_few` do not.
+        // Together with `needed`, the first `enough` items raise the alarm, and the first `too_few`
+        // do not.
         let mut too_few = 0;
         let mut enough = group.len();
         while enough - too_few > 1 {
