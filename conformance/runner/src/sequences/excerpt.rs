@@ -25,13 +25,17 @@ pub(super) fn abridge(steps: &[String], actions: &[Action]) -> Vec<String> {
     if steps.len() <= MAX_STEPS {
         return steps.to_vec();
     }
+
     let omitted = steps.len() - FIRST_STEPS - LAST_STEPS;
     let gap = format!("{:>9}  {omitted} more steps; in total, {}", "…", totals(actions));
     [&steps[..FIRST_STEPS], &[gap], &steps[FIRST_STEPS + omitted..]].concat()
 }
 
 fn totals(actions: &[Action]) -> String {
-    let (mut joined, mut entries, mut writes) = (BTreeSet::new(), 0, 0);
+    let mut joined = BTreeSet::new();
+    let mut entries = 0;
+    let mut writes = 0;
+
     for action in actions {
         match action {
             Action::Join { peer } | Action::Restart { peer, .. } => {
@@ -43,5 +47,6 @@ fn totals(actions: &[Action]) -> String {
             _ => {}
         }
     }
+
     format!("peers: {}, received entries: {entries}, local writes: {writes}", joined.len())
 }

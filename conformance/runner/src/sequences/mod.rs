@@ -78,15 +78,12 @@ impl<'a> Subject<'a> {
             let names = hello[field].as_array().into_iter().flatten();
             names.filter_map(|name| Some(name.as_str()?.to_owned())).collect()
         };
-        let (profiles, capabilities) = (names("profiles"), names("capabilities"));
+        let profiles = names("profiles");
+        let capabilities = names("capabilities");
         let has = |names: &[String], name: &str| names.iter().any(|it| it == name);
         let can_lease = has(&profiles, "leases") && has(&capabilities, "lease");
-        let mut candidates = vec![profiles.clone()];
-        for unclaimed in BEHAVIOR_PROFILES.into_iter().filter(|name| !has(&profiles, name)) {
-            let mut wider = candidates.clone();
-            wider.iter_mut().for_each(|profiles| profiles.push(unclaimed.to_owned()));
-            candidates.extend(wider);
-        }
+
+        let candidates = candidate_profiles(&profiles);
         Ok(Self { adapter, profiles, candidates, can_lease })
     }
 
@@ -118,11 +115,12 @@ impl<'a> Subject<'a> {
     /// the sequence fails as early without NAT, the bug is elsewhere, and that result counts.
     fn look_past_nat(&mut self, trial: Trial, sequence: &Sequence, detail: Detail) -> Trial {
         let is_about_nat =
-            |it: &Finding| it.check.requirement().requirement().profile == "networks";
+            |finding: &Finding| finding.check.requirement().requirement().profile == "networks";
         let symptom = match &trial.end {
             End::Violated(finding) if is_about_nat(finding) => Some(finding.check),
             _ => return trial,
         };
+
         let sequence = sequence.without_nat();
         let first = self.play_as(&self.candidates[0].clone(), &sequence, detail);
         let mut plain = self.best_trial(first, &sequence, detail);
@@ -130,7 +128,8 @@ impl<'a> Subject<'a> {
             (End::Violated(cause), Some(listed))
                 if !is_about_nat(cause) && plain.played.actions <= trial.played.actions =>
             {
-                (cause.symptom, listed.symptom) = (symptom, symptom);
+                cause.symptom = symptom;
+                listed.symptom = symptom;
                 plain
             }
             _ => trial,
@@ -141,19 +140,21 @@ impl<'a> Subject<'a> {
     /// requirement. So a violation counts only if no set of further profiles explains the node. The
     /// result is then the one of the set that explained the most. `first` is the first candidate's.
     fn best_trial(&mut self, first: Trial, sequence: &Sequence, detail: Detail) -> Trial {
-        let (mut best, mut transcript) = (first, Transcript::default());
+        let mut best = first;
+        let mut transcript = Transcript::default();
         for index in 1..self.candidates.len() {
             if unexplained(&best.played) == 0 || matches!(best.end, End::Failed(_)) {
                 break;
             }
+
             let trial = self.replay_as(index, &mut transcript, sequence, detail);
-            let (new, old) = (&trial.played, &best.played);
             if matches!(trial.end, End::Failed(_)) {
                 return Trial { played: best.played, end: trial.end };
             }
-            let rank = |it: &Played| (!it.is_cut_short(), it.calls, Reverse(unexplained(it)));
-            if rank(new) > rank(old) {
+
+            if explains_more(&trial.played, &best.played) {
                 best = trial;
+                // The next sequence starts with this candidate.
                 self.candidates[..=index].rotate_right(1);
             }
         }
@@ -170,8 +171,12 @@ impl<'a> Subject<'a> {
         detail: Detail,
     ) -> Trial {
         let play = |adapter: &mut dyn Adapter| {
-            let (profiles, candidates) = (self.profiles.clone(), Vec::new());
-            let mut subject = Subject { adapter, profiles, candidates, can_lease: self.can_lease };
+            let mut subject = Subject {
+                adapter,
+                profiles: self.profiles.clone(),
+                candidates: Vec::new(),
+                can_lease: self.can_lease,
+            };
             subject.play_as(&self.candidates[candidate], sequence, detail)
         };
         match transcript.play_back(play) {
@@ -185,9 +190,34 @@ impl<'a> Subject<'a> {
     }
 }
 
+/// The claimed profiles, alone and with each combination of the unclaimed [`BEHAVIOR_PROFILES`].
+fn candidate_profiles(claimed: &[String]) -> Vec<Vec<String>> {
+    let mut candidates = vec![claimed.to_vec()];
+    for profile in BEHAVIOR_PROFILES {
+        if claimed.iter().any(|name| name == profile) {
+            continue;
+        }
+
+        let mut wider = candidates.clone();
+        for profiles in &mut wider {
+            profiles.push(profile.to_owned());
+        }
+        candidates.extend(wider);
+    }
+    candidates
+}
+
+/// Compares two results by whether they were cut short, then by length, and then by findings.
+fn explains_more(new: &Played, old: &Played) -> bool {
+    let rank =
+        |played: &Played| (!played.is_cut_short(), played.calls, Reverse(unexplained(played)));
+    rank(new) > rank(old)
+}
+
 /// Counts the findings that another set of profiles could explain.
 fn unexplained(played: &Played) -> usize {
-    played.findings.iter().filter(|it| it.check.is_absolute() && !it.check.is_about_exit()).count()
+    let checks = played.findings.iter().map(|finding| finding.check);
+    checks.filter(|check| check.is_absolute() && !check.is_about_exit()).count()
 }
 
 /// What the sequences so far have exercised and found.
@@ -217,13 +247,16 @@ impl Tally {
         for check in &played.reached {
             *self.checks.entry(*check).or_default() += 1;
         }
+
         let requirements: BTreeSet<_> = played.reached.iter().map(|it| it.requirement()).collect();
         for requirement in requirements {
             *self.requirements.entry(requirement).or_default() += 1;
         }
+
         for finding in &played.findings {
             let first = || (Counterexample::new(finding, sequence, played), 0);
-            self.failed.entry(finding.check).or_insert_with(first).1 += 1;
+            let (_, count) = self.failed.entry(finding.check).or_insert_with(first);
+            *count += 1;
         }
     }
 }
@@ -245,7 +278,8 @@ impl Counterexample {
         let mut sequence = sequence.clone();
         sequence.actions.truncate(played.actions);
         let steps = abridge(&played.steps, &sequence.actions);
-        let (expected, actual) = (clip(&finding.expected), clip(&finding.actual));
+        let expected = clip(&finding.expected);
+        let actual = clip(&finding.actual);
         Self { finding: Finding { expected, actual, ..finding.clone() }, sequence, steps }
     }
 
@@ -342,22 +376,27 @@ mod tests {
     #[test]
     fn a_violation_stands_if_the_replay_without_nat_does_not_finish() {
         /// Runs out of time when it has destroyed a node.
-        struct OneNode(Faulty, bool);
+        struct OneNode {
+            node: Faulty,
+            has_destroyed: bool,
+        }
 
         impl Adapter for OneNode {
             fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
-                if std::mem::replace(&mut self.1, body["op"] == "destroy") {
+                let is_out_of_time = self.has_destroyed;
+                self.has_destroyed = body["op"] == "destroy";
+                if is_out_of_time {
                     return Err(AdapterError::OutOfTime {
                         op: String::new(),
                         limit: Duration::ZERO,
                     });
                 }
-                self.0.request(body)
+                self.node.request(body)
             }
         }
 
         let node = Faulty(RustInProcess::default(), overlooks_the_run_of_a_leave_message);
-        let mut adapter = OneNode(node, false);
+        let mut adapter = OneNode { node, has_destroyed: false };
         let played = Subject::new(&mut adapter).unwrap().play(&leaving_through_nat(), Detail::None);
         assert!(played.unwrap().is_cut_short());
     }

@@ -19,17 +19,20 @@ pub(super) struct Datagram {
     edits: Vec<Edit>,
 }
 
+/// All peers of a sequence, and what they know about the node.
 pub(super) struct Peers {
     all: Vec<Running>,
-    /// The node's address and cluster name.
+    /// The node's address.
     node: String,
+    /// The node's cluster name.
     cluster: Value,
     /// The peer that received the node's last SYNC request, and the prefix of that request.
     request: Option<(usize, String)>,
     /// The true time of that request.
     pub requested: Option<Time>,
-    /// The node's wall clock, and the true time.
+    /// The node's wall clock.
     pub wall: Time,
+    /// The true time, to which each peer adds its own `clock`.
     pub time: Time,
 }
 
@@ -37,6 +40,7 @@ pub(super) struct Peers {
 pub(super) struct Running {
     pub peer: Peer,
     pub updated: Time,
+    /// The number of its restarts.
     pub starts: usize,
     pub metadata: Value,
     pub is_up: bool,
@@ -56,6 +60,7 @@ fn summary(items: &Value) -> Value {
     }
 }
 
+/// The same host with another port, as after NAT.
 fn other_port(address: &str) -> String {
     format!("{}:41000", address.rsplit_once(':').map_or(address, |(host, _)| host))
 }
@@ -92,9 +97,12 @@ impl Peers {
     }
 
     pub fn step_clocks(&mut self, step: Time) {
-        self.all.iter_mut().for_each(|running| running.peer.clock += step);
+        for running in &mut self.all {
+            running.peer.clock += step;
+        }
     }
 
+    /// The address of a peer, or of the node for `None`.
     fn address(&self, peer: Option<usize>) -> &str {
         peer.map_or(&self.node, |peer| &self.get(peer).peer.address)
     }
@@ -113,6 +121,7 @@ impl Peers {
     pub fn receive(&mut self, Sent { to, message }: &Sent) -> Option<Datagram> {
         let peer = self.all.iter().position(|running| running.peer.address == *to)?;
         let running = &mut self.all[peer];
+
         let (kind, data) = if message.is_probe() {
             running.probes.push(message.ping_id.clone());
             let mut data = json!({"pingId": message.ping_id, "metadata": running.metadata});
@@ -123,18 +132,27 @@ impl Peers {
         } else if message.kind == MessageType::Request {
             self.request = Some((peer, message.prefix.clone()));
             self.requested = Some(self.time);
-            (!running.is_muted).then(|| ("SYNC", json!({"prefix": message.prefix})))?
+            if running.is_muted {
+                return None;
+            }
+            ("SYNC", json!({"prefix": message.prefix}))
         } else {
             return None;
         };
+
         running.is_up.then(|| self.envelope(peer, kind, data))
     }
 
     fn envelope(&self, number: usize, kind: &str, data: Value) -> Datagram {
         let Running { peer, updated, starts, .. } = self.get(number);
         let mut message = json!({
-            "protocolVersion": 1, "cluster": self.cluster, "type": kind, "senderId": peer.id,
-            "address": peer.address, "updated": updated, "timestamp": self.time + peer.clock,
+            "protocolVersion": 1,
+            "cluster": self.cluster,
+            "type": kind,
+            "senderId": peer.id,
+            "address": peer.address,
+            "updated": updated,
+            "timestamp": self.time + peer.clock,
             "run": peer.has_run.then(|| self.run_of(number, *starts)),
             "lease": if kind == "PONG" { peer.lease.clone() } else { Value::Null },
         });
@@ -142,6 +160,7 @@ impl Peers {
         if let Some(fields) = message.as_object_mut() {
             fields.retain(|_, value| !value.is_null() && *value != "");
         }
+
         let from =
             if peer.is_behind_nat { other_port(&peer.address) } else { peer.address.clone() };
         Datagram { from, message, spelling: peer.spelling.clone(), edits: Vec::new() }
@@ -149,7 +168,6 @@ impl Peers {
 
     /// A message without entries or anything unusual.
     pub fn plain(&self, peer: usize, body: &Body, model: &Model) -> Datagram {
-        let last_request = self.request.as_ref();
         let (peer, kind, data) = match body {
             Body::Ping => (peer, "PING", json!({"pingId": self.token(peer, "x")})),
             Body::Gossip => (peer, "GOSSIP", json!({})),
@@ -157,83 +175,96 @@ impl Peers {
             Body::Membership => (peer, "MEMBERSHIP", json!({})),
             Body::Pong { ago, of } => {
                 let probes = &self.get(of.unwrap_or(peer)).probes;
-                let id = probes.iter().rev().nth(*ago).or(probes.first()).map_or("none", |id| id);
+                let probe = probes.iter().rev().nth(*ago).or(probes.first());
+                let id = probe.map_or("none", String::as_str);
                 (peer, "PONG", json!({"pingId": id, "metadata": self.get(peer).metadata}))
             }
             Body::Request { prefix, digests } => {
-                let mut own = model.digests(prefix);
-                match digests {
-                    DigestChoice::Empty => own.clear(),
-                    DigestChoice::Equal => {}
-                    DigestChoice::OneMissing => drop(own.pop_first()),
-                    DigestChoice::Different => own.extend([('0', 0), ('c', u64::MAX)]),
-                }
-                let digests: Value =
-                    own.iter().map(|(digit, it)| (*digit, format!("{it:016x}"))).collect();
+                let digests = request_digests(*digests, prefix, model);
                 (peer, "SYNC", json!({"prefix": prefix, "digests": digests}))
             }
             Body::Response { prefix, more, is_partner } => {
-                let peer =
-                    last_request.filter(|_| *is_partner).map_or(peer, |(partner, _)| *partner);
-                let prefix = prefix.as_ref().or(last_request.map(|(_, prefix)| prefix));
-                (peer, "SYNC", json!({"prefix": prefix.map_or("", |it| it), "more": more}))
+                let sender = match &self.request {
+                    Some((partner, _)) if *is_partner => *partner,
+                    _ => peer,
+                };
+                let requested = self.request.as_ref().map(|(_, prefix)| prefix.as_str());
+                let prefix = prefix.as_deref().or(requested).unwrap_or_default();
+                (sender, "SYNC", json!({"prefix": prefix, "more": more}))
             }
         };
         self.envelope(peer, kind, data)
     }
 
+    /// A message with its entries, heartbeats, leases, oddity and edits.
     pub fn compose(&self, symbolic: &SymbolicMessage, model: &Model) -> Datagram {
-        let Datagram { mut from, mut message, spelling, .. } =
-            self.plain(symbolic.peer, &symbolic.body, model);
+        let mut datagram = self.plain(symbolic.peer, &symbolic.body, model);
+        self.add_items(&mut datagram.message, symbolic, model);
+        if let Some(oddity) = &symbolic.oddity {
+            self.apply_oddity(&mut datagram, oddity);
+        }
+
+        for edit in &symbolic.edits {
+            edit.change_message(&mut datagram.message);
+        }
+        Datagram { edits: symbolic.edits.clone(), ..datagram }
+    }
+
+    fn add_items(&self, message: &mut Value, symbolic: &SymbolicMessage, model: &Model) {
         let sender = message["senderId"].as_str().unwrap_or_default().to_owned();
         for entry in &symbolic.entries {
             message["data"]["localData"][&entry.key] = self.entry(entry, &sender, model);
         }
+
         if let Some(heartbeats) = &symbolic.heartbeats {
             message["data"]["heartbeats"] =
                 heartbeats.iter().map(|(peer, age)| (self.address(*peer), *age)).collect();
         }
+
         for (writer, time, cutoff) in &symbolic.leases {
             message["leases"][writer] = json!([time, self.moment(*cutoff, "", writer, model)]);
         }
-        let mut add =
-            |name: &str, ms: Time| message[name] = json!(message[name].as_i64().unwrap_or(0) + ms);
-        match &symbolic.oddity {
-            None => {}
-            Some(Oddity::Delayed(ms)) => add("timestamp", -ms),
-            Some(Oddity::Updated(ms)) => add("updated", *ms),
-            Some(Oddity::OtherPort) => from = other_port(&from),
-            Some(Oddity::SourceOf(peer)) => from = self.address(Some(*peer)).to_owned(),
-            Some(Oddity::RunOf(peer)) => {
-                (from, message["run"]) = (other_port(&from), json!(self.run_of(*peer, 0)))
-            }
-            Some(Oddity::AddressOf(peer)) => message["address"] = json!(self.address(*peer)),
-            Some(Oddity::Field(name, value)) => message[name] = value.clone(),
-        }
-        symbolic.edits.iter().for_each(|edit| edit.change_message(&mut message));
-        Datagram { from, message, spelling, edits: symbolic.edits.clone() }
     }
 
+    fn apply_oddity(&self, datagram: &mut Datagram, oddity: &Oddity) {
+        let Datagram { from, message, .. } = datagram;
+        let mut add =
+            |name: &str, ms: Time| message[name] = json!(message[name].as_i64().unwrap_or(0) + ms);
+
+        match oddity {
+            Oddity::Delayed(ms) => add("timestamp", -ms),
+            Oddity::Updated(ms) => add("updated", *ms),
+            Oddity::OtherPort => *from = other_port(from),
+            Oddity::SourceOf(peer) => *from = self.address(Some(*peer)).to_owned(),
+            Oddity::RunOf(peer) => {
+                *from = other_port(from);
+                message["run"] = json!(self.run_of(*peer, 0));
+            }
+            Oddity::AddressOf(peer) => message["address"] = json!(self.address(*peer)),
+            Oddity::Field(name, value) => message[name] = value.clone(),
+        }
+    }
+
+    /// Resolves a moment. The node's wall clock stands in for an entry that the node lacks.
     fn moment(&self, moment: Moment, key: &str, writer: &str, model: &Model) -> Time {
-        let mut others = model.entries().iter().filter(|(other, _)| *other != key);
         let time = match moment {
             Moment::Zero => Some(0),
             Moment::Now => None,
             Moment::NodeStart => Some(model.updated()),
             Moment::WriterStart => {
-                let writer = self
-                    .all
-                    .iter()
-                    .rev()
-                    .filter(|it| it.peer.id == writer)
-                    .max_by_key(|it| it.is_up);
-                Some(writer.map_or(model.updated(), |writer| writer.updated))
+                // Among peers that share the id, prefer the first one that is up.
+                let with_id = self.all.iter().rev().filter(|running| running.peer.id == writer);
+                let running = with_id.max_by_key(|running| running.is_up);
+                Some(running.map_or(model.updated(), |running| running.updated))
             }
             Moment::Held => model.entries().get(key).map(|held| held.time()),
-            Moment::OtherKey => others.next().map(|(_, other)| other.time()),
+            Moment::OtherKey => {
+                let other = model.entries().iter().find(|(other, _)| *other != key);
+                other.map(|(_, other)| other.time())
+            }
             Moment::AfterRegistration(ms) => {
                 let mut entries = model.entries().values();
-                let held = entries.find(|it| it.registered && it.source_node == writer);
+                let held = entries.find(|entry| entry.registered && entry.source_node == writer);
                 held.map(|held| held.time() + Time::from(ms))
             }
         };
@@ -241,12 +272,14 @@ impl Peers {
     }
 
     fn entry(&self, entry: &SymbolicEntry, sender: &str, model: &Model) -> Value {
-        if let Some(held) =
-            model.entries().get(&entry.key).filter(|_| entry.kind == EntryKind::Echo)
+        if entry.kind == EntryKind::Echo
+            && let Some(held) = model.entries().get(&entry.key)
         {
             return held.to_value();
         }
-        let (writer, (ms, moment)) = (entry.writer.as_deref().unwrap_or(sender), entry.dated);
+
+        let writer = entry.writer.as_deref().unwrap_or(sender);
+        let (ms, moment) = entry.dated;
         let mut fields = Map::new();
         let mut put = |name: &str, value: Value| drop(fields.insert(name.to_owned(), value));
         put("sourceNode", json!(writer));
@@ -258,30 +291,62 @@ impl Peers {
         if entry.kind == EntryKind::Registration {
             put("registered", json!(true));
         }
-        if let Some(size) = entry.size.filter(|_| entry.kind != EntryKind::Tombstone) {
-            fields.insert("value".to_owned(), json!(""));
-            let empty = Entry::read(&Value::Object(fields.clone()));
-            let used = empty.map_or(0, |empty| empty.canonical(&entry.key).len());
-            let padding = "x".repeat(usize::from(size).saturating_sub(used));
-            fields.insert("value".to_owned(), json!(padding));
+
+        if let Some(size) = entry.size
+            && entry.kind != EntryKind::Tombstone
+        {
+            pad_value(&mut fields, &entry.key, usize::from(size));
         }
+
         fields.extend(entry.overrides.clone());
         Value::Object(fields)
     }
+}
+
+/// The `digests` of a SYNC request, which start from the node's own.
+fn request_digests(choice: DigestChoice, prefix: &str, model: &Model) -> Value {
+    let mut digests = model.digests(prefix);
+    match choice {
+        DigestChoice::Empty => digests.clear(),
+        DigestChoice::Equal => {}
+        DigestChoice::OneMissing => drop(digests.pop_first()),
+        DigestChoice::Different => digests.extend([('0', 0), ('c', u64::MAX)]),
+    }
+    digests.iter().map(|(digit, digest)| (*digit, format!("{digest:016x}"))).collect()
+}
+
+/// Replaces an entry's value with a string that gives the entry this size in canonical form.
+fn pad_value(fields: &mut Map<String, Value>, key: &str, size: usize) {
+    fields.insert("value".to_owned(), json!(""));
+    let empty = Entry::read(&Value::Object(fields.clone()));
+    let used = empty.map_or(0, |empty| empty.canonical(key).len());
+
+    let padding = "x".repeat(size.saturating_sub(used));
+    fields.insert("value".to_owned(), json!(padding));
 }
 
 impl Running {
     /// The peer in words.
     pub fn describe(&self) -> String {
         let Peer { id, address, clock, lease, is_behind_nat, spelling, .. } = &self.peer;
-        let mut text = format!("{id} at {address} (updated {}", self.updated);
-        text.extend((!lease.is_null()).then(|| format!(", lease {lease}")));
-        text.extend((*clock != 0).then(|| format!(", clock {clock:+} ms")));
-        text.extend(is_behind_nat.then_some(", behind NAT"));
-        let metadata = self.metadata.to_string().len();
-        text.extend((metadata > "{}".len()).then(|| format!(", {metadata} bytes of metadata")));
-        text.extend(spelling.iter().map(|it| format!(", JSON with {}", it.describe())));
-        text + ")"
+        let metadata_size = self.metadata.to_string().len();
+
+        let mut details = vec![format!("updated {}", self.updated)];
+        if !lease.is_null() {
+            details.push(format!("lease {lease}"));
+        }
+        if *clock != 0 {
+            details.push(format!("clock {clock:+} ms"));
+        }
+        if *is_behind_nat {
+            details.push("behind NAT".to_owned());
+        }
+        if metadata_size > "{}".len() {
+            details.push(format!("{metadata_size} bytes of metadata"));
+        }
+        details.extend(spelling.iter().map(|it| format!("JSON with {}", it.describe())));
+
+        format!("{id} at {address} ({})", details.join(", "))
     }
 }
 
@@ -310,24 +375,25 @@ impl Datagram {
     /// The datagram in words. Of the envelope, it shows only what can be unusual.
     pub fn describe(&self, oddity: Option<&Oddity>) -> String {
         let text = |name: &str| self.message[name].as_str().unwrap_or_default();
-        let (id, address, kind) = (text("senderId"), text("address"), text("type"));
-        let mut text = format!("{id} at {address} sends {kind} {}", self.message["data"]);
-        let unusual = match oddity {
+        let field = |name: &str| format!("{name} {}", self.message[name]);
+        let [id, address, kind] = ["senderId", "address", "type"].map(text);
+        let unusual_field = match oddity {
             Some(Oddity::Delayed(_)) => Some("timestamp"),
             Some(Oddity::Updated(_)) => Some("updated"),
             Some(Oddity::RunOf(_)) => Some("run"),
             Some(Oddity::Field(name, _)) if name != "leases" => Some(name.as_str()),
             _ => None,
         };
-        let leases = self.message.get("leases").map(|_| "leases");
-        text.extend(
-            leases
-                .into_iter()
-                .chain(unusual)
-                .map(|name| format!(", {name} {}", self.message[name])),
-        );
-        text.extend(self.edits.iter().map(|edit| format!(", {}", edit.describe())));
-        text.extend((self.from != address).then(|| format!(", from {}", self.from)));
-        text
+
+        let mut parts = vec![format!("{id} at {address} sends {kind} {}", self.message["data"])];
+        if self.message.get("leases").is_some() {
+            parts.push(field("leases"));
+        }
+        parts.extend(unusual_field.map(field));
+        parts.extend(self.edits.iter().map(Edit::describe));
+        if self.from != address {
+            parts.push(format!("from {}", self.from));
+        }
+        parts.join(", ")
     }
 }

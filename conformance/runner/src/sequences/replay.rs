@@ -57,6 +57,7 @@ struct Watched<'a> {
 impl Adapter for Watched<'_> {
     fn request(&mut self, request: Value) -> Result<Value, AdapterError> {
         let effects = self.adapter.request(request.clone())?;
+
         // Only the creator of a node can destroy it, so `create` has to return its response.
         let is_create = request["op"] == "create";
         if input(&request).is_some() {
@@ -72,24 +73,37 @@ impl Adapter for Watched<'_> {
     }
 }
 
+/// The model of one node, and the last `wake` that the node returned.
+struct WatchedNode {
+    model: Model,
+    wake: Option<Time>,
+}
+
 fn check(steps: Receiver<Step>, profiles: &[String]) -> Replay {
-    let mut nodes: BTreeMap<String, (Model, Option<Time>)> = BTreeMap::new();
+    let mut nodes: BTreeMap<String, WatchedNode> = BTreeMap::new();
     for Step { request, effects, state } in steps.into_iter().take(MAX_STEPS) {
-        let (node, config, now) =
-            (request["node"].to_string(), &request["config"], &request["now"]);
-        if NOT_COVERED.iter().any(|name| !config[name].is_null() && config[name] != false) {
+        let config = &request["config"];
+        let is_set = |name: &&str| !config[name].is_null() && config[name] != false;
+        if NOT_COVERED.iter().any(is_set) {
             return Replay::NotCovered;
         }
+
+        let now = &request["now"];
         let clocks = now["mono"].as_i64().zip(now["wall"].as_i64());
         let (Some(input), Some(clocks), Ok(state)) = (input(&request), clocks, State::read(state))
         else {
             break;
         };
-        let start = || (Model::new(config, profiles, profiles, clocks), None);
-        let (model, wake) = nodes.entry(node).or_insert_with(start);
+
+        let node = nodes.entry(request["node"].to_string()).or_insert_with(|| WatchedNode {
+            model: Model::new(config, profiles, profiles, clocks),
+            wake: None,
+        });
         // A refused write has no effects, so the earlier `wake` still applies.
-        *wake = effects["wake"].as_i64().or(*wake);
-        if let Err(mut finding) = model.step(clocks, &input, &response(&effects, *wake), &state) {
+        node.wake = effects["wake"].as_i64().or(node.wake);
+
+        let response = response(&effects, node.wake);
+        if let Err(mut finding) = node.model.step(clocks, &input, &response, &state) {
             finding.actual = format!("at {} ms: {}", clocks.0, finding.actual);
             return Replay::Violated(finding);
         }

@@ -39,12 +39,16 @@ impl Sequence {
     /// Returns the sequence in which every peer sends from its own address.
     pub(super) fn without_nat(&self) -> Self {
         let mut plain = self.clone();
-        plain.peers.iter_mut().for_each(|peer| peer.is_behind_nat = false);
+        for peer in &mut plain.peers {
+            peer.is_behind_nat = false;
+        }
+
         for action in &mut plain.actions {
-            if let Action::Send(SymbolicMessage { oddity, .. }) = action {
-                oddity.take_if(|it| {
-                    matches!(it, Oddity::OtherPort | Oddity::SourceOf(_) | Oddity::RunOf(_))
-                });
+            if let Action::Send(message) = action
+                && let Some(Oddity::OtherPort | Oddity::SourceOf(_) | Oddity::RunOf(_)) =
+                    message.oddity
+            {
+                message.oddity = None;
             }
         }
         plain
@@ -52,7 +56,10 @@ impl Sequence {
 
     /// Returns the sequence with ordinary settings, unless its extreme settings are its subject.
     pub(super) fn without_extremes(&self) -> Option<Self> {
-        let config = settings::without_extremes(&self.config).filter(|_| !self.may_be_refused)?;
+        if self.may_be_refused {
+            return None;
+        }
+        let config = settings::without_extremes(&self.config)?;
         Some(Self { config, ..self.clone() })
     }
 
@@ -63,8 +70,8 @@ impl Sequence {
 
     /// Writes the sequence to a file in the directory, and returns the path of that file.
     pub(crate) fn save(&self, directory: &Path, name: &str) -> Result<PathBuf, String> {
-        let file =
-            directory.join(name.replace(|it: char| !it.is_ascii_alphanumeric(), "-") + ".json");
+        let stem = name.replace(|character: char| !character.is_ascii_alphanumeric(), "-");
+        let file = directory.join(stem + ".json");
         std::fs::create_dir_all(directory)
             .and_then(|()| crate::files::write(&file, self.text().as_bytes()))
             .map_err(|error| format!("cannot write {}: {error}", file.display()))?;
@@ -82,17 +89,8 @@ impl Sequence {
             serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
         let sequence: Self =
             Self::deserialize(&value).map_err(|error| invalid(error.to_string()))?;
-        let is_valid = |action: &Action| match action {
-            Action::Wait { ms }
-            | Action::AwaitRequest { ms }
-            | Action::TickAfter { ms }
-            | Action::Pause { ms, .. } => (0..=MAX_TIME).contains(ms),
-            Action::StepClock { ms: Some(ms), .. } | Action::SetPeerClock { ahead: ms, .. } => {
-                (-MAX_TIME..=MAX_TIME).contains(ms)
-            }
-            _ => true,
-        };
-        match sequence.actions.iter().position(|action| !is_valid(action)) {
+
+        match sequence.actions.iter().position(|action| !action.has_valid_time()) {
             Some(place) => {
                 Err(invalid(format!("the time of action {} is out of range", place + 1)))
             }
@@ -207,6 +205,21 @@ pub(super) enum Action {
     /// The node is stopped, and leaves as soon as it no longer waits.
     Stop,
     Leave,
+}
+
+impl Action {
+    fn has_valid_time(&self) -> bool {
+        match self {
+            Self::Wait { ms }
+            | Self::AwaitRequest { ms }
+            | Self::TickAfter { ms }
+            | Self::Pause { ms, .. } => (0..=MAX_TIME).contains(ms),
+            Self::StepClock { ms: Some(ms), .. } | Self::SetPeerClock { ahead: ms, .. } => {
+                (-MAX_TIME..=MAX_TIME).contains(ms)
+            }
+            _ => true,
+        }
+    }
 }
 
 /// A message of a peer.

@@ -1,4 +1,7 @@
 //! Makes a failing sequence as short and as ordinary as possible.
+//!
+//! An *attempt* changes the best sequence so far and plays it. The change is kept if the sequence
+//! still violates the same check. Coarse changes come first, because attempts are limited.
 
 use std::mem::{Discriminant, discriminant};
 
@@ -107,11 +110,15 @@ impl Subject<'_> {
             attempts_left: attempts,
             work_left: attempts * WORK_PER_ATTEMPT,
         };
+
         shrinker.remove_kinds_of_action()?;
         shrinker.shorten_messages(4)?;
         shrinker.remove_actions()?;
         shrinker.shorten_messages(7)?;
-        shrinker.simplify()?;
+        shrinker.merge_waits()?;
+        shrinker.simplify_settings()?;
+        shrinker.simplify_peers()?;
+        shrinker.simplify_actions()?;
         shrinker.remove_actions()
     }
 }
@@ -122,17 +129,20 @@ impl Shrinker<'_, '_> {
         if self.attempts_left == 0 || self.work_left == 0 {
             return Ok(false);
         }
+
         let mut candidate = self.best.sequence.clone();
         change(&mut candidate);
         if candidate == self.best.sequence {
             return Ok(false);
         }
+
         self.attempts_left -= 1;
         let played = self.subject.play(&candidate, Detail::Actions)?;
         self.work_left = self.work_left.saturating_sub(played.work);
         let Some(mut found) = violation_of(self.best.finding.check, &candidate, &played) else {
             return Ok(false);
         };
+
         // Keep the check that failed first in the original sequence. A known failure may name that
         // check's requirement, and must still match if the shorter sequence passes the check.
         found.finding.symptom = self.best.finding.symptom;
@@ -145,17 +155,19 @@ impl Shrinker<'_, '_> {
         if self.best.sequence.length() <= MANY_ACTIONS {
             return Ok(());
         }
+
         let mut kinds: Vec<Discriminant<Action>> = Vec::new();
         for kind in self.best.sequence.actions.iter().map(discriminant) {
             if !kinds.contains(&kind) {
                 kinds.push(kind);
             }
         }
+
         for kind in kinds.into_iter().rev() {
-            self.attempt(|it| {
-                let last = it.actions.pop();
-                it.actions.retain(|action| discriminant(action) != kind);
-                it.actions.extend(last);
+            self.attempt(|sequence| {
+                let last = sequence.actions.pop();
+                sequence.actions.retain(|action| discriminant(action) != kind);
+                sequence.actions.extend(last);
             })?;
         }
         Ok(())
@@ -168,7 +180,9 @@ impl Shrinker<'_, '_> {
                 if let Action::Send(message) = action {
                     shorten(&mut message.entries, eighths);
                     shorten(&mut message.leases, eighths);
-                    message.heartbeats.iter_mut().for_each(|it| shorten(it, eighths));
+                    if let Some(heartbeats) = &mut message.heartbeats {
+                        shorten(heartbeats, eighths);
+                    }
                 }
             }
         };
@@ -176,16 +190,19 @@ impl Shrinker<'_, '_> {
         Ok(())
     }
 
+    /// Removes runs of actions, and halves their length until no single action can be removed.
     fn remove_actions(&mut self) -> Result<(), CaseError> {
         let mut size = self.best.sequence.length().div_ceil(2).max(1);
         loop {
-            let (mut start, before) = (0, self.best.sequence.length());
+            let mut start = 0;
+            let before = self.best.sequence.length();
             while start < self.best.sequence.length() {
                 let end = self.best.sequence.length().min(start + size);
-                if !self.attempt(|it| drop(it.actions.drain(start..end)))? {
+                if !self.attempt(|sequence| drop(sequence.actions.drain(start..end)))? {
                     start = end;
                 }
             }
+
             if size == 1 && self.best.sequence.length() == before {
                 return Ok(());
             }
@@ -193,9 +210,9 @@ impl Shrinker<'_, '_> {
         }
     }
 
-    fn simplify(&mut self) -> Result<(), CaseError> {
-        self.attempt(|it| {
-            it.actions.dedup_by(|later, earlier| match (earlier, later) {
+    fn merge_waits(&mut self) -> Result<(), CaseError> {
+        self.attempt(|sequence| {
+            sequence.actions.dedup_by(|later, earlier| match (earlier, later) {
                 (Action::Wait { ms }, Action::Wait { ms: more }) => {
                     *ms += *more;
                     true
@@ -203,29 +220,50 @@ impl Shrinker<'_, '_> {
                 _ => false,
             })
         })?;
+        Ok(())
+    }
+
+    fn simplify_settings(&mut self) -> Result<(), CaseError> {
         let interval = self.best.sequence.config.get("gossipInterval").and_then(Value::as_u64);
         let is_slow = interval.is_some_and(|it| it > parameters::default("gossipInterval"));
+
         for names in SETTINGS {
             // Beside a long `gossipInterval`, the default of another timer can be out of range.
             if is_slow && names != TIMERS && names.iter().any(|name| TIMERS.contains(name)) {
                 continue;
             }
-            self.attempt(|it| it.config.retain(|name, _| !names.contains(&name.as_str())))?;
+            self.attempt(|sequence| {
+                sequence.config.retain(|name, _| !names.contains(&name.as_str()))
+            })?;
         }
+        Ok(())
+    }
+
+    fn simplify_peers(&mut self) -> Result<(), CaseError> {
         let changes: [fn(&mut Peer); 5] = [
-            |peer| (peer.clock, peer.is_behind_nat, peer.has_run) = (0, false, true),
+            |peer| {
+                peer.clock = 0;
+                peer.is_behind_nat = false;
+                peer.has_run = true;
+            },
             |peer| peer.lease = Value::Null,
             |peer| peer.uptime = 0,
             |peer| peer.metadata.clear(),
             |peer| peer.spelling.clear(),
         ];
         for change in changes {
-            self.attempt(|it| it.peers.iter_mut().for_each(change))?;
+            self.attempt(|sequence| sequence.peers.iter_mut().for_each(change))?;
         }
+
         for spelling in Spelling::ALL {
             let remove = |peer: &mut Peer| peer.spelling.retain(|it| *it != spelling);
-            self.attempt(|it| it.peers.iter_mut().for_each(remove))?;
+            self.attempt(|sequence| sequence.peers.iter_mut().for_each(remove))?;
         }
+        Ok(())
+    }
+
+    /// Removes the optional parts of each message, and replaces values with 1.
+    fn simplify_actions(&mut self) -> Result<(), CaseError> {
         let changes: [fn(&mut SymbolicMessage); 7] = [
             |message| message.edits.clear(),
             |message| message.oddity = None,
@@ -234,15 +272,17 @@ impl Shrinker<'_, '_> {
             |message| drop(message.entries.pop()),
             |message| drop(message.entries.drain(..message.entries.len().saturating_sub(1))),
             |message| {
-                message
-                    .entries
-                    .iter_mut()
-                    .for_each(|it| (it.value, it.overrides, it.size) = (json!(1), Map::new(), None))
+                for entry in &mut message.entries {
+                    entry.value = json!(1);
+                    entry.overrides = Map::new();
+                    entry.size = None;
+                }
             },
         ];
+
         for place in 0..self.best.sequence.length() {
             for change in changes {
-                self.attempt(|it| match it.actions.get_mut(place) {
+                self.attempt(|sequence| match sequence.actions.get_mut(place) {
                     Some(Action::Send(message)) => change(message),
                     Some(Action::Set { value, .. }) => *value = json!(1),
                     _ => {}

@@ -71,6 +71,7 @@ pub(super) fn spell(message: &Value, spellings: &[Spelling]) -> String {
     if spellings.is_empty() {
         return message.to_string();
     }
+
     let mut writer = Writer { spellings, text: String::new() };
     writer.value(message, Part::Envelope);
     writer.space("\r\n");
@@ -100,7 +101,9 @@ impl Writer<'_> {
                 self.text.push('[');
                 self.space(" ");
                 for (place, item) in items.iter().enumerate() {
-                    self.text.extend((place > 0).then_some(','));
+                    if place > 0 {
+                        self.text.push(',');
+                    }
                     self.value(item, part);
                     self.space("\n");
                 }
@@ -122,10 +125,13 @@ impl Writer<'_> {
         if self.uses(Spelling::ReversedFields) {
             fields.reverse();
         }
+
         self.text.push('{');
         self.space("\n");
         for (place, (name, value)) in fields.into_iter().enumerate() {
-            self.text.extend((place > 0).then_some(','));
+            if place > 0 {
+                self.text.push(',');
+            }
             self.value(&Value::from(name.as_str()), Part::Other);
             self.space(" ");
             self.text.push(':');
@@ -139,6 +145,7 @@ impl Writer<'_> {
     fn escaped(&mut self, string: &str) {
         let choice = hash(string);
         let chosen = choice % string.len().max(1);
+
         self.text.push('"');
         for (place, character) in string.char_indices() {
             let is_ordinary = matches!(character, ' '..='~') && !"\"\\".contains(character);
@@ -166,6 +173,7 @@ fn other_form(number: &Number) -> String {
     let Some((digits, exponent)) = scientific.split_once('e') else { return scientific };
     let point = if digits.contains('.') { "" } else { "." };
     let sign = if exponent.starts_with('-') { "" } else { "+" };
+
     match hash(&scientific) % 3 {
         0 => format!("{digits}{point}00E{sign}{exponent}"),
         1 if (1e-9..1e22).contains(&double.abs()) && double.fract() != 0.0 => format!("{double}0"),

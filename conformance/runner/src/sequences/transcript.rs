@@ -10,8 +10,13 @@ const MAX_SIZE: usize = 128 << 20;
 /// The requests to one node, and their responses. They are kept as JSON text to save memory.
 #[derive(Default)]
 pub(super) struct Transcript {
-    exchanges: Vec<(String, Result<String, AdapterError>)>,
+    exchanges: Vec<Exchange>,
     size: usize,
+}
+
+struct Exchange {
+    request: String,
+    response: Result<String, AdapterError>,
 }
 
 impl Transcript {
@@ -27,6 +32,7 @@ impl Transcript {
         if self.size > MAX_SIZE {
             return None;
         }
+
         let mut playback = Playback { rest: self.exchanges.iter(), has_diverged: false };
         let result = play(&mut playback);
         (!playback.has_diverged).then_some(result)
@@ -50,17 +56,19 @@ impl Adapter for Recorder<'_> {
         if self.transcript.size > MAX_SIZE {
             return self.adapter.request(body);
         }
+
         let request = text_of(&body);
         let response = self.adapter.request(body);
+
         let text = response.as_ref().map(Value::to_string).map_err(Clone::clone);
         self.transcript.size += request.len() + text.as_ref().map_or(0, String::len);
-        self.transcript.exchanges.push((request, text));
+        self.transcript.exchanges.push(Exchange { request, response: text });
         response
     }
 }
 
 struct Playback<'a> {
-    rest: std::slice::Iter<'a, (String, Result<String, AdapterError>)>,
+    rest: std::slice::Iter<'a, Exchange>,
     has_diverged: bool,
 }
 
@@ -70,14 +78,17 @@ impl Adapter for Playback<'_> {
         if body["op"] == "destroy" {
             return Ok(json!({}));
         }
-        let recorded = self.rest.next().filter(|(request, _)| *request == text_of(&body));
-        match recorded.map(|(_, response)| response.as_deref().map(serde_json::from_str)) {
-            Some(Ok(Ok(response))) => Ok(response),
-            Some(Err(error)) => Err(error.clone()),
-            None | Some(Ok(Err(_))) => {
-                self.has_diverged = true;
-                Err(AdapterError::NotStarted("the transcript lacks this request".to_owned()))
+
+        if let Some(recorded) = self.rest.next()
+            && recorded.request == text_of(&body)
+        {
+            let text = recorded.response.as_ref().map_err(Clone::clone)?;
+            if let Ok(response) = serde_json::from_str(text) {
+                return Ok(response);
             }
         }
+
+        self.has_diverged = true;
+        Err(AdapterError::NotStarted("the transcript lacks this request".to_owned()))
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::{Generator, Theme};
+use super::{ABSENT_WRITER, Generator, STRANGERS, TENTH_OF_A_SECOND, Theme};
 use crate::oracle::model::Time;
 use crate::sequences::sequence::{
     Action, Body, DigestChoice, EntryKind, Moment, Oddity, SymbolicEntry, SymbolicMessage,
@@ -11,18 +11,18 @@ use crate::spec::limits::{REPORT_PERIOD, WRITES_PER_ROUND};
 
 /// A message without entries or anything unusual.
 pub(super) fn bare(peer: usize, body: Body) -> SymbolicMessage {
-    let (entries, leases) = (Vec::new(), Vec::new());
     SymbolicMessage {
         peer,
         body,
-        entries,
+        entries: Vec::new(),
         heartbeats: None,
-        leases,
+        leases: Vec::new(),
         oddity: None,
         edits: Vec::new(),
     }
 }
 
+/// The peer answers the last probe that it received.
 pub(super) fn answer(peer: usize) -> SymbolicMessage {
     bare(peer, Body::Pong { ago: 0, of: None })
 }
@@ -33,7 +33,7 @@ fn last_response(entries: Vec<SymbolicEntry>) -> Action {
     Action::Send(SymbolicMessage { entries, ..bare(0, body) })
 }
 
-pub(super) fn step(ms: Time, with_peers: bool) -> Action {
+fn step(ms: Time, with_peers: bool) -> Action {
     Action::StepClock { ms: Some(ms), with_peers }
 }
 
@@ -45,27 +45,42 @@ impl Generator {
         if self.has_large_values && self.chance(0.3) {
             return self.full_datagram(peer);
         }
-        let is_off_theme = self.chance(0.1);
-        match if is_off_theme { Theme::None } else { self.theme } {
-            Theme::None => pick!(self; self.late_answer(), self.step_during_probe(peer),
-                self.repeated_report(peer), self.silent_partner(), self.relocated_member(peer),
-                self.heard_of_again(peer), self.fast_clock(peer), self.fast_clock(peer),
-                self.full_datagram(peer), self.short_silence(peer), self.tied_tombstones(peer),
-                self.tied_tombstones(peer)),
+
+        let theme = if self.chance(0.1) { Theme::None } else { self.theme };
+        match theme {
+            Theme::None => pick!(self;
+                self.late_answer(),
+                self.step_during_probe(peer),
+                self.repeated_report(peer),
+                self.silent_partner(),
+                self.relocated_member(peer),
+                self.heard_of_again(peer),
+                self.fast_clock(peer), self.fast_clock(peer),
+                self.full_datagram(peer),
+                self.short_silence(peer),
+                self.tied_tombstones(peer), self.tied_tombstones(peer),
+            ),
             Theme::Leases => self.lease_and_return(peer),
             Theme::OwnRegistrations => {
                 let set = Action::Set { key: self.key(), value: self.value(), registered: true };
                 let intervals = pick!(self; 0, 2, 2, 5);
                 vec![set, self.gossip(), self.gossip(), self.intervals(intervals)]
             }
-            Theme::Clocks => pick!(self; self.fast_clock(peer), self.fast_clock(peer),
-                self.fast_clock(peer), self.slow_clock(peer), self.step_during_probe(peer),
-                self.repeated_report(peer)),
-            Theme::LostMembers => pick!(self; self.heard_of_again(peer), self.heard_of_again(peer),
-                self.relocated_member(peer), self.short_silence(peer)),
+            Theme::Clocks => pick!(self;
+                self.fast_clock(peer), self.fast_clock(peer), self.fast_clock(peer),
+                self.slow_clock(peer),
+                self.step_during_probe(peer),
+                self.repeated_report(peer),
+            ),
+            Theme::LostMembers => pick!(self;
+                self.heard_of_again(peer), self.heard_of_again(peer),
+                self.relocated_member(peer),
+                self.short_silence(peer),
+            ),
         }
     }
 
+    /// Waits for this many `gossipInterval`s.
     fn intervals(&self, count: Time) -> Action {
         Action::Wait { ms: count * self.interval }
     }
@@ -90,6 +105,7 @@ impl Generator {
         }
     }
 
+    /// The peer crashes or leaves, and the node has time to mark it DEAD.
     fn loss(&mut self, peer: usize) -> [Action; 2] {
         let wait = |timeout: Time| Action::Wait { ms: timeout + self.interval / 2 };
         let crash = [Action::Crash { peer }, wait(self.failure_timeout)];
@@ -104,6 +120,7 @@ impl Generator {
     fn lease_and_return(&mut self, peer: usize) -> Vec<Action> {
         let mut motif = vec![self.gossip(), self.gossip()];
         motif.extend(self.loss(peer));
+
         let away = pick!(self; 0, 1, 2, 4, 9);
         motif.extend([self.request(), self.intervals(away), self.comeback(peer), self.request()]);
         motif
@@ -114,16 +131,20 @@ impl Generator {
         let witness = (peer + 1) % self.peers.max(2);
         let mut motif = vec![Action::Join { peer: witness }];
         motif.extend(self.loss(peer));
-        let age = pick!(self; 1, self.around(self.suspect_timeout / 100));
+
+        let age = pick!(self; 1, self.around(self.suspect_timeout / TENTH_OF_A_SECOND));
         let heartbeats = Some(vec![(Some(peer), age), self.heartbeat()]);
         let message =
             pick!(self; bare(witness, Body::Gossip), bare(witness, Body::Probe), answer(witness));
+
         let away = pick!(self; 0, 1, 1, 7);
         motif.extend([
             Action::Send(SymbolicMessage { heartbeats, ..message }),
             self.intervals(away),
         ]);
-        motif.extend([Action::Join { peer: self.below(self.peers + 2) }, self.comeback(peer)]);
+
+        let newcomer = self.below(self.peers + STRANGERS);
+        motif.extend([Action::Join { peer: newcomer }, self.comeback(peer)]);
         motif
     }
 
@@ -142,9 +163,13 @@ impl Generator {
 
     /// A member answers again while it is SUSPECT.
     fn short_silence(&mut self, peer: usize) -> Vec<Action> {
-        let ms = self.suspect_timeout + self.interval / 2;
-        let (crash, comeback) = (Action::Crash { peer }, Action::Send(answer(peer)));
-        vec![crash, Action::Wait { ms }, comeback, Action::Join { peer }, self.intervals(1)]
+        vec![
+            Action::Crash { peer },
+            Action::Wait { ms: self.suspect_timeout + self.interval / 2 },
+            Action::Send(answer(peer)),
+            Action::Join { peer },
+            self.intervals(1),
+        ]
     }
 
     /// Tombstones arrive whose timestamps are equal, or differ by one.
@@ -172,8 +197,10 @@ impl Generator {
     /// The node's clock is stepped between a probe and its answer.
     fn step_during_probe(&mut self, peer: usize) -> Vec<Action> {
         let size = pick!(self; self.interval, 2 * self.failure_timeout, 2 * self.skew);
-        let (ms, with_peers) = (size * pick!(self; -1, 1), self.chance(0.3));
+        let ms = size * pick!(self; -1, 1);
+        let with_peers = self.chance(0.3);
         let heartbeats = Some(vec![self.heartbeat(), self.heartbeat()]);
+
         vec![
             Action::Depart { peer },
             Action::Wait { ms: self.interval * pick!(self; 1, 3) / 4 },
@@ -193,6 +220,7 @@ impl Generator {
         for ms in [self.clock_warning + pick!(self; -1, 0), self.clock_warning + 1] {
             motif.extend([Action::SetPeerClock { peer, ahead: sign * ms }, self.restart_of(peer)]);
         }
+
         // A pause lets the minute pass without hundreds of ticks.
         let ms = (REPORT_PERIOD.most - pick!(self; 0, 2 * self.interval)).max(0);
         motif.extend([Action::Pause { ms, ticks: true }, self.intervals(2)]);
@@ -205,6 +233,7 @@ impl Generator {
         let mut motif = self.mute_all(true);
         let body = Body::Request { prefix: String::new(), digests: DigestChoice::Different };
         motif.extend([Action::Send(bare(self.peer(), body)), self.await_request()]);
+
         let timeout = self.suspect_timeout;
         let ms = pick!(self; self.around(timeout), timeout + self.interval);
         motif.extend([Action::Wait { ms }, self.response()]);
@@ -220,6 +249,7 @@ impl Generator {
             let value = json!(self.letters(length));
             motif.push(Action::Set { key: key.to_owned(), value, registered: self.chance(0.3) });
         }
+
         let probe = SymbolicMessage { heartbeats: Some(Vec::new()), ..bare(peer, Body::Probe) };
         let request = Body::Request { prefix: String::new(), digests: DigestChoice::Empty };
         motif.extend([Action::Send(probe), Action::Send(bare(peer, request))]);
@@ -228,19 +258,28 @@ impl Generator {
 
     /// The node takes in entries while its clock is fast, and the clock is corrected.
     fn fast_clock(&mut self, peer: usize) -> Vec<Action> {
-        let (skew, with_peers) = (self.skew, self.chance(0.3));
+        let skew = self.skew;
+        let with_peers = self.chance(0.3);
         let ms = pick!(self; self.around(skew), 2 * skew, 2 * skew, 9 * skew);
         let key = self.key();
         let set = |value| Action::Set { key: key.clone(), value, registered: false };
         let gossip =
             |entries| Action::Send(SymbolicMessage { entries, ..bare(peer, Body::Gossip) });
+
         let is_muted = self.chance(0.3);
         let mut motif = self.mute_all(is_muted);
+
+        // While the clock is fast.
         motif.extend([Action::Join { peer }, step(ms, with_peers), set(self.value()), self.set()]);
         motif.push(gossip(vec![self.value_entry("theirs".to_owned(), 0), self.entry()]));
+
+        // After the correction.
         motif.push(step(-ms, with_peers));
-        motif.push(pick!(self; set(self.value()), gossip(vec![self.value_entry(key.clone(), 0)]),
-            self.wait(), self.wait()));
+        motif.push(pick!(self;
+            set(self.value()),
+            gossip(vec![self.value_entry(key.clone(), 0)]),
+            self.wait(), self.wait(),
+        ));
         motif.extend([self.await_request(), self.response(), self.intervals(1)]);
         motif.push(last_response(Vec::new()));
         motif
@@ -265,10 +304,13 @@ impl Generator {
     /// What happens before the node is synchronized.
     pub(super) fn opening(&mut self) -> Vec<Action> {
         let mut actions = if self.chance(0.15) { self.set_back_at_start() } else { Vec::new() };
-        actions.extend(pick!(self; Vec::new(), Vec::new(), Vec::new(), self.mute_all(true), self.mute_all(true),
+        actions.extend(pick!(self;
+            Vec::new(), Vec::new(), Vec::new(),
+            self.mute_all(true), self.mute_all(true),
             self.disturbed_first_exchange(), self.disturbed_first_exchange(),
-            self.fast_first_partner(), self.future_entry_in_first_exchange(),
-            self.future_entry_in_first_exchange()));
+            self.fast_first_partner(),
+            self.future_entry_in_first_exchange(), self.future_entry_in_first_exchange(),
+        ));
         actions
     }
 
@@ -279,25 +321,41 @@ impl Generator {
         vec![step(-ms, false), set, step(ms, false)]
     }
 
+    /// Three random actions happen while the node waits for its first SYNC response.
     fn disturbed_first_exchange(&mut self) -> Vec<Action> {
-        let (peer, mut actions) = (0, self.mute_all(true));
-        actions.extend(self.chance(0.5).then(|| self.set()));
+        let peer = 0;
+        let mut actions = self.mute_all(true);
+        if self.chance(0.5) {
+            actions.push(self.set());
+        }
+
         actions.extend([Action::Join { peer }, self.await_request()]);
         for _ in 0..3 {
-            actions.push(pick!(self; self.restart_of(peer), Action::Depart { peer }, self.set(),
-                Action::Join { peer: self.peer() }, self.gossip(), self.request(), self.response(),
-                self.step_clock()));
+            actions.push(pick!(self;
+                self.restart_of(peer),
+                Action::Depart { peer },
+                self.set(),
+                Action::Join { peer: self.peer() },
+                self.gossip(),
+                self.request(),
+                self.response(),
+                self.step_clock(),
+            ));
         }
+
         // Items of `leases` count until one `gossipInterval` after the node is synchronized.
         actions.extend([self.response(), last_response(Vec::new())]);
         actions.push(Action::Wait { ms: self.around(self.interval) });
-        let (key, writer) = (self.key(), "away".to_owned());
+
+        let key = self.key();
+        let writer = ABSENT_WRITER.to_owned();
         let ahead = self.around(0);
         let entry = self.value_entry(key, ahead);
         let kind = EntryKind::Registration;
         let entries = vec![SymbolicEntry { kind, writer: Some(writer.clone()), ..entry }];
         let leases = vec![(writer, 4 * self.interval, Moment::Now)];
         actions.push(Action::Send(SymbolicMessage { entries, leases, ..bare(peer, Body::Gossip) }));
+
         let stays_muted = self.chance(0.3);
         actions.extend(self.mute_all(stays_muted));
         actions
@@ -324,11 +382,13 @@ impl Generator {
     fn future_entry_in_first_exchange(&mut self) -> Vec<Action> {
         let mut actions = self.mute_all(true);
         actions.extend([Action::Join { peer: 0 }, self.await_request()]);
+
         let peer = self.below(2);
         actions.push(Action::SetPeerClock { peer, ahead: self.nearly_too_far() });
         // The partner gets a future-dated `updated`, or another member has a fast clock.
         actions.push(if peer == 0 { self.restart_of(peer) } else { Action::Join { peer } });
         actions.push(Action::SetPeerClock { peer, ahead: 0 });
+
         let key = self.key();
         actions.push(last_response(vec![self.value_entry(key, self.skew + 1)]));
         actions.extend(self.mute_all(false));
@@ -341,18 +401,28 @@ impl Generator {
         if self.chance(0.8) {
             actions.extend((0..self.peers).map(|peer| Action::Crash { peer }));
         }
+
         let most = WRITES_PER_ROUND.size();
         let burst = Action::Burst { count: pick!(self; most - 1, most, most + 1, most + 1) };
         actions.push(pick!(self; self.set(), self.set(), self.set(), self.wait(), burst));
         actions.push(Action::Stop);
+
         for _ in 0..7 {
-            let (peer, round) = (self.peer(), self.around(self.interval / 2));
+            let peer = self.peer();
+            let round = self.around(self.interval / 2);
             let heartbeats = Some(Vec::new());
-            actions.push(pick!(self; self.wait(), self.wait(), Action::Wait { ms: round }, self.pong(),
+            actions.push(pick!(self;
+                self.wait(), self.wait(),
+                Action::Wait { ms: round },
+                self.pong(),
                 Action::Send(SymbolicMessage { heartbeats, ..answer(peer) }),
-                self.request(), self.gossip(), self.set(), Action::Join { peer },
+                self.request(),
+                self.gossip(),
+                self.set(),
+                Action::Join { peer },
                 pick!(self; Action::Depart { peer }, self.restart_of(peer)),
-                pick!(self; Action::Delete { key: self.key() }, self.step_clock(), self.response())));
+                pick!(self; Action::Delete { key: self.key() }, self.step_clock(), self.response()),
+            ));
         }
         actions
     }

@@ -1,6 +1,12 @@
 //! Plays a sequence on one node, and shows the model every request and response.
+//!
+//! An *action* of the sequence causes any number of *steps*. A step is one request to the adapter,
+//! such as a tick or a datagram. After each step, the model checks the response and the node's
+//! state, the player reads the keys that have changed, and the peers reply to what the node sent.
+//! A reply is a step too, whose *depth* is one more than the depth of the step that caused it.
 
 mod narration;
+mod trial;
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -8,14 +14,15 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 pub use self::narration::Detail;
+pub use self::trial::Played;
+pub(crate) use self::trial::{End, Trial};
 use super::Subject;
 use super::peers::{Datagram, Peers};
 use super::sequence::{Action, Body, Sequence};
 use crate::implementation::AdapterError;
-use crate::oracle::model::{Changes, Check, Finding, Input, Model, Reads, Response, State, Time};
+use crate::oracle::model::{Changes, Input, Model, Reads, Response, State, Time};
 use crate::oracle::pattern;
 use crate::oracle::store::Entry;
-use crate::spec::settings::permitted_refusal;
 use crate::verdict::CaseError;
 use crate::virtual_time::{AdapterNode, Effects, Now, WALL};
 
@@ -36,106 +43,7 @@ const MAX_REREADS: usize = 16;
 /// A request takes about as long as this many members or entries in the node's state do.
 const WORK_PER_CALL: usize = 20;
 
-/// The result of one sequence.
-#[derive(Debug, Clone)]
-pub struct Played {
-    /// The failure at which the sequence ended, if any, and then the warnings.
-    pub findings: Vec<Finding>,
-    /// The checks that applied.
-    pub reached: BTreeSet<Check>,
-    /// The number of actions that began.
-    pub actions: usize,
-    /// The number of requests that the model checked.
-    pub calls: usize,
-    /// A repeatable measure of the time that it took, from the requests and the sizes of the states.
-    pub(super) work: usize,
-    /// What happened, in words.
-    pub steps: Vec<String>,
-}
-
-impl Played {
-    /// Whether the sequence ended because the node violated a MUST.
-    pub fn is_cut_short(&self) -> bool {
-        self.findings.first().is_some_and(|finding| finding.check.can_fail())
-    }
-}
-
-/// A sequence that was played as far as possible.
-pub(crate) struct Trial {
-    pub played: Played,
-    pub end: End,
-}
-
-/// Why a sequence does not continue.
-pub(crate) enum End {
-    /// No action is left, or the node has left the cluster.
-    Done,
-    /// The sequence has used up its requests.
-    OutOfRequests,
-    /// The node has refused a `config` that it may refuse. The text says which, and why.
-    Declined(String),
-    Violated(Finding),
-    /// The adapter did not follow its protocol or ran out of time, or the sequence is invalid.
-    Failed(CaseError),
-}
-
-impl End {
-    /// A node that has not started has received nothing, so it cannot have violated MGP1-ERR-004.
-    fn of_failed_start(error: CaseError, config: &Value, sequence: &Sequence) -> Self {
-        if !matches!(&error, CaseError::Adapter(error) if error.is_refused_config()) {
-            return Self::Failed(error);
-        }
-        match permitted_refusal(config) {
-            Some(reason) => Self::Declined(reason),
-            None if sequence.may_be_refused => {
-                Self::Declined(format!("the node refuses the valid settings {config}: {error}"))
-            }
-            None => Self::Failed(CaseError::Suite(format!("{error}; the settings are {config}"))),
-        }
-    }
-
-    /// Says why the model could not check the sequence to its end, unless the reason is a finding.
-    pub fn obstacle(&self) -> Option<String> {
-        match self {
-            Self::Done | Self::Violated(_) => None,
-            Self::OutOfRequests => Some(format!(
-                "a sequence stops after {MAX_CALLS} requests; shorten its waits, or set `wake` to \
-                 the time of the node's next timer"
-            )),
-            Self::Declined(why) => Some(why.clone()),
-            Self::Failed(error) => Some(error.to_string()),
-        }
-    }
-}
-
-impl From<Finding> for End {
-    fn from(finding: Finding) -> Self {
-        Self::Violated(finding)
-    }
-}
-
-impl From<CaseError> for End {
-    fn from(error: CaseError) -> Self {
-        match error {
-            CaseError::Adapter(AdapterError::Refused { op, code, message })
-                if code == "internal" =>
-            {
-                Self::Violated(Finding::crash(format!("an internal error on `{op}`: {message}")))
-            }
-            CaseError::Adapter(died @ AdapterError::Died { .. }) => {
-                Self::Violated(Finding::exit(died.to_string()))
-            }
-            error => Self::Failed(error),
-        }
-    }
-}
-
-impl From<AdapterError> for End {
-    fn from(error: AdapterError) -> Self {
-        CaseError::from(error).into()
-    }
-}
-
+/// A sequence continues for as long as this is `Ok`.
 type Flow<T = ()> = Result<T, End>;
 
 struct Player<'a, 'b> {
@@ -150,14 +58,17 @@ struct Player<'a, 'b> {
     clock: Time,
     /// Whether the node has had no tick since a pause.
     is_paused: bool,
+    /// The monotonic time of the first `stop`.
     stopped: Option<Time>,
     calls: usize,
     work: usize,
+    /// Where the next turn of rereads starts among the registrations.
     rereads: usize,
     delivered: Vec<Datagram>,
     reads: Reads,
     /// The keys that were read since the last step or change of the clocks.
     just_read: BTreeSet<String>,
+    /// Whether the adapter knows the operation `digest`.
     has_digest: bool,
     detail: Detail,
     steps: Vec<String>,
@@ -184,6 +95,7 @@ impl Subject<'_> {
         if let End::Violated(finding) = &end {
             played.findings.insert(0, finding.clone());
         }
+
         // The refusal of a setting must not hide the bugs that the actions would show.
         if matches!(end, End::Declined(_))
             && let Some(ordinary) = sequence.without_extremes()
@@ -204,17 +116,21 @@ impl Subject<'_> {
         let mut config = sequence.config.clone();
         config.retain(|name, _| name != "lease" || self.can_lease);
         let config = Value::Object(config);
-        let port = config["port"].as_u64().and_then(|port| u16::try_from(port).ok());
-        let host = config["host"].as_str().and_then(|host| host.parse().ok());
-        let Some((host, port)) = host.zip(port).filter(|_| !sequence.peers.is_empty()) else {
-            let why = "a sequence needs a host, a port and a peer".to_owned();
-            return Err(CaseError::Invalid(why).into());
+
+        let address = match address_of(&config) {
+            Some(address) if !sequence.peers.is_empty() => address.to_string(),
+            _ => {
+                let why = "a sequence needs a host, a port and a peer".to_owned();
+                return Err(CaseError::Invalid(why).into());
+            }
         };
-        let (address, wall) = (SocketAddr::new(host, port).to_string(), WALL.cast_signed());
+
+        let wall = WALL.cast_signed();
         let now = Now { wall: WALL, mono: START.unsigned_abs() };
         if detail > Detail::None {
             played.steps.push(format!("{:>6} ms  the node starts at {wall} with {config}", 0));
         }
+
         let (node, effects) = AdapterNode::create_unchecked(self.adapter, &config, now)
             .map_err(|error| End::of_failed_start(error, &config, sequence))?;
         let mut player = Player {
@@ -238,6 +154,7 @@ impl Subject<'_> {
             detail,
             steps: std::mem::take(&mut played.steps),
         };
+
         let mut actions = 0;
         let end = player.observe(&Input::Create, effects, 0).and_then(|()| {
             sequence.actions.iter().try_for_each(|action| {
@@ -248,6 +165,7 @@ impl Subject<'_> {
         if matches!(end, Err(End::Violated(_))) {
             player.note(Detail::Actions, |_| "the node violates the requirement".to_owned());
         }
+
         let Player { node, model, calls, work, steps, .. } = player;
         *played = Played {
             findings: model.advice(),
@@ -257,12 +175,19 @@ impl Subject<'_> {
             work,
             steps,
         };
+
         // After a crash or an error, the adapter may no longer know the node.
         match (end, node.destroy(self.adapter)) {
             (Ok(()) | Err(End::Done), Err(error)) => Err(End::Failed(error.into())),
             (end, _) => end,
         }
     }
+}
+
+fn address_of(config: &Value) -> Option<SocketAddr> {
+    let host = config["host"].as_str()?.parse().ok()?;
+    let port = u16::try_from(config["port"].as_u64()?).ok()?;
+    Some(SocketAddr::new(host, port))
 }
 
 impl Player<'_, '_> {
@@ -279,25 +204,36 @@ impl Player<'_, '_> {
 
     fn act(&mut self, action: &Action) -> Flow {
         self.note(Detail::Actions, |player| player.describe(action));
+        self.perform(action)?;
+        self.leave_if_done()?;
+
+        // These actions only change a peer, so readers still see what they saw.
+        if matches!(action, Action::Crash { .. } | Action::Mute { .. }) {
+            return Ok(());
+        }
+        self.reread_registrations()
+    }
+
+    fn perform(&mut self, action: &Action) -> Flow {
         match action {
-            Action::Join { peer } => {
-                self.peers.get_mut(*peer).is_up = true;
-                self.send(*peer, &Body::Ping)?;
-                // A limit can have kept the node from probing the peer again.
-                if !self.model.is_live(&self.peers.get(*peer).peer.address) {
-                    self.send(*peer, &Body::Pong { ago: 0, of: None })?;
-                }
-            }
+            Action::Join { peer } => self.join(*peer)?,
             Action::Restart { peer, id, lease, metadata, keeps_updated, pings } => {
                 let time = self.peers.time;
                 let running = self.peers.get_mut(*peer);
-                running.peer.id = id.as_ref().unwrap_or(&running.peer.id).clone();
-                (running.peer.lease, running.metadata) = (lease.clone(), metadata.clone());
-                (running.is_up, running.starts) = (true, running.starts + 1);
+                if let Some(id) = id {
+                    running.peer.id.clone_from(id);
+                }
+                running.peer.lease = lease.clone();
+                running.metadata = metadata.clone();
+                running.is_up = true;
+                running.starts += 1;
                 if !keeps_updated {
                     running.updated = time + running.peer.clock;
                 }
-                self.note(Detail::Actions, |it| format!("  as {}", it.peers.get(*peer).describe()));
+
+                let describe =
+                    |player: &Self| format!("  as {}", player.peers.get(*peer).describe());
+                self.note(Detail::Actions, describe);
                 if *pings {
                     self.send(*peer, &Body::Ping)?;
                 }
@@ -310,23 +246,19 @@ impl Player<'_, '_> {
             Action::Mute { peer, is_muted } => self.peers.get_mut(*peer).is_muted = *is_muted,
             Action::Send(message) => self.deliver(self.peers.compose(message, &self.model), 0)?,
             Action::Replay { ago } => {
-                self.earlier(*ago).cloned().map_or(Ok(()), |datagram| self.deliver(datagram, 0))?;
+                if let Some(datagram) = self.earlier(*ago).cloned() {
+                    self.deliver(datagram, 0)?;
+                }
             }
             Action::Set { key, value, registered } => self.set(key, value.clone(), *registered)?,
             Action::SetSized { key, size, registered } => {
-                let (source_node, registered) = (self.node_id.clone(), *registered);
-                let empty = Entry {
-                    value: json!(""),
-                    timestamp: WALL,
-                    source_node,
-                    deleted: false,
-                    registered,
-                };
-                let length = size.saturating_sub(empty.canonical(key).len());
-                self.set(key, json!("x".repeat(length.min(MAX_VALUE))), registered)?;
+                let value = self.value_for_size(key, *size, *registered);
+                self.set(key, value, *registered)?;
             }
             Action::Burst { count } => {
-                (0..*count).try_for_each(|it| self.set(&format!("n{it}"), json!(it), false))?
+                for number in 0..*count {
+                    self.set(&format!("n{number}"), json!(number), false)?;
+                }
             }
             Action::Delete { key } => self.call(&Input::Delete { key: key.clone() }, 0)?,
             Action::Wait { ms } => self.wait(*ms, |_| false)?,
@@ -349,7 +281,9 @@ impl Player<'_, '_> {
             Action::StepClock { ms, with_peers } => {
                 let step = ms.unwrap_or(-self.clock);
                 self.clock += step;
-                self.peers.step_clocks(if *with_peers { step } else { 0 });
+                if *with_peers {
+                    self.peers.step_clocks(step);
+                }
                 self.set_time(self.mono);
             }
             Action::SetPeerClock { peer, ahead } => {
@@ -361,29 +295,54 @@ impl Player<'_, '_> {
             }
             Action::Leave => self.leave()?,
         }
-        self.leave_if_done()?;
-        // These actions only change a peer, so readers still see what they saw.
-        if matches!(action, Action::Crash { .. } | Action::Mute { .. }) {
-            return Ok(());
+
+        Ok(())
+    }
+
+    fn join(&mut self, peer: usize) -> Flow {
+        self.peers.get_mut(peer).is_up = true;
+        self.send(peer, &Body::Ping)?;
+
+        // A limit can have kept the node from probing the peer again.
+        if !self.model.is_live(&self.peers.get(peer).peer.address) {
+            self.send(peer, &Body::Pong { ago: 0, of: None })?;
         }
-        self.reread_registrations()
+        Ok(())
+    }
+
+    /// A string that gives the node's entry for the key this size in canonical form.
+    fn value_for_size(&self, key: &str, size: usize, registered: bool) -> Value {
+        let empty = Entry {
+            value: json!(""),
+            timestamp: WALL,
+            source_node: self.node_id.clone(),
+            deleted: false,
+            registered,
+        };
+        let length = size.saturating_sub(empty.canonical(key).len());
+        json!("x".repeat(length.min(MAX_VALUE)))
     }
 
     /// A registration can also be shown or hidden wrongly while the model expects no change.
     fn reread_registrations(&mut self) -> Flow {
-        let entries = self.model.entries().iter();
-        let keys =
-            entries.filter(|(_, entry)| entry.registered && entry.source_node != self.node_id);
-        let mut keys = Vec::from_iter(keys.map(|(key, _)| key));
+        let mut keys = Vec::new();
+        for (key, entry) in self.model.entries() {
+            if entry.registered && entry.source_node != self.node_id {
+                keys.push(key);
+            }
+        }
+
         if keys.len() > MAX_REREADS {
             let first = self.rereads % keys.len();
             keys.rotate_left(first);
             self.rereads += MAX_REREADS;
         }
+
         let keys = Vec::from_iter(keys.into_iter().take(MAX_REREADS).cloned());
         keys.iter().try_for_each(|key| self.get(key))
     }
 
+    /// A delivered datagram, counted back from the last one.
     fn earlier(&self, ago: usize) -> Option<&Datagram> {
         self.delivered.iter().rev().nth(ago)
     }
@@ -404,6 +363,7 @@ impl Player<'_, '_> {
         if !datagram.may_precede_tick() {
             self.resume()?;
         }
+
         let bytes = datagram.bytes();
         let input = Input::Datagram { from: datagram.from.clone(), bytes };
         self.delivered.push(datagram);
@@ -412,7 +372,11 @@ impl Player<'_, '_> {
 
     /// Gives a paused node its overdue tick.
     fn resume(&mut self) -> Flow {
-        if std::mem::take(&mut self.is_paused) { self.call(&Input::Tick, 0) } else { Ok(()) }
+        if !self.is_paused {
+            return Ok(());
+        }
+        self.is_paused = false;
+        self.call(&Input::Tick, 0)
     }
 
     /// Lets time pass, and stops early as soon as `is_over` holds.
@@ -434,16 +398,20 @@ impl Player<'_, '_> {
         Ok(())
     }
 
+    /// Makes one step.
     fn call(&mut self, input: &Input, depth: usize) -> Flow {
         if !matches!(input, Input::Tick | Input::Datagram { .. }) {
             self.resume()?;
         }
+
         self.calls += 1;
         if self.calls > MAX_CALLS {
             return Err(End::OutOfRequests);
         }
+
         let now = self.now();
-        let (node, adapter) = (&mut self.node, &mut *self.subject.adapter);
+        let node = &mut self.node;
+        let adapter = &mut *self.subject.adapter;
         let effects = match input {
             Input::Create | Input::Tick => node.tick(adapter, now)?,
             Input::Datagram { from, bytes } => {
@@ -489,28 +457,38 @@ impl Player<'_, '_> {
             _ => "call".to_owned(),
         };
         let response = self.response(&label, effects);
-        let state = self.ask("state", json!({}))?;
-        let count = |name: &str| state[name].as_object().map_or(0, serde_json::Map::len);
-        self.work += WORK_PER_CALL + count("members") + count("entries");
-        let state =
-            State::read_with(state, self.model.entries()).map_err(|why| AdapterError::Garbage {
-                op: "state".to_owned(),
-                got: pattern::short(&json!(why)),
-                expected: "a state with valid `members`, `entries` and `counters`".to_owned(),
-            })?;
+        let state = self.read_state()?;
+
         let sent = self.model.step((self.mono, self.peers.wall), input, &response, &state)?;
         self.just_read.clear();
         self.read_changes()?;
+
         let replies: Vec<Datagram> =
             sent.iter().filter_map(|sent| self.peers.receive(sent)).collect();
         let is_due = self.wake().is_some_and(|wake| wake <= self.mono);
         if is_due && !self.is_paused {
             self.call(&Input::Tick, depth)?;
         }
-        replies
-            .into_iter()
-            .filter(|_| depth < MAX_DEPTH)
-            .try_for_each(|reply| self.deliver(reply, depth + 1))
+
+        if depth < MAX_DEPTH {
+            for reply in replies {
+                self.deliver(reply, depth + 1)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks for the node's state, and counts its size as work.
+    fn read_state(&mut self) -> Result<State, AdapterError> {
+        let state = self.ask("state", json!({}))?;
+        let count = |name: &str| state[name].as_object().map_or(0, serde_json::Map::len);
+        self.work += WORK_PER_CALL + count("members") + count("entries");
+
+        State::read_with(state, self.model.entries()).map_err(|why| AdapterError::Garbage {
+            op: "state".to_owned(),
+            got: pattern::short(&json!(why)),
+            expected: "a state with valid `members`, `entries` and `counters`".to_owned(),
+        })
     }
 
     fn ask(&mut self, op: &str, body: Value) -> Result<Value, AdapterError> {
@@ -529,6 +507,7 @@ impl Player<'_, '_> {
                 self.get(key)?;
             }
         }
+
         if has_new_digest && self.has_digest {
             match self.ask("digest", json!({"prefix": ""})) {
                 Err(error) if error.is_unknown_op() => self.has_digest = false,
@@ -547,9 +526,11 @@ impl Player<'_, '_> {
         Ok(())
     }
 
+    /// Lets a stopped node leave once it has no unsent entries, or has waited for `MAX_WAIT`.
     fn leave_if_done(&mut self) -> Flow {
-        let waits = |since: Time| self.node.has_unsent_entries && self.mono - since < MAX_WAIT;
-        if self.stopped.is_none_or(waits) { Ok(()) } else { self.leave() }
+        let Some(since) = self.stopped else { return Ok(()) };
+        let is_waiting = self.node.has_unsent_entries && self.mono - since < MAX_WAIT;
+        if is_waiting { Ok(()) } else { self.leave() }
     }
 
     /// Lets the node leave, checks that it stays silent, and ends the sequence.
@@ -557,11 +538,13 @@ impl Player<'_, '_> {
         if !self.subject.claims("membership") {
             return Err(End::Done);
         }
+
         self.resume()?;
         let now = self.now();
         let effects = self.node.command(self.subject.adapter, now, "leave", json!({}))?;
         let response = self.response("leave", effects);
         self.model.leave((self.mono, self.peers.wall), &response)?;
+
         let ping = self.peers.plain(0, &Body::Ping, &self.model);
         self.set_time(self.mono + MAX_WAIT);
         let datagram = json!({"from": ping.from, "datagram": hex::encode(ping.bytes())});

@@ -6,6 +6,9 @@ use crate::sequences::excerpt::clip;
 use crate::sequences::sequence::Action;
 use crate::virtual_time::Effects;
 
+/// Starts a further line of a step, indented past the step's time.
+const NEXT_LINE: &str = "\n               ";
+
 /// How much of a sequence is put into words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
@@ -32,6 +35,7 @@ impl Player<'_, '_> {
             format!("{} at {}", peer.id, peer.address)
         };
         let verb = |registered: &bool| if *registered { "registers" } else { "writes" };
+
         match action {
             Action::Join { peer } => {
                 format!("{} joins, and answers from now on", self.peers.get(*peer).describe())
@@ -46,16 +50,13 @@ impl Player<'_, '_> {
                 format!("{} ignores SYNC requests from now on", name(peer))
             }
             Action::Mute { peer, .. } => format!("{} responds to SYNC requests again", name(peer)),
-            Action::Send(message) => self
-                .peers
-                .compose(message, &self.model)
-                .summarized()
-                .describe(message.oddity.as_ref()),
+            Action::Send(message) => {
+                let datagram = self.peers.compose(message, &self.model);
+                datagram.summarized().describe(message.oddity.as_ref())
+            }
             Action::Replay { ago } => {
-                format!(
-                    "a duplicate arrives: {}",
-                    self.earlier(*ago).map_or("none".into(), |it| it.describe(None))
-                )
+                let datagram = self.earlier(*ago).map_or("none".into(), |it| it.describe(None));
+                format!("a duplicate arrives: {datagram}")
             }
             Action::Set { key, value, registered } => {
                 format!("the node {} {key:?} = {value}", verb(registered))
@@ -89,14 +90,14 @@ impl Player<'_, '_> {
     pub(super) fn describe_effects(&self, input: &str, effects: &Effects) -> String {
         let Effects { sent, events, outcome, refused } = effects;
         let reason = outcome.as_ref().and_then(|it| it["reason"].as_str()).or(refused.as_deref());
-        let mut text =
-            format!("  {input}; next tick at {} ms", self.wake().unwrap_or(START) - START);
-        text.extend(reason.map(|reason| format!("\n               {reason}")));
-        text.extend(events.iter().map(|event| format!("\n               {event}")));
-        text.extend(
-            sent.iter()
-                .map(|it| format!("\n               to {}: {}", it.to, beginning(&it.bytes))),
-        );
-        text
+        let next_tick = self.wake().unwrap_or(START) - START;
+
+        let mut lines = vec![format!("  {input}; next tick at {next_tick} ms")];
+        lines.extend(reason.map(str::to_owned));
+        lines.extend(events.iter().map(ToString::to_string));
+        for datagram in sent {
+            lines.push(format!("to {}: {}", datagram.to, beginning(&datagram.bytes)));
+        }
+        lines.join(NEXT_LINE)
     }
 }

@@ -1,5 +1,8 @@
 //! One short conversation, played again and again with another awkward value in one of its fields
 //! or map keys.
+//!
+//! A *place* is such a field or key, and a *cell* is one value in one place. Every `run` plays the
+//! *fixed* cells, and a search draws from all cells.
 
 use serde_json::{Value, json};
 
@@ -55,19 +58,21 @@ impl Cells {
     }
 
     fn add_awkward(&mut self, part: Part, share: Share, value: &Value, edits: Vec<Edit>) {
-        let is_fixed = self.0.len().is_multiple_of(STRIDE)
-            || match share {
-                Share::Sample => false,
-                Share::Strings => value.is_string(),
-                Share::OtherTypes => !value.is_string(),
-            };
-        self.0.push(Cell { part, edits, is_fixed });
+        let is_sampled = self.0.len().is_multiple_of(STRIDE);
+        let is_needed = match share {
+            Share::Sample => false,
+            Share::Strings => value.is_string(),
+            Share::OtherTypes => !value.is_string(),
+        };
+        self.0.push(Cell { part, edits, is_fixed: is_sampled || is_needed });
     }
 
     /// Varies the value of a field.
     fn field(&mut self, part: Part, pointer: &str, share: Share, edges: Vec<impl Into<Value>>) {
         let edits = |value| vec![Edit::Value(pointer.to_owned(), value)];
-        edges.into_iter().for_each(|value| self.add(part, edits(value.into())));
+        for value in edges {
+            self.add(part, edits(value.into()));
+        }
         for value in awkward::values() {
             self.add_awkward(part, share, &value, edits(value.clone()));
         }
@@ -81,7 +86,9 @@ impl Cells {
         edges: Vec<String>,
         edits: impl Fn(String) -> Vec<Edit>,
     ) {
-        edges.into_iter().for_each(|name| self.add(part, edits(name)));
+        for name in edges {
+            self.add(part, edits(name));
+        }
         for name in awkward::strings() {
             self.add_awkward(part, share, &json!(name), edits(name));
         }
@@ -90,6 +97,7 @@ impl Cells {
     fn envelope(&mut self) {
         use Part::{All, Probe};
         use Share::Sample;
+
         self.field(All, "/senderId", Sample, names(limits::NODE_ID));
         self.field(All, "/updated", Sample, integers(limits::INTEGER));
         self.field(All, "/timestamp", Sample, integers(limits::INTEGER));
@@ -100,6 +108,7 @@ impl Cells {
         self.field(Probe, "/type", Sample, none());
         self.field(Probe, "/data", Sample, none());
         self.field(Probe, "/unknown", Sample, awkward::nested(limits::JSON_DEPTH, 1));
+
         for size in limits::TEXT.sizes() {
             self.add(Probe, vec![Edit::Padded(size), Edit::Compressed]);
         }
@@ -112,11 +121,13 @@ impl Cells {
     fn members(&mut self) {
         use Part::{Answer, Probe};
         use Share::Sample;
+
         let heartbeat = format!("/data/heartbeats/{STRANGER}");
         self.field(Probe, "/data/pingId", Sample, names(limits::PING_ID));
         self.field(Answer, "/data/metadata", Sample, awkward::metadata());
         self.field(Answer, "/data/metadata/m", Sample, none());
         self.key(Answer, Sample, Vec::new(), rename("/data/metadata/m"));
+
         self.field(Probe, "/data/heartbeats", Sample, none());
         self.field(Probe, &heartbeat, Sample, integers(limits::HEARTBEAT));
         self.key(Answer, Sample, addresses(), rename(&heartbeat));
@@ -125,8 +136,10 @@ impl Cells {
     fn entries(&mut self) {
         use Part::Probe;
         use Share::Sample;
+
         let entry = format!("/data/localData/{WRITER}");
         let field = |name: &str| format!("{entry}/{name}");
+
         self.field(Probe, "/data/localData", Sample, none());
         self.field(Probe, &entry, Sample, none());
         self.key(Probe, Sample, texts(limits::KEY), rename(&entry));
@@ -135,6 +148,7 @@ impl Cells {
         self.field(Probe, &field("sourceNode"), Sample, names(limits::NODE_ID));
         self.field(Probe, &field("deleted"), Sample, none());
         self.field(Probe, &field("registered"), Sample, none());
+
         for text in awkward::json_texts() {
             self.add(Probe, vec![Edit::Text(field("value"), text)]);
         }
@@ -143,6 +157,7 @@ impl Cells {
     fn sync(&mut self) {
         use Part::{Request, Response};
         use Share::Sample;
+
         self.field(Request, "/data/prefix", Sample, names(limits::PREFIX));
         self.field(Request, "/data/digests", Sample, none());
         self.field(Request, "/data/digests/a", Sample, names(limits::DIGEST));
@@ -150,6 +165,7 @@ impl Cells {
             let digest = json!("0".repeat(limits::DIGEST.size()));
             vec![Edit::Value("/data/digests".to_owned(), json!({name: digest}))]
         });
+
         self.field(Response, "/data/prefix", Sample, names(limits::PREFIX));
         self.field(Response, "/data/more", Sample, none());
     }
@@ -157,6 +173,7 @@ impl Cells {
     fn leases(&mut self) {
         use Part::{Answer, Probe};
         use Share::OtherTypes;
+
         let item = format!("/leases/{WRITER}");
         self.field(Answer, "/lease", OtherTypes, integers(limits::LEASE));
         self.field(Probe, "/leases", Share::Sample, vec![json!([[LONG_LEASE, 0]]), json!(1)]);
@@ -180,9 +197,14 @@ fn rename(pointer: &str) -> impl Fn(String) -> Vec<Edit> {
 
 /// Arrays and objects with about as many integers as an item of `leases` has.
 fn items(limit: Limit) -> Vec<Value> {
-    let numbers = |count| [LONG_LEASE, 0, 0].into_iter().take(count);
-    let fields = |count| ["0", "1", "2"].into_iter().zip(numbers(count)).collect();
-    limit.sizes().flat_map(|count| [numbers(count).collect(), fields(count)]).collect()
+    let mut items = Vec::new();
+    for count in limit.sizes() {
+        let numbers = [LONG_LEASE, 0, 0].into_iter().take(count);
+        let array: Value = numbers.clone().collect();
+        let object: Value = ["0", "1", "2"].into_iter().zip(numbers).collect();
+        items.extend([array, object]);
+    }
+    items
 }
 
 fn all_cells() -> Vec<Cell> {
@@ -203,11 +225,13 @@ const LONG_LEASE: i64 = 3 * INTERVAL;
 fn conversation(cell: &Cell) -> Sequence {
     let mut sequence = setting(json!({"maxMembers": 1, "maxEntries": 2, "maxTombstones": 1}), 2);
     sequence.peers[0].metadata.insert("m".to_owned(), json!(1));
+
     let send = |part: Part, message: SymbolicMessage| {
         let is_changed = cell.part == Part::All || cell.part == part;
         let edits = if is_changed { cell.edits.clone() } else { Vec::new() };
         Action::Send(SymbolicMessage { edits, ..message })
     };
+
     let heartbeats = Some(vec![(Some(1), 1)]);
     // Readers see a registration from before its writer's start only if the writer has no lease.
     let entries = vec![registration("p0", (-1, Moment::Now))];
@@ -215,6 +239,7 @@ fn conversation(cell: &Cell) -> Sequence {
     let probe = SymbolicMessage { body: Body::Probe, heartbeats: heartbeats.clone(), ..varied };
     let response = Body::Response { prefix: None, more: String::new(), is_partner: false };
     let relocated = SymbolicMessage { oddity: Some(Oddity::OtherPort), ..probe.clone() };
+
     sequence.actions = vec![
         send(Part::All, bare(0, Body::Ping)),
         send(Part::Answer, SymbolicMessage { entries, heartbeats, ..answer(0) }),
@@ -223,10 +248,10 @@ fn conversation(cell: &Cell) -> Sequence {
         send(Part::Probe, relocated),
         send(Part::Request, request()),
     ];
+
     if cell.part == Part::Response {
-        sequence
-            .actions
-            .extend([Action::AwaitRequest { ms: INTERVAL }, send(cell.part, bare(0, response))]);
+        sequence.actions.push(Action::AwaitRequest { ms: INTERVAL });
+        sequence.actions.push(send(Part::Response, bare(0, response)));
     }
     sequence.actions.push(Action::TickAfter { ms: INTERVAL / 4 });
     sequence

@@ -16,8 +16,11 @@ const WRITES_PER_NODE: usize = 8;
 
 /// The settings that no requirement obliges a node to accept.
 pub(in crate::sequences) fn optional_sequences() -> Vec<Sequence> {
-    let optional = settings::valid().into_iter().filter(|it| !is_obligatory(it));
-    optional.map(|it| Sequence { may_be_refused: true, ..with_settings(it) }).collect()
+    settings::valid()
+        .into_iter()
+        .filter(|settings| !is_obligatory(settings))
+        .map(|settings| Sequence { may_be_refused: true, ..with_settings(settings) })
+        .collect()
 }
 
 /// Chapters 4 and 5 give every node any valid id and cluster name, and metadata of up to 512 bytes.
@@ -29,6 +32,7 @@ fn is_obligatory(settings: &Value) -> bool {
 pub(in crate::sequences) fn sequences() -> Vec<Sequence> {
     let obligatory = settings::valid().into_iter().filter(is_obligatory);
     let mut sequences = Vec::from_iter(obligatory.map(with_settings));
+
     for writes in writes().chunks(WRITES_PER_NODE) {
         let mut sequence = setting(json!({}), 1);
         sequence.actions = [&[Action::Join { peer: 0 }], writes].concat();
@@ -42,6 +46,7 @@ pub(in crate::sequences) fn sequences() -> Vec<Sequence> {
 fn with_settings(settings: Value) -> Sequence {
     let interval = settings["gossipInterval"].as_i64().map_or(INTERVAL, |it| it.min(INTERVAL));
     let mut sequence = setting(settings, 1);
+
     let now = (0, Moment::Now);
     let entries = vec![registration("p0", now), entry("t", EntryKind::Tombstone, "p0", now)];
     sequence.actions = vec![
@@ -56,25 +61,32 @@ fn with_settings(settings: Value) -> Sequence {
     sequence
 }
 
+/// Local writes with awkward keys, with awkward values, and with sizes at the limit.
 fn writes() -> Vec<Action> {
     let set = |key, value| Action::Set { key, value, registered: false };
+    let mut writes = Vec::new();
+
     let keys = [awkward::names(limits::KEY), awkward::texts(limits::KEY), awkward::strings()];
-    let keys = keys.concat().into_iter().map(|key| set(key, json!(1)));
+    for key in keys.concat() {
+        writes.push(set(key, json!(1)));
+    }
+
     // A node may refuse an integer that its receivers would round.
     let is_exact = |value: &Value| value.as_u64().is_none_or(|it| it <= oracle::MAX_INTEGER);
-    let values = awkward::values().into_iter().filter(|it| !it.is_string() && is_exact(it));
-    let values = values
+    let values = awkward::values()
+        .into_iter()
+        .filter(|value| !value.is_string() && is_exact(value))
         .chain(awkward::nested(limits::VALUE_DEPTH, 0))
-        .chain(awkward::canonical_forms())
-        .enumerate();
-    let sized = limits::ENTRY.sizes().flat_map(|size| {
-        [false, true].map(|registered| Action::SetSized {
-            key: format!("é{size}{registered}"),
-            size,
-            registered,
-        })
-    });
-    keys.chain(values.map(|(number, value)| set(format!("k{number}"), value)))
-        .chain(sized)
-        .collect()
+        .chain(awkward::canonical_forms());
+    for (number, value) in values.enumerate() {
+        writes.push(set(format!("k{number}"), value));
+    }
+
+    for size in limits::ENTRY.sizes() {
+        for registered in [false, true] {
+            writes
+                .push(Action::SetSized { key: format!("é{size}{registered}"), size, registered });
+        }
+    }
+    writes
 }

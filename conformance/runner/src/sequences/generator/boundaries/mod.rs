@@ -25,8 +25,14 @@ const INTERVAL: Time = 1_000;
 
 /// A sequence without actions. Its node has the default settings, except for these, and no seeds.
 fn setting(settings: Value, peers: usize) -> Sequence {
-    let config = json!({"nodeId": NODE_ID, "host": "10.0.0.2", "port": 9_000, "randomSeed": 1});
-    let fields = [config, settings].into_iter().filter_map(|it| it.as_object().cloned());
+    let identity = json!({"nodeId": NODE_ID, "host": "10.0.0.2", "port": 9_000, "randomSeed": 1});
+    let mut config = Map::new();
+    for part in [identity, settings] {
+        if let Value::Object(fields) = part {
+            config.extend(fields);
+        }
+    }
+
     let peer = |number| Peer {
         id: format!("p{number}"),
         address: format!("10.0.1.{number}:9000"),
@@ -39,8 +45,9 @@ fn setting(settings: Value, peers: usize) -> Sequence {
         spelling: Vec::new(),
         token_length: None,
     };
+
     Sequence {
-        config: fields.flatten().collect(),
+        config,
         peers: (0..peers).map(peer).collect(),
         actions: Vec::new(),
         max_ticks: None,
@@ -49,8 +56,15 @@ fn setting(settings: Value, peers: usize) -> Sequence {
 }
 
 fn entry(key: &str, kind: EntryKind, writer: &str, dated: (Time, Moment)) -> SymbolicEntry {
-    let (key, writer) = (key.to_owned(), Some(writer.to_owned()));
-    SymbolicEntry { key, kind, writer, value: json!(1), dated, overrides: Map::new(), size: None }
+    SymbolicEntry {
+        key: key.to_owned(),
+        kind,
+        writer: Some(writer.to_owned()),
+        value: json!(1),
+        dated,
+        overrides: Map::new(),
+        size: None,
+    }
 }
 
 /// A registration whose key is the id of its writer.

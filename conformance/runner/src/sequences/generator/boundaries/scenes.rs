@@ -1,11 +1,13 @@
 //! Situations in which a count or a time is exactly at its limit, one below it or one above it.
+//!
+//! A *scene* builds such a situation from an *offset* of -1, 0 or 1, which it adds to the limit.
 
 use serde_json::{Value, json};
 
 use super::{INTERVAL, absent_writer, entry, gossip, registration, request, setting};
 use crate::oracle::model::Time;
-use crate::sequences::generator::NODE_ID;
 use crate::sequences::generator::motifs::{answer, bare};
+use crate::sequences::generator::{NODE_ID, STRANGERS};
 use crate::sequences::sequence::{
     Action, Body, EntryKind, Moment, Sequence, SymbolicEntry, SymbolicMessage,
 };
@@ -67,7 +69,7 @@ pub(in crate::sequences) fn sequences() -> Vec<Sequence> {
 
 /// A node with short timeouts, of whose peers the first `members` have joined.
 fn joined(settings: Value, members: usize) -> Sequence {
-    let mut sequence = setting(settings, members + 2);
+    let mut sequence = setting(settings, members + STRANGERS);
     let timeouts =
         [("suspectTimeout", SUSPECT), ("failureTimeout", FAILURE), ("verifyTimeout", VERIFY)];
     for (name, time) in timeouts {
@@ -76,12 +78,17 @@ fn joined(settings: Value, members: usize) -> Sequence {
     sequence.then((0..members).map(|peer| Action::Join { peer }))
 }
 
+/// The short timeouts, scaled up to `LONG_INTERVAL`.
 fn slow_timers() -> Value {
     let [interval, suspect, failure] =
         [INTERVAL, SUSPECT, FAILURE].map(|it| it * LONG_INTERVAL / INTERVAL);
     json!({
-        "gossipInterval": interval, "suspectTimeout": suspect, "failureTimeout": failure,
-        "verifyTimeout": interval, "reconnectInterval": interval, "syncInterval": interval,
+        "gossipInterval": interval,
+        "suspectTimeout": suspect,
+        "failureTimeout": failure,
+        "verifyTimeout": interval,
+        "reconnectInterval": interval,
+        "syncInterval": interval,
     })
 }
 
@@ -113,8 +120,12 @@ fn count(limit: Time, offset: Time) -> usize {
     (limit + offset) as usize
 }
 
-fn set(key: &str, registered: bool) -> Action {
-    Action::Set { key: key.to_owned(), value: json!(1), registered }
+fn set(key: &str) -> Action {
+    Action::Set { key: key.to_owned(), value: json!(1), registered: false }
+}
+
+fn register(key: &str) -> Action {
+    Action::Set { key: key.to_owned(), value: json!(1), registered: true }
 }
 
 fn restart(peer: usize, lease: Value) -> Action {
@@ -166,7 +177,8 @@ fn ages(offset: Time) -> Sequence {
 
 /// A member's last sign of life comes from a heartbeat of hundreds of tenths.
 fn old_heartbeat(offset: Time) -> Sequence {
-    let (tenths, timeout) = (600, SUSPECT * LONG_INTERVAL / INTERVAL);
+    let tenths = 600;
+    let timeout = SUSPECT * LONG_INTERVAL / INTERVAL;
     let heartbeats = Some(vec![(Some(1), tenths)]);
     joined(slow_timers(), 2)
         .then([Action::Crash { peer: 1 }, Action::Wait { ms: LONG_INTERVAL }])
@@ -186,13 +198,15 @@ fn candidates(offset: Time) -> Sequence {
 /// A member with the node's id and a wrong clock answers again after about a minute.
 fn repeated_reports(offset: Time) -> Sequence {
     let mut sequence = joined(slow_timers(), 1);
-    (sequence.peers[0].id, sequence.peers[0].clock) = (NODE_ID.to_owned(), LONG_INTERVAL);
+    sequence.peers[0].id = NODE_ID.to_owned();
+    sequence.peers[0].clock = LONG_INTERVAL;
     sequence.tick_after(limits::REPORT_PERIOD.most + offset).then([restart(0, Value::Null)])
 }
 
 fn clock_differences(offset: Time) -> Sequence {
     let mut sequence = joined(json!({"clockWarning": SPAN}), 2);
-    (sequence.peers[0].clock, sequence.peers[1].clock) = (SPAN + offset, -SPAN - offset);
+    sequence.peers[0].clock = SPAN + offset;
+    sequence.peers[1].clock = -SPAN - offset;
     sequence.then([Action::Wait { ms: INTERVAL / 2 }])
 }
 
@@ -207,9 +221,10 @@ fn dated_entries(offset: Time) -> Sequence {
         dated("deleted", EntryKind::Tombstone, 0),
         dated("registered", EntryKind::Registration, 0),
     ];
+
     joined(json!({"maxFutureSkew": SPAN, "tombstoneRetention": SPAN}), 1)
         .send(gossip(entries))
-        .then([set("ahead", false)])
+        .then([set("ahead")])
         .tick_after(SPAN + offset)
 }
 
@@ -229,6 +244,7 @@ fn full_store(offset: Time) -> Sequence {
         let entry = |number| entry(&format!("{kind:?}{number}"), kind, "p0", (number, Moment::Now));
         (0..most + offset).map(entry).collect()
     };
+
     joined(json!({"maxEntries": LIMIT, "maxTombstones": LIMIT}), 1)
         .then([Action::Burst { count: count(LIMIT, offset) }])
         .send(gossip(entries(EntryKind::Value, (limits::ENTRIES_PER_LIMIT.most - 1) * LIMIT)))
@@ -238,7 +254,7 @@ fn full_store(offset: Time) -> Sequence {
 
 fn renewal(offset: Time) -> Sequence {
     joined(json!({"tombstoneRetention": limits::RENEWALS_PER_RETENTION.most * SPAN}), 1)
-        .then([set("k", true)])
+        .then([register("k")])
         .tick_after(SPAN + offset)
 }
 
@@ -248,23 +264,25 @@ fn renewal(offset: Time) -> Sequence {
 /// that draws the random members too early misses one only in some broadcasts.
 fn ring(offset: Time) -> Sequence {
     const FANOUT: Time = 1;
-    let writes = (0..4).flat_map(|_| [set("k", false), Action::Wait { ms: INTERVAL / 50 }]);
+    let writes = (0..4).flat_map(|_| [set("k"), Action::Wait { ms: INTERVAL / 50 }]);
     joined(json!({"fanout": FANOUT}), count(FANOUT + limits::NEIGHBORS.most, offset)).then(writes)
 }
 
 fn second_broadcast(offset: Time) -> Sequence {
     joined(json!({"broadcastInterval": SPAN}), 1)
-        .then([set("a", false)])
+        .then([set("a")])
         .tick_after(SPAN + offset)
-        .then([set("b", false), Action::Wait { ms: 2 }])
+        .then([set("b"), Action::Wait { ms: 2 }])
 }
 
 /// After about half a `gossipInterval`, a probed address sends again, and so does another port of
 /// a probed host.
 fn second_probe(offset: Time) -> Sequence {
     let mut sequence = joined(json!({}), 1);
+    // Peer 3 has the host of peer 2, and a port that is one digit shorter.
     sequence.peers.push(sequence.peers[2].clone());
     sequence.peers[3].address.pop();
+
     let ping = |peer| Action::Send(bare(peer, Body::Ping));
     sequence
         .then([ping(1), ping(2), Action::Depart { peer: 0 }])
@@ -274,7 +292,7 @@ fn second_probe(offset: Time) -> Sequence {
 
 fn recent_entry(offset: Time) -> Sequence {
     joined(json!({}), 1)
-        .then([set("k", false)])
+        .then([set("k")])
         .tick_after(limits::RECENT_INTERVALS.most * INTERVAL + offset)
         .send(bare(0, Body::Probe))
 }
@@ -284,10 +302,13 @@ fn recent_entry(offset: Time) -> Sequence {
 /// The partner of the first exchange responds after this long.
 fn slow_partner(ms: Time, suspect_timeout: Time) -> Sequence {
     let settings = json!({
-        "syncInterval": INTERVAL, "suspectTimeout": suspect_timeout, "failureTimeout": 2 * suspect_timeout,
+        "syncInterval": INTERVAL,
+        "suspectTimeout": suspect_timeout,
+        "failureTimeout": 2 * suspect_timeout,
     });
     let mut sequence = joined(settings, 0);
     sequence.config.insert("seeds".to_owned(), json!([sequence.peers[0].address]));
+
     let response = Body::Response { prefix: None, more: String::new(), is_partner: true };
     sequence
         .then([Action::Mute { peer: 0, is_muted: true }, Action::Join { peer: 0 }])
@@ -303,7 +324,7 @@ fn last_writes(offset: Time) -> Sequence {
 
 fn unanswered_stop(offset: Time) -> Sequence {
     joined(json!({}), 1)
-        .then([Action::Crash { peer: 0 }, set("k", false), Action::Stop])
+        .then([Action::Crash { peer: 0 }, set("k"), Action::Stop])
         .tick_after(limits::STOP_WAIT.most + offset)
 }
 
@@ -314,6 +335,7 @@ fn lease(length: Time, dead_for: Time) -> Sequence {
     let mut sequence = joined(json!({}), 2);
     sequence.peers[0].lease = json!(length);
     let from_witness = SymbolicMessage { peer: 1, ..request() };
+
     sequence
         .send(gossip(vec![registration("p0", (0, Moment::Now))]))
         .send(from_witness.clone())

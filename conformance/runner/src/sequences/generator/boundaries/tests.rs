@@ -26,8 +26,12 @@ impl<F: FnMut(&mut Value) + Send> Adapter for Watched<F> {
 fn play(sequences: &[Sequence], watch: impl FnMut(&mut Value) + Send) -> Vec<String> {
     let mut adapter = Watched(RustInProcess::default(), watch);
     let mut subject = Subject::new(&mut adapter).unwrap();
-    let findings = sequences.iter().flat_map(|it| subject.play(it, Detail::None).unwrap().findings);
-    findings.map(|finding| finding.check.to_string()).collect()
+    let mut violated = Vec::new();
+    for sequence in sequences {
+        let played = subject.play(sequence, Detail::None).unwrap();
+        violated.extend(played.findings.iter().map(|finding| finding.check.to_string()));
+    }
+    violated
 }
 
 /// The sizes and numbers that have reached the node, by the name of the quantity.
@@ -54,13 +58,19 @@ impl Measured {
         if let Some(metadata) = request["config"].get("metadata") {
             self.note("config metadata", Some(canonical(metadata).len()));
         }
+
         if request["op"] == "set" {
             self.note("set key", request["key"].as_str().map(str::len));
             self.note("set depth", Some(depth(&request["value"])));
-            let entry = json!({"value": request["value"], "sourceNode": "iut", "timestamp": request["now"]["wall"]});
+            let entry = json!({
+                "value": request["value"],
+                "sourceNode": "iut",
+                "timestamp": request["now"]["wall"],
+            });
             let key = request["key"].as_str().unwrap();
             self.note("set size", Entry::read(&entry).map(|it| it.canonical(key).len()));
         }
+
         if let Some(datagram) = request["datagram"].as_str() {
             self.note_datagram(&hex::decode(datagram).unwrap());
         }
@@ -75,6 +85,7 @@ impl Measured {
         self.note("text", Some(text.len()));
         let numbers = text.split(|byte| !byte.is_ascii_digit() && *byte != b'.');
         self.note("number", numbers.map(<[u8]>::len).max());
+
         let Ok(message) = serde_json::from_slice::<Value>(&text) else { return };
         let data = &message["data"];
         self.note("depth", Some(depth(&message)));
@@ -82,6 +93,7 @@ impl Measured {
         self.note_fields("", data);
         self.note_fields("digest ", &data["digests"]);
         self.note("metadata", Some(canonical(&data["metadata"]).len()));
+
         for (key, entry) in items(&data["localData"]) {
             self.note("key", Some(key.len()));
             self.note_fields("entry ", entry);
@@ -99,8 +111,8 @@ impl Measured {
     }
 
     fn assert_reaches(&self, quantity: &str, wanted: impl IntoIterator<Item = i64>) {
-        let missing =
-            Vec::from_iter(wanted.into_iter().filter(|it| !self.0[quantity].contains(it)));
+        let reached = &self.0[quantity];
+        let missing = Vec::from_iter(wanted.into_iter().filter(|number| !reached.contains(number)));
         assert!(missing.is_empty(), "{quantity}: {missing:?}");
     }
 }
@@ -127,15 +139,16 @@ fn the_fixed_sequences_reach_each_limit_and_its_neighbors() {
     for (quantity, limit) in sizes {
         measured.assert_reaches(quantity, limit.edges().into_iter().filter(|it| *it >= 0));
     }
+
     #[rustfmt::skip]
     let integers = [
         ("updated", INTEGER), ("timestamp", INTEGER), ("entry timestamp", INTEGER),
         ("item time", INTEGER), ("item cutoff", INTEGER), ("protocolVersion", VERSION),
         ("heartbeat", HEARTBEAT), ("lease", LEASE),
     ];
-    integers
-        .into_iter()
-        .for_each(|(quantity, limit)| measured.assert_reaches(quantity, limit.edges()));
+    for (quantity, limit) in integers {
+        measured.assert_reaches(quantity, limit.edges());
+    }
     measured.assert_reaches("datagram", [DATAGRAM.most - 1, DATAGRAM.most]);
 
     // The model cannot follow a node with invalid settings.
@@ -155,12 +168,16 @@ fn the_fixed_sequences_reach_each_limit_and_its_neighbors() {
 fn each_scene_reaches_the_check_that_it_is_about() {
     let mut node = RustInProcess::default();
     let mut subject = Subject::new(&mut node).unwrap();
+
     let mut missed = Vec::new();
     for (check, scene) in SCENES {
-        let played = OFFSETS.map(|offset| subject.play(&scene(offset), Detail::None).unwrap());
-        assert!(played.iter().all(|it| it.findings.is_empty()), "{check}");
-        let mut reached = played.iter().flat_map(|it| &it.reached);
-        missed.extend((!reached.any(|it| it.to_string().ends_with(check))).then_some(check));
+        let plays = OFFSETS.map(|offset| subject.play(&scene(offset), Detail::None).unwrap());
+        assert!(plays.iter().all(|played| played.findings.is_empty()), "{check}");
+
+        let mut reached = plays.iter().flat_map(|played| &played.reached);
+        if !reached.any(|applied| applied.to_string().ends_with(check)) {
+            missed.push(check);
+        }
     }
     assert_eq!(missed, [""; 0]);
 }
@@ -174,17 +191,25 @@ fn a_parameter_that_is_off_by_one_is_found() {
         ("maxFutureSkew", 1), ("tombstoneRetention", -1), ("tombstoneRetention", 1),
         ("clockWarning", -1), ("clockWarning", 1), ("broadcastInterval", -1),
     ];
+
     let sequences = super::scenes::sequences();
-    let missed = mistakes.into_iter().filter(|(name, offset)| {
+    let mut missed = Vec::new();
+    for (name, offset) in mistakes {
         let change = |request: &mut Value| {
             if let Some(value) = request["config"][name].as_i64().filter(|it| *it < 1 << 50) {
                 request["config"][name] = json!(value + offset);
             }
         };
-        let mut scenes = sequences.iter().filter(|it| it.config.contains_key(*name));
-        scenes.all(|scene| play(std::slice::from_ref(scene), change).is_empty())
-    });
-    assert_eq!(Vec::from_iter(missed), []);
+
+        let is_missed = sequences
+            .iter()
+            .filter(|scene| scene.config.contains_key(name))
+            .all(|scene| play(std::slice::from_ref(scene), change).is_empty());
+        if is_missed {
+            missed.push((name, offset));
+        }
+    }
+    assert_eq!(missed, []);
 }
 
 #[test]

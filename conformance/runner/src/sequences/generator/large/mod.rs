@@ -48,17 +48,19 @@ struct Large {
 
 /// Generates the large sequence that has this random seed.
 pub(in crate::sequences) fn generate(seed: u64) -> Sequence {
-    let (round, place) = (seed / FIXED_SEEDS, seed % FIXED_SEEDS);
+    let round = seed / FIXED_SEEDS;
+    let place = seed % FIXED_SEEDS;
     let mut large = Large {
         base: Generator::new(seed),
         shape: &SHAPES[place as usize],
-        extent: if round % 4 == 0 { Extent::Full } else { Extent::Random },
+        extent: if round.is_multiple_of(4) { Extent::Full } else { Extent::Random },
         strangers: 0,
         sync_interval: 0,
         dead_retention: 0,
         lease: 0,
         actions: Vec::new(),
     };
+
     large.draw_timeouts();
     large.draw_names();
     let peers = large.peers();
@@ -102,8 +104,10 @@ impl Large {
         if let Some(opening) = self.shape.opening {
             opening(&mut self);
         }
+
         self.actions.push(Action::Join { peer: self.informant() });
         self.actions.extend((0..self.base.peers).map(|peer| Action::Join { peer }));
+
         let mut episodes = self.shape.episodes.to_vec();
         if self.extent == Extent::Random {
             episodes.shuffle(&mut self.base.random);
@@ -115,6 +119,7 @@ impl Large {
                 self.actions.push(action);
             }
         }
+
         self.actions.push(Action::Leave);
         self.actions
     }
@@ -123,7 +128,15 @@ impl Large {
     fn ordinary_action(&mut self) -> Action {
         let ago = self.up_to(self.actions.len());
         let base = &mut self.base;
-        pick!(base; base.gossip(), base.gossip(), base.restart(), base.request(), base.response(),
-            base.pong(), base.set(), Action::Delete { key: base.key() }, Action::Replay { ago })
+        pick!(base;
+            base.gossip(), base.gossip(),
+            base.restart(),
+            base.request(),
+            base.response(),
+            base.pong(),
+            base.set(),
+            Action::Delete { key: base.key() },
+            Action::Replay { ago },
+        )
     }
 }

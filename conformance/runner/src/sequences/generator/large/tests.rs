@@ -23,19 +23,27 @@ fn watched(watch: impl FnMut(&Value, &mut Value) + Send) -> impl Adapter {
 
 #[test]
 fn the_fixed_sequences_take_a_node_past_the_usual_limits() {
-    let (mut members, mut entries, mut datagram, mut uptime) = (0, 0, 0, 0);
+    let mut members = 0;
+    let mut entries = 0;
+    let mut datagram = 0;
+    let mut uptime = 0;
     let mut adapter = watched(|request, response| {
         let count = |name: &str| response[name].as_object().map_or(0, serde_json::Map::len);
-        (members, entries) = (members.max(count("members")), entries.max(count("entries")));
+        members = members.max(count("members"));
+        entries = entries.max(count("entries"));
         datagram = datagram.max(request["datagram"].as_str().map_or(0, str::len) / 2);
         uptime = uptime.max(request["now"]["mono"].as_u64().unwrap_or(0));
     });
+
     let mut subject = Subject::new(&mut adapter).unwrap();
     for sequence in (0..FIXED_SEEDS).map(generate) {
         assert_eq!(subject.play(&sequence, Detail::None).unwrap().findings, []);
     }
     drop(adapter);
-    assert!(members > 256 && entries > 1_024 && uptime > 1 << 32);
+
+    assert!(members > 256);
+    assert!(entries > 1_024);
+    assert!(uptime > 1 << 32);
     assert!((DATAGRAM.size() * 9 / 10..=DATAGRAM.size()).contains(&datagram), "{datagram}");
 }
 
@@ -51,14 +59,18 @@ fn a_large_failure_gets_fewer_attempts_and_a_short_report() {
             response["members"] = json!({});
         }
     });
-    let (mut subject, sequence) = (Subject::new(&mut adapter).unwrap(), generate(0));
+
+    let mut subject = Subject::new(&mut adapter).unwrap();
+    let sequence = generate(0);
     let played = subject.play(&sequence, Detail::Actions).unwrap();
     let mut found = Counterexample::new(&played.findings[0], &sequence, &played);
     subject.shrink_in_place(&mut found, ATTEMPTS).unwrap();
     drop(adapter);
+
     assert!(nodes < ATTEMPTS, "{nodes}");
     let report = describe(&found.finding, &found.steps);
-    assert!(report.lines().count() < 24 && report.contains("peers: 101"), "{report}");
+    assert!(report.lines().count() < 24, "{report}");
+    assert!(report.contains("peers: 101"), "{report}");
 }
 
 #[test]
@@ -68,9 +80,13 @@ fn a_node_that_ticks_at_a_fixed_rate_finishes_a_sequence_of_months() {
             response["wake"] = json!(wake.min(now + 100));
         }
     });
+
     let sequences = (0..FIXED_SEEDS).map(generate);
-    let slowest = sequences.max_by_key(|it| it.config["gossipInterval"].as_u64()).unwrap();
+    let slowest =
+        sequences.max_by_key(|sequence| sequence.config["gossipInterval"].as_u64()).unwrap();
+
     let played = Subject::new(&mut adapter).unwrap().play(&slowest, Detail::None).unwrap();
-    assert_eq!((played.findings, played.actions), (Vec::new(), slowest.length()));
+    assert_eq!(played.findings, []);
+    assert_eq!(played.actions, slowest.length());
     assert!(played.calls < MAX_TICKS * slowest.length());
 }

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::Large;
 use super::shapes::{Limits, Names, Packets};
 use crate::oracle::model::Time;
-use crate::sequences::generator::{NODE_ID, Theme, nested};
+use crate::sequences::generator::{NODE_ID, STRANGERS, Theme, nested};
 use crate::sequences::sequence::Peer;
 use crate::sequences::spelling::Spelling;
 use crate::spec::limits::{self, CLUSTER, KEY, METADATA, PACKET_SIZE, RUN, VALUE_DEPTH};
@@ -42,7 +42,8 @@ impl Large {
     pub(super) fn draw_names(&mut self) {
         self.base.peers = self.size(self.shape.members);
         // The ordinary actions need two strangers.
-        self.strangers = self.size(self.shape.strangers).max(2);
+        self.strangers = self.size(self.shape.strangers).max(STRANGERS);
+
         // Long names differ only at their ends, so that a node that truncates them confuses them.
         let stem = self.stem(limits::NODE_ID.size() - NODE_ID.len());
         self.base.node_id = format!("{stem}{NODE_ID}");
@@ -52,14 +53,17 @@ impl Large {
             let letter = pick!(self.base; 'Z', 'b', 'p', 'q');
             self.base.ids.push(format!("{stem}{letter}{number:x}"));
         }
+
         let stem = self.stem(KEY.size() - "k00".len());
         let keys = self.size(self.shape.keys);
         self.base.keys = (0..keys).map(|number| format!("{stem}k{number}")).collect();
+
         self.base.writers = vec![None, None, Some(self.base.id()), Some(self.base.node_id.clone())];
         self.base.theme = Theme::None;
         self.base.has_large_values = false;
     }
 
+    /// The common beginning of some names, which is empty if names are short.
     fn stem(&mut self, most: usize) -> String {
         let length = self.name_length(most);
         self.base.letters(length)
@@ -93,6 +97,7 @@ impl Large {
         if self.shape.names == Names::Short {
             return Map::new();
         }
+
         let size = self.up_to(METADATA.size()).max(r#"{"m":""}"#.len());
         let fields = (0..size / 8).map(|number| (number.to_string(), json!(number % 10)));
         pick!(self.base; self.base.metadata_of(size), fields.collect())
@@ -108,7 +113,8 @@ impl Large {
             }
             Names::Long => {
                 let mut groups = [0; 8].map(|_| random.random_range(0x1000..=u16::MAX));
-                (groups[0], groups[7]) = (0xfd00, 0x1000 + number as u16);
+                groups[0] = 0xfd00;
+                groups[7] = 0x1000 + number as u16;
                 IpAddr::from(groups)
             }
         };
@@ -118,13 +124,17 @@ impl Large {
     /// The members, the strangers, and last the informant.
     pub(super) fn peers(&mut self) -> Vec<Peer> {
         let mut peers = Vec::from_iter((0..=self.informant()).map(|number| self.peer(number)));
+
         // Some members share an id, and some share a host.
         let id = self.base.id();
-        for peer in &mut peers[..self.up_to(self.base.peers / 30)] {
+        let with_same_id = self.up_to(self.base.peers / 30);
+        for peer in &mut peers[..with_same_id] {
             peer.id.clone_from(&id);
         }
+
         let host = self.address(0).ip();
-        for (peer, port) in peers[..self.up_to(self.base.peers / 2)].iter_mut().zip(9_000..) {
+        let with_same_host = self.up_to(self.base.peers / 2);
+        for (peer, port) in peers[..with_same_host].iter_mut().zip(9_000..) {
             peer.address = SocketAddr::new(host, port).to_string();
         }
         peers
@@ -143,6 +153,7 @@ impl Large {
             spelling: Vec::new(),
             token_length: u8::try_from(self.name_length(RUN.size())).ok(),
         };
+
         if number != self.informant() && self.base.chance(0.2) {
             peer.clock = pick!(self.base; -1, 0, 1) * self.duration(LONG_TIME);
             peer.is_behind_nat = self.base.chance(0.3);
@@ -159,8 +170,11 @@ impl Large {
             Packets::Usual => pick!(self.base; 1_400, 1_400, smallest),
             Packets::Large => smallest + self.size(PACKET_SIZE.size() - smallest),
         };
+
         let mut config = json!({
-            "nodeId": self.base.node_id, "host": own.ip().to_string(), "port": own.port(),
+            "nodeId": self.base.node_id,
+            "host": own.ip().to_string(),
+            "port": own.port(),
             "randomSeed": seed % (1 << 53),
             "seeds": Vec::from_iter(seeds.map(|peer| &peer.address)),
             "cluster": self.stem(CLUSTER.size()),
@@ -181,6 +195,7 @@ impl Large {
             "clockWarning": self.base.clock_warning,
             "maxPacketSize": packet_size,
         });
+
         if self.shape.limits == Limits::Exceeded {
             let third = self.base.keys.len().div_ceil(3);
             config["maxMembers"] = json!(self.base.peers);
