@@ -19,9 +19,10 @@ impl Probability {
 
     /// A probability from 0 to 1 inclusive; `None` outside of that, and for NaN.
     pub fn new(probability: f64) -> Option<Probability> {
-        (0.0..=1.0)
-            .contains(&probability)
-            .then_some(Probability((probability * STEPS as f64) as u64))
+        if !(0.0..=1.0).contains(&probability) {
+            return None;
+        }
+        Some(Probability((probability * STEPS as f64) as u64))
     }
 
     /// The probability as a number, for display.
@@ -71,6 +72,7 @@ impl Stream {
     /// If `n` is 0.
     pub fn below(&mut self, n: u32) -> u32 {
         assert!(n > 0, "no number is below 0");
+
         let mut product = u64::from(self.rng.next_u32()) * u64::from(n);
         if (product as u32) < n {
             let threshold = n.wrapping_neg() % n;
@@ -87,6 +89,7 @@ impl Stream {
     /// If `n` is 0.
     pub fn below_u64(&mut self, n: u64) -> u64 {
         assert!(n > 0, "no number is below 0");
+
         let threshold = n.wrapping_neg() % n;
         loop {
             let product = u128::from(self.bits()) * u128::from(n);
@@ -98,8 +101,7 @@ impl Stream {
 
     /// One of `n` participants other than `me`, each equally likely. `n` must be at least 2.
     pub fn other(&mut self, n: u32, me: u32) -> u32 {
-        let drawn = self.below(n - 1);
-        drawn + u32::from(drawn >= me)
+        skipping(me, self.below(n - 1))
     }
 
     /// Fills `chosen` with `k` different participants of `n` other than `me` (all of them if there
@@ -110,11 +112,11 @@ impl Stream {
             chosen.extend((0..n).filter(|&peer| peer != me));
             return;
         }
+
         // Floyd's sampling over the n - 1 others: k draws, no rejection, every set equally likely.
         for last in n - 1 - k..n - 1 {
-            let drawn = self.below(last + 1);
-            let peer = drawn + u32::from(drawn >= me);
-            let of_last = last + u32::from(last >= me);
+            let peer = skipping(me, self.below(last + 1));
+            let of_last = skipping(me, last);
             chosen.push(if chosen.contains(&peer) { of_last } else { peer });
         }
     }
@@ -143,7 +145,8 @@ impl Stream {
     /// deviate is dropped).
     pub fn normal(&mut self) -> f64 {
         loop {
-            let (x, y) = (self.between(-1.0, 1.0), self.between(-1.0, 1.0));
+            let x = self.between(-1.0, 1.0);
+            let y = self.between(-1.0, 1.0);
             let square = x * x + y * y;
             if square > 0.0 && square < 1.0 {
                 return x * libm::sqrt(-2.0 * libm::log(square) / square);
@@ -158,4 +161,9 @@ impl Stream {
             items.swap(last, drawn);
         }
     }
+}
+
+/// The participant at this place among all participants other than `me`.
+fn skipping(me: u32, place: u32) -> u32 {
+    if place < me { place } else { place + 1 }
 }

@@ -66,14 +66,16 @@ impl Micros {
             "h" => 3_600_000_000,
             _ => return None,
         };
+
         let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
         if whole.is_empty() || fraction.is_empty() || fraction.len() > 9 || fraction.contains('.') {
             return None;
         }
-        let whole: u64 = whole.parse().ok()?;
-        let part: u64 =
-            fraction.parse::<u64>().ok()?.checked_mul(scale)? / 10u64.pow(fraction.len() as u32);
-        whole.checked_mul(scale)?.checked_add(part).map(Micros)
+
+        let whole = whole.parse::<u64>().ok()?.checked_mul(scale)?;
+        let denominator = 10u64.pow(fraction.len() as u32);
+        let fraction = fraction.parse::<u64>().ok()?.checked_mul(scale)? / denominator;
+        whole.checked_add(fraction).map(Micros)
     }
 }
 

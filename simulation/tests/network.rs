@@ -18,11 +18,13 @@ fn link(loss: f64, duplicate: f64) -> Link {
 fn datagrams_are_lost_and_duplicated_as_often_as_the_link_says() {
     let mut network = Network::new(1, link(0.25, 0.1));
     let fates: Vec<_> = (0..40_000).map(|_| network.send(0, 1)).collect();
+
     let share = |copies: usize| {
         fates.iter().filter(|fate| fate.len() == copies).count() as f64 / fates.len() as f64
     };
     assert!((share(0) - 0.25).abs() < 0.01, "{}", share(0));
     assert!((share(2) - 0.075).abs() < 0.01, "{}", share(2));
+
     let fast = fates.iter().flatten().filter(|time| **time < Micros::millis(5));
     let all = fates.iter().flatten().count();
     assert!((fast.count() as f64 / all as f64 - 0.5).abs() < 0.01);
@@ -41,12 +43,16 @@ fn the_same_seed_gives_the_same_fates_and_another_one_others() {
 #[test]
 fn a_cut_stops_one_direction_until_it_is_healed() {
     let mut network = Network::new(1, link(0.0, 0.0));
+
     network.cut(&[0, 1], &[2]);
     let arrives = |network: &mut Network, from, to| !network.send(from, to).is_empty();
     assert!(!arrives(&mut network, 1, 2));
-    assert!(arrives(&mut network, 2, 1) && arrives(&mut network, 0, 1));
+    assert!(arrives(&mut network, 2, 1));
+    assert!(arrives(&mut network, 0, 1));
+
     network.heal(&[1], &[2]);
-    assert!(arrives(&mut network, 1, 2) && !arrives(&mut network, 0, 2));
+    assert!(arrives(&mut network, 1, 2));
+    assert!(!arrives(&mut network, 0, 2));
 }
 
 #[test]

@@ -34,15 +34,12 @@ fn every_peer_but_oneself_is_drawn_equally_often() {
             counts[*peer as usize] += 1;
         }
     }
+
     assert_eq!(counts[4], 0);
     // 10,000 each, with five standard deviations of 82.
-    assert!(
-        counts
-            .iter()
-            .enumerate()
-            .all(|(peer, count)| peer == 4 || (9_590..=10_410).contains(count)),
-        "{counts:?}"
-    );
+    for (peer, count) in counts.iter().enumerate() {
+        assert!(peer == 4 || (9_590..=10_410).contains(count), "{counts:?}");
+    }
 }
 
 #[test]
@@ -62,18 +59,22 @@ fn normal_and_exponential_draws_have_the_moments_of_their_laws() {
         let squares: Vec<f64> = values.iter().map(|value| value * value).collect();
         (mean(&squares) - mean(values) * mean(values)).sqrt()
     };
-    assert!(mean(&normal).abs() < 0.023 && (deviation(&normal) - 1.0).abs() < 0.02);
-    assert!((mean(&waits) - 1.0).abs() < 0.023 && (deviation(&waits) - 1.0).abs() < 0.03);
+
+    assert!(mean(&normal).abs() < 0.023);
+    assert!((deviation(&normal) - 1.0).abs() < 0.02);
+    assert!((mean(&waits) - 1.0).abs() < 0.023);
+    assert!((deviation(&waits) - 1.0).abs() < 0.03);
 }
 
 #[test]
 fn probabilities_outside_of_0_to_1_are_refused() {
     assert_eq!([-0.1, 1.1, f64::NAN, f64::INFINITY].map(Probability::new), [None; 4]);
+
     let mut stream = Stream::new(1, "sure");
-    assert!(
-        (0..1000)
-            .all(|_| stream.happens(Probability::ALWAYS) && !stream.happens(Probability::NEVER))
-    );
+    for _ in 0..1000 {
+        assert!(stream.happens(Probability::ALWAYS));
+        assert!(!stream.happens(Probability::NEVER));
+    }
 }
 
 #[test]
@@ -92,6 +93,7 @@ fn times_are_read_with_their_unit_and_nothing_else() {
     assert_eq!(read("0.25ms"), Some(250));
     assert_eq!(read("2m"), Some(120_000_000));
     assert_eq!(read("1h"), Some(3_600_000_000));
+
     for wrong in
         ["", "5", "s", "5 s", "-5s", ".5s", "5.s", "1.2.3s", "5S", "5sec", "99999999999999999999s"]
     {
@@ -103,14 +105,18 @@ proptest! {
     #[test]
     fn a_draw_below_n_is_below_n(seed: u64, n in 1u32..) {
         let mut stream = Stream::new(seed, "below");
-        prop_assert!((0..20).all(|_| stream.below(n) < n && stream.below_u64(u64::from(n)) < u64::from(n)));
+        for _ in 0..20 {
+            prop_assert!(stream.below(n) < n);
+            prop_assert!(stream.below_u64(u64::from(n)) < u64::from(n));
+        }
     }
 
     #[test]
     fn another_participant_is_never_oneself(seed: u64, n in 2u32..1000, me in 0u32..1000) {
         let me = me % n;
         let other = Stream::new(seed, "other").other(n, me);
-        prop_assert!(other != me && other < n);
+        prop_assert_ne!(other, me);
+        prop_assert!(other < n);
     }
 
     #[test]

@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use crate::random::{Probability, Stream};
 use crate::time::Micros;
 
+const HOUR_IN_MICROS: f64 = 3.6e9;
+
 /// The latency of datagrams: log-normal, so that some overtake others.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub struct Latency {
@@ -19,7 +21,7 @@ impl Latency {
     /// Draws one latency, of at most an hour.
     pub fn draw(self, stream: &mut Stream) -> Micros {
         let value = self.median.0 as f64 * libm::exp(self.sigma * stream.normal());
-        Micros(value.min(3.6e9) as u64)
+        Micros(value.min(HOUR_IN_MICROS) as u64)
     }
 }
 
@@ -67,7 +69,8 @@ impl Network {
         if is_lost || self.cuts.contains(&(from, to)) {
             return Vec::new();
         }
-        let copies = 1 + usize::from(self.stream.happens(self.link.duplicate));
+
+        let copies = if self.stream.happens(self.link.duplicate) { 2 } else { 1 };
         (0..copies).map(|_| self.link.latency.draw(&mut self.stream)).collect()
     }
 }
