@@ -23,40 +23,37 @@ impl Growth {
         let tenfold = |size: &u32| size.checked_mul(10);
         let sizes: Vec<u32> =
             std::iter::successors(Some(100), tenfold).take_while(|size| *size <= most).collect();
-        let (mut rows, mut curves) = (Vec::new(), Vec::new());
+
+        let mut rows = Vec::new();
+        let mut curves = Vec::new();
         for (strategy, loss, claim) in [
             (Strategy::Push, 0.0, "O(log n) (L2233)"),
             (Strategy::Pull, 0.0, "O(log n) (L2233)"),
             (Strategy::PushPull, 0.0, "O(log n) (L2233)"),
             (Strategy::PushPull, self.loss, "resilient (L2233)"),
         ] {
-            let rounds = |people| {
-                let rumor = Rumor {
-                    strategy,
-                    people,
-                    sources: 1,
-                    fanout: self.fanout,
-                    request: 1.0 - loss,
-                    answer: 1.0 - loss,
-                };
-                let name = format!("growth {people}");
-                runs.of(&name, people, |stream| rumor.spread(stream).len() as f64 - 1.0)
-            };
             let name = match loss {
                 0.0 => strategy.name().to_owned(),
                 _ => format!("{}, {:.0} % lost", strategy.name(), 100.0 * loss),
             };
-            let all: Vec<Vec<f64>> = sizes.iter().map(|size| rounds(*size)).collect();
-            for (sizes, all) in sizes.windows(2).zip(all.windows(2)) {
-                let label = format!("{name}: extra rounds from {} to {} nodes", sizes[0], sizes[1]);
-                let name = format!("{name}: rounds more for {} than for {}", sizes[1], sizes[0]);
-                let more = all[1].iter().zip(&all[0]).map(|(more, less)| more - less);
-                rows.push(Row::mean(name, claim, more).label(label));
+            let rounds: Vec<Vec<f64>> =
+                sizes.iter().map(|size| self.rounds(strategy, loss, *size, runs)).collect();
+
+            for larger in 1..sizes.len() {
+                let smaller = larger - 1;
+                let [few, many] = [sizes[smaller], sizes[larger]];
+                let label = format!("{name}: extra rounds from {few} to {many} nodes");
+                let name = format!("{name}: rounds more for {many} than for {few}");
+                let pairs = rounds[larger].iter().zip(&rounds[smaller]);
+                let extra_rounds = pairs.map(|(more, less)| more - less);
+                rows.push(Row::mean(name, claim, extra_rounds).label(label));
             }
-            let samples = all.into_iter().map(Sample::of);
+
+            let samples = rounds.into_iter().map(Sample::of);
             let points = sizes.iter().map(|size| f64::from(*size)).zip(samples).collect();
             curves.push(Curve::new(name, points));
         }
+
         Report {
             title: format!("Rounds until all nodes are informed, fanout {}", self.fanout),
             rows,
@@ -69,6 +66,20 @@ impl Growth {
             logarithmic: true,
             curves,
         }
+    }
+
+    /// Returns the number of rounds until all nodes are informed, for each run.
+    fn rounds(&self, strategy: Strategy, loss: f64, people: u32, runs: &Runs) -> Vec<f64> {
+        let rumor = Rumor {
+            strategy,
+            people,
+            sources: 1,
+            fanout: self.fanout,
+            request: 1.0 - loss,
+            answer: 1.0 - loss,
+        };
+        let name = format!("growth {people}");
+        runs.of(&name, people, |stream| rumor.spread(stream).len() as f64 - 1.0)
     }
 }
 

@@ -92,13 +92,13 @@ fn run(given: &Arguments) -> io::Result<()> {
         Model::Whatsapp(model) => model.report(runs),
     };
     let report = if given.published || given.json { report } else { report.without_text() };
+
     if let Some(file) = &given.svg {
         let named = |error| io::Error::other(format!("cannot write {}: {error}", file.display()));
         std::fs::write(file, svg::picture(&report)).map_err(named)?;
     }
-    let text = match given.json {
-        true => serde_json::to_string_pretty(&report)? + "\n",
-        false => report.text(),
-    };
+
+    let text =
+        if given.json { serde_json::to_string_pretty(&report)? + "\n" } else { report.text() };
     io::stdout().write_all(text.as_bytes())
 }

@@ -34,17 +34,25 @@ fn time(text: &str) -> Result<Micros, String> {
         .ok_or_else(|| "expected a positive duration with its unit, such as 500ms".to_owned())
 }
 
-/// Each server's capacity in messages per second, and its latency in milliseconds (L621 to L628).
-const SERVERS: [(u64, u64); 8] = [
-    (15_000, 12),
-    (12_000, 15),
-    (10_000, 18),
-    (8_000, 22),
-    (7_000, 20),
-    (9_000, 25),
-    (6_000, 28),
-    (5_000, 30),
+struct Server {
+    messages_per_second: u64,
+    latency_ms: u64,
+}
+
+/// The server of each city (L621 to L628).
+const SERVERS: [Server; 8] = [
+    Server { messages_per_second: 15_000, latency_ms: 12 },
+    Server { messages_per_second: 12_000, latency_ms: 15 },
+    Server { messages_per_second: 10_000, latency_ms: 18 },
+    Server { messages_per_second: 8_000, latency_ms: 22 },
+    Server { messages_per_second: 7_000, latency_ms: 20 },
+    Server { messages_per_second: 9_000, latency_ms: 25 },
+    Server { messages_per_second: 6_000, latency_ms: 28 },
+    Server { messages_per_second: 5_000, latency_ms: 30 },
 ];
+
+/// The probability that a hop between two servers has to be retried.
+const LOSS_BETWEEN_SERVERS: f64 = 0.05;
 
 /// The quality of a phone's connection (L593 to L597).
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -62,6 +70,7 @@ struct User {
     class: Class,
 }
 
+/// How a message is routed.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Way {
     Direct,
@@ -70,6 +79,7 @@ enum Way {
     Adaptive,
 }
 
+/// Each way with its name and the published claim about it.
 const WAYS: [(Way, &str, &str); 4] = [
     (Way::Direct, "direct", "fastest path (L767)"),
     (Way::MultiHop, "multi-hop", ""),
@@ -92,8 +102,14 @@ struct Evening {
     messages: Vec<Message>,
     /// The longest time that a message waited for a server, in seconds.
     longest_wait: f64,
-    /// The listing's success rate, and its mean latency in seconds.
-    printed: (f64, f64),
+    printed: Printed,
+}
+
+/// The listing's results for all messages of an evening.
+struct Printed {
+    success_rate: f64,
+    /// In seconds.
+    mean_latency: f64,
 }
 
 impl User {
@@ -112,28 +128,30 @@ impl User {
     /// Draws the time that a message takes between phone and server. The listing has no such
     /// figures, so the medians are half the round-trip times of WebPageTest's profiles, and the
     /// loss rates are our own choice.
-    fn air(self, stream: &mut Stream) -> Micros {
-        let (median, sigma, loss) = match self.class {
+    fn time_on_air(self, stream: &mut Stream) -> Micros {
+        let (median_ms, sigma, loss) = match self.class {
             Class::Excellent => (35, 0.3, 0.02),
             Class::Good => (85, 0.4, 0.05),
             Class::Poor => (420, 0.5, 0.10),
             Class::VeryPoor => (420, 0.8, 0.15),
         };
-        let is_away = self.class == Class::VeryPoor && happens(0.5, stream);
-        let away = if is_away { 60e6 * stream.exponential() } else { 0.0 };
-        let median = Micros::millis(median);
-        Micros(away as u64) + retries(loss, stream) + Latency { median, sigma }.draw(stream)
+        let latency = Latency { median: Micros::millis(median_ms), sigma };
+
+        let is_offline = self.class == Class::VeryPoor && happens(0.5, stream);
+        let offline = if is_offline { 60e6 * stream.exponential() } else { 0.0 };
+        Micros(offline as u64) + retries(loss, stream) + latency.draw(stream)
     }
 }
 
 /// Draws the total backoff after lost attempts. The backoff starts at 1 s and doubles up to 30 s.
 fn retries(loss: f64, stream: &mut Stream) -> Micros {
-    let (mut all, mut pause) = (Micros::ZERO, Micros::seconds(1));
+    let mut total = Micros::ZERO;
+    let mut pause = Micros::seconds(1);
     while happens(loss, stream) {
-        all += pause;
+        total += pause;
         pause = (pause + pause).min(Micros::seconds(30));
     }
-    all
+    total
 }
 
 impl Message {
@@ -145,6 +163,7 @@ impl Message {
             (_, Class::VeryPoor) => Way::StoreForward,
             _ => Way::Adaptive,
         };
+
         let mut route = vec![from.city];
         if from.city != to.city {
             if way == Way::MultiHop {
@@ -154,47 +173,80 @@ impl Message {
         }
         Message { from, to, way, route, born, latency: 0.0 }
     }
+}
 
-    /// Returns whether the listing counts the message as delivered, and how many seconds the
-    /// listing sleeps (L757 to L893).
-    fn as_printed(&self, stream: &mut Stream) -> (bool, f64) {
-        let latency = |city: usize| SERVERS[city].1 as f64 / 1000.0;
-        let (from, to, mut slept) = (self.from, self.to, 0.0);
-        let direct = |slept: &mut f64, stream: &mut Stream| {
-            *slept += (latency(from.city) + latency(to.city)) / 2.0;
-            happens(if to.class == Class::Excellent { 0.98 } else { 0.95 }, stream)
-        };
-        let multi_hop = |slept: &mut f64, stream: &mut Stream| {
-            let mut rate = 0.95;
-            let further = if from.city == to.city { Vec::new() } else { detour(from, to, stream) };
-            for city in further {
-                *slept += latency(city);
-                if !happens(rate, stream) {
+/// The listing's handling of one message (L757 to L893). Each method that tries a way returns
+/// whether the listing counts the message as delivered.
+struct Listing {
+    from: User,
+    to: User,
+    /// For how many seconds the listing has slept.
+    slept: f64,
+}
+
+impl Listing {
+    fn send(&mut self, way: Way, stream: &mut Stream) -> bool {
+        match way {
+            Way::Direct => self.direct(stream),
+            Way::MultiHop => self.multi_hop(stream),
+            Way::StoreForward => self.store_and_forward(stream),
+            Way::Adaptive => {
+                self.direct(stream) || self.multi_hop(stream) || self.store_and_forward(stream)
+            }
+        }
+    }
+
+    fn direct(&mut self, stream: &mut Stream) -> bool {
+        self.slept += (latency_in_seconds(self.from.city) + latency_in_seconds(self.to.city)) / 2.0;
+        let success_rate = if self.to.class == Class::Excellent { 0.98 } else { 0.95 };
+        happens(success_rate, stream)
+    }
+
+    fn multi_hop(&mut self, stream: &mut Stream) -> bool {
+        let mut success_rate = 0.95;
+        if self.from.city != self.to.city {
+            for city in detour(self.from, self.to, stream) {
+                self.slept += latency_in_seconds(city);
+                if !happens(success_rate, stream) {
                     return false;
                 }
-                rate *= 0.98;
+                success_rate *= 0.98;
             }
-            *slept += latency(to.city);
-            happens(rate, stream)
-        };
-        let store = |slept: &mut f64, stream: &mut Stream| {
-            (0..5).any(|attempt| {
-                *slept += 0.1;
-                happens(0.3 + 0.1 * f64::from(attempt), stream)
-            })
-        };
-        let succeeds = match self.way {
-            Way::Direct => direct(&mut slept, stream),
-            Way::MultiHop => multi_hop(&mut slept, stream),
-            Way::StoreForward => store(&mut slept, stream),
-            Way::Adaptive => {
-                direct(&mut slept, stream)
-                    || multi_hop(&mut slept, stream)
-                    || store(&mut slept, stream)
-            }
-        };
-        (succeeds, slept)
+        }
+
+        self.slept += latency_in_seconds(self.to.city);
+        happens(success_rate, stream)
     }
+
+    fn store_and_forward(&mut self, stream: &mut Stream) -> bool {
+        for attempt in 0..5 {
+            self.slept += 0.1;
+            if happens(0.3 + 0.1 * f64::from(attempt), stream) {
+                return true;
+            }
+        }
+        false
+    }
+}
+
+fn latency_in_seconds(city: usize) -> f64 {
+    SERVERS[city].latency_ms as f64 / 1000.0
+}
+
+/// Lets the listing handle all messages.
+fn as_printed(messages: &[Message], stream: &mut Stream) -> Printed {
+    let mut successes = 0_u32;
+    let mut slept = 0.0;
+    for message in messages {
+        let mut listing = Listing { from: message.from, to: message.to, slept: 0.0 };
+        if listing.send(message.way, stream) {
+            successes += 1;
+        }
+        slept += listing.slept;
+    }
+
+    let count = messages.len() as f64;
+    Printed { success_rate: f64::from(successes) / count, mean_latency: slept / count }
 }
 
 /// Picks one or two servers other than the sender's and the receiver's (L826 to L840).
@@ -206,93 +258,58 @@ fn detour(from: User, to: User, stream: &mut Stream) -> Vec<usize> {
     others
 }
 
+impl Evening {
+    /// The latencies of the messages that took this way, or of all messages, in ascending order.
+    fn latencies(&self, way: Option<Way>) -> Vec<f64> {
+        let mut latencies: Vec<f64> = self
+            .messages
+            .iter()
+            .filter(|message| way.is_none_or(|way| way == message.way))
+            .map(|message| message.latency)
+            .collect();
+        latencies.sort_by(f64::total_cmp);
+        latencies
+    }
+
+    fn servers_per_message(&self) -> f64 {
+        let passed: usize = self.messages.iter().map(|message| message.route.len()).sum();
+        passed as f64 / self.messages.len() as f64
+    }
+}
+
 impl Festival {
     fn evening(&self, users: u32, stream: &mut Stream) -> Evening {
         let users: Vec<User> = (0..users).map(|_| User::new(stream)).collect();
+        let mut messages: Vec<Message> =
+            (0..self.messages).map(|_| self.message(&users, stream)).collect();
+
+        let printed = as_printed(&messages, stream);
+        let longest_wait = deliver(&mut messages, stream).as_seconds();
+        Evening { messages, longest_wait, printed }
+    }
+
+    /// Draws a message between two of the users.
+    fn message(&self, users: &[User], stream: &mut Stream) -> Message {
         let count = users.len() as u32;
-        let mut messages: Vec<Message> = (0..self.messages)
-            .map(|_| {
-                let sender = stream.below(count);
-                let from = users[sender as usize];
-                let mut to = users[stream.other(count, sender) as usize];
-                if stream.below(100) < self.local_percent {
-                    to.city = from.city;
-                }
-                Message::new(from, to, Micros(stream.below_u64(self.within.0)), stream)
-            })
-            .collect();
-        let printed: Vec<_> = messages.iter().map(|message| message.as_printed(stream)).collect();
-        let all = printed.len() as f64;
-        let success = printed.iter().filter(|(succeeds, _)| *succeeds).count() as f64 / all;
-        let slept = printed.iter().map(|(_, slept)| slept).sum::<f64>() / all;
-        Evening {
-            longest_wait: deliver(&mut messages, stream).as_seconds(),
-            messages,
-            printed: (success, slept),
+        let sender = stream.below(count);
+        let from = users[sender as usize];
+        let mut to = users[stream.other(count, sender) as usize];
+        if stream.below(100) < self.local_percent {
+            to.city = from.city;
         }
+
+        let born = Micros(stream.below_u64(self.within.0));
+        Message::new(from, to, born, stream)
     }
 
     pub fn report(&self, runs: &Runs) -> Report {
         let users = runs.nodes.unwrap_or(5000);
         let size = users.max(self.messages.saturating_mul(10));
-        let all = runs.of("festival", size, |stream| self.evening(users, stream));
-        let latencies = |way: Option<Way>, evening: &Evening| {
-            let messages = evening.messages.iter();
-            let these = messages.filter(|message| way.is_none_or(|way| way == message.way));
-            let mut latencies: Vec<f64> = these.map(|message| message.latency).collect();
-            latencies.sort_by(f64::total_cmp);
-            latencies
-        };
-        let until = |share: f64, way| {
-            let times = all.iter().map(move |evening| quantile(&latencies(way, evening), share));
-            times.filter(|time| time.is_finite())
-        };
-        let hops = |evening: &Evening| {
-            let passed: usize = evening.messages.iter().map(|message| message.route.len()).sum();
-            passed as f64 / evening.messages.len() as f64
-        };
-        let capacity = SERVERS.iter().map(|server| server.0 as f64).sum::<f64>();
-        let succeed = all.iter().map(|evening| 100.0 * evening.printed.0);
-        let slept = all.iter().map(|evening| evening.printed.1);
-        let waits = all.iter().map(|evening| 1000.0 * evening.longest_wait);
-        let mut rows = vec![
-            Row::exact("users", "400+ million (L579)", users.into()),
-            Row::exact(
-                "messages a day that the servers take",
-                "60+ billion (L616)",
-                capacity * 86_400.0 / 1e9,
-            )
-            .label("server capacity in messages per day")
-            .unit("billion"),
-            Row::mean("succeed, as printed", "prints 97.4 to 98.5 % (L940)", succeed)
-                .label("success rate, as printed")
-                .unit("%"),
-            Row::mean("mean latency, as printed", "prints 0.079 to 0.090 s (L942)", slept)
-                .unit("s"),
-            Row::mean("servers passed", "prints 1.3 to 1.4 (L964)", all.iter().map(hops))
-                .label("servers per message"),
-            Row::mean("longest wait for a server", "", waits).unit("ms"),
-            Row::mean("95 % have arrived", "", until(0.95, None))
-                .label("95th percentile of latency")
-                .unit("s"),
-        ];
-        for (way, name, claim) in WAYS {
-            let label = format!("median latency, {name}");
-            let name = format!("half have arrived, {name}");
-            rows.push(Row::mean(name, claim, until(0.5, Some(way))).label(label).unit("s"));
-        }
-        let curve = |name: &str, way| {
-            let latencies: Vec<_> = all.iter().map(|evening| latencies(way, evening)).collect();
-            let share = |these: &Vec<f64>, x| {
-                these.partition_point(|latency| *latency <= x) as f64 / these.len().max(1) as f64
-            };
-            let xs = (-5..=15).map(|fifth| libm::pow(10.0, f64::from(fifth) / 5.0));
-            let points = xs.map(|x| (x, Sample::of(latencies.iter().map(|it| share(it, x)))));
-            Curve::new(name, points.collect())
-        };
+        let evenings = runs.of("festival", size, |stream| self.evening(users, stream));
+
         Report {
             title: format!("{} messages among {users} users within {}", self.messages, self.within),
-            rows,
+            rows: rows(users, &evenings),
             notes: vec![
                 "L940, L942: the listing sends no message. It sleeps between two servers, and decides success at random.",
                 "L842: the listing gives up after half a second. If servers wait for the phone to reconnect, every message arrives.",
@@ -301,35 +318,96 @@ impl Festival {
             x: "seconds since sending",
             y: "fraction delivered",
             logarithmic: true,
-            curves: WAYS.map(|(way, name, _)| curve(name, Some(way))).into(),
+            curves: WAYS.map(|(way, name, _)| delivery_curve(name, way, &evenings)).into(),
         }
     }
 }
 
+fn rows(users: u32, evenings: &[Evening]) -> Vec<Row> {
+    let until = |share: f64, way| {
+        let times = evenings.iter().map(move |evening| quantile(&evening.latencies(way), share));
+        times.filter(|time| time.is_finite())
+    };
+    let capacity = SERVERS.iter().map(|server| server.messages_per_second as f64).sum::<f64>();
+    let succeed = evenings.iter().map(|evening| 100.0 * evening.printed.success_rate);
+    let slept = evenings.iter().map(|evening| evening.printed.mean_latency);
+    let hops = evenings.iter().map(Evening::servers_per_message);
+    let waits = evenings.iter().map(|evening| 1000.0 * evening.longest_wait);
+
+    let mut rows = vec![
+        Row::exact("users", "400+ million (L579)", users.into()),
+        Row::exact(
+            "messages a day that the servers take",
+            "60+ billion (L616)",
+            capacity * 86_400.0 / 1e9,
+        )
+        .label("server capacity in messages per day")
+        .unit("billion"),
+        Row::mean("succeed, as printed", "prints 97.4 to 98.5 % (L940)", succeed)
+            .label("success rate, as printed")
+            .unit("%"),
+        Row::mean("mean latency, as printed", "prints 0.079 to 0.090 s (L942)", slept).unit("s"),
+        Row::mean("servers passed", "prints 1.3 to 1.4 (L964)", hops).label("servers per message"),
+        Row::mean("longest wait for a server", "", waits).unit("ms"),
+        Row::mean("95 % have arrived", "", until(0.95, None))
+            .label("95th percentile of latency")
+            .unit("s"),
+    ];
+
+    for (way, name, claim) in WAYS {
+        let label = format!("median latency, {name}");
+        let name = format!("half have arrived, {name}");
+        rows.push(Row::mean(name, claim, until(0.5, Some(way))).label(label).unit("s"));
+    }
+    rows
+}
+
+/// Plots the fraction of a way's messages that have arrived, from 0.1 s to 1000 s after sending.
+fn delivery_curve(name: &str, way: Way, evenings: &[Evening]) -> Curve {
+    let latencies: Vec<_> = evenings.iter().map(|evening| evening.latencies(Some(way))).collect();
+
+    let mut points = Vec::new();
+    for fifth_of_a_decade in -5..=15 {
+        let seconds = libm::pow(10.0, f64::from(fifth_of_a_decade) / 5.0);
+        let fractions = latencies.iter().map(|sorted| {
+            let arrived = sorted.partition_point(|latency| *latency <= seconds);
+            arrived as f64 / sorted.len().max(1) as f64
+        });
+        points.push((seconds, Sample::of(fractions)));
+    }
+    Curve::new(name, points)
+}
+
 /// Delivers all messages, and returns the longest wait for a server.
 fn deliver(messages: &mut [Message], stream: &mut Stream) -> Micros {
+    // An event is a message's index, and the place in its route at which it arrives.
     let mut arrivals = EventQueue::default();
     for (index, message) in messages.iter().enumerate() {
-        arrivals.push(message.born + message.from.air(stream), (index, 0));
+        arrivals.push(message.born + message.from.time_on_air(stream), (index, 0));
     }
+
     let mut busy_until = [Micros::ZERO; SERVERS.len()];
-    let mut longest = Micros::ZERO;
-    while let Some((now, (index, stop))) = arrivals.pop() {
+    let mut longest_wait = Micros::ZERO;
+    while let Some((now, (index, place))) = arrivals.pop() {
         let message = &mut messages[index];
-        let server = message.route[stop];
-        let begin = busy_until[server].max(now);
-        longest = longest.max(begin.since(now));
-        let end = begin + Micros(1_000_000 / SERVERS[server].0);
-        busy_until[server] = end;
-        if let Some(next) = message.route.get(stop + 1) {
-            let way = Micros::millis((SERVERS[server].1 + SERVERS[*next].1) / 2);
-            arrivals.push(end + way + retries(0.05, stream), (index, stop + 1));
+        let city = message.route[place];
+        let server = &SERVERS[city];
+
+        let begin = busy_until[city].max(now);
+        let end = begin + Micros(1_000_000 / server.messages_per_second);
+        busy_until[city] = end;
+        longest_wait = longest_wait.max(begin.since(now));
+
+        if let Some(&next) = message.route.get(place + 1) {
+            let transit = Micros::millis((server.latency_ms + SERVERS[next].latency_ms) / 2);
+            let arrival = end + transit + retries(LOSS_BETWEEN_SERVERS, stream);
+            arrivals.push(arrival, (index, place + 1));
         } else {
-            let arrived = end + message.to.air(stream);
-            message.latency = arrived.since(message.born).as_seconds();
+            let arrival = end + message.to.time_on_air(stream);
+            message.latency = arrival.since(message.born).as_seconds();
         }
     }
-    longest
+    longest_wait
 }
 
 #[cfg(test)]
@@ -343,9 +421,9 @@ mod tests {
 
     #[test]
     fn the_printed_variant_matches_the_output_of_the_python_listing() {
-        let (success, slept) = evening(50_000, Micros::seconds(1)).printed;
-        assert!((0.974..=0.985).contains(&success), "{success}");
-        assert!((0.076..=0.090).contains(&slept), "{slept}");
+        let Printed { success_rate, mean_latency } = evening(50_000, Micros::seconds(1)).printed;
+        assert!((0.974..=0.985).contains(&success_rate), "{success_rate}");
+        assert!((0.076..=0.090).contains(&mean_latency), "{mean_latency}");
     }
 
     #[test]
@@ -357,9 +435,9 @@ mod tests {
     #[test]
     fn about_a_third_of_the_messages_to_an_intermittent_phone_take_over_30_seconds() {
         let evening = evening(50_000, Micros::seconds(1));
-        let stored = evening.messages.iter().filter(|it| it.way == Way::StoreForward);
-        let stored: Vec<f64> = stored.map(|message| message.latency).collect();
+        let stored = evening.latencies(Some(Way::StoreForward));
         let late = stored.iter().filter(|latency| **latency > 30.0).count() as f64;
+
         // The phone is offline with probability 1/2, and then stays offline for over 30 s with
         // probability e^-0.5. A quarter of the senders have such a phone too.
         let share = late / stored.len() as f64;

@@ -4,6 +4,8 @@ use std::iter::once;
 
 use serde::Serialize;
 
+const MAX_PLOTTED_ROUNDS: usize = 40;
+
 /// The figures and curves of a model.
 #[derive(Debug, Serialize)]
 pub struct Report {
@@ -72,15 +74,18 @@ impl Sample {
     pub fn of(values: impl IntoIterator<Item = impl Into<f64>>) -> Self {
         let mut sorted: Vec<f64> = values.into_iter().map(Into::into).collect();
         sorted.sort_by(f64::total_cmp);
+
         let n = sorted.len() as f64;
         let mean = sorted.iter().sum::<f64>() / n;
         let squares: f64 = sorted.iter().map(|value| (value - mean).powi(2)).sum();
+
         // Approximates Student's t for 95% confidence (Abramowitz and Stegun 26.7.5).
-        let free = (n - 1.0).max(1.0);
-        let student = 1.96 + 2.372 / free + 2.823 / free.powi(2) + 2.556 / free.powi(3);
+        let freedom = (n - 1.0).max(1.0);
+        let student = 1.96 + 2.372 / freedom + 2.823 / freedom.powi(2) + 2.556 / freedom.powi(3);
+
         Sample {
             mean,
-            error: student * (squares / free / n).sqrt(),
+            error: student * (squares / freedom / n).sqrt(),
             low: quantile(&sorted, 0.05),
             high: quantile(&sorted, 0.95),
         }
@@ -97,8 +102,8 @@ impl Curve {
         Curve { label: label.into(), ..self }
     }
 
-    /// Plots each run's counts, divided by `whole`, at the start and for up to 40 rounds. A run
-    /// that has ended keeps its last value.
+    /// Plots each run's counts, divided by `whole`, at the start and after each round. A run that
+    /// has ended keeps its last value.
     pub fn by_rounds<'a, T: Copy + Into<f64> + 'a>(
         name: impl Into<String>,
         whole: u32,
@@ -110,7 +115,7 @@ impl Curve {
             let values = runs.clone().filter_map(|run| run.get(round).or(run.last()));
             (round as f64, Sample::of(values.map(share)))
         };
-        Curve::new(name, (0..longest.min(41)).map(at).collect())
+        Curve::new(name, (0..longest.min(1 + MAX_PLOTTED_ROUNDS)).map(at).collect())
     }
 }
 
@@ -160,20 +165,22 @@ impl Row {
         Row { unit, ..self }
     }
 
+    /// The label, the claim, the result, and the range of the result.
     fn cells(&self) -> [String; 4] {
         let (found, spread) = match &self.found {
             Found::Exact(value) if value.is_nan() => ("never".to_owned(), String::new()),
             Found::Exact(value) => (number(*value, 4), String::new()),
             Found::Text(text) => (text.clone(), String::new()),
             Found::Runs { runs, of } => (format!("{runs} of {of} runs"), String::new()),
-            Found::Sample(it) if it.mean.is_nan() => ("never".to_owned(), String::new()),
-            Found::Sample(it) if it.error == 0.0 => (number(it.mean, 4), String::new()),
-            Found::Sample(it) => {
-                let digits = (-libm::log10(it.error)).ceil().clamp(0.0, 6.0) as usize;
-                let found = format!("{:.digits$} ± {:.digits$}", it.mean, it.error);
-                (found, format!("{} to {}", number(it.low, 3), number(it.high, 3)))
+            Found::Sample(sample) if sample.mean.is_nan() => ("never".to_owned(), String::new()),
+            Found::Sample(sample) if sample.error == 0.0 => (number(sample.mean, 4), String::new()),
+            Found::Sample(Sample { mean, error, low, high }) => {
+                let digits = (-libm::log10(*error)).ceil().clamp(0.0, 6.0) as usize;
+                let found = format!("{mean:.digits$} ± {error:.digits$}");
+                (found, format!("{} to {}", number(*low, 3), number(*high, 3)))
             }
         };
+
         let unit = if found == "never" { "" } else { self.unit };
         let found = format!("{found} {unit}");
         [self.label.clone(), self.published.to_owned(), found, spread]
@@ -190,12 +197,14 @@ impl Report {
     pub fn without_text(mut self) -> Self {
         self.notes.retain(|note| !note.starts_with('L'));
         self.rows.retain(|row| !row.name.contains(PRINTED));
+
         for row in &mut self.rows {
             row.label = row.label.replace(&format!(", {CORRECTED}"), "");
             if row.published.contains("(L") {
                 row.published = "";
             }
         }
+
         self.curves.retain(|curve| !curve.name.contains(PRINTED));
         for curve in &mut self.curves {
             if curve.name.starts_with(CORRECTED) {
@@ -207,32 +216,44 @@ impl Report {
 
     /// Renders the results, the notes and a sparkline of each curve for a terminal.
     pub fn text(&self) -> String {
+        let notes: String = self.notes.iter().map(|note| format!("{note}\n")).collect();
+        format!("{}\n\n{}\n{notes}{}", self.title, self.table(), self.sparklines())
+    }
+
+    fn table(&self) -> String {
         let has_claims = self.rows.iter().any(|row| !row.published.is_empty());
-        let head = match has_claims {
-            true => ["", "published", "simulated", "range of 90% of runs"],
-            false => ["", "", "mean", "range of 90% of runs"],
+        let head = if has_claims {
+            ["", "published", "simulated", "range of 90% of runs"]
+        } else {
+            ["", "", "mean", "range of 90% of runs"]
         };
         let head = head.map(str::to_owned);
         let lines: Vec<_> = once(head).chain(self.rows.iter().map(Row::cells)).collect();
+
         let width = |column: usize| {
             let cells = lines.iter().map(|line| line[column].chars().count());
             cells.max().unwrap_or_default()
         };
-        let (a, b, c) = (width(0), width(1), width(2));
-        let mut text = format!("{}\n\n", self.title);
-        for [name, published, found, spread] in &lines {
-            let claim = if has_claims { format!("{published:b$}  ") } else { String::new() };
-            let line = format!("{name:a$}  {claim}{found:c$}  {spread}");
+        let [label_width, claim_width, found_width] = [0, 1, 2].map(width);
+
+        let mut text = String::new();
+        for [label, published, found, spread] in &lines {
+            let claim =
+                if has_claims { format!("{published:claim_width$}  ") } else { String::new() };
+            let line = format!("{label:label_width$}  {claim}{found:found_width$}  {spread}");
             text += &format!("{}\n", line.trim_end());
         }
-        text += "\n";
-        for note in &self.notes {
-            text += &format!("{note}\n");
-        }
-        let means = || self.curves.iter().flat_map(|curve| &curve.points);
-        let top = means().map(|(_, it)| it.mean).fold(0.0, f64::max);
+        text
+    }
+
+    /// One line for each curve. All curves have the same scale.
+    fn sparklines(&self) -> String {
+        let points = self.curves.iter().flat_map(|curve| &curve.points);
+        let top = points.map(|(_, sample)| sample.mean).fold(0.0, f64::max);
+
+        let mut text = String::new();
         for curve in &self.curves {
-            let bars = curve.points.iter().map(|(_, it)| bar(it.mean / top));
+            let bars = curve.points.iter().map(|(_, sample)| bar(sample.mean / top));
             text += &format!("{} {}\n", bars.collect::<String>(), curve.label);
         }
         text
@@ -246,13 +267,14 @@ fn bar(height: f64) -> char {
 
 /// Rounds the decimal places of a number to this many significant digits.
 pub fn number(value: f64, digits: u8) -> String {
-    let digits =
-        (f64::from(digits) - 1.0 - libm::log10(value.abs()).floor()).clamp(0.0, 6.0) as usize;
-    let text = format!("{value:.digits$}");
-    match text.contains('.') {
-        true => text.trim_end_matches('0').trim_end_matches('.').to_owned(),
-        false => text,
+    let magnitude = libm::log10(value.abs()).floor();
+    let decimals = (f64::from(digits) - 1.0 - magnitude).clamp(0.0, 6.0) as usize;
+
+    let text = format!("{value:.decimals$}");
+    if !text.contains('.') {
+        return text;
     }
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
 
 #[cfg(test)]
@@ -276,7 +298,9 @@ mod tests {
     #[test]
     fn nine_of_ten_values_are_within_the_spread() {
         let sample = Sample::of(1..=100);
-        assert_eq!((sample.mean, sample.low, sample.high), (50.5, 5.0, 95.0));
+        assert_eq!(sample.mean, 50.5);
+        assert_eq!(sample.low, 5.0);
+        assert_eq!(sample.high, 95.0);
     }
 
     #[test]

@@ -30,31 +30,59 @@ fn rate(text: &str) -> Result<f64, String> {
         .ok_or_else(|| "expected a rate from 0.001 to 100 per minute".to_owned())
 }
 
+/// The variables S and I of the equations, as fractions of all people, or their rates of change.
+#[derive(Clone, Copy)]
+struct Shares {
+    uninformed: f64,
+    spreading: f64,
+}
+
+impl Shares {
+    fn informed(self) -> f64 {
+        1.0 - self.uninformed
+    }
+
+    fn advanced(self, slope: Shares, minutes: f64) -> Shares {
+        Shares {
+            uninformed: self.uninformed + slope.uninformed * minutes,
+            spreading: self.spreading + slope.spreading * minutes,
+        }
+    }
+}
+
 impl Sir {
-    /// Returns the uninformed and the spreading fraction after each step of the midpoint method.
-    fn equations(&self, people: u32) -> Vec<[f64; 2]> {
-        let slope = |[s, i]: [f64; 2]| [-self.beta * s * i, self.beta * s * i - self.gamma * i];
-        let step =
-            |[s, i]: [f64; 2], [ds, di]: [f64; 2], length: f64| [s + ds * length, i + di * length];
+    fn slope(&self, Shares { uninformed, spreading }: Shares) -> Shares {
+        let told = self.beta * uninformed * spreading;
+        Shares { uninformed: -told, spreading: told - self.gamma * spreading }
+    }
+
+    /// Returns the fractions at the start and after each step of the midpoint method.
+    fn equations(&self, people: u32) -> Vec<Shares> {
+        let spreading = f64::from(self.sources.min(people)) / f64::from(people);
+        let start = Shares { uninformed: 1.0 - spreading, spreading };
+
         let length = 1.0 / STEPS as f64;
-        let telling = f64::from(self.sources.min(people)) / f64::from(people);
-        let next = |now: &[f64; 2]| {
-            let middle = step(*now, slope(*now), length / 2.0);
-            Some(step(*now, slope(middle), length))
+        let next = |now: &Shares| {
+            let middle = now.advanced(self.slope(*now), length / 2.0);
+            Some(now.advanced(self.slope(middle), length))
         };
-        std::iter::successors(Some([1.0 - telling, telling]), next).take(STEPS * MINUTES).collect()
+        std::iter::successors(Some(start), next).take(STEPS * MINUTES).collect()
     }
 
     /// Returns the minute at which each person hears the rumor in one random run (Gillespie 1977).
     fn one_by_one(&self, people: u32, stream: &mut Stream) -> Vec<f64> {
         let mut heard = vec![0.0; self.sources.min(people) as usize];
-        let (mut telling, mut time) = (heard.len(), 0.0);
+        let mut telling = heard.len();
+        let mut time = 0.0;
+
+        // In each event, either one more person hears the rumor, or one spreader stops.
         while telling > 0 && heard.len() < people as usize {
-            let left = people as usize - heard.len();
-            let told = self.beta * left as f64 * telling as f64 / f64::from(people);
-            let all = told + self.gamma * telling as f64;
-            time += stream.exponential() / all;
-            if stream.unit() * all < told {
+            let uninformed = people as usize - heard.len();
+            let hearing_rate = self.beta * uninformed as f64 * telling as f64 / f64::from(people);
+            let event_rate = hearing_rate + self.gamma * telling as f64;
+
+            time += stream.exponential() / event_rate;
+            if stream.unit() * event_rate < hearing_rate {
                 heard.push(time);
                 telling += 1;
             } else {
@@ -66,30 +94,34 @@ impl Sir {
 
     pub fn report(&self, runs: &Runs) -> Report {
         let people = runs.nodes.unwrap_or(1000);
+
         let shares = self.equations(people);
+        let at = |minute: f64| shares[(minute * STEPS as f64) as usize];
         let minutes_to = |share: f64| {
-            let step = shares.iter().position(|[s, _]| 1.0 - s >= share);
+            let step = shares.iter().position(|shares| shares.informed() >= share);
             step.map_or(f64::NAN, |step| step as f64 / STEPS as f64)
         };
+
         let all = runs.of("sir", people, |stream| self.one_by_one(people, stream));
         let most = (u64::from(people) * 95).div_ceil(100) as usize;
         let reached: Vec<f64> =
             all.iter().filter_map(|heard| heard.get(most - 1)).copied().collect();
-        let know = |minute: f64| 1.0 - shares[(minute * STEPS as f64) as usize][0];
+
         let times = || (0..=32).map(|quarter| f64::from(quarter) / 4.0);
         let share = |heard: &Vec<f64>, minute| {
-            heard.partition_point(|at| *at <= minute) as f64 / f64::from(people)
+            heard.partition_point(|time| *time <= minute) as f64 / f64::from(people)
         };
         let curve = |name: &str, of: &dyn Fn(f64) -> Sample| {
             Curve::new(name, times().map(|minute| (minute, of(minute))).collect())
         };
+
         Report {
             title: format!(
                 "A rumor on a train: beta {}, gamma {}, {people} people ({} informed at the start)",
                 self.beta, self.gamma, self.sources
             ),
             rows: vec![
-                Row::exact("know after 5 min", "all (L12)", 100.0 * know(5.0))
+                Row::exact("know after 5 min", "all (L12)", 100.0 * at(5.0).informed())
                     .label("informed after 5 min")
                     .unit("%"),
                 Row::exact("95 % know", "after 6 to 7 min (L57)", minutes_to(0.95))
@@ -106,16 +138,14 @@ impl Sir {
             y: "fraction of people",
             logarithmic: false,
             curves: vec![
-                curve("know, by the equations", &|minute| Sample::of([know(minute)]))
+                curve("know, by the equations", &|minute| Sample::of([at(minute).informed()]))
                     .label("informed, by the equations"),
                 curve("know, person by person", &|minute| {
                     Sample::of(all.iter().map(|heard| share(heard, minute)))
                 })
                 .label("informed, person by person"),
-                curve("tell, by the equations", &|minute| {
-                    Sample::of([shares[(minute * STEPS as f64) as usize][1]])
-                })
-                .label("spreading, by the equations"),
+                curve("tell, by the equations", &|minute| Sample::of([at(minute).spreading]))
+                    .label("spreading, by the equations"),
             ],
         }
     }
@@ -130,9 +160,11 @@ mod tests {
     #[test]
     fn the_equations_reach_95_percent_after_4_157_minutes() {
         let shares = TRAIN.equations(1000);
-        let known = |minute: f64| 1.0 - shares[(minute * 1000.0) as usize][0];
-        assert!(known(4.155) < 0.95 && known(4.159) > 0.95);
-        assert!(known(4.937) < 0.99 && known(4.941) > 0.99);
+        let known = |minute: f64| shares[(minute * 1000.0) as usize].informed();
+        assert!(known(4.155) < 0.95);
+        assert!(known(4.159) > 0.95);
+        assert!(known(4.937) < 0.99);
+        assert!(known(4.941) > 0.99);
     }
 
     #[test]
@@ -140,8 +172,10 @@ mod tests {
         let runs = Runs { trials: Some(2000), ..Runs::default() };
         let all = runs.of("test", 1, |stream| TRAIN.one_by_one(1000, stream));
         let times: Vec<f64> = all.iter().filter_map(|heard| heard.get(949)).copied().collect();
+
         let died = 1.0 - times.len() as f64 / 2000.0;
         assert!((died - 0.04).abs() < 0.018, "{died}");
+
         let time = Sample::of(times);
         assert!((time.mean - 4.373).abs() < 2.0 * time.error, "{time:?}");
     }

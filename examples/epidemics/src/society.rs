@@ -5,11 +5,17 @@
 //! own entry if the timestamps are equal. In the corrected model, both flats are updated, and the
 //! writer's number breaks ties.
 
+use std::collections::BTreeSet;
+
 use sha2::{Digest, Sha256};
 use simulation::random::Stream;
 
 use crate::report::{Curve, Found, Report, Row};
 use crate::runs::Runs;
+
+/// The listing stops after this many rounds.
+const MAX_PRINTED_ROUNDS: usize = 5;
+const PARTNERS_PER_ROUND: u32 = 2;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Variant {
@@ -29,36 +35,48 @@ struct Run {
 fn synchronize(flats: u32, variant: Variant, stream: &mut Stream) -> Run {
     let mut books: Vec<u32> = (0..flats).collect();
     let mut run = Run { different: vec![flats], proclaimed: false };
-    let mut partners = Vec::new();
+
     loop {
-        let mut repairs = 0;
-        for flat in 0..books.len() {
-            // A flat can draw itself as a partner, which has no effect.
-            stream.others(flats + 1, flats, 2, &mut partners);
-            for partner in partners.iter().map(|partner| *partner as usize) {
-                let newest = books[flat].max(books[partner]);
-                repairs += u32::from(books[flat] != books[partner]);
-                if variant != Variant::PrintedWithEqualTimes {
-                    books[flat] = newest;
-                }
-                if variant == Variant::Corrected {
-                    books[partner] = newest;
-                }
-            }
-        }
-        let mut different = books.clone();
-        different.sort_unstable();
-        different.dedup();
-        run.different.push(different.len() as u32);
+        let repairs = play_round(&mut books, variant, stream);
+        let different = books.iter().collect::<BTreeSet<_>>().len();
+        run.different.push(different as u32);
         run.proclaimed = repairs == 0;
-        let ends = match variant {
-            Variant::Corrected => different.len() == 1,
-            _ => run.proclaimed || run.different.len() > 5,
+
+        let rounds = run.different.len() - 1;
+        let is_over = match variant {
+            Variant::Corrected => different == 1,
+            _ => run.proclaimed || rounds >= MAX_PRINTED_ROUNDS,
         };
-        if ends {
+        if is_over {
             return run;
         }
     }
+}
+
+/// Lets each flat compare its book with its partners' books. Returns how often two books differed.
+fn play_round(books: &mut [u32], variant: Variant, stream: &mut Stream) -> u32 {
+    let flats = books.len() as u32;
+    let mut partners = Vec::new();
+    let mut repairs = 0;
+
+    for flat in 0..books.len() {
+        // A flat can draw itself as a partner, which has no effect.
+        stream.others(flats + 1, flats, PARTNERS_PER_ROUND, &mut partners);
+        for partner in partners.iter().map(|partner| *partner as usize) {
+            if books[flat] != books[partner] {
+                repairs += 1;
+            }
+
+            let newest = books[flat].max(books[partner]);
+            if variant != Variant::PrintedWithEqualTimes {
+                books[flat] = newest;
+            }
+            if variant == Variant::Corrected {
+                books[partner] = newest;
+            }
+        }
+    }
+    repairs
 }
 
 impl Run {
@@ -78,6 +96,7 @@ fn root(items: &[&str]) -> String {
         let digest = Sha256::digest(text.as_bytes());
         digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
     };
+
     let mut level: Vec<String> = items.iter().map(|item| hash(item)).collect();
     while level.len() > 1 {
         let pairs = level.chunks(2).map(|pair| hash(&[&*pair[0], &pair[pair.len() - 1]].concat()));
@@ -89,12 +108,15 @@ fn root(items: &[&str]) -> String {
 pub fn report(runs: &Runs) -> Report {
     let flats = runs.nodes.unwrap_or(12);
     let play = |variant| runs.of("society", flats, |stream| synchronize(flats, variant, stream));
-    let (printed, corrected) = (play(Variant::Printed), play(Variant::Corrected));
+    let printed = play(Variant::Printed);
+    let corrected = play(Variant::Corrected);
     let equal_times = play(Variant::PrintedWithEqualTimes);
+
     let roots = format!("{} and {}", root(&["a", "b", "c"]), root(&["a", "b", "c", "c"]));
     let curve =
         |name, runs: &[Run]| Curve::by_rounds(name, 1, runs.iter().map(|run| &run.different));
     let rounds = |runs: &[Run]| runs.iter().filter_map(Run::rounds).collect::<Vec<_>>();
+
     Report {
         title: format!("Anti-entropy among {flats} flats"),
         rows: vec![

@@ -57,11 +57,14 @@ impl Rumor {
                 if !acts {
                     continue;
                 }
+
                 stream.others(self.people, me, self.fanout, &mut peers);
                 for &peer in &peers {
-                    if i_know == knows[peer as usize] || !happens(self.request, stream) {
+                    let is_news = i_know != knows[peer as usize];
+                    if !is_news || !happens(self.request, stream) {
                         continue;
                     }
+
                     if i_know {
                         learn.push(peer);
                     } else if happens(self.answer, stream) {
@@ -72,7 +75,8 @@ impl Rumor {
         })
     }
 
-    /// Like [`Self::spread`], but follows the listing, which stops when 95% are informed.
+    /// Like [`Self::spread`], but follows the listing, which has its own fanouts and probabilities,
+    /// and stops when 95% are informed.
     fn as_printed(&self, stream: &mut Stream) -> Vec<u32> {
         let mut chosen = Vec::new();
         // Draws distinct numbers below `count`, as the peers of an imaginary node numbered `count`.
@@ -80,6 +84,7 @@ impl Rumor {
             stream.others(count + 1, count, size, &mut chosen);
             chosen.clone()
         };
+
         self.rounds(most(self.people), |knows, learn| {
             let (know, ignorant): (Vec<u32>, Vec<u32>) =
                 (0..self.people).partition(|person| knows[*person as usize]);
@@ -108,9 +113,10 @@ impl Rumor {
 
     /// Calls `round` until `goal` nodes are informed. Each call lists the nodes that it informs.
     fn rounds(&self, goal: u32, mut round: impl FnMut(&[bool], &mut Vec<u32>)) -> Vec<u32> {
-        let mut knows: Vec<bool> = (0..self.people).map(|it| it < self.sources).collect();
+        let mut knows: Vec<bool> = (0..self.people).map(|person| person < self.sources).collect();
         let mut counts = vec![self.sources.min(self.people)];
         let mut learn = Vec::new();
+
         while counts.last().is_some_and(|count| *count < goal) {
             round(&knows, &mut learn);
             for person in learn.drain(..) {
@@ -120,11 +126,38 @@ impl Rumor {
         }
         counts
     }
+
+    /// Returns the contacts per newly informed node in the round that reaches 95%, if there is one.
+    fn contacts_in_last_round(&self, run: &[u32]) -> Option<f64> {
+        let last = rounds_until_most(run, self.people);
+        let before = *run.get(last.checked_sub(1)?)?;
+        let after = run[last];
+
+        let active = match self.strategy {
+            Strategy::Push => before,
+            _ => self.people - before,
+        };
+        let contacts = f64::from(active) * f64::from(self.fanout);
+        Some(contacts / f64::from(after - before))
+    }
 }
 
 /// Returns 95% of `people`, rounded up.
 fn most(people: u32) -> u32 {
     (u64::from(people) * 95).div_ceil(100) as u32
+}
+
+/// Returns the number of rounds until 95% of `people` are informed, given the counts of a run.
+fn rounds_until_most(run: &[u32], people: u32) -> usize {
+    run.iter().take_while(|informed| **informed < most(people)).count()
+}
+
+/// What the published text says about a strategy. A missing claim is empty.
+#[derive(Default)]
+struct Claims {
+    rounds: &'static str,
+    first_round: &'static str,
+    last_round: &'static str,
 }
 
 impl Strategy {
@@ -136,12 +169,19 @@ impl Strategy {
         }
     }
 
-    /// The published claims about the number of rounds, the first round and the last round.
-    const fn claims(self) -> [&'static str; 3] {
+    const fn claims(self) -> Claims {
         match self {
-            Strategy::Push => ["4 to 5 (L103)", "", "inefficient (L110)"],
-            Strategy::Pull => ["", "slow (L155)", "efficient (L155)"],
-            Strategy::PushPull => ["best of both (L166)", "", ""],
+            Strategy::Push => Claims {
+                rounds: "4 to 5 (L103)",
+                first_round: "",
+                last_round: "inefficient (L110)",
+            },
+            Strategy::Pull => {
+                Claims { rounds: "", first_round: "slow (L155)", last_round: "efficient (L155)" }
+            }
+            Strategy::PushPull => {
+                Claims { rounds: "best of both (L166)", first_round: "", last_round: "" }
+            }
         }
     }
 
@@ -184,44 +224,31 @@ impl Spreading {
         let rumor = self.rumor(strategy, people);
         let printed = runs.of("as printed", people, |stream| rumor.as_printed(stream));
         let corrected = runs.of("corrected", people, |stream| rumor.spread(stream));
-        let most = most(people);
-        let rounds = |run: &Vec<u32>| run.iter().take_while(|know| **know < most).count();
-        let [of_rounds, of_first, of_last] = strategy.claims();
+
+        let claims = strategy.claims();
         let mut rows = Vec::new();
-        for (variant, runs, [of_rounds, of_first]) in
-            [("as printed", &printed, [of_rounds, of_first]), ("corrected", &corrected, [""; 2])]
+        for (variant, runs, claims) in
+            [("as printed", &printed, &claims), ("corrected", &corrected, &Claims::default())]
         {
-            let first = runs.iter().filter_map(|run| run.get(1).copied());
-            rows.push(
-                Row::mean(
-                    format!("rounds until 95 % know, {variant}"),
-                    of_rounds,
-                    runs.iter().map(|run| rounds(run) as f64),
-                )
-                .label(format!("rounds until 95% are informed, {variant}")),
-            );
-            rows.push(
-                Row::mean(format!("know after the first round, {variant}"), of_first, first)
-                    .label(format!("informed after the first round, {variant}")),
-            );
+            let rounds = runs.iter().map(|run| rounds_until_most(run, people) as f64);
+            let name = format!("rounds until 95 % know, {variant}");
+            let label = format!("rounds until 95% are informed, {variant}");
+            rows.push(Row::mean(name, claims.rounds, rounds).label(label));
+
+            let informed = runs.iter().filter_map(|run| run.get(1).copied());
+            let name = format!("know after the first round, {variant}");
+            let label = format!("informed after the first round, {variant}");
+            rows.push(Row::mean(name, claims.first_round, informed).label(label));
         }
+
         if strategy != Strategy::PushPull {
-            // The last round is the round that reaches 95%.
-            let contacts = corrected.iter().filter_map(|run| {
-                let last = rounds(run);
-                let (before, after) = (*run.get(last.checked_sub(1)?)?, run[last]);
-                let active = match strategy {
-                    Strategy::Push => before,
-                    _ => people - before,
-                };
-                let contacts = f64::from(active) * f64::from(rumor.fanout);
-                Some(contacts / f64::from(after - before))
-            });
+            let contacts = corrected.iter().filter_map(|run| rumor.contacts_in_last_round(run));
             rows.push(
-                Row::mean("contacts for each who learns, at the end", of_last, contacts)
+                Row::mean("contacts for each who learns, at the end", claims.last_round, contacts)
                     .label("contacts per newly informed node in the last round"),
             );
         }
+
         let curve = |name, runs: &[Vec<u32>]| Curve::by_rounds(name, people, runs.iter());
         Report {
             title: format!(

@@ -3,8 +3,11 @@
 use crate::report::{Curve, Report, number};
 
 const WIDTH: f64 = 640.0;
-/// The edges of the plot area: left, right, top and bottom.
-const FRAME: [f64; 4] = [80.0, 610.0, 50.0, 330.0];
+/// The edges of the plot area.
+const LEFT: f64 = 80.0;
+const RIGHT: f64 = 610.0;
+const TOP: f64 = 50.0;
+const BOTTOM: f64 = 330.0;
 
 /// Color-blind readers can tell these colors apart (after Okabe and Ito), on white and on black.
 const STYLE: &str = "\
@@ -44,10 +47,12 @@ impl Axis {
             let inside = self.low * 0.999..=self.high * 1.001;
             return powers.filter(|tick| inside.contains(tick)).collect();
         }
+
         let rough = (self.high - self.low) / 5.0;
         let power = libm::pow(10.0, libm::log10(rough).floor());
         let steps = [1.0, 2.0, 5.0, 10.0].map(|factor| factor * power);
         let step = steps.into_iter().find(|step| *step >= rough * 0.999).unwrap_or(rough);
+
         let count = (self.high / step + 0.001) as u32;
         (0..=count).map(|index| f64::from(index) * step).collect()
     }
@@ -55,71 +60,91 @@ impl Axis {
 
 /// Draws the mean of each curve, and shades the range of 90% of the runs.
 pub fn picture(report: &Report) -> String {
-    let [left, right, top, bottom] = FRAME;
     let points = || report.curves.iter().flat_map(|curve| &curve.points);
     let x = Axis {
         low: points().map(|(x, _)| *x).fold(f64::INFINITY, f64::min),
         high: points().map(|(x, _)| *x).fold(0.0, f64::max),
         logarithmic: report.logarithmic,
-        from: left,
-        to: right,
+        from: LEFT,
+        to: RIGHT,
     };
     let y = Axis {
         low: 0.0,
         high: points().map(|(_, y)| y.high.max(y.mean)).fold(0.0, f64::max),
         logarithmic: false,
-        from: bottom,
-        to: top,
+        from: BOTTOM,
+        to: TOP,
     };
-    let height = bottom + 70.0 + 24.0 * report.curves.len() as f64;
+
+    let height = legend_baseline(report.curves.len());
     let title = escape(&report.title);
     let mut svg = format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" role="img">
 <title>{title}</title>
 <style>{STYLE}</style>
 <rect class="p" width="{WIDTH}" height="{height}"/>
-<path class="a" d="M{left} {top}V{bottom}H{right}"/>
+<path class="a" d="M{LEFT} {TOP}V{BOTTOM}H{RIGHT}"/>
 <text x="16" y="28">{}</text>
-<text text-anchor="end" x="{right}" y="{}">{}</text>
+<text text-anchor="end" x="{RIGHT}" y="{}">{}</text>
 "#,
         escape(report.y),
-        bottom + 46.0,
+        BOTTOM + 46.0,
         escape(report.x)
     );
-    for tick in x.ticks() {
-        let (at, below, label) = (x.place(tick), bottom + 22.0, number(tick, 4));
-        svg +=
-            &format!("<text text-anchor=\"middle\" x=\"{at:.1}\" y=\"{below}\">{label}</text>\n");
-    }
-    for tick in y.ticks() {
-        let (beside, at, label) = (left - 8.0, y.place(tick) + 5.0, number(tick, 4));
-        svg += &format!("<text text-anchor=\"end\" x=\"{beside}\" y=\"{at:.1}\">{label}</text>\n");
-    }
+
+    svg += &tick_labels(&x, &y);
+
     for (index, curve) in report.curves.iter().enumerate() {
         svg += &line(index, curve, &x, &y);
     }
     svg + "</svg>\n"
 }
 
+fn tick_labels(x: &Axis, y: &Axis) -> String {
+    let below = BOTTOM + 22.0;
+    let beside = LEFT - 8.0;
+
+    let mut svg = String::new();
+    for tick in x.ticks() {
+        let at = x.place(tick);
+        let label = number(tick, 4);
+        svg +=
+            &format!("<text text-anchor=\"middle\" x=\"{at:.1}\" y=\"{below}\">{label}</text>\n");
+    }
+    for tick in y.ticks() {
+        let at = y.place(tick) + 5.0;
+        let label = number(tick, 4);
+        svg += &format!("<text text-anchor=\"end\" x=\"{beside}\" y=\"{at:.1}\">{label}</text>\n");
+    }
+    svg
+}
+
+/// The y coordinate of this line of the legend.
+fn legend_baseline(index: usize) -> f64 {
+    BOTTOM + 70.0 + 24.0 * index as f64
+}
+
+/// Draws a curve's band, its mean and its line in the legend.
 fn line(index: usize, Curve { label, points, .. }: &Curve, x: &Axis, y: &Axis) -> String {
     let place = |at: f64, value: f64| format!("{:.1},{:.1} ", x.place(at), y.place(value));
-    let mean: String = points.iter().map(|(at, it)| place(*at, it.mean)).collect();
-    let upper = points.iter().map(|(at, it)| place(*at, it.high));
-    let lower = points.iter().rev().map(|(at, it)| place(*at, it.low));
+    let mean: String = points.iter().map(|(at, sample)| place(*at, sample.mean)).collect();
+    let upper = points.iter().map(|(at, sample)| place(*at, sample.high));
+    let lower = points.iter().rev().map(|(at, sample)| place(*at, sample.low));
     let band: String = upper.chain(lower).collect();
-    let (color, dashes) = (index % 4, DASHES[index % 4]);
-    let [left, _, _, bottom] = FRAME;
-    let legend = bottom + 70.0 + 24.0 * index as f64;
+
+    let color = index % DASHES.len();
+    let dashes = DASHES[color];
+    let legend = legend_baseline(index);
     format!(
         r#"<polygon class="b f{color}" points="{}"/>
 <polyline class="l s{color}" stroke-dasharray="{dashes}" points="{}"/>
-<path class="l s{color}" stroke-dasharray="{dashes}" d="M{left} {}h36"/>
+<path class="l s{color}" stroke-dasharray="{dashes}" d="M{LEFT} {}h36"/>
 <text x="{}" y="{legend}">{}</text>
 "#,
         band.trim_end(),
         mean.trim_end(),
         legend - 5.0,
-        left + 46.0,
+        LEFT + 46.0,
         escape(label)
     )
 }
