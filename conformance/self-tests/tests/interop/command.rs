@@ -38,10 +38,14 @@ fn a_scenario_that_cannot_run_names_what_is_missing_and_does_not_pass() {
     let node =
         format!("--impl rust --name mine -- {} reference-node run {FLAGS}", quote(&suite_binary()));
     let selection = "--scenario values --scenario loss --scenario late-join";
+
     let output = interop(directory.path(), &format!("{selection} --json report.json {node}"));
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let results: Vec<Value> =
-        cells(directory.path()).iter().map(|it| json!([it["status"], it["reason"]])).collect();
+
+    let results: Vec<Value> = cells(directory.path())
+        .iter()
+        .map(|cell| json!([cell["status"], cell["reason"]]))
+        .collect();
     assert_eq!(
         json!(results),
         json!([
@@ -60,7 +64,8 @@ fn a_node_that_does_not_start_is_an_error() {
     let output = interop(Path::new("."), &format!("--impl rust -- ./no-such-node {FLAGS}"));
     assert_eq!(output.status.code(), Some(3), "{output:?}");
     let text = String::from_utf8_lossy(&output.stdout);
-    assert!(text.contains("no-such-node did not take part") && text.contains("0 passed"), "{text}");
+    assert!(text.contains("no-such-node did not take part"), "{text}");
+    assert!(text.contains("0 passed"), "{text}");
 }
 
 #[cfg(unix)]
@@ -71,6 +76,7 @@ fn a_failure_is_in_every_report_with_logs_a_capture_and_a_command_that_repeats_i
     // A report shows only the end of a log.
     let script = format!("last() {{ echo '<script>```' >&2; }}; trap last EXIT; {EXITS_WITH_3}");
     std::fs::write(directory.join("node.sh"), script).unwrap();
+
     let output = interop(
         directory,
         &format!(
@@ -94,14 +100,13 @@ fn a_failure_is_in_every_report_with_logs_a_capture_and_a_command_that_repeats_i
     assert_eq!(failure.attribute("type"), Some("MGP1-LIV-020"));
     assert!(failure.text().unwrap().contains("<script>"));
     let html = read(directory, "report.html");
-    assert!(html.contains("\\u003cscript\\u003e```") && !html.contains("<script>```"));
+    assert!(html.contains("\\u003cscript\\u003e```"));
+    assert!(!html.contains("<script>```"));
     assert!(read(directory, "summary.md").contains("````text\nFAIL wrapped + rust: leave\n"));
 
     let repeat = cell["repeat"].as_str().unwrap();
-    let output = interop(
-        directory,
-        &format!("{} --bundle again", repeat.split_once(" interop ").unwrap().1),
-    );
+    let (_, options) = repeat.split_once(" interop ").unwrap();
+    let output = interop(directory, &format!("{options} --bundle again"));
     assert!(String::from_utf8_lossy(&output.stdout).starts_with("FAIL wrapped + rust: leave\n"));
 }
 
@@ -112,6 +117,7 @@ fn the_github_action_runs_the_selected_scenarios_and_shows_the_matrix() {
     std::os::unix::fs::symlink(suite_binary(), directory.path().join("mumbai-conformance"))
         .unwrap();
     let binaries = directory.path().display();
+
     let output = Command::new("bash")
         .arg(in_checkout(".github/action/run.sh"))
         .env("PATH", format!("{binaries}:{}", std::env::var("PATH").unwrap()))
@@ -121,9 +127,11 @@ fn the_github_action_runs_the_selected_scenarios_and_shows_the_matrix() {
         .current_dir(&directory)
         .output()
         .unwrap();
+
     assert_eq!(read(directory.path(), "step-output"), "exit-status=0\n", "{output:?}");
     let summary = read(directory.path(), "step-summary");
-    assert!(summary.contains("rust + rust") && summary.contains("1 passed, 0 failed"), "{summary}");
+    assert!(summary.contains("rust + rust"), "{summary}");
+    assert!(summary.contains("1 passed, 0 failed"), "{summary}");
 }
 
 #[cfg(unix)]
@@ -133,6 +141,7 @@ fn the_github_action_gives_an_installed_suite_the_python_node_and_quotes_no_comm
     let installed = tempfile::tempdir_in(scratch_directory()).unwrap();
     std::fs::hard_link(suite_binary(), installed.path().join("mumbai-conformance")).unwrap();
     let root = &in_checkout(".");
+
     let output = Command::new("bash")
         .arg(format!("{root}/.github/action/run.sh"))
         .env("PATH", format!("{}:{}", installed.path().display(), std::env::var("PATH").unwrap()))
@@ -145,10 +154,13 @@ fn the_github_action_gives_an_installed_suite_the_python_node_and_quotes_no_comm
         .current_dir(&directory)
         .output()
         .unwrap();
+
     let log = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && log.contains("python + python"), "{output:?}");
+    assert!(output.status.success(), "{output:?}");
+    assert!(log.contains("python + python"), "{output:?}");
     let token = log.lines().next().unwrap().strip_prefix("::stop-commands::").unwrap();
-    assert!(token.len() == 32 && log.ends_with(&format!("\n::{token}::\n")), "{log}");
+    assert_eq!(token.len(), 32, "{log}");
+    assert!(log.ends_with(&format!("\n::{token}::\n")), "{log}");
 }
 
 #[cfg(unix)]
@@ -161,9 +173,11 @@ fn node_that_cannot_leave(directory: &Path) -> String {
 #[test]
 fn a_recorded_failure_is_known_until_it_passes() {
     let directory = tempfile::tempdir().unwrap();
-    let (directory, options) = (directory.path(), "--scenario leave --impl rust --bundle b");
+    let directory = directory.path();
+    let options = "--scenario leave --impl rust --bundle b";
     let node = node_that_cannot_leave(directory);
     let status = |more: &str| interop(directory, &format!("{options} {more}")).status.code();
+
     assert_eq!(status(&format!("--write-known-failures n.toml {node}")), Some(1));
     assert!(read(directory, "n.toml").contains("case = \"interop/leave/mine+rust\""));
     assert_eq!(status("--impl n.toml --json report.json"), Some(0));
@@ -186,13 +200,16 @@ fn only_the_selected_cells_with_the_users_nodes_run() {
         "--impl rust --name a --wire {node} --name b --wire {node} --only-mine --scenario join \
          --scenario loss --scenario nat --skip nat --skip 'loss/*rust' --json - --junit junit.xml"
     );
+
     let output = interop(directory.path(), &options);
     assert_eq!(output.status.code(), Some(3), "{output:?}");
+
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let ids = report["cells"].as_array().unwrap().iter().map(|it| it["id"].as_str().unwrap());
+    let ids = report["cells"].as_array().unwrap().iter().map(|cell| cell["id"].as_str().unwrap());
     let expected = ["join/a+rust", "join/b+rust", "join/a+b", "loss/a+b", "join/a+b+rust"];
     assert_eq!(Vec::from_iter(ids), expected.map(|id| format!("interop/{id}")));
     assert!(read(directory.path(), "junit.xml").contains("<error"));
+
     for mistake in ["--skip no-such-scenario", "--json r --junit r", "--only-mine"] {
         let output = interop(directory.path(), &format!("--impl rust {mistake}"));
         assert_eq!(output.status.code(), Some(2), "{output:?}");
@@ -215,14 +232,14 @@ fn a_crash_fails_its_scenario_without_a_retry() {
     std::fs::write(directory.path().join("node.sh"), script).unwrap();
     let node =
         format!("--name mine -- sh node.sh {} reference-node run {FLAGS}", quote(&suite_binary()));
+
     let output =
         interop(directory.path(), &format!("--scenario join --impl rust --bundle b {node}"));
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{text}");
-    assert!(
-        ["mine-2 crashed", "SIGSEGV", "last words"].iter().all(|it| text.contains(it)),
-        "{text}"
-    );
+    for expected in ["mine-2 crashed", "SIGSEGV", "last words"] {
+        assert!(text.contains(expected), "{text}");
+    }
 }
 
 #[cfg(unix)]
@@ -237,6 +254,7 @@ fn an_interrupted_run_reports_the_scenarios_that_have_finished() {
     // The node hangs in `own-writes`, which runs after `join` has finished.
     let script = "case $* in *--set*) touch busy; exec sleep 600;; esac; exec \"$@\"";
     std::fs::write(directory.path().join("node.sh"), script).unwrap();
+
     let arguments = format!(
         "interop --scenario join --scenario own-writes --impl rust --json report.json --bundle b -- \
          sh node.sh {} reference-node run {FLAGS} --set {{set}}",
@@ -246,12 +264,16 @@ fn an_interrupted_run_reports_the_scenarios_that_have_finished() {
     suite.args(template::split(&arguments).unwrap()).current_dir(&directory);
     suite.env("TMPDIR", directory.path());
     let suite = suite.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+
     let deadline = Instant::now() + Duration::from_secs(120);
     while !directory.path().join("busy").exists() && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(20));
     }
+
     kill_process(Pid::from_child(&suite), Signal::TERM).unwrap();
     assert_eq!(suite.wait_with_output().unwrap().status.code(), Some(143));
+
     let report: Value = serde_json::from_str(&read(directory.path(), "report.json")).unwrap();
-    assert_eq!((&report["exitStatus"], &report["cells"][0]["status"]), (&json!(3), &json!("pass")));
+    assert_eq!(report["exitStatus"], 3);
+    assert_eq!(report["cells"][0]["status"], "pass");
 }

@@ -34,9 +34,10 @@ pub enum Bug {
 
 impl Launcher for Bug {
     fn launch(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
-        let socket =
-            node_socket::bind(settings.listen).map_err(|it| NotLaunched::Failed(it.to_string()))?;
+        let socket = node_socket::bind(settings.listen)
+            .map_err(|error| NotLaunched::Failed(error.to_string()))?;
         let mut node = FaultyNode::new(*self, settings.clone(), socket);
+
         let signals = Arc::new(Signals::default());
         let thread = std::thread::spawn({
             let signals = Arc::clone(&signals);
@@ -70,6 +71,7 @@ impl FaultyNode {
         let mut config = Config::new(&settings.id, settings.advertise.unwrap_or(settings.listen));
         config.seeds.clone_from(&settings.seeds);
         config.keyring = keys(&settings);
+
         let timing = bug.timing(&settings);
         for (name, value) in [
             ("gossipInterval", timing.gossip_interval),
@@ -83,6 +85,7 @@ impl FaultyNode {
         ] {
             config.parameters.set(name, value).unwrap();
         }
+
         let now = Now { wall: wall_ms(), mono: 0 };
         let mut machine = Machine::new(config, now, rand::random()).unwrap();
         for (key, value) in &settings.set {
@@ -91,6 +94,7 @@ impl FaultyNode {
         for (key, value) in &settings.register {
             machine.register(now, key, value).unwrap();
         }
+
         Self { bug, settings, socket, machine, started: Instant::now(), last_heard: HashMap::new() }
     }
 
@@ -106,6 +110,7 @@ impl FaultyNode {
             if let Ok((length, source)) = self.socket.recv_from(&mut buffer) {
                 self.receive(source, &buffer[..length]);
             }
+
             if let Some(keyring) = keys(&self.settings) {
                 self.machine.replace_keys(keyring).unwrap();
             }
@@ -113,6 +118,7 @@ impl FaultyNode {
             if signals.terminate.load(Ordering::Relaxed) {
                 self.machine.leave(self.now());
             }
+
             for transmit in self.machine.take_effects().sent {
                 self.send(transmit.to, transmit.datagram);
             }
@@ -164,11 +170,13 @@ fn edit(datagram: &[u8], change: impl FnOnce(&mut Value)) -> Vec<u8> {
     let Ok(original) = serde_json::from_slice::<Value>(&text.unwrap_or_default()) else {
         return datagram.to_vec();
     };
+
     let mut message = original.clone();
     change(&mut message["data"]);
     if message == original {
         return datagram.to_vec();
     }
+
     let text = message.to_string().into_bytes();
     match sealed::own_keys().iter().find(|key| datagram[1..5] == key.id()) {
         Some(key) => key.seal(&text, sealed::time(datagram)),
@@ -183,8 +191,8 @@ fn clear(data: &mut Value, field: &str) {
 }
 
 fn reverse_digests(data: &mut Value) {
-    for (_, digest) in data.get_mut("digests").and_then(Value::as_object_mut).into_iter().flatten()
-    {
+    let Some(Value::Object(digests)) = data.get_mut("digests") else { return };
+    for digest in digests.values_mut() {
         *digest = json!(digest.as_str().unwrap().chars().rev().collect::<String>());
     }
 }
@@ -221,7 +229,8 @@ impl NodeProcess for NodeThread {
 
     fn terminate(&mut self, _deadline: Duration) -> Option<i32> {
         self.signals.terminate.store(true, Ordering::Relaxed);
-        Some(i32::from(self.thread.take()?.join().is_err()))
+        let has_panicked = self.thread.take()?.join().is_err();
+        Some(i32::from(has_panicked))
     }
 
     fn kill(&mut self) {

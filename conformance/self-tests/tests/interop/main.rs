@@ -25,23 +25,30 @@ fn assert_fails_exactly(bug: Bug, red: &[&str]) -> Vec<Outcome> {
     let faulty = Participant { implementation, launcher: Box::new(bug) };
     let rust = Participant::prepare(reference()).unwrap();
     let slowdown = initial_slowdown();
+
     let cells: Vec<Outcome> = std::thread::scope(|scope| {
         let threads = SCENARIOS.each_ref().map(|scenario| {
             let lineup = Lineup::new(vec![&faulty, &rust], 1, slowdown);
             // A retry would only make an expected failure take several times as long.
-            scope.spawn(move || match red.contains(&scenario.name) {
-                true => lineup.attempt(scenario, slowdown),
-                false => lineup.run(scenario),
+            scope.spawn(move || {
+                if red.contains(&scenario.name) {
+                    lineup.attempt(scenario, slowdown)
+                } else {
+                    lineup.run(scenario)
+                }
             })
         });
         threads.into_iter().map(|thread| thread.join().unwrap()).collect()
     });
+
     let is_wrong = |cell: &&Outcome| {
         let cluster = cell.cluster.as_ref().unwrap();
         let expected =
             if red.contains(&cluster.scenario) { OutcomeStatus::Fail } else { OutcomeStatus::Pass };
-        cell.status() != expected || cluster.findings.iter().any(|it| it.implementation == "rust")
+        let blames_rust = cluster.findings.iter().any(|finding| finding.implementation == "rust");
+        cell.status() != expected || blames_rust
     };
+
     let describe = |cell: &Outcome| console::problem(cell, 1).unwrap_or(cell.title());
     let wrong: Vec<String> = cells.iter().filter(is_wrong).map(describe).collect();
     assert!(wrong.is_empty(), "these cells have the wrong result:\n{}", wrong.join("\n"));

@@ -27,6 +27,7 @@ for line in sys.stdin:
 fn suite(change: &str, arguments: &[&str], status: i32) -> String {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("changed.py"), ADAPTER).unwrap();
+
     let output = Command::new(suite_binary())
         .args(arguments)
         .args(["--adapter", &python("changed.py")])
@@ -43,7 +44,8 @@ fn suite(change: &str, arguments: &[&str], status: i32) -> String {
 #[test]
 fn smoke_only_warns_even_if_the_diagnosis_crashes_a_python_adapter() {
     let output = suite("assert op != 'datagram'", &["smoke"], 0);
-    assert!(output.contains("WARN") && output.contains("AssertionError"), "{output}");
+    assert!(output.contains("WARN"), "{output}");
+    assert!(output.contains("AssertionError"), "{output}");
 }
 
 #[test]
@@ -63,8 +65,10 @@ fn smoke_warns_about_a_python_adapter_only_if_its_output_is_not_utf_8() {
 fn run_names_the_field_that_a_python_adapter_omits_above_the_failure_and_first_in_it() {
     let change = "ok.get('outcome', {}).pop('skipped', None)";
     let output = suite(change, &["run", "--case", "MGP1-STO-007/future-edge"], 1);
+
     let (above, failure) = output.split_once("\nFAIL ").expect(&output);
     assert!(above.contains("a mistake in the adapter can"), "{output}");
+
     let first = failure.lines().nth(1).unwrap();
     assert!(first.contains("did not send `skipped`, which this check reads"), "{output}");
 }
@@ -89,7 +93,12 @@ fn with_refused_limit(condition: &str, code: &str, status: i32) -> Value {
 }
 
 fn with_verdict<'a>(report: &'a Value, verdict: &str) -> Vec<&'a Value> {
-    report["outcomes"].as_array().unwrap().iter().filter(|it| it["verdict"] == verdict).collect()
+    report["outcomes"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|outcome| outcome["verdict"] == verdict)
+        .collect()
 }
 
 #[test]

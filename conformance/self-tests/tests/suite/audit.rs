@@ -19,6 +19,7 @@ fn every_fault_applies_to_its_nodes_and_breaks_a_requirement_that_exists() {
     for fault in audit::read(&repository).expect("a collection of faults") {
         let nodes = Base::ALL.into_iter().filter(|node| fault.is_for(*node));
         wrong.extend(nodes.filter_map(|node| fault.apply(&repository, node).err()));
+
         let broken = std::iter::once(&fault.breaks).chain(&fault.also);
         let unknown = broken.filter(|id| requirements::find(id).is_none());
         wrong.extend(unknown.map(|id| format!("`{}` breaks {id}", fault.name)));
@@ -49,7 +50,7 @@ fn every_testable_must_has_a_fault() {
 
 fn find(fault: &Fault, case: &str, omitted: &[&str]) -> Result<audit::FirstFailure, String> {
     let suite = cases::quick(1);
-    let cases: Vec<&Case> = suite.iter().filter(|it| it.id == case).collect();
+    let cases: Vec<&Case> = suite.iter().filter(|candidate| candidate.id == case).collect();
     audit::find(&checkout().unwrap(), &cases, Way::Udp(Base::Python), Some(fault), omitted)
 }
 
@@ -69,7 +70,8 @@ fn a_broken_python_node_that_does_not_start_is_an_error_and_not_a_find() {
 fn a_python_fault_that_needs_an_omitted_placeholder_leaves_its_profile_partial() {
     let found =
         find(&first_fault("MGP1-LIV-007"), "MGP1-LIV-007/full-lists", &["max_members"]).unwrap();
-    assert_eq!((found.case, found.is_partial), (None, true));
+    assert_eq!(found.case, None);
+    assert!(found.is_partial);
 }
 
 #[test]
@@ -79,17 +81,23 @@ fn a_timeline_over_udp_fails_a_broken_python_node_and_passes_the_correct_one() {
     const FAULT: &str = "lets keys that differ only in case compete";
     let repository = checkout().unwrap();
     let suite = cases::quick(1);
-    let cases: Vec<&Case> = suite.iter().filter(|it| it.id == CASE).collect();
+    let cases: Vec<&Case> = suite.iter().filter(|case| case.id == CASE).collect();
+
     let verdict = |fault: Option<&Fault>| {
         let copy = audit::Copy::new(&repository, fault).unwrap();
         let node = [copy.implementation.clone()];
         // The other tests load the machine, and a timeline that is always late is skipped.
         let mut verdicts =
             (0..10).map(|_| run::run(&node, &cases, 1, &Quiet).outcomes.remove(0).verdict);
-        verdicts.find(|it| !matches!(it, Verdict::Skipped(_))).expect("an attempt without delays")
+        verdicts
+            .find(|verdict| !matches!(verdict, Verdict::Skipped(_)))
+            .expect("an attempt without delays")
     };
+
     assert_eq!(verdict(None), Verdict::Pass);
-    let fault = audit::read(&repository).unwrap().into_iter().find(|it| it.name == FAULT).unwrap();
+
+    let fault =
+        audit::read(&repository).unwrap().into_iter().find(|fault| fault.name == FAULT).unwrap();
     let Verdict::Fail(failure) = verdict(Some(&fault)) else { panic!("no failure") };
     assert_eq!(failure.requirement, "MGP1-STO-006");
     // In a late attempt, the checks of the node's history find the bug, and they list no steps.
@@ -110,7 +118,8 @@ fn the_random_seed_alone_selects_the_python_mutants() {
 fn every_python_mutant_parses_applies_and_differs_from_the_node() {
     let repository = checkout().unwrap();
     let all = mutants::sample(&repository, usize::MAX, 7).unwrap();
-    assert!(all.population > 1_000 && all.mutants.len() == all.population);
+    assert!(all.population > 1_000);
+    assert_eq!(all.mutants.len(), all.population);
     for mutant in all.mutants {
         assert_ne!(mutant.old, mutant.new, "{}", mutant.name);
         Fault::from(mutant).apply(&repository, Base::Python).unwrap();
@@ -138,6 +147,7 @@ const FIRST_MEMBER: &str = "MGP1-LIV-003/first-member";
 fn a_python_mutant_that_violates_a_must_is_found_through_the_adapter_or_over_udp() {
     let ignores_answers = in_receive("_on_answer(node, m, probe_sent)", "pass");
     assert_eq!(measure(&ignores_answers, &[FIRST_MEMBER]), (Severity::Fail, Severity::Fail));
+
     let wrong_ping_id = in_receive(
         r#"udp_source, "PONG", ping_id=m.ping_id"#,
         r#"udp_source, "PONG", ping_id="x""#,

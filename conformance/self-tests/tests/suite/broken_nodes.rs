@@ -69,7 +69,9 @@ fn the_case_after_a_python_node_hangs_gets_a_new_node() {
     let project =
         Project::with_node("def change(it): return time.sleep(999) if b'}x' in it[-2:] else it");
     let (_, outcomes) = project.run("--jobs 1 --case *JSN-003/datagrams --case *JSN-004/datagrams");
-    assert_eq!([&outcomes[0]["verdict"], &outcomes[1]["verdict"]], ["fail", "pass"]);
+
+    assert_eq!(outcomes[0]["verdict"], "fail");
+    assert_eq!(outcomes[1]["verdict"], "pass");
     assert!(!outcomes[1]["firstAttempt"].to_string().contains("no answer"), "{}", outcomes[1]);
 }
 
@@ -88,14 +90,17 @@ fn an_interrupted_run_prints_the_failures_of_a_python_node() {
     let cases = "--case MGP1-JSN-003/datagrams --case MGP1-LIV-009/default-timeouts";
     let mut suite = project.suite(&format!("run {cases} -- {}", python(NODE)));
     let mut suite = suite.stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+
     let mut errors = BufReader::new(suite.stderr.take().unwrap());
     errors.by_ref().lines().find(|line| line.as_ref().unwrap().contains("FAIL"));
     // A test runner in the background ignores SIGINT, and all three signals take the same path.
     kill_process(Pid::from_child(&suite), Signal::TERM).unwrap();
+
     let mut report = String::new();
     errors.read_to_string(&mut report).unwrap();
     assert_eq!(suite.wait().unwrap().code(), Some(143));
-    assert!(report.contains("MUST reject") && report.contains("--case MGP1-JSN-003/"), "{report}");
+    assert!(report.contains("MUST reject"), "{report}");
+    assert!(report.contains("--case MGP1-JSN-003/"), "{report}");
 }
 
 #[test]
@@ -120,7 +125,8 @@ def change(it):
     for (option, status) in [("", 0), ("--fail-on-retry", 1)] {
         let project = Project::with_node(flaky);
         let (actual, outcomes) = project.run(&format!("{option} --case MGP1-LIV-001/plain-ping"));
-        assert_eq!((actual, &outcomes[0]["verdict"]), (Some(status), &"pass".into()));
+        assert_eq!(actual, Some(status));
+        assert_eq!(outcomes[0]["verdict"], "pass");
     }
 }
 
@@ -142,6 +148,7 @@ for line in sys.stdin:
 fn the_replay_command_includes_the_case_that_spoiled_a_python_adapter() {
     let project = Project::new("stale.py", STALE_ADAPTER);
     let run = |arguments: &str| project.suite(arguments).output().unwrap();
+
     let first = run(&format!(
         "run --jobs 1 --case MGP1-FRM-010/* --adapter {}",
         quote(&python("stale.py"))
@@ -151,6 +158,7 @@ fn the_replay_command_includes_the_case_that_spoiled_a_python_adapter() {
         report.contains("passes alone in a new process; it fails after MGP1-FRM-010/"),
         "{report}"
     );
+
     let replay = report.lines().find(|line| line.trim_start().starts_with("replay")).unwrap();
     let (_, arguments) = replay.rsplit_once(" run ").unwrap();
     assert_eq!(run(&format!("run {arguments}")).status.code(), Some(1));

@@ -83,9 +83,11 @@ fn a_default_that_differs_from_chapter_11_is_a_warning() {
         let script = format!("case \"$*\" in *--gossip-interval-ms*) ;; *) {reaction};; esac");
         outcome(wrapped(&script, "--gossip-interval-ms {gossip_interval_ms}"), case)
     };
+
     let fast = with_default("set -- \"$@\" --gossip-interval-ms 200");
     assert_eq!(fast.status(), OutcomeStatus::Warning, "{:?}", fast.verdict);
     assert!(Details::of(&fast).expected.unwrap().starts_with("gossipInterval to be 1000 ms"));
+
     assert_eq!(with_default("exit 2").status(), OutcomeStatus::Skipped);
 }
 
@@ -97,11 +99,14 @@ fn after_two_silent_starts_with_a_key_file_the_remaining_sealed_cases_fail_witho
         "case \"$*\" in *--key-file*) echo >>\"{}\"; exec sleep 60;; esac",
         starts.display()
     );
+
     let mut node = wrapped(&script, "--key-file {key_file}");
     node.profiles.push("sealed".to_owned());
     node.limits.start = Duration::from_secs(3);
+
     let outcomes =
         outcomes(node, |id| id.starts_with("MGP1-SEA-006/") && !id.ends_with("/over-udp"));
+
     assert!(outcomes.len() > 1);
     for outcome in &outcomes {
         assert_eq!(Details::of(outcome).broken.as_deref(), Some("MGP1-SEA-009"), "{outcome:?}");
@@ -122,8 +127,9 @@ fn an_adapter_without_encode_violates_no_requirement_about_key_files() {
         }
     }
 
-    let rust = built_in().into_iter().find(|it| it.name == "rust").unwrap();
+    let rust = built_in().into_iter().find(|implementation| implementation.name == "rust").unwrap();
     let mut adapter = DecodeOnly(rust.adapter().unwrap());
+
     for case in cases::quick(1).iter().filter(|case| case.id.starts_with("MGP1-SEA-011/")) {
         if let Procedure::Adapter(procedure) = &case.procedure {
             assert!(!matches!(procedure(&mut adapter), Verdict::Fail(_)), "{}", case.id);

@@ -43,12 +43,14 @@ fn report(bug: &str, before: &str, arguments: &str, status: i32) -> Value {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("node.py"), NODE).unwrap();
     std::fs::write(directory.path().join("wrapper.sh"), WRAPPER).unwrap();
+
     let node = python("node.py");
     let script = format!(
         "{before}\nexec \"$0\" {arguments} --json - -- $wrapper {node} run --id {{id}} \
          --host {{host}} --port {{port}} --advertise {{advertise}} --seed {{seed}} \
          --gossip-interval-ms {{gossip_interval_ms}} $flags"
     );
+
     let output = Command::new("sh")
         .args(["-c", &script, &suite_binary()])
         .env("PYTHONPATH", in_checkout("python-node"))
@@ -57,16 +59,28 @@ fn report(bug: &str, before: &str, arguments: &str, status: i32) -> Value {
         .current_dir(&directory)
         .output()
         .unwrap();
+
     assert_eq!(output.status.code(), Some(status), "{}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
 /// Runs these cases on the node with a bug, requires exit status 1, and returns their outcomes.
-fn fails<const N: usize>(bug: &str, before: &str, options: &str, cases: [&str; N]) -> [Value; N] {
-    let report =
-        report(bug, before, &format!("run {options} --case {}", cases.join(" --case ")), 1);
+fn fails<const N: usize>(bug: &str, cases: [&str; N]) -> [Value; N] {
+    fails_with(bug, "", "", cases)
+}
+
+/// Like [`fails`], with the shell command `before` of [`report`] and further options for `run`.
+fn fails_with<const N: usize>(
+    bug: &str,
+    before: &str,
+    options: &str,
+    cases: [&str; N],
+) -> [Value; N] {
+    let arguments = format!("run {options} --case {}", cases.join(" --case "));
+    let report = report(bug, before, &arguments, 1);
+
     let outcomes = report["outcomes"].as_array().unwrap();
-    cases.map(|id| outcomes.iter().find(|it| it["case"] == id).expect(id).clone())
+    cases.map(|id| outcomes.iter().find(|outcome| outcome["case"] == id).expect(id).clone())
 }
 
 #[test]
@@ -74,14 +88,14 @@ fn one_invalid_message_of_a_python_node_fails_the_run() {
     // The first PONG answers the PING with which the suite waits for the start.
     for mark in ["PONG", "peer-"] {
         let bug = format!("def sent(it): '{mark}' in str(it) and once() and it.pop('senderId')");
-        let [ping] = fails(&bug, "", "", [PING]);
+        let [ping] = fails(&bug, [PING]);
         assert_eq!(ping["broken"], "MGP1-ENV-001");
     }
 }
 
 #[test]
 fn one_crash_of_a_python_node_at_the_start_of_a_timeline_fails_the_run() {
-    let [timeline] = fails("'--seed' in sys.argv and once() and crash()", "", "", [TIMELINE]);
+    let [timeline] = fails("'--seed' in sys.argv and once() and crash()", [TIMELINE]);
     assert_eq!(timeline["broken"], "MGP1-ERR-004");
 }
 
@@ -91,7 +105,7 @@ fn without_a_shortage_a_killed_or_aborted_python_node_fails_the_run() {
     // A lack of memory or of threads ends a process with these signals too.
     for signal in [9, 6] {
         let bug = format!("'--seed' in sys.argv and once() and os.kill(os.getpid(), {signal})");
-        let [timeline] = fails(&bug, "", "", [TIMELINE]);
+        let [timeline] = fails(&bug, [TIMELINE]);
         assert_eq!(timeline["broken"], "MGP1-ERR-004", "signal {signal}");
     }
 }
@@ -102,7 +116,7 @@ fn a_python_node_that_crashes_after_it_listens_on_all_addresses_is_not_skipped()
     let bug = "if '0.0.0.0' in sys.argv: got = lambda it: crash() if it == bytes(1) else b''";
     // Unlike MGP1-ENV-002/wildcard, this case needs no second loopback address.
     let profiles = "--profile core --profile networks";
-    let [behind_nat] = fails(bug, "", profiles, ["MGP1-NET-003/node-behind-nat"]);
+    let [behind_nat] = fails_with(bug, "", profiles, ["MGP1-NET-003/node-behind-nat"]);
     assert_eq!(behind_nat["broken"], "MGP1-ERR-004");
 }
 
@@ -112,7 +126,7 @@ fn a_python_node_that_is_dying_as_its_timeline_ends_fails_the_run() {
     let bug = "ended = []\n\
                def got(it): return crash() if ended and b'\"probe\"' in it else it\n\
                def sent(it): it['type'] == 'SYNC' and \"'value': 2\" in str(it) and ended.append(it)";
-    let [timeline] = fails(bug, "", "", [TIMELINE]);
+    let [timeline] = fails(bug, [TIMELINE]);
     assert_eq!(timeline["broken"], "MGP1-ERR-004");
 }
 
@@ -121,8 +135,8 @@ fn a_python_node_that_is_dying_as_its_timeline_ends_fails_the_run() {
 fn a_shortage_of_files_does_not_excuse_the_crash_of_a_shared_python_node() {
     let bug = "def got(it): return crash() if it.endswith(b'}x') and once() else it";
     let cases = ["MGP1-JSN-003/datagrams", "MGP1-JSN-004/datagrams", "MGP1-JSN-007/datagrams"];
-    let outcomes = fails(bug, "ulimit -n 40", "", cases);
-    assert_eq!(outcomes.iter().filter(|it| it["broken"] == "MGP1-ERR-004").count(), 1);
+    let outcomes = fails_with(bug, "ulimit -n 40", "", cases);
+    assert_eq!(outcomes.iter().filter(|outcome| outcome["broken"] == "MGP1-ERR-004").count(), 1);
 }
 
 #[test]
@@ -132,8 +146,11 @@ fn another_default_of_a_python_node_excuses_a_failed_timeline_but_not_a_crash() 
                def got(it): return crash() if b'older' in it else it\n\
                def sent(it): it['type'] == 'MEMBERSHIP' and os._exit(0)";
     let cases = ["MGP1-SYN-001/default-interval", TIMELINE, LEAVE];
-    let [default, crash, leave] = fails(bug, "", "--profile core,membership,anti-entropy", cases);
-    assert_eq!([&default["verdict"], &crash["broken"]], ["warning", "MGP1-ERR-004"]);
+
+    let [default, crash, leave] =
+        fails_with(bug, "", "--profile core,membership,anti-entropy", cases);
+    assert_eq!(default["verdict"], "warning");
+    assert_eq!(crash["broken"], "MGP1-ERR-004");
     assert_eq!(leave["verdict"], "skipped");
 }
 
@@ -142,7 +159,7 @@ fn another_default_of_a_python_node_excuses_a_failed_timeline_but_not_a_crash() 
 fn a_python_node_whose_clock_is_behind_still_fails_a_timeline() {
     let bug = "def sent(it): it['timestamp'] -= 300\n\
                def got(it): return b'' if b'\"k\"' in it else it";
-    let [timeline] = fails(bug, "", "", [TIMELINE]);
+    let [timeline] = fails(bug, [TIMELINE]);
     assert_eq!(timeline["broken"], "MGP1-STO-006");
 }
 
@@ -150,9 +167,10 @@ fn a_python_node_whose_clock_is_behind_still_fails_a_timeline() {
 fn an_invalid_sync_response_of_a_python_node_is_shown_and_holds_back_only_its_readers() {
     let bug = "def sent(it): it['type'] == 'SYNC' and it['data'].update(localData=[])";
     let cases = ["MGP1-SYN-002/plain-sync", "MGP1-SYN-002/only-requests", "MGP1-LIV-019/sigterm"];
-    let [sync, reader, other] = fails(bug, "", "--profile core,membership", cases);
+    let [sync, reader, other] = fails_with(bug, "", "--profile core,membership", cases);
     assert!(sync["actual"].as_str().unwrap().contains(r#""localData":[]"#), "{sync}");
-    assert_eq!([&reader["verdict"], &other["verdict"]], ["skipped", "pass"]);
+    assert_eq!(reader["verdict"], "skipped");
+    assert_eq!(other["verdict"], "pass");
 }
 
 #[test]
@@ -160,8 +178,9 @@ fn the_limit_on_failures_cancels_the_running_cases_of_a_python_node() {
     let bug = "def sent(it): it['type'] == 'MEMBERSHIP' and crash()";
     let cases = ["MGP1-LIV-019/sigterm", "MGP1-SYN-001/default-interval"];
     let [failed, cancelled] =
-        fails(bug, "", "--max-failures 1 --profile core,membership,anti-entropy", cases);
-    assert_eq!([&failed["verdict"], &cancelled["verdict"]], ["fail", "skipped"]);
+        fails_with(bug, "", "--max-failures 1 --profile core,membership,anti-entropy", cases);
+    assert_eq!(failed["verdict"], "fail");
+    assert_eq!(cancelled["verdict"], "skipped");
 }
 
 /// The first node with a seed ignores the suite's PINGs, and panics on its seed's answer.
@@ -170,7 +189,7 @@ const PANICS_ON_FIRST_ANSWER: &str = "if '--seed' in sys.argv and once(): \
 
 #[test]
 fn one_panic_of_a_python_node_after_its_first_datagram_fails_the_run() {
-    let [timeline] = fails(PANICS_ON_FIRST_ANSWER, "", "", [TIMELINE]);
+    let [timeline] = fails(PANICS_ON_FIRST_ANSWER, [TIMELINE]);
     assert_eq!(timeline["broken"], "MGP1-ERR-004");
 }
 
@@ -180,7 +199,7 @@ fn one_panic_of_a_python_node_right_after_it_probes_a_silent_seed_fails_the_run(
     let bug = "if '--seed' in sys.argv and once(): \
                probes = []; got = lambda it: b''; \
                sent = lambda it: os._exit(1) if probes else probes.append(it)";
-    let [case] = fails(bug, "", "", ["MGP1-LIV-020/before-joining"]);
+    let [case] = fails(bug, ["MGP1-LIV-020/before-joining"]);
     assert_eq!(case["broken"], "MGP1-ERR-004");
 }
 
@@ -198,7 +217,7 @@ fn a_crash_of_a_shared_python_node_in_the_last_cleanup_fails_the_run() {
     let report = report("atexit.register(crash)", "", &arguments, 1);
     assert_eq!(report["profiles"][0]["violated"][0], "MGP1-ERR-004");
     let outcomes = report["outcomes"].as_array().unwrap();
-    let failure = outcomes.iter().find(|it| it["verdict"] == "fail").unwrap();
+    let failure = outcomes.iter().find(|outcome| outcome["verdict"] == "fail").unwrap();
     assert!(failure["note"].to_string().contains("another case may be the cause"), "{failure}");
 }
 
@@ -212,6 +231,7 @@ def sent(it):
     if it['type'] != 'PONG': return
     if changed or hides_metadata: it['data']['metadata'] = {'changed': bool(changed)}
     if not changed: time.sleep(0.002); changed.append(it['timestamp'] + 1)";
+
     for (hides_metadata, status) in [("False", 0), ("True", 1)] {
         let node = format!("hides_metadata = {hides_metadata}{changes_after_first_answer}");
         let before = "flags='--metadata {metadata}'";
@@ -229,9 +249,10 @@ fn the_exit_of_a_python_node_after_it_leaves_counts_even_behind_a_wrapper() {
         ("os._exit, 101", "MGP1-ERR-004"),
         ("os._exit, 1", "MGP1-LIV-020"),
     ] {
-        let [leave] = fails(&format!("atexit.register({exit})"), wrapper, "", [LEAVE]);
+        let [leave] = fails_with(&format!("atexit.register({exit})"), wrapper, "", [LEAVE]);
         assert_eq!(leave["broken"], requirement, "{exit}");
     }
+
     let arguments = format!("run --graceful-stop --case {PING} --case {LEAVE}");
     report("atexit.register(os._exit, 143)", wrapper, &arguments, 0);
 }
@@ -276,6 +297,6 @@ fn a_rerun_stops_a_python_node_gracefully_if_that_has_crashed_it() {
          --id {{id}} --host {{host}} --port {{port}} --seed {{seed}} >&2"
     );
     let bug = "'--seed' in sys.argv and atexit.register(crash)";
-    let [timeline] = fails(bug, &first_run, "--failed", [TIMELINE]);
+    let [timeline] = fails_with(bug, &first_run, "--failed", [TIMELINE]);
     assert_eq!(timeline["broken"], "MGP1-ERR-004");
 }

@@ -39,18 +39,21 @@ fn every_check_names_a_fault_of_the_audit() {
     assert_eq!(FAULTS.map(|(check, _)| check), CHECKS);
     let faults = audit::read(&checkout().unwrap()).unwrap();
     for (_, name) in FAULTS {
-        assert!(faults.iter().any(|it| it.name == name), "{name}");
+        assert!(faults.iter().any(|fault| fault.name == name), "{name}");
     }
 }
 
 /// Plays the case once, and returns its verdict and the checks that have found something.
 fn play(node: &Copy) -> (Verdict, BTreeSet<&'static str>) {
-    let case = cases::all(cases::seed::DEFAULT).into_iter().find(|it| it.id == CASE).unwrap();
+    let case = cases::all(cases::seed::DEFAULT).into_iter().find(|case| case.id == CASE).unwrap();
     let Procedure::Wire(body) = case.procedure else { unreachable!() };
+
     let nodes = Nodes::with_slowdown(node.implementation.launcher().unwrap().into(), 1);
     let harness = UdpHarness::new(CASE, &nodes);
     let verdict = attempt_verdict(harness.run(body));
-    let found = harness.history_violations().into_iter().filter_map(|it| it.history_check);
+
+    let found =
+        harness.history_violations().into_iter().filter_map(|violation| violation.history_check);
     (verdict, found.map(|index| CHECKS[usize::from(index)]).collect())
 }
 
@@ -59,14 +62,15 @@ fn play(node: &Copy) -> (Verdict, BTreeSet<&'static str>) {
 fn every_check_finds_its_fault_in_the_python_node() {
     let faults = audit::read(&checkout().unwrap()).unwrap();
     let miss = |(check, name): &(&str, &str)| {
-        let node =
-            Copy::new(&checkout().unwrap(), faults.iter().find(|it| it.name == *name)).unwrap();
+        let fault = faults.iter().find(|fault| fault.name == *name);
+        let node = Copy::new(&checkout().unwrap(), fault).unwrap();
         let (verdict, checks) = play(&node);
         if matches!(verdict, Verdict::Fail(_)) && checks.contains(check) {
             return None;
         }
         Some(format!("{check}: `{name}` is found by {checks:?}, with the verdict {verdict:?}"))
     };
+
     let misses = Vec::from_iter(in_parallel(&FAULTS, 3, miss).into_iter().flatten());
     assert_none("checks do not find their faults", &misses);
 }

@@ -11,10 +11,12 @@ use crate::python::python;
 fn suite_in(directory: &Path) -> Command {
     let binary = directory.join(format!("mumbai-conformance{}", std::env::consts::EXE_SUFFIX));
     std::fs::create_dir_all(directory).unwrap();
+
     // A link cannot cross file systems. `cp` leaves no open file that another test's child could inherit.
     if std::fs::hard_link(suite_binary(), &binary).is_err() {
         assert!(Command::new("cp").arg(suite_binary()).arg(&binary).status().unwrap().success());
     }
+
     let mut command = Command::new(binary);
     command.current_dir(directory).env_remove("CARGO_MANIFEST_DIR");
     command.env_remove("MUMBAI_CONFORMANCE_CHECKOUT");
@@ -73,6 +75,7 @@ fn cargo_in_a_copied_checkout_tests_the_python_node_of_the_copy() {
     let mut suite = Command::new(suite_binary());
     suite.current_dir(&copy).env("CARGO_MANIFEST_DIR", copy.path().join("conformance"));
     suite.env_remove("MUMBAI_CONFORMANCE_CHECKOUT");
+
     assert!(!finds_the_python_node(suite));
     assert!(copy.path().join("started").exists());
 }
@@ -90,6 +93,7 @@ fn cargo_in_a_linked_checkout_gives_any_binary_the_python_node() {
     let directory = scratch();
     let link = directory.path().join("link");
     std::os::unix::fs::symlink(in_checkout("."), &link).unwrap();
+
     let mut suite = suite_in(&directory.path().join("bin"));
     suite.env("CARGO_MANIFEST_DIR", link.join("conformance"));
     assert!(finds_the_python_node(suite));
@@ -112,6 +116,7 @@ fn an_installed_suite_names_itself_to_replay_a_python_node_under_the_cargo_of_an
     std::fs::write(project.path().join("bin/wrong.py"), WRONG_ADAPTER).unwrap();
     suite.env("PYTHONPATH", in_checkout("python-node"));
     suite.args(["run", "--case", "MGP1-JSN-004/top-level", "--adapter", &python("wrong.py")]);
+
     let report = String::from_utf8(suite.output().unwrap().stdout).unwrap();
     let replay = report.lines().find_map(|line| line.trim().strip_prefix("replay")).expect(&report);
     let words = shlex::split(replay).unwrap();

@@ -32,8 +32,10 @@ fn violated(result: &ScenarioResult) -> Vec<(Invariant, &'static str)> {
 
 /// Replaces the datagram of a request with an empty one if its message matches.
 fn dropping(mut body: Value, matches: impl Fn(&Value) -> bool) -> Value {
-    let bytes = body["datagram"].as_str().and_then(|digits| hex::decode(digits).ok());
-    if bytes.is_some_and(|bytes| oracle::decode(&bytes).message().is_some_and(matches)) {
+    if let Some(digits) = body["datagram"].as_str()
+        && let Ok(bytes) = hex::decode(digits)
+        && oracle::decode(&bytes).message().is_some_and(matches)
+    {
         body["datagram"] = json!("");
     }
     body
@@ -47,7 +49,7 @@ fn forgetting(
     move |node, body| {
         let is_late = body["now"]["mono"].as_u64() >= Some(second * 1_000);
         let mut response = node.request(body)?;
-        if let Some(Value::Object(entries)) = response.get_mut("entries").filter(|_| is_late) {
+        if is_late && let Some(Value::Object(entries)) = response.get_mut("entries") {
             entries.remove(key);
         }
         Ok(response)
@@ -70,6 +72,7 @@ fn a_deletion_that_is_acknowledged_and_ignored_is_found() {
         }
         node.request(body)
     });
+
     assert_eq!(violated(&result)[0], (Invariant::LocalWrite, "MGP1-STO-009"));
     let steps = result.violation().unwrap().steps;
     assert!(steps.iter().any(|step| step.ends_with("n-0 deletes k")), "{steps:#?}");
@@ -88,9 +91,11 @@ fn a_node_that_stores_another_value_is_found() {
 
 #[test]
 fn a_node_that_refuses_a_valid_write_is_found() {
-    let result = run(WRITE_AND_DELETE, |node, body| match body["op"] == "set" {
-        true => Ok(json!({"refused": "entry.capacity"})),
-        false => node.request(body),
+    let result = run(WRITE_AND_DELETE, |node, body| {
+        if body["op"] == "set" {
+            return Ok(json!({"refused": "entry.capacity"}));
+        }
+        node.request(body)
     });
     assert_eq!(violated(&result), [(Invariant::LocalWrite, "MGP1-STO-005")]);
 }
@@ -106,10 +111,13 @@ fn a_lost_write_does_not_excuse_an_older_write_of_its_key() {
             { at = "4.5s", write = { node = 2, key = "k", value = 2 } },
             { at = "5s", until = "7s", kill = [2] },
         ]"#;
+
     let correct = run(file, |node, body| node.request(body));
     assert!(correct.holds());
     assert_eq!(correct.coverage.exempted(Invariant::Survival), [(Exemption::Crash, 1)].into());
-    assert_eq!(violated(&run(file, forgetting("k", 11))), [(Invariant::Survival, "MGP1-STO-006")]);
+
+    let forgetful = run(file, forgetting("k", 11));
+    assert_eq!(violated(&forgetful), [(Invariant::Survival, "MGP1-STO-006")]);
 }
 
 #[test]
@@ -123,17 +131,19 @@ fn a_wrong_clock_excuses_neither_the_loss_of_its_own_write_nor_of_another_key() 
             { at = "4s", write = { node = 1, key = "own", value = 1 } },
             { at = "5s", clock = { node = 1, by_ms = -90000000 } },
         ]"#;
-    assert_eq!(violated(&run(file, forgetting("own", 6))), [(Invariant::Survival, "MGP1-REC-007")]);
-    assert_eq!(
-        violated(&run(file, forgetting("other", 6))),
-        [(Invariant::Survival, "MGP1-STO-006")]
-    );
+
+    let loses_own = run(file, forgetting("own", 6));
+    assert_eq!(violated(&loses_own), [(Invariant::Survival, "MGP1-REC-007")]);
+
+    let loses_other = run(file, forgetting("other", 6));
+    assert_eq!(violated(&loses_other), [(Invariant::Survival, "MGP1-STO-006")]);
 }
 
 #[test]
 fn a_full_store_excuses_only_the_keys_that_it_may_drop() {
     let mut keys = ["a", "b", "c"];
     keys.sort_by_key(|key| oracle::store::path(key));
+
     let write = |node: usize| {
         format!("{{ at = '2s', write = {{ node = {node}, key = '{}', value = 1 }} }}", keys[node])
     };
@@ -141,6 +151,7 @@ fn a_full_store_excuses_only_the_keys_that_it_may_drop() {
     let file = format!(
         "nodes = 3\nduration = '5s'\nparameters = {{ maxEntries = 1 }}\nevents = [{events}]"
     );
+
     let result = run(&file, forgetting(keys[0], 4));
     assert_eq!(violated(&result), [(Invariant::Survival, "MGP1-STO-006")]);
     assert_eq!(result.coverage.exempted(Invariant::Survival), [(Exemption::StoreFull, 1)].into());
@@ -153,6 +164,7 @@ fn a_requirement_counts_only_if_the_nodes_claim_its_profile() {
         nodes = 2
         duration = "12s"
         events = [{ at = "4s", write = { node = 1, key = "k", value = 1 } }, { at = "4s", leave = [1] }]"#;
+
     let with_profiles = |profiles: Value| {
         run(file, move |node, body| {
             let is_hello = body["op"] == "hello";
@@ -164,8 +176,10 @@ fn a_requirement_counts_only_if_the_nodes_claim_its_profile() {
             Ok(response)
         })
     };
+
     let claimed = with_profiles(json!(["core", "membership", "anti-entropy", "recovery"]));
     assert_eq!(violated(&claimed), [(Invariant::Survival, "MGP1-REC-002")]);
+
     let unclaimed = with_profiles(json!(["core", "membership", "anti-entropy"]));
     assert!(unclaimed.holds());
     let exempted = unclaimed.coverage.exempted(Invariant::Survival);
@@ -178,8 +192,10 @@ fn a_partition_that_never_heals_is_not_the_fault_of_the_nodes() {
         nodes = 3
         duration = "5s"
         events = [{ at = "2s", cut = [2] }, { at = "3s", write = { node = 2, key = "k", value = 1 } }]"#;
+
     let result = run(file, |node, body| node.request(body));
-    assert!(result.holds() && result.converged.is_none(), "{result}");
+    assert!(result.holds(), "{result}");
+    assert!(result.converged.is_none(), "{result}");
     assert_eq!(
         result.coverage.exempted(Invariant::Survival),
         [(Exemption::PermanentFault, 1)].into()
@@ -198,7 +214,9 @@ fn a_key_rotation_loses_nothing_even_if_a_node_is_paused_or_restarts() {
             { at = "4s", write = { node = 0, key = "k", value = 1 } },
             { at = "5s", until = "10s", kill = [2] },
         ]"#;
+
     assert!(run(file, |node, body| node.request(body)).holds());
+
     let deaf = run(file, |node, mut body| {
         if body["op"] == "keys" {
             body["op"] = json!("tick");
@@ -218,7 +236,9 @@ fn a_state_directory_leaves_no_excuse_for_losing_a_write_in_a_crash() {
             { at = "2s", write = { node = 0, key = "k", value = 1 } },
             { at = "4s", until = "5s", kill = [0, 1] },
         ]"#;
+
     assert!(run(file, |node, body| node.request(body)).holds());
+
     let forgetful = run(file, |node, mut body| {
         if let Some(entries) = body.pointer_mut("/config/saved/entries") {
             *entries = json!({});
@@ -245,9 +265,10 @@ fn nodes_on_the_same_side_of_a_permanent_partition_must_converge() {
         nodes = 3
         duration = "5s"
         events = [{ at = "2s", cut = [2] }, { at = "3s", write = { node = 0, key = "k", value = 1 } }]"#;
+
     let has_key = |message: &Value| message["data"]["localData"]["k"].is_object();
     let result = run(file, |node, body| {
-        node.request(dropping(body, |it| it["type"] == "SYNC" || has_key(it)))
+        node.request(dropping(body, |message| message["type"] == "SYNC" || has_key(message)))
     });
     assert!(violated(&result).contains(&(Invariant::Convergence, "MGP1-SYN-001")), "{result}");
 }

@@ -63,22 +63,32 @@ pub fn rust_files(directory: &Path) -> Vec<PathBuf> {
 fn names_below(root: &str, source: &str) -> Vec<String> {
     let lines = source.lines().filter(|line| !line.trim_start().starts_with("//"));
     let code = Vec::from_iter(lines).join("\n");
+
     let name = |path: &str| -> String {
         path.trim_start().chars().take_while(|it| it.is_alphanumeric() || *it == '_').collect()
     };
+
     let mut names = Vec::new();
     for rest in code.split(root).skip(1) {
         names.push(name(rest));
+
+        // In a group, a further name starts after the opening brace and after each comma.
         let mut depth = 0;
         for (index, character) in rest.char_indices() {
-            depth += i32::from(character == '{') - i32::from(character == '}');
+            match character {
+                '{' => depth += 1,
+                '}' => depth -= 1,
+                _ => {}
+            }
             if depth <= 0 {
                 break;
-            } else if depth == 1 && matches!(character, '{' | ',') {
+            }
+            if depth == 1 && matches!(character, '{' | ',') {
                 names.push(name(&rest[index + 1..]));
             }
         }
     }
+
     names.retain(|name| !name.is_empty());
     names
 }
@@ -92,6 +102,7 @@ fn upward_imports(directory: &str, root: &str, layers: &[&str]) -> Vec<String> {
         let source = std::fs::read_to_string(&file).unwrap();
         let file = file.strip_prefix(&sources).unwrap();
         let module = file.iter().next().unwrap().to_str().unwrap().trim_end_matches(".rs");
+
         if module == "lib" || module == "mod" {
             continue;
         }
@@ -99,6 +110,8 @@ fn upward_imports(directory: &str, root: &str, layers: &[&str]) -> Vec<String> {
             problems.push(format!("{}: add `{module}` to the layers", file.display()));
             continue;
         };
+
+        // A file can also reach the root through `super`.
         let depth = file.iter().count() - usize::from(file.ends_with("mod.rs"));
         for root in [root.to_owned(), "super::".repeat(depth)] {
             let mut names = names_below(&root, &source);

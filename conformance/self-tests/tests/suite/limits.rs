@@ -26,6 +26,7 @@ fn restless(options: &[&str]) -> Output {
     let folder = tempfile::tempdir().unwrap();
     let script = folder.path().join("restless.py");
     std::fs::write(&script, RESTLESS).unwrap();
+
     Command::new(suite_binary())
         .args(["run", "--adapter", &python(&format!("'{}'", script.display()))])
         .args(["--case", "MGP1-LIV-016/*"])
@@ -73,8 +74,10 @@ fn a_suite_that_is_killed_leaves_neither_nodes_nor_empty_reports() {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
+
         let written = wait_for(|| std::fs::read_to_string(Path::new(&file)).ok());
         kill_process(Pid::from_child(&suite), signal).unwrap();
+
         assert_eq!(suite.wait().unwrap().code(), status);
         wait_for(|| has_exited(written.trim()).then_some(()));
         assert!(!folder.path().join("junit.xml").exists());

@@ -1,5 +1,6 @@
 //! `observe` reads what capture tools write, reports no healthy node, and names a broken one.
 
+mod files;
 mod trial;
 
 use std::io::Write;
@@ -15,21 +16,20 @@ use conformance::observe::{Observation, observe, report};
 use conformance::oracle::sealed::{self, Keyring};
 use conformance::run::in_parallel;
 use conformance::spec::message;
-use etherparse::PacketBuilder;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use pcap_file::DataLink;
-use pcap_file::pcap::{PcapHeader, PcapPacket, PcapWriter};
 use pcap_file::pcapng::PcapNgWriter;
 use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketBlock;
 use pcap_file::pcapng::blocks::interface_description::InterfaceDescriptionBlock;
 use serde_json::{Value, json};
 use simulation::random::Stream;
 
+use self::files::{START, block, packet, pcap, truncated, whole};
 use crate::assert_none;
 
-/// When the captures begin, in milliseconds of Unix time.
-const START: u64 = 1_760_000_000_000;
+/// The default `maxPacketSize`.
+const PACKET_SIZE: usize = 1_400;
 
 fn address(text: &str) -> SocketAddr {
     text.parse().unwrap()
@@ -39,53 +39,19 @@ fn node(port: u16) -> SocketAddr {
     ([127, 0, 0, 1], port).into()
 }
 
-/// An IP packet with a datagram. Packets with one `id` are copies of each other.
-fn packet(id: u16, from: SocketAddr, to: SocketAddr, payload: &[u8]) -> Vec<u8> {
-    let builder = match (from, to) {
-        (SocketAddr::V4(from), SocketAddr::V4(to)) => {
-            PacketBuilder::ipv4(from.ip().octets(), to.ip().octets(), 64)
-        }
-        (SocketAddr::V6(from), SocketAddr::V6(to)) => {
-            PacketBuilder::ipv6(from.ip().octets(), to.ip().octets(), 64)
-        }
-        _ => panic!("{from} and {to} have different IP versions"),
-    };
-    let mut packet = Vec::new();
-    builder.udp(from.port(), to.port()).write(&mut packet, payload).unwrap();
-    if from.is_ipv4() {
-        packet[4..6].copy_from_slice(&id.to_be_bytes());
-    }
-    packet
-}
-
-/// A pcap file with packets, the milliseconds at which they were captured, and their real lengths.
-fn pcap(link: DataLink, packets: &[(u64, Vec<u8>, usize)]) -> Vec<u8> {
-    let header = PcapHeader { datalink: link, ..PcapHeader::default() };
-    let mut writer = PcapWriter::with_header(Vec::new(), header).unwrap();
-    for (at, packet, length) in packets {
-        let at = Duration::from_millis(START + at);
-        let packet = PcapPacket::new(at, u32::try_from(*length).unwrap(), packet.as_slice());
-        writer.write_packet(&packet.unwrap()).unwrap();
-    }
-    writer.into_inner()
-}
-
-fn whole(at: u64, packet: Vec<u8>) -> (u64, Vec<u8>, usize) {
-    let length = packet.len();
-    (at, packet, length)
-}
-
 fn read(file: &[u8]) -> Capture {
     Capture::read(file, &[]).unwrap()
 }
 
 #[test]
 fn every_link_type_and_ip_version_is_read() {
+    // A header of this length, with the EtherType at this place.
     let cooked = |length: usize, place: usize, kind: u16| {
         let mut header = vec![0; length];
         header[place..place + 2].copy_from_slice(&kind.to_be_bytes());
         header
     };
+
     for (from, to, kind, family) in [
         (node(9_000), node(9_001), 0x0800, 2),
         (address("[::1]:9000"), address("[2001:db8::1]:9001"), 0x86DD, 30),
@@ -99,13 +65,12 @@ fn every_link_type_and_ip_version_is_read() {
         ] {
             let packet = [header, packet(1, from, to, b"text")].concat();
             let capture = read(&pcap(link, &[whole(5, packet.clone())]));
+
             let found = &capture.datagrams[0];
             let at = Duration::from_millis(START + 5);
-            assert_eq!(
-                (found.number, found.at, found.from, found.to),
-                (1, at, from, to),
-                "{link:?}"
-            );
+            assert_eq!(found.number, 1, "{link:?}");
+            assert_eq!(found.at, at, "{link:?}");
+            assert_eq!((found.from, found.to), (from, to), "{link:?}");
             assert_eq!(found.payload, b"text", "{link:?}");
 
             let mut writer = PcapNgWriter::new(Vec::new()).unwrap();
@@ -124,6 +89,19 @@ fn every_link_type_and_ip_version_is_read() {
 
 #[test]
 fn tunnels_are_opened() {
+    // Link types.
+    const ETHERNET: u32 = 1;
+    const PPP: u32 = 9;
+    const RAW: u32 = 101;
+    // IP protocols.
+    const IP_IN_IP: u8 = 4;
+    const GRE: u8 = 47;
+    const ESP: u8 = 50;
+    // EtherTypes.
+    const IPV4: u16 = 0x0800;
+    const MPLS: u16 = 0x8847;
+    const PPPOE: u16 = 0x8864;
+
     let inner = packet(7, node(9_000), node(9_001), b"text");
     let datagram =
         |content: &[u8]| packet(1, address("10.0.0.1:1"), address("10.0.0.2:2"), content);
@@ -136,24 +114,27 @@ fn tunnels_are_opened() {
         packet[2..4].copy_from_slice(&length.to_be_bytes());
         packet
     };
+
     let ether = |kind: u16, content: &[u8]| [&[0; 12], &kind.to_be_bytes()[..], content].concat();
-    let frame = ether(0x0800, &inner);
+    let frame = ether(IPV4, &inner);
     let after = |header: &[u8], content: &[u8]| [header, content].concat();
     let ppp = after(&[0x11, 0, 0, 1, 0, 0, 0, 0x21], &inner);
     let labels = [0, 1, 0, 64, 0, 2, 1, 64];
     let gre_with_key = after(&[0x20, 0, 8, 0, 1, 2, 3, 4], &inner);
     let vxlan = datagram(&after(&[8, 0, 0, 0, 0, 0, 5, 0], &frame));
+    let geneve = datagram(&after(&[1, 0, 0x65, 0x58, 0, 0, 5, 0, 1, 1, 0, 0], &frame));
+
     for (name, link, packet) in [
-        ("IP in IP", 101, outer(4, inner.clone())),
-        ("GRE", 101, outer(47, gre_with_key)),
-        ("GRE with Ethernet", 101, outer(47, after(&[0, 0, 0x65, 0x58], &frame))),
-        ("VXLAN", 101, vxlan.clone()),
-        ("VXLAN in IP in IP", 101, outer(4, vxlan)),
-        ("Geneve", 101, datagram(&after(&[1, 0, 0x65, 0x58, 0, 0, 5, 0, 1, 1, 0, 0], &frame))),
-        ("PPPoE", 1, ether(0x8864, &ppp)),
-        ("PPP", 9, after(&[0xFF, 3, 0, 0x21], &inner)),
-        ("MPLS", 1, ether(0x8847, &after(&labels, &inner))),
-        ("Ethernet in MPLS", 1, ether(0x8847, &after(&after(&labels, &[0; 4]), &frame))),
+        ("IP in IP", RAW, outer(IP_IN_IP, inner.clone())),
+        ("GRE", RAW, outer(GRE, gre_with_key)),
+        ("GRE with Ethernet", RAW, outer(GRE, after(&[0, 0, 0x65, 0x58], &frame))),
+        ("VXLAN", RAW, vxlan.clone()),
+        ("VXLAN in IP in IP", RAW, outer(IP_IN_IP, vxlan)),
+        ("Geneve", RAW, geneve),
+        ("PPPoE", ETHERNET, ether(PPPOE, &ppp)),
+        ("PPP", PPP, after(&[0xFF, 3, 0, 0x21], &inner)),
+        ("MPLS", ETHERNET, ether(MPLS, &after(&labels, &inner))),
+        ("Ethernet in MPLS", ETHERNET, ether(MPLS, &after(&after(&labels, &[0; 4]), &frame))),
         ("Ethernet with checksums", 0x1400_0001, after(&frame, &[1, 2, 3, 4])),
         ("raw IP of a system", 12, inner.clone()),
     ] {
@@ -161,16 +142,19 @@ fn tunnels_are_opened() {
         let found = capture.datagrams.iter().map(|it| (it.from, it.to, &*it.payload));
         let expected = (node(9_000), node(9_001), &b"text"[..]);
         assert_eq!(Vec::from_iter(found), [expected], "{name}");
+
         // No part of a packet stops the reader.
         for length in 0..packet.len() {
-            read(&pcap(link.into(), &[(0, packet[..length].to_vec(), packet.len())]));
+            read(&pcap(link.into(), &[truncated(0, &packet, length)]));
         }
     }
-    let capture = read(&pcap(DataLink::RAW, &[whole(0, outer(50, vec![1; 99]))]));
-    let text = report::render(&capture, &observe(&capture, 1_400));
+
+    let capture = read(&pcap(DataLink::RAW, &[whole(0, outer(ESP, vec![1; 99]))]));
+    let text = report::render(&capture, &observe(&capture, PACKET_SIZE));
     assert!(text.contains("1 packets without UDP, most of ESP"), "{text}");
+
     let capture = read(&pcap(DataLink::IEEE802_11, &[whole(0, inner)]));
-    let text = report::render(&capture, &observe(&capture, 1_400));
+    let text = report::render(&capture, &observe(&capture, PACKET_SIZE));
     assert!(text.contains("1 packets of link type IEEE802_11: capture with"), "{text}");
 }
 
@@ -189,35 +173,33 @@ fn a_second_capture_in_a_file_is_not_passed_over() {
     assert!(read(&[&file[..], &file].concat()).broken_end.unwrap().contains("`mergecap`"));
 }
 
-/// A little-endian pcapng block with fixed fields and options.
-fn block(kind: u32, fields: &[u8], options: &[(u16, &[u8])]) -> Vec<u8> {
-    let padded = |bytes: &[u8]| [bytes, &[0; 3][..bytes.len().wrapping_neg() % 4]].concat();
-    let mut body = padded(fields);
-    for (code, value) in options {
-        let length = u16::try_from(value.len()).unwrap();
-        body.extend([&code.to_le_bytes()[..], &length.to_le_bytes(), &padded(value)].concat());
-    }
-    let length = u32::try_from(body.len() + 12).unwrap().to_le_bytes();
-    [&kind.to_le_bytes()[..], &length, &body, &length].concat()
-}
-
 /// The blocks of a capture with three valid PINGs, in which every string is `text`.
 fn pcapng_blocks(text: &[u8]) -> Vec<Vec<u8>> {
     const COMMENT: u16 = 1;
+    const INTERFACE_NAME: u16 = 2;
+    const TIME_RESOLUTION: u16 = 9;
+    const MILLISECONDS: &[u8] = &[3];
+
+    const SECTION_HEADER: u32 = 0x0A0D_0D0A;
+    const INTERFACE: u32 = 1;
+    const STATISTICS: u32 = 5;
+    const PACKET: u32 = 6;
+
     let section = [&0x1A2B_3C4D_u32.to_le_bytes()[..], &[1, 0, 0, 0], &[0xFF; 8]].concat();
-    let (interface_name, resolution_of_milliseconds) = ((2, text), (9, &[3][..]));
+    let raw_ip = [101, 0, 0, 0, 0, 0, 0, 0];
     let mut blocks = vec![
-        block(0x0A0D_0D0A, &section, &[(COMMENT, text)]),
-        block(1, &[101, 0, 0, 0, 0, 0, 0, 0], &[interface_name, resolution_of_milliseconds]),
+        block(SECTION_HEADER, &section, &[(COMMENT, text)]),
+        block(INTERFACE, &raw_ip, &[(INTERFACE_NAME, text), (TIME_RESOLUTION, MILLISECONDS)]),
     ];
+
     for id in 1..=3 {
-        let ping = sent(0, 1, 1 + id, "PING", json!({"pingId": format!("probe-number-{id}")})).3;
+        let ping =
+            sent(0, 1, 1 + id, "PING", json!({"pingId": format!("probe-number-{id}")})).message;
         let packet = packet(id, node(1), node(1 + id), ping.to_string().as_bytes());
         let length = packet.len() as u32;
         let fields = [0, (START >> 32) as u32, START as u32, length, length].map(u32::to_le_bytes);
-        blocks.push(block(6, &[fields.as_flattened(), &packet].concat(), &[(COMMENT, text)]));
-        // Statistics of the interface.
-        blocks.push(block(5, &[0; 12], &[(COMMENT, text)]));
+        blocks.push(block(PACKET, &[fields.as_flattened(), &packet].concat(), &[(COMMENT, text)]));
+        blocks.push(block(STATISTICS, &[0; 12], &[(COMMENT, text)]));
     }
     blocks
 }
@@ -225,7 +207,8 @@ fn pcapng_blocks(text: &[u8]) -> Vec<Vec<u8>> {
 #[test]
 fn strings_in_a_pcapng_file_need_not_be_utf_8() {
     let capture = read(&pcapng_blocks(b"B\xFCro").concat());
-    assert_eq!((capture.broken_end, capture.datagrams.len()), (None, 3));
+    assert_eq!(capture.broken_end, None);
+    assert_eq!(capture.datagrams.len(), 3);
     assert_eq!(capture.start, Duration::from_millis(START));
     assert_eq!(capture.datagrams, read(&pcapng_blocks(b"office").concat()).datagrams);
 }
@@ -238,6 +221,7 @@ fn a_damaged_capture_does_not_pass_unless_only_its_last_packet_is_incomplete() {
         let mut suite = Command::new(suite_binary());
         suite.arg("observe").arg(saved.path()).output().unwrap().status.code()
     };
+
     let mut blocks = pcapng_blocks(b"text");
     let intact = blocks.concat();
     // The length of the second packet now points beyond the end of the file.
@@ -248,6 +232,7 @@ fn a_damaged_capture_does_not_pass_unless_only_its_last_packet_is_incomplete() {
     let datagrams = read(&intact).datagrams.into_iter();
     let packets = datagrams.map(|it| whole(0, packet(0, it.from, it.to, &it.payload)));
     let classic = pcap(DataLink::RAW, &Vec::from_iter(packets));
+
     for (name, file, expected) in [
         ("intact", &intact[..], 0),
         ("pcapng, cut off", &intact[..intact.len() - 60], 0),
@@ -273,7 +258,7 @@ fn no_damaged_byte_of_a_pcapng_file_causes_a_panic() {
 
 #[test]
 fn gigabytes_of_other_protocols_need_no_memory() {
-    let probe = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).3.to_string();
+    let probe = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).message.to_string();
     let mut packets = vec![
         whole(0, packet(1, node(1), node(2), b"what a faulty node sends")),
         whole(0, packet(2, node(1), node(2), probe.as_bytes())),
@@ -282,11 +267,14 @@ fn gigabytes_of_other_protocols_need_no_memory() {
     packets.extend((3..1_000).map(|id| whole(1, packet(id, node(3), node(4), &vec![1; size]))));
     // A copy of the first one.
     packets.push(packets[1].clone());
+
     let capture = read(&pcap(DataLink::RAW, &packets));
     assert!(capture.datagrams.len() * size < 33 << 20, "{}", capture.datagrams.len());
     assert_eq!(capture.datagrams[1].copies, 1);
-    let observation = observe(&capture, 1_400);
-    assert_eq!((observation.others.count, observation.others.first), (997, 3));
+
+    let observation = observe(&capture, PACKET_SIZE);
+    assert_eq!(observation.others.count, 997);
+    assert_eq!(observation.others.first, 3);
     assert_eq!(observation.findings.len(), 1);
 }
 
@@ -324,36 +312,49 @@ fn messages_say_how_to_get_a_capture() {
 fn fragments_and_parts_of_datagrams_are_counted_and_not_checked() {
     let packet = packet(1, node(9_000), node(9_001), b"{\"protocolVersion\":1}");
     let mut fragment = packet.clone();
+    // The flag "more fragments".
     fragment[6] = 0x20;
     let file = pcap(
         DataLink::RAW,
-        &[whole(0, fragment), (1, packet[..40].to_vec(), packet.len()), whole(2, packet.clone())],
+        &[whole(0, fragment), truncated(1, &packet, 40), whole(2, packet.clone())],
     );
+
     let capture = read(&file);
-    let omitted = [capture.fragments, capture.truncated].map(|it| (it.count, it.first));
-    assert_eq!((omitted, capture.datagrams.len()), ([(1, 1), (1, 2)], 1));
+    assert_eq!((capture.fragments.count, capture.fragments.first), (1, 1));
+    assert_eq!((capture.truncated.count, capture.truncated.first), (1, 2));
+    assert_eq!(capture.datagrams.len(), 1);
+
     let capture = read(&file[..file.len() - 1]);
-    assert!(capture.broken_end.is_some() && capture.packets == 2);
+    assert!(capture.broken_end.is_some());
+    assert_eq!(capture.packets, 2);
+
     assert!(Capture::read(&b"{\"protocolVersion\":1}"[..], &[]).is_err());
     assert_eq!(Capture::read(file.as_slice(), &[9_002]).unwrap().datagrams, []);
 }
 
-/// A message of the node `p<port>`, and the milliseconds at which it is sent.
-type Sent = (u64, u16, u16, Value);
+/// A message of the node `p<from>`. `from` and `to` are ports.
+#[derive(Debug)]
+struct Sent {
+    /// The milliseconds after [`START`].
+    at: u64,
+    from: u16,
+    to: u16,
+    message: Value,
+}
 
 fn sent(at: u64, from: u16, to: u16, kind: &str, data: Value) -> Sent {
     let id = format!("p{from}");
-    (at, from, to, message::envelope(kind, &id, node(from), START - 1, START + at, data))
+    let message = message::envelope(kind, &id, node(from), START - 1, START + at, data);
+    Sent { at, from, to, message }
 }
 
 fn observed(messages: &[Sent]) -> Observation {
-    let packets: Vec<_> = (1..)
-        .zip(messages)
-        .map(|(id, (at, from, to, message))| {
-            whole(*at, packet(id, node(*from), node(*to), message.to_string().as_bytes()))
-        })
-        .collect();
-    observe(&read(&pcap(DataLink::RAW, &packets)), 1_400)
+    let mut packets = Vec::new();
+    for (id, Sent { at, from, to, message }) in (1..).zip(messages) {
+        let payload = message.to_string();
+        packets.push(whole(*at, packet(id, node(*from), node(*to), payload.as_bytes())));
+    }
+    observe(&read(&pcap(DataLink::RAW, &packets)), PACKET_SIZE)
 }
 
 /// The requirements that each node breaks.
@@ -392,7 +393,8 @@ fn a_broken_node_is_named() {
     let start = || sent(0, 2, 1, "PING", json!({"pingId": "a-probe-of-its-own"}));
     let probe = || sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"}));
     let mut elsewhere = sent(0, 2, 1, "PING", json!({"pingId": "the-first-probe"}));
-    elsewhere.3["address"] = json!("127.0.0.1:3");
+    elsewhere.message["address"] = json!("127.0.0.1:3");
+
     for (messages, requirement) in [
         (
             vec![
@@ -439,7 +441,7 @@ fn a_replaced_entry_may_be_gossiped_while_it_is_recent() {
 fn a_step_of_a_nodes_clock_does_not_make_a_replaced_entry_look_old() {
     for step in [4_000, 3_600_000] {
         let mut later = sent(900, 2, 1, "GOSSIP", entry(json!(1), START - 9));
-        later.3["timestamp"] = json!(START + 900 + step);
+        later.message["timestamp"] = json!(START + 900 + step);
         assert_eq!(broken(&[sent(0, 2, 1, "GOSSIP", entry(json!(2), START)), later]), []);
     }
 }
@@ -447,7 +449,7 @@ fn a_step_of_a_nodes_clock_does_not_make_a_replaced_entry_look_old() {
 #[test]
 fn a_delay_in_the_network_does_not_make_a_replaced_entry_look_old() {
     let mut delayed = sent(900, 2, 1, "GOSSIP", entry(json!(1), START - 9));
-    delayed.0 += 4_000;
+    delayed.at += 4_000;
     assert_eq!(broken(&[sent(0, 2, 1, "GOSSIP", entry(json!(2), START)), delayed]), []);
 }
 
@@ -473,14 +475,19 @@ fn an_answer_to_an_invalid_probe_is_a_fault() {
     };
     let twice = text("PING", "a", node(1), id.clone()).replacen('{', r#"{"type":"PING","#, 1);
     let answer = text("PONG", "b", node(2), json!({"pingId": id["pingId"], "metadata": {}}));
+
     let packets = [
         whole(0, packet(1, node(1), node(2), twice.as_bytes())),
         whole(1, packet(2, node(2), node(1), answer.as_bytes())),
     ];
-    let observation = observe(&read(&pcap(DataLink::IPV4, &packets)), 1_400);
-    let findings =
-        observation.findings.iter().map(|it| (&*it.node, it.violation.requirement.as_str()));
-    let reported: Vec<_> = findings.filter(|it| it.0.starts_with("b ")).collect();
+
+    let observation = observe(&read(&pcap(DataLink::IPV4, &packets)), PACKET_SIZE);
+    let reported: Vec<_> = observation
+        .findings
+        .iter()
+        .filter(|finding| finding.node.starts_with("b "))
+        .map(|finding| (&*finding.node, finding.violation.requirement.as_str()))
+        .collect();
     assert_eq!(reported, [("b 127.0.0.1:2", "MGP1-JSN-004")]);
 }
 
@@ -502,8 +509,8 @@ fn a_short_ping_id_and_an_empty_local_data_in_its_answer_are_no_violations() {
 #[test]
 fn a_node_with_a_run_may_be_behind_nat() {
     let mut translated = sent(0, 2, 1, "PING", json!({"pingId": "the-first-probe"}));
-    translated.3["address"] = json!("127.0.0.1:3");
-    translated.3["run"] = json!("run-of-the-node");
+    translated.message["address"] = json!("127.0.0.1:3");
+    translated.message["run"] = json!("run-of-the-node");
     assert_eq!(broken(&[translated]), []);
 }
 
@@ -518,15 +525,16 @@ fn a_capture_can_be_compressed() {
 
 #[test]
 fn a_datagram_that_was_captured_twice_is_one_datagram() {
-    let probe = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).3.to_string();
+    let probe = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).message.to_string();
     let copy = |at: u64| whole(at, packet(7, node(1), node(2), probe.as_bytes()));
-    let observation = observe(&read(&pcap(DataLink::RAW, &[copy(0), copy(1)])), 1_400);
-    assert_eq!((observation.findings, observation.nodes[0].datagrams), (vec![], 1));
+    let observation = observe(&read(&pcap(DataLink::RAW, &[copy(0), copy(1)])), PACKET_SIZE);
+    assert_eq!(observation.findings, []);
+    assert_eq!(observation.nodes[0].datagrams, 1);
 }
 
 #[test]
 fn sealed_datagrams_are_checked_with_their_key() {
-    let text = |data: Value| sent(0, 1, 2, "GOSSIP", data).3.to_string();
+    let text = |data: Value| sent(0, 1, 2, "GOSSIP", data).message.to_string();
     let mixed =
         json!({"heartbeats": {"127.0.0.1:3": 4}, "localData": entry(json!(1), START)["localData"]});
     let sealed = |text: String| sealed::own_key(0).seal(text.as_bytes(), START);
@@ -536,7 +544,7 @@ fn sealed_datagrams_are_checked_with_their_key() {
 
     let mut capture = read(&file);
     capture.unseal(Keyring::read(&sealed::key_line(0)).as_ref());
-    let observation = observe(&capture, 1_400);
+    let observation = observe(&capture, PACKET_SIZE);
     let violations =
         observation.findings.iter().map(|it| (it.violation.requirement.as_str(), it.number));
     assert_eq!(violations.collect::<Vec<_>>(), [("MGP1-SEA-002", 2)]);
@@ -545,18 +553,19 @@ fn sealed_datagrams_are_checked_with_their_key() {
     for other in [None, Keyring::read(&sealed::key_line(1))] {
         let mut capture = read(&file);
         capture.unseal(other.as_ref());
-        assert_eq!((capture.sealed.count, capture.datagrams.len()), (2, 0));
+        assert_eq!(capture.sealed.count, 2);
+        assert_eq!(capture.datagrams.len(), 0);
     }
 }
 
 /// Observes a valid PING from port 1 to port 2, and another datagram from port 3 to the port `to`.
 fn beside_a_ping(to: u16, payload: &[u8]) -> (Capture, Observation) {
-    let ping = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).3.to_string();
+    let ping = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).message.to_string();
     let packets =
         [packet(1, node(1), node(2), ping.as_bytes()), packet(2, node(3), node(to), payload)];
     let mut capture = read(&pcap(DataLink::RAW, &packets.map(|packet| whole(0, packet))));
     capture.unseal(None);
-    let observation = observe(&capture, 1_400);
+    let observation = observe(&capture, PACKET_SIZE);
     (capture, observation)
 }
 
@@ -569,7 +578,8 @@ fn json_of_another_protocol_is_no_finding_even_if_it_has_a_protocol_version() {
         r#"{"protocolVersion":1} and a trailer"#,
     ] {
         let (_, observation) = beside_a_ping(4, text.as_bytes());
-        assert_eq!((observation.findings.len(), observation.others.count), (0, 1), "{text}");
+        assert_eq!(observation.findings.len(), 0, "{text}");
+        assert_eq!(observation.others.count, 1, "{text}");
     }
 }
 
@@ -580,7 +590,8 @@ fn a_node_that_sends_only_invalid_messages_is_known_by_its_envelope_or_its_peer(
         (4, r#"{"protocolVersion":1,"senderId":"a","timestamp":NaN}"#),
         (1, r#"{"protocolVersion":1}"#),
     ] {
-        assert_eq!(beside_a_ping(to, text.as_bytes()).1.findings.len(), 1, "{text}");
+        let (_, observation) = beside_a_ping(to, text.as_bytes());
+        assert_eq!(observation.findings.len(), 1, "{text}");
     }
 }
 
@@ -590,7 +601,8 @@ fn a_datagram_counts_as_encrypted_only_if_its_time_is_plausible_or_its_peer_is_a
     let sealed_at = |time| sealed::own_key(0).seal(b"{}", time);
     for (to, payload, encrypted) in [(4, quic, 0), (4, sealed_at(START), 1), (1, sealed_at(5), 1)] {
         let (capture, observation) = beside_a_ping(to, &payload);
-        assert_eq!((capture.sealed.count, observation.others.count), (encrypted, 1 - encrypted));
+        assert_eq!(capture.sealed.count, encrypted);
+        assert_eq!(observation.others.count, 1 - encrypted);
         assert_eq!(observation.findings, []);
     }
 }
@@ -604,16 +616,20 @@ fn hints_name_what_else_goes_wrong() {
         let probe = |from, to| sent(at, from, to, "PING", id(to));
         // p2 answers, no node has port 3, p4 has another cluster and a wrong clock.
         messages.extend([probe(1, 2), sent(at, 2, 1, "PONG", id(2)), probe(1, 3)]);
+
         let mut other = sent(at, 4, 2, "GOSSIP", json!({}));
-        other.3["cluster"] = json!("c");
-        other.3["timestamp"] = json!(START + at + 60_000);
+        other.message["cluster"] = json!("c");
+        other.message["timestamp"] = json!(START + at + 60_000);
         messages.push(other);
+
         let mut twin = sent(at, 5, 2, "GOSSIP", json!({}));
-        twin.3["senderId"] = json!("p1");
+        twin.message["senderId"] = json!("p1");
         messages.push(twin);
     }
+
     let observation = observed(&messages);
     assert_eq!(observation.findings, []);
+
     for expected in [
         "127.0.0.1:1 and 127.0.0.1:5 have the same id",
         "the clock of p4 127.0.0.1:4 is 60.0 s ahead",
@@ -651,7 +667,7 @@ fn correct_nodes_are_never_reported() {
                 if gaps {
                     capture = with_gaps(capture, *seed);
                 }
-                let findings = observe(&capture, 1_400).findings;
+                let findings = observe(&capture, PACKET_SIZE).findings;
                 let describe = |it| format!("seed {seed}, host {host:?}, gaps {gaps}: {it:?}");
                 wrong.extend(findings.into_iter().map(describe));
             }
@@ -665,25 +681,33 @@ fn correct_nodes_are_never_reported() {
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn an_hour_of_a_healthy_cluster_has_no_finding() {
     let traffic = trial::long_traffic(&mut *trial::rust()).expect("a cluster that runs");
-    assert_eq!(observe(&trial::capture(&traffic, None), 1_400).findings, []);
+    assert_eq!(observe(&trial::capture(&traffic, None), PACKET_SIZE).findings, []);
 }
 
-/// The requirements that `observe` names for the Python node with a fault, and whether it reports a
-/// correct node.
-fn named(fault: &Fault) -> (Vec<String>, bool) {
+/// What `observe` says about a cluster in which the Python node has a fault.
+struct Diagnosis {
+    /// The requirements that it names for the Python node.
+    named: Vec<String>,
+    /// Whether the fault breaks one of those requirements.
+    is_named: bool,
+    /// Whether it reports a correct node.
+    reports_others: bool,
+}
+
+fn diagnose(fault: &Fault) -> Diagnosis {
     let copy = Copy::new(&checkout().expect("a checkout"), Some(fault)).expect("a broken node");
     let node = copy.implementation.adapter().expect("its adapter");
     // A node that does not start sends nothing.
     let traffic = trial::traffic(node).unwrap_or_default();
-    let findings = observe(&trial::capture(&traffic, None), 1_400).findings;
+    let findings = observe(&trial::capture(&traffic, None), PACKET_SIZE).findings;
+
     let (suspect, others): (Vec<_>, Vec<_>) =
         findings.into_iter().partition(|finding| finding.node == trial::SUSPECT);
-    let named = suspect.iter().map(|finding| finding.violation.requirement.to_string()).collect();
-    (named, !others.is_empty())
-}
-
-fn is_named(fault: &Fault, named: &[String]) -> bool {
-    std::iter::once(&fault.breaks).chain(&fault.also).any(|broken| named.contains(broken))
+    let named: Vec<String> =
+        suspect.iter().map(|finding| finding.violation.requirement.to_string()).collect();
+    let mut broken = std::iter::once(&fault.breaks).chain(&fault.also);
+    let is_named = broken.any(|requirement| named.contains(requirement));
+    Diagnosis { named, is_named, reports_others: !others.is_empty() }
 }
 
 /// One fault for each kind of check.
@@ -705,8 +729,8 @@ fn faults_of_the_python_node_that_show_in_traffic_are_named() {
     let faults = audit::read(&checkout().expect("a checkout")).expect("a collection of faults");
     let wrong = in_parallel(&VISIBLE, 2, |name| {
         let fault = faults.iter().find(|fault| fault.name == *name).expect("a fault of that name");
-        let (named, reports_others) = named(fault);
-        let is_right = is_named(fault, &named) && !reports_others;
+        let Diagnosis { named, is_named, reports_others } = diagnose(fault);
+        let is_right = is_named && !reports_others;
         (!is_right).then(|| format!("{name}: {named:?}, reports others: {reports_others}"))
     });
     assert_none("faults are not named", &wrong.into_iter().flatten().collect::<Vec<_>>());
@@ -718,13 +742,13 @@ fn faults_of_the_python_node_that_show_in_traffic_are_named() {
 fn all_faults_of_the_python_node() {
     let faults = audit::read(&checkout().expect("a checkout")).expect("a collection of faults");
     let rows = in_parallel(&faults, 2, |fault| {
-        let (named, reports_others) = named(fault);
-        let is_named = is_named(fault, &named);
-        let mark = if is_named { "✓" } else { "✗" };
-        println!("{mark} {} {}: {}", fault.breaks, fault.name, named.join(", "));
-        (is_named, reports_others)
+        let diagnosis = diagnose(fault);
+        let mark = if diagnosis.is_named { "✓" } else { "✗" };
+        println!("{mark} {} {}: {}", fault.breaks, fault.name, diagnosis.named.join(", "));
+        diagnosis
     });
-    let count = rows.iter().filter(|row| row.0).count();
+
+    let count = rows.iter().filter(|row| row.is_named).count();
     println!("{count} of {} faults named", rows.len());
-    assert!(rows.iter().all(|row| !row.1), "a correct node was reported");
+    assert!(rows.iter().all(|row| !row.reports_others), "a correct node was reported");
 }

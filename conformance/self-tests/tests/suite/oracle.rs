@@ -1,7 +1,5 @@
 //! The reference decoder agrees with the golden vectors, which another program made.
 
-use std::borrow::Cow;
-
 use conformance::cluster::{Cluster, Setup, mixed};
 use conformance::oracle::pattern::difference;
 use conformance::oracle::sealed::{key_line, own_key};
@@ -14,27 +12,32 @@ use simulation::time::Micros;
 
 use crate::assert_none;
 
+/// Describes how the result of `decode` differs from what the vector expects, if it does.
+fn mismatch(id: &str, vector: &Decode, decode: fn(&[u8]) -> Decoded) -> Option<String> {
+    let decoded = match vector.keys.as_deref().and_then(Keyring::read) {
+        None => decode(&vector.datagram),
+        Some(keyring) => match keyring.open(&vector.datagram, vector.wall) {
+            Ok(frame) => decode(&frame),
+            Err(reason) => Decoded::Rejected { reason },
+        },
+    };
+    let answer = decoded.to_value();
+
+    if vector.or_reasons.iter().any(|reason| answer["reason"] == **reason) {
+        return None;
+    }
+    let found = difference(&vector.expect, &answer, "answer")?;
+    Some(format!("{id}: {:?}", found.lines()))
+}
+
 #[test]
 fn the_oracle_decodes_every_vector_as_it_expects() {
-    let decode = load::<Decode>().0.into_iter().map(|vector| (vector.id, vector.data, false));
-    let legacy = load::<Legacy>().0.into_iter().map(|vector| (vector.id, vector.data.0, true));
     let mut wrong = Vec::new();
-    for (id, vector, is_legacy) in decode.chain(legacy) {
-        let decode = if is_legacy { oracle::decode_legacy } else { oracle::decode };
-        let keyring = vector.keys.as_deref().and_then(Keyring::read);
-        let frame = keyring.map_or(Ok(vector.datagram.clone().into()), |keyring| {
-            keyring.open(&vector.datagram, vector.wall).map(|frame| frame.into_owned().into())
-        });
-        let answer = match frame {
-            Ok::<Cow<'_, [u8]>, _>(frame) => decode(&frame).to_value(),
-            Err(reason) => Decoded::Rejected { reason }.to_value(),
-        };
-        let is_other_reason = vector.or_reasons.iter().any(|reason| answer["reason"] == **reason);
-        if let Some(found) = difference(&vector.expect, &answer, "answer")
-            && !is_other_reason
-        {
-            wrong.push(format!("{id}: {:?}", found.lines()));
-        }
+    for vector in load::<Decode>().0 {
+        wrong.extend(mismatch(&vector.id, &vector.data, oracle::decode));
+    }
+    for vector in load::<Legacy>().0 {
+        wrong.extend(mismatch(&vector.id, &vector.data.0, oracle::decode_legacy));
     }
     assert_none("vectors are decoded otherwise", &wrong);
 }
@@ -44,11 +47,14 @@ fn the_oracle_seals_every_vector_to_the_same_bytes() {
     let mut wrong = Vec::new();
     for fixtures::Vector { id, data, .. } in load::<Decode>().0 {
         let Some(keyring) = data.keys.as_deref().and_then(Keyring::read) else { continue };
+        if data.frame.is_empty() {
+            continue;
+        }
+
         let key = keyring.keys.iter().find(|key| data.datagram.get(1..5) == Some(&key.id()));
-        if !data.frame.is_empty()
-            && key.map(|key| key.seal(&data.frame, oracle::sealed::time(&data.datagram)))
-                != Some(data.datagram)
-        {
+        let time = || oracle::sealed::time(&data.datagram);
+        let sealed = key.map(|key| key.seal(&data.frame, time()));
+        if sealed != Some(data.datagram) {
             wrong.push(id);
         }
     }
@@ -78,6 +84,7 @@ fn the_judge_names_the_requirement_that_a_node_with_keys_breaks() {
         let judged = oracle::check_datagram(datagram, &sender, Some(NOW..=NOW));
         judged.err().map(|violation| violation.requirement.as_str())
     };
+
     let entries = json!({"k": message::entry(json!("x".repeat(300)), 5, "iut")});
     let text = |data: Value| {
         let gossip =
@@ -87,6 +94,7 @@ fn the_judge_names_the_requirement_that_a_node_with_keys_breaks() {
     let valid = text(json!({"localData": entries}));
     let compressed = oracle::frame::deflate(&valid, 6);
     let mixed = text(json!({"localData": entries, "heartbeats": {"127.0.0.1:9001": 1}}));
+
     assert_eq!(broken(&own_key(0).seal(&valid, NOW)), None);
     for (what, datagram, requirement) in [
         ("plain", valid.clone(), "MGP1-SEA-001"),
@@ -104,9 +112,13 @@ fn the_judge_names_the_requirement_that_a_node_with_keys_breaks() {
 fn the_oracle_finds_the_digests_of_every_vector() {
     let mut wrong = Vec::new();
     for fixtures::Vector { id, data, .. } in load::<Digest>().0 {
-        let entries: Vec<_> = (data.local_data.iter())
-            .filter_map(|(key, entry)| Some((key, oracle::store::Entry::check(key, entry).ok()?)))
-            .collect();
+        let mut entries = Vec::new();
+        for (key, entry) in &data.local_data {
+            if let Ok(entry) = oracle::store::Entry::check(key, entry) {
+                entries.push((key, entry));
+            }
+        }
+
         for (prefix, wanted) in &data.digests {
             let entries = entries.iter().map(|(key, entry)| (key.as_str(), entry));
             let found = oracle::store::prefix_digest(prefix, entries);
@@ -140,6 +152,7 @@ fn broken(message: &Value) -> Option<&'static str> {
 fn the_judge_names_the_requirement_that_a_sent_datagram_breaks() {
     let gossip = |data: Value| sent("GOSSIP", data);
     let entry = message::entry(json!(1), 5, "iut");
+
     assert_eq!(broken(&gossip(json!({"localData": {"k": entry}}))), None);
     for (message, requirement) in [
         (gossip(json!({"pad": "x".repeat(1_400)})), "MGP1-FRM-002"),
@@ -166,12 +179,14 @@ fn a_long_text_that_is_not_compressed_is_advised_against() {
 fn watched(sends: &[(u64, Value)]) -> Result<(), Violation> {
     let peer = ([127, 0, 0, 1], 9001).into();
     let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
+
     let first = sent("PING", json!({"pingId": "first-question"})).to_string();
     checker.sent(peer, first.as_bytes(), 0, None)?;
     for (kind, id) in [("PONG", "first-question"), ("GOSSIP", "q")] {
         let message = message::envelope(kind, "p1", peer, 1, 1, json!({"pingId": id}));
         checker.received(peer, message.to_string().as_bytes(), 1);
     }
+
     for (at, message) in sends {
         checker.sent(peer, message.to_string().as_bytes(), *at, None)?;
     }
@@ -182,25 +197,17 @@ fn watched(sends: &[(u64, Value)]) -> Result<(), Violation> {
 fn the_watch_names_the_requirement_that_several_datagrams_break() {
     let pong = || (1, sent("PONG", json!({"pingId": "q"})));
     let asks = |at: u64, kind: &str, id: &str| (at, sent(kind, json!({"pingId": id})));
+
+    let entries = json!({"k": message::entry(json!(1), 5, "iut")});
+    let outside_prefix = (2, sent("SYNC", json!({"prefix": "0", "localData": entries})));
+
     assert_eq!(watched(&[pong(), asks(600, "GOSSIP", "short")]), Ok(()));
     for (sends, requirement) in [
         (vec![], "MGP1-LIV-001"),
         (vec![pong(), pong()], "MGP1-LIV-001"),
         (vec![pong(), asks(600, "GOSSIP", "first-question")], "MGP1-ENV-007"),
         (vec![pong(), asks(400, "PING", "second-question")], "MGP1-DIS-005"),
-        (
-            vec![
-                pong(),
-                (
-                    2,
-                    sent(
-                        "SYNC",
-                        json!({"prefix": "0", "localData": {"k": message::entry(json!(1), 5, "iut")}}),
-                    ),
-                ),
-            ],
-            "MGP1-SYN-003",
-        ),
+        (vec![pong(), outside_prefix], "MGP1-SYN-003"),
     ] {
         assert_eq!(watched(&sends).unwrap_err().requirement, requirement, "{sends:?}");
     }
@@ -217,6 +224,7 @@ fn nodes_that_resume_after_a_pause_violate_no_requirement() {
     let mut adapter = mixed(&["rust".to_owned()]).unwrap();
     let mut cluster = Cluster::new(&mut adapter, Setup::new(30, 1)).unwrap();
     cluster.run_for(Micros::seconds(10)).unwrap();
+
     for node in 0..30 {
         cluster.pause(node);
         cluster.run_for(Micros::seconds(8)).unwrap();
@@ -229,7 +237,10 @@ fn nodes_that_resume_after_a_pause_violate_no_requirement() {
 fn the_oracle_depends_on_no_crate_of_this_repository() {
     let lock: toml::Table = include_str!("../../../../Cargo.lock").parse().unwrap();
     let packages = lock["package"].as_array().unwrap();
-    let named = |name: &str| packages.iter().find(|it| it["name"].as_str() == Some(name)).unwrap();
+    let named = |name: &str| {
+        packages.iter().find(|package| package["name"].as_str() == Some(name)).unwrap()
+    };
+
     for dependency in named("conformance-oracle")["dependencies"].as_array().unwrap() {
         let name = dependency.as_str().unwrap().split(' ').next().unwrap();
         // Only crates from a registry have a `source`.

@@ -32,13 +32,20 @@ for line in sys.stdin:
     print(json.dumps(response), flush=True)
 "#;
 
-/// Returns the most adapter processes that ran at once, and each case with its verdict.
-fn run(capability: &str, options: &[&str]) -> (usize, Vec<[Value; 2]>) {
+struct Run {
+    /// The most adapter processes that ran at once.
+    processes: usize,
+    /// Each case with its verdict.
+    verdicts: Vec<[Value; 2]>,
+}
+
+fn run(capability: &str, options: &[&str]) -> Run {
     let directory = tempfile::tempdir().unwrap();
     let path = |name| directory.path().join(name);
     std::fs::write(path("faulty.py"), ADAPTER).unwrap();
     std::fs::create_dir(path("starts")).unwrap();
     std::fs::create_dir(path("running")).unwrap();
+
     let node = in_checkout("python-node");
     let adapter = python(&format!("faulty.py '{node}' {capability}"));
     let output = Command::new(suite_binary())
@@ -49,27 +56,36 @@ fn run(capability: &str, options: &[&str]) -> (usize, Vec<[Value; 2]>) {
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
+
     let report: Value =
         serde_json::from_slice(&std::fs::read(path("report.json")).unwrap()).unwrap();
     let outcomes = report["outcomes"].as_array().unwrap().iter();
-    let verdicts = outcomes.map(|it| [it["case"].clone(), it["verdict"].clone()]);
-    let counts = std::fs::read_dir(path("running")).unwrap().map(|it| it.unwrap().file_name());
-    (counts.map(|it| it.to_str().unwrap().parse().unwrap()).max().unwrap(), verdicts.collect())
+    let verdicts = outcomes.map(|outcome| [outcome["case"].clone(), outcome["verdict"].clone()]);
+
+    // Each process names a file after the number of processes that were running at its start.
+    let files = std::fs::read_dir(path("running")).unwrap().map(|file| file.unwrap().file_name());
+    let counts = files.map(|name| name.to_str().unwrap().parse().unwrap());
+
+    Run { processes: counts.max().unwrap(), verdicts: verdicts.collect() }
 }
 
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_adapter_that_agrees_gets_a_process_for_each_cpu_and_the_same_verdicts() {
     let cpus = std::thread::available_parallelism().unwrap().get();
-    let (processes, verdicts) = run("serial", &[]);
-    assert_eq!(processes, 1);
-    assert_eq!(run("parallel", &[]), (cpus.min(8), verdicts));
+
+    let serial = run("serial", &[]);
+    assert_eq!(serial.processes, 1);
+
+    let parallel = run("parallel", &[]);
+    assert_eq!(parallel.processes, cpus.min(8));
+    assert_eq!(parallel.verdicts, serial.verdicts);
 }
 
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_adapter_stays_alone_with_one_job_or_a_limit_on_failures() {
     for options in [["--jobs", "1"], ["--max-failures", "2"]] {
-        assert_eq!(run("parallel", &options).0, 1, "{options:?}");
+        assert_eq!(run("parallel", &options).processes, 1, "{options:?}");
     }
 }

@@ -25,6 +25,7 @@ impl Node {
     fn start(kind: &Implementation, seeds: Vec<SocketAddr>) -> Result<Self, String> {
         let settings = NodeSettings { id: kind.name.clone(), seeds, ..NodeSettings::default() };
         let process = kind.launcher()?.launch(&settings).map_err(|error| error.to_string())?;
+
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let log = DatagramLog::new(Arc::default());
         let peer = UdpPeer::bind("peer", any, process.address(), SOON, log);
@@ -81,16 +82,17 @@ fn check_warnings(kind: &Implementation) -> Result<(), String> {
     first.peer.configure(|peer| peer.clock = 60_000);
 
     let logs = |node: &Node, address: SocketAddr, words: &[&str]| {
-        let is_it = |line: &str| {
-            line.contains(&address.to_string()) && words.iter().any(|it| line.contains(it))
+        let is_warning = |line: &str| {
+            line.contains(&address.to_string()) && words.iter().any(|word| line.contains(word))
         };
         eventually(&format!("{address} with {words:?} in the log of {}", kind.name), || {
             // Whoever asks becomes a member. A node may leave a stranger waiting.
             let _ = node.peer.fetch_heartbeats();
-            node.process.log_tail().lines().any(is_it)
+            node.process.log_tail().lines().any(is_warning)
         })
         .map_err(|why| format!("{why}\n{}", node.process.log_tail()))
     };
+
     logs(&first, second.process.address(), &SAME_ID)?;
     logs(&second, first.process.address(), &SAME_ID)?;
     logs(&first, first.peer.address(), &["clock differs", "the clock of"])?;
@@ -101,6 +103,7 @@ fn check_warnings(kind: &Implementation) -> Result<(), String> {
 fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
     const KEYS: usize = 65_536;
     const LIMIT: Duration = Duration::from_secs(60);
+
     let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
     let executor = tokio::runtime::Runtime::new().map_err(|error| error.to_string())?;
     let full = executor.block_on(async {
@@ -110,6 +113,7 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
         }
         full
     });
+
     let settings = NodeSettings {
         id: kind.name.clone(),
         seeds: vec![full.local_addr()],
@@ -119,16 +123,20 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
     let launcher = kind.launcher()?;
     let began = Instant::now();
     let mut node = launcher.launch(&settings).map_err(|error| error.to_string())?;
+
     within(LIMIT, &format!("{} synchronized", kind.name), || {
         node.log_tail().lines().any(|line| line.ends_with("synchronized"))
     })?;
     let time = began.elapsed().as_secs_f64();
     println!("{}: {KEYS} keys {time:.1} s after its start", kind.name);
+
     let peer = UdpPeer::bind("peer", any, node.address(), SOON, DatagramLog::new(Arc::default()));
     let peer = peer.map_err(|error| error.to_string())?;
+
     // Whatever is missing now was missing when the node called itself synchronized.
     for number in (0..KEYS).rev().step_by(2_048) {
-        let (key, mut held) = (format!("key-{number}"), None);
+        let key = format!("key-{number}");
+        let mut held = None;
         eventually(&format!("an answer of {}", kind.name), || {
             held = peer.fetch_entry(&key).ok();
             held.is_some()
@@ -136,6 +144,7 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
         let value = held.flatten().map(|entry| entry["value"].clone());
         assert_eq!(value, Some(json!(number)), "{key} at {}", kind.name);
     }
+
     assert_eq!(node.terminate(WITHIN), Some(0), "{} leaves in good order", kind.name);
     executor.block_on(full.stop());
     Ok(())

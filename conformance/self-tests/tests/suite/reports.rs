@@ -35,12 +35,14 @@ fn outcome(case: &str, needs: Needs, verdict: Verdict) -> Outcome {
     );
     // Parsing and serializing this text in a browser would round the number.
     let gossip = gossip.to_string().replace(r#""a":"#, r#""n":9007199254740993,"a":"#);
+
     let logged = |at_ms, direction, bytes: Vec<u8>| LoggedDatagram {
         at_ms,
         direction,
         peer: "127.0.0.1:9001".parse().ok(),
         bytes,
     };
+
     Outcome {
         case: case.to_owned(),
         requirements: vec![case.split('/').next().unwrap_or(case).to_owned()],
@@ -52,6 +54,7 @@ fn outcome(case: &str, needs: Needs, verdict: Verdict) -> Outcome {
     }
 }
 
+/// A run with every kind of verdict.
 fn results() -> Results {
     let gap = Gap {
         missing: "no answer".to_owned(),
@@ -62,6 +65,7 @@ fn results() -> Results {
         known_failure: Some("issue 12".to_owned()),
         ..outcome("MGP1-JSN-004/a", Needs::Codec, Verdict::fail("MGP1-JSN-004", "x", "y"))
     };
+
     let mut outcomes = vec![
         outcome("MGP1-FRM-003/a", Needs::Codec, Verdict::fail("MGP1-FRM-003", "compressed", "raw")),
         outcome("MGP1-LIV-008/open", Needs::Wire, Verdict::Inconclusive(Box::new(gap))),
@@ -73,19 +77,24 @@ fn results() -> Results {
         ),
         known,
     ];
-    outcomes.extend(["hostile", "b", "c"].map(|name| {
-        outcome(
-            &format!("MGP1-STO-006/{name}"),
-            Needs::Core,
-            Verdict::fail("MGP1-STO-006", "the greater one", HOSTILE),
-        )
-    }));
-    outcomes
-        .extend((4..8).map(|n| outcome(&format!("MGP1-FRM-00{n}/a"), Needs::Codec, Verdict::Pass)));
+    for name in ["hostile", "b", "c"] {
+        let verdict = Verdict::fail("MGP1-STO-006", "the greater one", HOSTILE);
+        let mut failure = outcome(&format!("MGP1-STO-006/{name}"), Needs::Core, verdict);
+        if name == "hostile" {
+            failure.log = Some(format!("listening\n{HOSTILE}"));
+        }
+        outcomes.push(failure);
+    }
+    for number in 4..8 {
+        let mut pass = outcome(&format!("MGP1-FRM-00{number}/a"), Needs::Codec, Verdict::Pass);
+        if number == 4 {
+            let first_failure = "did not get a `PONG`".to_owned();
+            pass.retry = Some(Retry { slowdown: 2, first_failure });
+        }
+        outcomes.push(pass);
+    }
+
     let absent = NotRun::failed("absent", Part::Udp, "no node starts".to_owned());
-    outcomes[5].log = Some(format!("listening\n{HOSTILE}"));
-    outcomes[8].retry =
-        Some(Retry { slowdown: 2, first_failure: "did not get a `PONG`".to_owned() });
     let profiles = vec![
         profile("core", Conformance::Failed, "MGP1-JSN-004, MGP1-STO-006"),
         profile("legacy", Conformance::NotTested, "the command has no {legacy}"),
@@ -191,6 +200,7 @@ fn datagrams_are_shown_as_they_were_sent() {
     let mut results = results();
     results.outcomes[0].transcript[0].bytes =
         conformance::oracle::frame::deflate(sent.as_bytes(), 6);
+
     assert!(console::problem(&results.outcomes[0], 1).unwrap().contains(sent));
     assert_eq!(json::report(&results, &about(), &[])["outcomes"][0]["datagrams"][0]["text"], sent);
 }
@@ -201,6 +211,7 @@ fn the_steps_of_a_cluster_failure_replace_its_last_datagrams() {
     violation.steps = vec!["1.0 s node 0 writes k".to_owned()];
     let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Cluster, Verdict::Fail(violation.into()))];
     let results = Results { outcomes, ..Results::default() };
+
     let terminal = console::render(&results, 1, false);
     assert!(!terminal.contains("sent to"), "{terminal}");
     for text in [
@@ -217,24 +228,26 @@ fn the_steps_of_a_cluster_failure_replace_its_last_datagrams() {
 fn the_name_of_an_implementation_is_never_markup() {
     let mut results = results();
     let name = "<img src=x> | [a](b)";
-    results.outcomes.iter_mut().for_each(|outcome| outcome.implementation = name.to_owned());
+    for outcome in &mut results.outcomes {
+        outcome.implementation = name.to_owned();
+    }
     results.profiles[0].implementation = name.to_owned();
+
     let markdown = summary::markdown(&results);
     let outside_code_blocks: String = markdown.split("```").step_by(2).collect();
     assert!(!outside_code_blocks.contains(name), "{markdown}");
+
     let badge = summary::badge(&results);
-    assert!(
-        roxmltree::Document::parse(&badge)
-            .unwrap()
-            .descendants()
-            .any(|it| it.text().is_some_and(|text| text.contains(name)))
-    );
+    let image = roxmltree::Document::parse(&badge).unwrap();
+    let mut texts = image.descendants().filter_map(|node| node.text());
+    assert!(texts.any(|text| text.contains(name)));
 }
 
 #[test]
 fn hostile_text_is_never_markup() {
     let page = html::page(&results(), &about(), &[]);
     std::fs::write(folder().join("page.html"), &page).unwrap();
+
     assert!(!page.contains("<img"), "no element of the implementation's");
     assert!(page.contains("\\u003cimg src=x onerror"), "it is there as data");
     assert!(!junit::report(&results(), &about()).unwrap().contains("<img"));
@@ -242,14 +255,18 @@ fn hostile_text_is_never_markup() {
 
 #[test]
 fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
-    let is_harmful =
-        |it: char| (it.is_control() && !"\n\t".contains(it)) || "\u{2028}\u{202e}".contains(it);
+    let is_harmful = |character: char| {
+        (character.is_control() && !"\n\t".contains(character))
+            || "\u{2028}\u{202e}".contains(character)
+    };
+
     // Reports shorten long texts, so the characters come in portions.
     for portion in Vec::from_iter((0..=0xFFFF).filter_map(char::from_u32)).chunks(500) {
         let verdict =
             Verdict::Error(format!("\u{1b}[31mred\u{1b}[0m {}", String::from_iter(portion)));
         let outcomes = vec![outcome("MGP1-FRM-004/a", Needs::Codec, verdict)];
         let results = Results { outcomes, ..Results::default() };
+
         roxmltree::Document::parse(&junit::report(&results, &about()).unwrap()).unwrap();
         for text in [console::render(&results, 1, false), summary::markdown(&results)] {
             assert!(text.contains("red "));
@@ -281,6 +298,7 @@ fn a_green_run_shows_only_the_verdicts_and_the_totals() {
     let mut results = crate::verdicts::assessed(crate::verdicts::all_pass(&["core"]));
     results.descriptions.insert("node".to_owned(), "node 1.0 (Go)".to_owned());
     let text = in_terminal(&results);
+
     assert!(text.starts_with("node\n  core          conformant   all "), "{text}");
     assert_eq!(text.lines().count(), 3, "{text}");
 }
@@ -289,6 +307,7 @@ fn a_green_run_shows_only_the_verdicts_and_the_totals() {
 fn a_red_run_ends_with_the_rule_to_start_from_and_its_replay_command() {
     let text = in_terminal(&results());
     let end = Vec::from_iter(text.lines().rev().take(8));
+
     assert!(end[0].starts_with("4 passed, 3 failed, "), "{text}");
     assert!(end[2].ends_with(" run --case MGP1-STO-006/hostile --seed 1 --impl broken"), "{text}");
     assert!(end[6].starts_with("  rule      MGP1-STO-006 A node MUST keep"), "{text}");
@@ -298,7 +317,9 @@ fn a_red_run_ends_with_the_rule_to_start_from_and_its_replay_command() {
 #[test]
 fn a_run_that_fails_without_a_violation_ends_with_its_error_and_not_with_a_warning() {
     let mut results = results();
-    results.outcomes.retain(|it| !it.case.starts_with("MGP1-STO-") && it.needs != Needs::Wire);
+    results
+        .outcomes
+        .retain(|outcome| !outcome.case.starts_with("MGP1-STO-") && outcome.needs != Needs::Wire);
     let end = "broken: start with MGP1-LIV-008/broke\n  error     the adapter died\n  replay ";
     assert!(in_terminal(&results).contains(end));
 }
@@ -310,6 +331,7 @@ fn a_known_failure_is_described_only_if_the_user_names_test_cases() {
     assert!(
         in_terminal(&results).starts_with("KNOWN broken MGP1-JSN-004/a\n  known     issue 12\n")
     );
+
     let named = Layout { focus: console::Focus::NamedCases, ..Layout::default() };
     assert!(named.render(&results, 1).contains("  expected  x\n"));
 }
@@ -318,7 +340,8 @@ fn a_known_failure_is_described_only_if_the_user_names_test_cases() {
 fn the_console_does_not_recommend_a_report_that_the_run_writes() {
     let text =
         |saves_evidence| Layout { saves_evidence, ..Layout::default() }.render(&results(), 1);
-    assert_eq!([false, true].map(|it| text(it).contains("--html")), [true, false]);
+    assert!(text(false).contains("--html"));
+    assert!(!text(true).contains("--html"));
 }
 
 #[test]
@@ -326,6 +349,7 @@ fn a_matrix_that_is_wider_than_the_terminal_is_left_out() {
     let error = |case: &cases::Case| outcome(&case.id, case.needs, Verdict::Error("x".to_owned()));
     let outcomes = cases::quick(1).iter().map(error).collect();
     let results = Results { outcomes, ..Results::default() };
+
     assert!(console::render(&results, 1, false).contains("| implementation "));
     assert!(!in_terminal(&results).contains("| implementation "));
 }
@@ -337,6 +361,7 @@ fn skipped_cases_are_named_and_their_missing_placeholders_share_a_line() {
         outcome(&format!("MGP1-STO-006/{number}"), Needs::Wire, verdict)
     };
     let outcomes = ["set", "seed", "set", "host"].into_iter().enumerate().map(skipped).collect();
+
     let text = console::render(&Results { outcomes, ..Results::default() }, 1, false);
     let note = "4 skipped: the command has no {host}, {seed} or {set} \
         (MGP1-STO-006/0, MGP1-STO-006/1 and 2 more)\n";
@@ -361,6 +386,7 @@ fn the_console_counts_failures_that_hardly_anybody_would_read() {
     let fail = || Verdict::fail("MGP1-STO-006", "the greater one", "the other one");
     let failure = |number| outcome(&format!("MGP1-STO-006/{number}"), Needs::Core, fail());
     let results = Results { outcomes: (0..50).map(failure).collect(), ..Results::default() };
+
     let text = console::render(&results, 1, false);
     assert_eq!(text.matches("FAIL ").count(), 10);
     assert!(text.contains("\n40 more: MGP1-STO-006 (40)\n"));
@@ -382,16 +408,19 @@ fn failures_with_two_causes() -> Results {
 #[test]
 fn a_common_cause_counts_only_the_failures_that_violate_its_requirement() {
     let causes = conformance::report::common_causes(&failures_with_two_causes());
-    let counts = causes.iter().map(|it| (&*it.requirement, it.failures, it.all_failures));
+    let counts =
+        causes.iter().map(|cause| (&*cause.requirement, cause.failures, cause.all_failures));
     assert_eq!(Vec::from_iter(counts), [("MGP1-STO-006", 1, 36)]);
 }
 
 #[test]
 fn the_console_names_and_shows_the_most_common_cause_even_if_its_cases_come_last() {
     let text = console::render(&failures_with_two_causes(), 1, false);
+
     assert!(text.contains("broken: start with MGP1-STO-006/first: it violates MGP1-STO-006\n"));
     let most = "then read MGP1-DIS-003/0: it violates MGP1-LIV-002, which 24 of 36 failures share";
     assert!(text.contains(most), "{text}");
+
     let second = text.lines().filter(|line| line.starts_with("FAIL ")).nth(1);
     assert_eq!(second, Some("FAIL broken MGP1-DIS-003/0"));
     assert!(text.contains("\n26 more: MGP1-LIV-002 (23), MGP1-STO-010 (2), "), "{text}");
@@ -408,9 +437,12 @@ fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
         outcome.transcript = vec![outcome.transcript[0].clone(); 400];
         Outcome { log: Some("a line of another case\n".repeat(80)), ..outcome }
     };
+
     let results = Results { outcomes: (0..10).map(failure).collect(), ..Results::default() };
     let text = console::render(&results, 1, false);
-    assert!(text.lines().count() < 100 && text.len() < 10_000, "{text}");
+
+    assert!(text.lines().count() < 100, "{text}");
+    assert!(text.len() < 10_000, "{text}");
     assert_eq!(text.matches(r#"{"the culprit":"\xff"}"#).count(), 10, "{text}");
     assert!(!text.contains("GOSSIP"), "{text}");
 }
@@ -420,6 +452,7 @@ fn a_crash_shows_the_first_datagrams_that_the_node_did_not_answer() {
     let mut crash = outcome("MGP1-LIV-008/a", Needs::Wire, Verdict::fail("MGP1-ERR-004", "x", "y"));
     let futile = LoggedDatagram { at_ms: 9_999, ..crash.transcript[1].clone() };
     crash.transcript.extend(vec![futile; 50]);
+
     let outcomes = vec![Outcome { has_crashed: true, ..crash }];
     let text = console::render(&Results { outcomes, ..Results::default() }, 1, false);
     assert!(text.contains(" 5 ms  got from"), "{text}");
@@ -432,13 +465,16 @@ fn a_crash_in_many_cases_is_one_message_on_the_last_screen() {
         let failure = outcome(&format!("MGP1-LIV-008/{number}"), Needs::Wire, verdict);
         Outcome { has_crashed: true, crash_message: Some("no such method".to_owned()), ..failure }
     };
+
     let mut results = results();
     results.outcomes.extend((0..28).map(crash));
+
     let text = in_terminal(&results);
     assert_eq!(text.matches("status 255").count(), 1, "{text}");
     for part in ["no such method", "frame.unknown: 010203", "MGP1-LIV-008/2 and 25 more"] {
         assert!(text.lines().rev().take(24).any(|line| line.contains(part)), "{part}: {text}");
     }
+
     assert_eq!(junit::report(&results, &about()).unwrap().matches("\"MGP1-ERR-004\"").count(), 28);
 }
 
@@ -447,7 +483,8 @@ fn the_matrix_counts_a_failure_under_the_violated_requirement() {
     let failure = outcome("MGP1-LIV-008/a", Needs::Wire, Verdict::fail("MGP1-JSN-009", "x", "y"));
     let text =
         console::render(&Results { outcomes: vec![failure], ..Results::default() }, 1, false);
-    assert!(text.contains("| JSN ") && !text.contains("| LIV "), "{text}");
+    assert!(text.contains("| JSN "), "{text}");
+    assert!(!text.contains("| LIV "), "{text}");
 }
 
 #[test]
@@ -459,10 +496,13 @@ fn junit_has_an_error_if_every_case_was_skipped() {
 
 #[test]
 fn junit_says_why_a_run_fails_whose_cases_passed() {
-    let outcomes = Vec::from_iter(results().outcomes.into_iter().filter(|it| it.retry.is_some()));
+    let outcomes =
+        Vec::from_iter(results().outcomes.into_iter().filter(|outcome| outcome.retry.is_some()));
     let coverage = vec![Coverage { not_started: 1, ..Coverage::default() }];
     let mut results = Results { outcomes, coverage, is_strict: true, ..Results::default() };
+
     assert!(junit::report(&results, &about()).unwrap().contains("\"some test cases did not run"));
+
     results.fails_on_retry = true;
     assert!(junit::report(&results, &about()).unwrap().contains("\"an attempt failed"));
 }
@@ -478,11 +518,14 @@ fn the_interop_page_has_each_warning_once() {
 fn a_bundle_can_be_read_again_and_has_the_datagrams() {
     let written = bundle::write_all(&folder().join("bundles"), &results(), &about()).unwrap();
     assert_eq!(written.len(), 7, "all that neither passed nor was skipped");
+
     let bundle = Bundle::read(&written[0]).unwrap();
     let command = bundle::command(&bundle.arguments);
     assert_eq!(command, "mumbai-conformance run --case MGP1-FRM-003/a --seed 1 --impl broken");
+
     let lines = std::fs::read_to_string(written[0].join("datagrams.ndjson")).unwrap();
     assert_eq!(lines.lines().count(), 2);
+
     let packets = std::fs::read(written[0].join("datagrams.pcap")).unwrap();
     // The file's header, and for each packet its own, IP, UDP and the payload.
     assert!(packets.len() > 24 + 2 * (16 + 20 + 8 + 3));
@@ -501,12 +544,14 @@ fn no_report_contains_a_key() {
             ..outcome(&case.id, case.needs, verdict)
         });
     }
+
     let mut texts = vec![
         json::report(&results, &about(), &[]).to_string(),
         html::page(&results, &about(), &[]),
         junit::report(&results, &about()).unwrap(),
         console::render(&results, 1, false),
     ];
+
     let bundles = bundle::write_all(&folder().join("sealed"), &results, &about()).unwrap();
     assert!(bundles.len() > 50, "only {} bundles", bundles.len());
     for file in bundles.iter().flat_map(|bundle| std::fs::read_dir(bundle).unwrap()) {
@@ -514,6 +559,7 @@ fn no_report_contains_a_key() {
         texts.push(String::from_utf8_lossy(&bytes).into_owned());
         texts.push(hex::encode(bytes));
     }
+
     let with_key = texts.iter().filter(|text| without_keys(text) != **text).count();
     assert_eq!(with_key, 0, "files with a key");
 }

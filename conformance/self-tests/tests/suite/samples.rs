@@ -61,19 +61,23 @@ pub fn record_adapter_traffic() -> BTreeSet<String> {
     let file = File::create(folder().join("adapter.jsonl")).expect("it can be written");
     let adapter = rust.adapter().expect("an adapter");
     let mut recorded = Recorded { adapter, lines: BufWriter::new(file), counts: BTreeMap::new() };
+
     let mut cases = cases::quick(1);
     // Recording every case would take too long, so only one case of each requirement and kind runs.
-    let (mut seen, digests) = (BTreeSet::new(), load::<Digest>().0);
+    let mut seen = BTreeSet::new();
+    let digests = load::<Digest>().0;
     cases.retain(|case| match case.needs {
         Needs::Cluster => case.id == KEY_ROTATION,
         _ if digests.iter().any(|vector| vector.id == case.id) => true,
         needs => seen.insert((needs, case.requirements[0].clone())),
     });
+
     for case in &cases {
         if let Procedure::Adapter(procedure) = &case.procedure {
             procedure(&mut recorded);
         }
     }
+
     // Only scenarios with state directories use the operation `save`.
     let restart = r#"
         nodes = 2
@@ -81,5 +85,6 @@ pub fn record_adapter_traffic() -> BTreeSet<String> {
         state_dirs = true
         events = [{ at = "2s", until = "3s", kill = [1] }]"#;
     toml::from_str::<Scenario>(restart).unwrap().run(&mut recorded).unwrap();
+
     recorded.counts.into_keys().collect()
 }

@@ -16,8 +16,15 @@ use crate::assert_none;
 
 fn plan(schedules: u64) -> Search {
     // Neither limit is reached, so the results do not depend on the speed of the machine.
-    let (time, shrinking) = (Duration::from_secs(3_600), Duration::from_secs(3_600));
-    Search { mix: vec!["rust".to_owned()], seed: 1, time, schedules, jobs: 2, shrinking }
+    let hour = Duration::from_secs(3_600);
+    Search {
+        mix: vec!["rust".to_owned()],
+        seed: 1,
+        time: hour,
+        schedules,
+        jobs: 2,
+        shrinking: hour,
+    }
 }
 
 fn search(schedules: u64, adapter: fn() -> Box<dyn Adapter>) -> SearchResult {
@@ -36,12 +43,19 @@ fn planted() -> Vec<audit::Fault> {
 
 /// Counts the nodes that exist.
 #[derive(Default)]
-struct Counting(RustInProcess, i64);
+struct Counting {
+    adapter: RustInProcess,
+    nodes: i64,
+}
 
 impl Adapter for Counting {
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
-        self.1 += i64::from(body["op"] == "create") - i64::from(body["op"] == "destroy");
-        self.0.request(body)
+        match body["op"].as_str() {
+            Some("create") => self.nodes += 1,
+            Some("destroy") => self.nodes -= 1,
+            _ => {}
+        }
+        self.adapter.request(body)
     }
 }
 
@@ -51,9 +65,10 @@ struct Deaf(RustInProcess);
 
 impl Adapter for Deaf {
     fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
-        let bytes = body["datagram"].as_str().and_then(|digits| hex::decode(digits).ok());
-        let decoded = bytes.map(|bytes| oracle::decode(&bytes));
-        if decoded.is_some_and(|it| it.message().is_some_and(|it| it["type"] == "SYNC")) {
+        if let Some(digits) = body["datagram"].as_str()
+            && let Ok(bytes) = hex::decode(digits)
+            && oracle::decode(&bytes).message().is_some_and(|message| message["type"] == "SYNC")
+        {
             body["datagram"] = json!("");
         }
         self.0.request(body)
@@ -78,7 +93,9 @@ impl Adapter for OnlyFloats {
 fn no_schedule_violates_an_invariant_with_correct_nodes() {
     let found = search(40, || Box::new(RustInProcess::default()));
     assert!(found.counterexample.is_none(), "{:#?}", found.counterexample);
-    assert_eq!((found.schedules, found.converged.len()), (40, 40));
+    assert_eq!(found.schedules, 40);
+    assert_eq!(found.converged.len(), 40);
+
     // An exemption that grows too broad shows here.
     for (invariant, most_percent) in [
         (Invariant::LocalWrite, 0),
@@ -111,6 +128,7 @@ fn nodes_that_spell_a_number_differently_hold_the_same_value() {
         ("rust".to_owned(), Box::new(RustInProcess::default())),
         ("floats".to_owned(), Box::new(OnlyFloats::default())),
     ]);
+
     let result = scenario.run(&mut mixed).expect("an adapter that works");
     assert_eq!(result.failed, []);
     assert!(result.converged.is_some());
@@ -125,9 +143,10 @@ fn a_scenario_leaves_no_node_in_the_adapter() {
         events = [{ at = "2s", until = "3s", kill = [1] }, { at = "5s", pause = [2] }]"#,
     )
     .expect("a scenario");
+
     let mut adapter = Counting::default();
     scenario.run(&mut adapter).expect("an adapter that works");
-    assert_eq!(adapter.1, 0);
+    assert_eq!(adapter.nodes, 0);
 }
 
 #[test]
@@ -136,8 +155,10 @@ fn every_planted_fault_of_the_python_node_is_found_within_3000_schedules() {
     let search = Search { shrinking: Duration::ZERO, ..plan(3_000) };
     let mut missed = Vec::new();
     let copy = |fault| Copy::new(&checkout().expect("a checkout"), fault).expect("a node");
-    let (correct, faults) = (copy(None), planted());
+    let correct = copy(None);
+    let faults = planted();
     let mut correct = correct.implementation.adapter().expect("its adapter");
+
     for fault in &faults {
         let node = copy(Some(fault));
         let found = search.run(|| node.implementation.adapter(), |_| ()).expect("its adapter");
@@ -146,6 +167,7 @@ fn every_planted_fault_of_the_python_node_is_found_within_3000_schedules() {
             continue;
         };
         println!("{}: schedule {}: {}", fault.name, found.number, found.violation.actual);
+
         // The fault is the cause only if the same schedule breaks nothing without it.
         for is_checked in [true, false] {
             let result = found.scenario.run_with(&mut *correct, is_checked, None);
@@ -166,7 +188,8 @@ fn nodes_whose_seeds_are_gone_for_good_need_not_find_each_other() {
             { at = "200s", kill = [0, 1, 2] },
         ]"#,
     );
-    assert!(result.converged.is_none() && result.holds(), "{:?}", result.failed);
+    assert!(result.converged.is_none(), "{:?}", result.failed);
+    assert!(result.holds(), "{:?}", result.failed);
 }
 
 #[test]
@@ -276,8 +299,10 @@ fn a_node_without_anti_entropy_is_found_and_its_schedule_gets_small() {
     let found = search(200, || Box::new(Deaf::default()));
     let finding = found.counterexample.expect("a finding");
     assert!(finding.scenario.events.len() <= 4, "{:#?}", finding.scenario);
+
     let result = finding.scenario.run(&mut Deaf::default());
     assert_eq!(result.expect("valid datagrams").violation(), Some(finding.violation));
+
     let file = toml::to_string(&finding.scenario).expect("TOML");
     assert_eq!(toml::from_str(&file), Ok(finding.scenario), "{file}");
 }
@@ -291,6 +316,7 @@ fn a_python_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_br
         events = [{ at = "10s", clock = { node = 0, by_ms = -60000 } }]"#,
     )
     .expect("a scenario");
+
     let fault =
         planted().into_iter().find(|fault| fault.name == "keeps the first clock difference");
     let broken = |fault| {
@@ -299,6 +325,7 @@ fn a_python_node_that_keeps_an_old_clock_difference_loses_members_when_a_link_br
         let result = scenario.run(&mut *adapter).expect("an adapter that works");
         result.failed.iter().map(|check| check.invariant).collect::<Vec<_>>()
     };
+
     assert_eq!(broken(None), []);
     assert_eq!(broken(fault.as_ref()), [Invariant::Detour]);
 }

@@ -37,8 +37,11 @@ fn altered(request: Change, response: Change) -> Altered {
 }
 
 fn tally(adapter: &mut dyn Adapter, count: u64) -> Tally {
-    let (mut subject, mut tally) = (Subject::new(adapter).unwrap(), Tally::default());
-    (0..count).for_each(|seed| tally.play(&mut subject, seed).unwrap());
+    let mut subject = Subject::new(adapter).unwrap();
+    let mut tally = Tally::default();
+    for seed in 0..count {
+        tally.play(&mut subject, seed).unwrap();
+    }
     tally
 }
 
@@ -47,8 +50,9 @@ fn find(adapter: &mut dyn Adapter, requirement: &str) -> Counterexample {
     let mut subject = Subject::new(adapter).unwrap();
     for sequence in (0..120).map(generate) {
         let findings = subject.play(&sequence, Detail::None).unwrap().findings;
-        if let Some(finding) = findings.iter().find(|it| it.check.requirement() == requirement) {
-            return subject.shrink(sequence, finding.check).unwrap().unwrap();
+        let mut checks = findings.iter().map(|finding| finding.check);
+        if let Some(check) = checks.find(|check| check.requirement() == requirement) {
+            return subject.shrink(sequence, check).unwrap().unwrap();
         }
     }
     panic!("no sequence violates {requirement}");
@@ -81,10 +85,10 @@ fn never_waits(response: &mut Value) {
 #[test]
 fn a_node_that_ignores_a_setting_violates_the_requirement_that_names_it() {
     let bugs: [(&str, Change); 4] = [
-        ("MGP1-LIV-010", |it| set_in_config(it, "verifyTimeout", json!(60_000))),
-        ("MGP1-STO-011", |it| set_in_config(it, "maxEntries", json!(1_000))),
-        ("MGP1-DIS-004", |it| set_in_config(it, "broadcastInterval", json!(1))),
-        ("MGP1-LEA-001", |it| set_in_config(it, "lease", json!(0))),
+        ("MGP1-LIV-010", |request| set_in_config(request, "verifyTimeout", json!(60_000))),
+        ("MGP1-STO-011", |request| set_in_config(request, "maxEntries", json!(1_000))),
+        ("MGP1-DIS-004", |request| set_in_config(request, "broadcastInterval", json!(1))),
+        ("MGP1-LEA-001", |request| set_in_config(request, "lease", json!(0))),
     ];
     for (requirement, bug) in bugs {
         let found = find(&mut altered(bug, |_| ()), requirement);
@@ -94,9 +98,11 @@ fn a_node_that_ignores_a_setting_violates_the_requirement_that_names_it() {
 
 #[test]
 fn a_saved_sequence_fails_on_the_broken_node_and_passes_on_a_correct_one() {
-    let mut broken = altered(|it| set_in_config(it, "maxEntries", json!(1_000)), |_| ());
-    let (found, directory) = (find(&mut broken, "MGP1-STO-011"), tempfile::tempdir().unwrap());
+    let mut broken = altered(|request| set_in_config(request, "maxEntries", json!(1_000)), |_| ());
+    let found = find(&mut broken, "MGP1-STO-011");
+    let directory = tempfile::tempdir().unwrap();
     let sequence = Sequence::read(&found.save(directory.path(), "broken").unwrap()).unwrap();
+
     let play = |adapter: &mut dyn Adapter| {
         Subject::new(adapter).unwrap().play(&sequence, Detail::Datagrams).unwrap().findings
     };
@@ -107,7 +113,8 @@ fn a_saved_sequence_fails_on_the_broken_node_and_passes_on_a_correct_one() {
 #[test]
 fn a_violated_should_is_a_warning() {
     let found = find(&mut altered(|_| (), never_waits), "MGP1-REC-010");
-    assert!(found.violation().is_warning() && !found.finding.check.can_fail());
+    assert!(found.violation().is_warning());
+    assert!(!found.finding.check.can_fail());
 }
 
 #[test]
@@ -119,15 +126,18 @@ fn a_warning_does_not_end_its_sequence() {
     };
     let mut adapter = altered(syncs_often, |_| ());
     let mut subject = Subject::new(&mut adapter).unwrap();
+
     let sequence = |waits: &[u64]| -> Sequence {
         let waits = waits.iter().map(|ms| json!({"do": "wait", "ms": ms}));
         let actions = [json!({"do": "join", "peer": 0})].into_iter().chain(waits);
         serde_json::from_value(with_one_peer(actions.collect())).unwrap()
     };
+
     let played = subject.play(&sequence(&[5_000, 5_000]), Detail::None).unwrap();
-    let checks = Vec::from_iter(played.findings.iter().map(|it| it.check.to_string()));
+    let checks = Vec::from_iter(played.findings.iter().map(|finding| finding.check.to_string()));
     assert_eq!(checks, ["MGP1-SYN-001/early"]);
-    assert_eq!((played.actions, played.is_cut_short()), (3, false));
+    assert_eq!(played.actions, 3);
+    assert!(!played.is_cut_short());
 }
 
 #[test]
@@ -137,6 +147,7 @@ fn a_node_that_ignores_run_violates_networks_and_not_core() {
     let mut sequence = with_one_peer(vec![json!({"do": "join", "peer": 0}), gossip]);
     sequence["peers"][0]["is_behind_nat"] = json!(true);
     let sequence = serde_json::from_value(sequence).unwrap();
+
     let mut adapter = altered(hides_run, |_| ());
     let played = Subject::new(&mut adapter).unwrap().play(&sequence, Detail::None).unwrap();
     assert_eq!(played.findings[0].check.requirement(), "MGP1-NET-002");
@@ -146,7 +157,9 @@ fn a_node_that_ignores_run_violates_networks_and_not_core() {
 fn hide(request: &mut Value, fields: &[&str]) {
     let Some(datagram) = request["datagram"].as_str() else { return };
     let mut message: Value = serde_json::from_slice(&hex::decode(datagram).unwrap()).unwrap();
-    fields.iter().for_each(|field| message[field] = Value::Null);
+    for field in fields {
+        message[field] = Value::Null;
+    }
     request["datagram"] = json!(hex::encode(message.to_string()));
 }
 
@@ -157,12 +170,15 @@ fn a_node_that_ignores_the_fields_of_a_profile_fails_only_that_profile() {
         hide(request, &["lease", "leases"]);
         set_in_config(request, "lease", json!(0));
     };
-    for (profile, bug) in [("leases", ignores_leases), ("networks", |it| hide(it, &["run"]))] {
+    for (profile, bug) in
+        [("leases", ignores_leases), ("networks", |request| hide(request, &["run"]))]
+    {
         let tally = tally(&mut altered(bug, |_| ()), 120);
         let (own, others): (Vec<&Check>, Vec<&Check>) = (tally.failed.keys())
             .filter(|check| check.can_fail())
             .partition(|check| check.requirement().requirement().profile == profile);
-        assert!(!own.is_empty() && others.is_empty(), "{profile}: {others:?}");
+        assert!(!own.is_empty(), "{profile}: {others:?}");
+        assert!(others.is_empty(), "{profile}: {others:?}");
     }
 }
 
@@ -174,10 +190,13 @@ fn the_requirements_of_an_unclaimed_profile_are_neither_checked_nor_counted() {
             profiles.retain(|profile| profile != "recovery");
         }
     };
+
     let tally = tally(&mut altered(|_| (), without_recovery), 20);
-    assert!(tally.failed.keys().all(|it| it.requirement().requirement().profile != "recovery"));
-    assert!(tally.requirements.keys().all(|it| it.requirement().profile != "recovery"));
-    assert!(tally.requirements.keys().any(|it| it.requirement().profile == "leases"));
+    assert!(
+        tally.failed.keys().all(|check| check.requirement().requirement().profile != "recovery")
+    );
+    assert!(tally.requirements.keys().all(|id| id.requirement().profile != "recovery"));
+    assert!(tally.requirements.keys().any(|id| id.requirement().profile == "leases"));
 }
 
 fn claims_only_core(response: &mut Value) {
@@ -195,17 +214,19 @@ fn a_node_may_implement_more_profiles_than_it_claims() {
 
 #[test]
 fn unclaimed_profiles_do_not_hide_a_bug() {
-    let bug: Change = |it| set_in_config(it, "maxEntries", json!(1_000));
+    let bug: Change = |request| set_in_config(request, "maxEntries", json!(1_000));
     assert!(find(&mut altered(bug, claims_only_core), "MGP1-STO-011").finding.check.can_fail());
 }
 
 /// Each file once showed a false alarm, or a bug that no timeline can show without ruling out a
 /// correct node.
 fn saved_sequences_pass(name: &str) {
-    let implementation = built_in().into_iter().find(|it| it.name == name).unwrap();
+    let implementation =
+        built_in().into_iter().find(|implementation| implementation.name == name).unwrap();
     implementation.prepare().unwrap();
     let mut adapter = implementation.adapter().unwrap();
     let mut subject = Subject::new(adapter.as_mut()).unwrap();
+
     let directory = in_checkout("conformance/self-tests/tests/suite/sequences");
     let files = std::fs::read_dir(directory).unwrap().map(|file| file.unwrap().path());
     for file in files.filter(|file| file.extension().is_some_and(|it| it == "json")) {
@@ -232,6 +253,7 @@ fn the_python_node_passes_the_saved_sequences() {
 /// These sequences showed a false alarm only on a node that differs from the reference nodes.
 #[test]
 fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
+    // Each row has the name of a sequence's file, and the variants of the node that plays it.
     let saved: [(&str, &[&str]); 15] = [
         ("expired-entry-is-valid-again", &["forgets a recent entry once it has expired"]),
         (
@@ -285,6 +307,7 @@ fn permitted_variants_of_the_python_node_pass_their_saved_sequences() {
         ("periodic-gossip-in-round", &["does not count a periodic GOSSIP *"]),
         ("rewrite-and-renewal-in-one-step", &["repairs its registrations as soon as *"]),
     ];
+
     for (name, variants) in saved {
         replay_on_variants(name, variants, "");
     }
@@ -299,6 +322,7 @@ fn replay_on_variants(name: &str, variants: &[&str], change: &str) {
     write.args(variants.iter().flat_map(|variant| ["--variant", variant]));
     let nodes = String::from_utf8(write.output().unwrap().stdout).unwrap();
     assert_eq!(nodes.lines().count(), 1, "{name} needs one node with all its variants");
+
     let output = replay(name, &directory.path().join("1/python-node"), change);
     assert!(output.ends_with(NOTHING_FOUND), "{name}: {output}");
 }
@@ -312,6 +336,7 @@ fn replay(name: &str, node: &Path, change: &str) -> String {
     let serve = "adapter.serve(sys.stdin.buffer, sys.stdout.buffer)";
     let script = format!("import sys, adapter\n{change}\n{serve}");
     std::fs::write(directory.path().join("changed.py"), script).unwrap();
+
     let file = in_checkout(&format!("conformance/self-tests/tests/suite/sequences/{name}.json"));
     let output = Command::new(suite_binary())
         .args(["sequences", "--replay", &file, "--adapter", &crate::python::python("changed.py")])

@@ -27,9 +27,11 @@ fn run(before: &str, options: &str, node: &str) -> Run {
          --port {{port}} --seed {{seed}} --max-members {{max_members}} --max-entries {{max_entries}} \
          --max-tombstones {{max_tombstones}}"
     );
+
     let mut shell = Command::new("sh");
     shell.args(["-c", &script]).env("SUITE", suite_binary());
     let output = shell.current_dir(&directory).output().unwrap();
+
     let screen = String::from_utf8(output.stderr).unwrap();
     let report = serde_json::from_slice(&output.stdout).expect(&screen);
     Run { status: output.status.code(), report, screen }
@@ -39,7 +41,8 @@ fn run(before: &str, options: &str, node: &str) -> Run {
 fn few_open_files_make_a_run_slower_but_not_shorter() {
     let Run { status, report, screen } =
         run("ulimit -n 64", &format!("--strict {TIMELINES}"), NODE);
-    assert_eq!((status, &report["counts"]["skipped"]), (Some(0), &0.into()), "{screen}");
+    assert_eq!(status, Some(0), "{screen}");
+    assert_eq!(report["counts"]["skipped"], 0, "{screen}");
     assert!(report["coverage"][0]["timelinesPlayed"].as_u64() > Some(10), "{screen}");
 }
 
@@ -70,7 +73,8 @@ fn a_refused_setting_is_shown_with_the_message_of_the_node() {
     let options = "--case MGP1-STO-012/largest-limits/over-udp --case MGP1-LIV-001/plain-ping";
     let Run { status, screen, .. } = run("", options, &node);
     assert_eq!(status, Some(0), "{screen}");
-    assert!(screen.contains("`maxEntries` of") && screen.contains("no Int32"), "{screen}");
+    assert!(screen.contains("`maxEntries` of"), "{screen}");
+    assert!(screen.contains("no Int32"), "{screen}");
 }
 
 #[test]
@@ -80,12 +84,16 @@ fn a_timeline_that_does_not_fit_into_the_time_is_counted_and_fails_only_a_strict
     for (strict, expected) in [("", 0), ("--strict", 3)] {
         let Run { status, report, screen } = run("", &format!("{options} {strict}"), NODE);
         assert_eq!(status, Some(expected), "{screen}");
+
         let coverage = &report["coverage"][0];
-        let apart =
-            ["needAdapter", "needNode", "notStarted", "notApplicable"].map(|it| &coverage[it]);
-        let counts = coverage["counts"].as_object().unwrap().values().chain(apart);
-        assert_eq!(counts.map(|it| it.as_u64().unwrap()).sum::<u64>(), coverage["selected"]);
-        assert_eq!([&coverage["needAdapter"], &coverage["skippedButSupported"]], [1, 1]);
+        let counts = coverage["counts"].as_object().unwrap().values();
+        let counted_apart =
+            ["needAdapter", "needNode", "notStarted", "notApplicable"].map(|name| &coverage[name]);
+        let total: u64 = counts.chain(counted_apart).map(|count| count.as_u64().unwrap()).sum();
+        assert_eq!(total, coverage["selected"]);
+        assert_eq!(coverage["needAdapter"], 1);
+        assert_eq!(coverage["skippedButSupported"], 1);
+
         assert!(screen.contains("0 of 1 played over UDP"), "{screen}");
         assert!(screen.contains(" run --case MGP1-SYN-001/period/over-udp "), "{screen}");
     }

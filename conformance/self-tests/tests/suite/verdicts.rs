@@ -20,8 +20,14 @@ use crate::python::python;
 
 static SUITE: LazyLock<Vec<Case>> = LazyLock::new(|| cases::quick(1));
 
+/// The record of a case that has checked these requirements successfully.
 fn checked(requirements: &[String]) -> CheckedRequirements {
-    record(|| requirements.iter().for_each(|id| expect(id, "").that(true, "").unwrap())).1
+    let ((), checked) = record(|| {
+        for id in requirements {
+            expect(id, "").that(true, "").unwrap();
+        }
+    });
+    checked
 }
 
 /// Builds the results of a run in which `verdict` decides each case. `None` means no outcome.
@@ -35,6 +41,7 @@ fn results(profiles: &[&str], verdict: impl Fn(&Case) -> Option<Verdict>) -> Res
             ..Outcome::empty("node", case.needs, verdict(case)?, Duration::ZERO)
         })
     };
+
     let applied = SUITE.iter().filter(|case| run::applies(case, &profiles));
     let outcomes = applied.filter_map(outcome).collect();
     let claim = Claim { implementation: "node".to_owned(), profiles, is_explicit: true };
@@ -71,12 +78,15 @@ fn without_leases() -> Results {
 
 #[test]
 fn every_profile_can_be_conformant() {
-    let mut profiles: Vec<&str> = requirements::all().iter().map(|it| &*it.profile).collect();
+    let mut profiles: Vec<&str> =
+        requirements::all().iter().map(|requirement| &*requirement.profile).collect();
     profiles.sort_unstable();
     profiles.dedup();
+
     let results = assessed(all_pass(&profiles));
     assert_eq!(verdicts(&results), vec![Conformant; profiles.len()]);
-    assert_eq!((results.exit_status(), &*results.headline()), (0, "conformant"));
+    assert_eq!(results.exit_status(), 0);
+    assert_eq!(results.headline(), "conformant");
 }
 
 #[test]
@@ -90,7 +100,9 @@ fn a_profile_that_is_not_tested_fails_an_unfiltered_run_that_names_it() {
     assert_eq!(verdicts(&results), [Conformant, NotTested]);
     assert_eq!(results.profiles[1].detail, "the command has no {register}");
     assert_eq!(results.exit_status(), 3);
+
     assert_eq!(assessed(Results { is_selection: true, ..without_leases() }).exit_status(), 0);
+
     let mut by_default = without_leases();
     by_default.claims[0].is_explicit = false;
     assert_eq!(assessed(by_default).exit_status(), 0);
@@ -102,14 +114,14 @@ fn a_run_without_an_adapter_is_partial_and_succeeds() {
         (case.needs == Needs::Wire).then_some(Verdict::Pass)
     });
     results.not_run = vec![NotRun::by_choice("node", Part::Adapter, String::new())];
+
     let results = assessed(results);
-    assert_eq!((verdicts(&results), results.exit_status()), (vec![Partial; 2], 0));
+    assert_eq!(verdicts(&results), [Partial; 2]);
+    assert_eq!(results.exit_status(), 0);
+
     for profile in &results.profiles {
-        assert!(
-            profile.detail.ends_with("; an adapter would cover the rest"),
-            "{}",
-            profile.detail
-        );
+        let detail = &profile.detail;
+        assert!(detail.ends_with("; an adapter would cover the rest"), "{detail}");
         assert_eq!(profile.checked + profile.unchecked.len(), profile.testable);
     }
 }
@@ -121,11 +133,10 @@ fn a_requirement_that_passing_cases_only_list_is_not_credited() {
         outcome.requirements.retain(|id| id != "MGP1-LIV-016");
         outcome.checked = checked(&outcome.requirements);
     }
+
     let membership = &assessed(results).profiles[1];
-    assert_eq!(
-        (membership.verdict, &membership.unchecked[..]),
-        (Partial, &["MGP1-LIV-016".to_owned()][..])
-    );
+    assert_eq!(membership.verdict, Partial);
+    assert_eq!(membership.unchecked, ["MGP1-LIV-016"]);
 }
 
 #[test]
@@ -133,8 +144,11 @@ fn one_skipped_case_makes_its_profile_partial_and_the_verdict_says_why() {
     let mut results = all_pass(&["core", "leases"]);
     let reason = "the adapter does not have the capability lease";
     outcome_of(&mut results, "MGP1-LEA-001").verdict = Verdict::Skipped(reason.to_owned());
+
     let results = assessed(results);
-    assert_eq!((verdicts(&results), results.exit_status()), (vec![Conformant, Partial], 0));
+    assert_eq!(verdicts(&results), [Conformant, Partial]);
+    assert_eq!(results.exit_status(), 0);
+
     let detail = &results.profiles[1].detail;
     assert!(detail.starts_with("1 of "), "{detail}");
     assert!(detail.ends_with(&format!(" test cases did not run; {reason}")), "{detail}");
@@ -144,7 +158,8 @@ fn one_skipped_case_makes_its_profile_partial_and_the_verdict_says_why() {
 fn a_requirement_about_a_feature_that_is_not_claimed_does_not_apply() {
     let without = &assessed(all_pass(&["core", "sealed"])).profiles[1];
     let with = &assessed(all_pass(&["core", "legacy", "sealed"])).profiles[2];
-    assert_eq!((without.verdict, without.testable + 1), (Conformant, with.testable));
+    assert_eq!(without.verdict, Conformant);
+    assert_eq!(without.testable + 1, with.testable);
 }
 
 #[test]
@@ -154,7 +169,8 @@ fn a_default_that_differs_or_cannot_be_measured_does_not_prevent_conformance() {
         let results = assessed(results(&["core"], |case| {
             Some(if case.is_optional { verdict.clone() } else { Verdict::Pass })
         }));
-        assert_eq!((verdicts(&results), results.exit_status()), (vec![Conformant], 0));
+        assert_eq!(verdicts(&results), [Conformant]);
+        assert_eq!(results.exit_status(), 0);
     }
 }
 
@@ -164,7 +180,8 @@ fn an_adapter_that_only_decodes_is_not_conformant() {
         let skipped = Verdict::Skipped("the adapter does not offer core".to_owned());
         Some(if case.needs == Needs::Codec { Verdict::Pass } else { skipped })
     }));
-    assert_eq!((verdicts(&results), results.exit_status()), (vec![Partial, NotTested], 3));
+    assert_eq!(verdicts(&results), [Partial, NotTested]);
+    assert_eq!(results.exit_status(), 3);
 }
 
 #[test]
@@ -173,7 +190,8 @@ fn one_undecided_case_prevents_conformance_even_if_other_cases_check_its_require
     for verdict in [Verdict::inconclusive("x", "y"), Verdict::Error("x".to_owned()), blocked] {
         let mut results = all_pass(&["core"]);
         let outcome = outcome_of(&mut results, "MGP1-JSN-004");
-        (outcome.verdict, outcome.omission) = (verdict, Some(conformance::run::Omission::Blocked));
+        outcome.verdict = verdict;
+        outcome.omission = Some(run::Omission::Blocked);
         assert_eq!(verdicts(&assessed(results)), [Partial]);
     }
 }
@@ -190,8 +208,10 @@ fn leaving_out_one_case_prevents_conformance() {
 fn a_node_that_could_not_be_built_is_not_tested_and_not_blamed() {
     let mut results = results(&["core", "sealed"], |_| None);
     results.not_run.push(NotRun::failed("node", Part::Everything, "no JDK\ninstall".to_owned()));
+
     let results = assessed(results);
-    assert_eq!((verdicts(&results), results.exit_status()), (vec![NotTested; 2], 3));
+    assert_eq!(verdicts(&results), [NotTested; 2]);
+    assert_eq!(results.exit_status(), 3);
     assert_eq!(results.profiles[0].detail, "no JDK");
 }
 
@@ -199,6 +219,7 @@ fn a_node_that_could_not_be_built_is_not_tested_and_not_blamed() {
 fn a_violation_counts_against_the_profile_of_the_violated_requirement() {
     let mut results = all_pass(&["core", "networks"]);
     outcome_of(&mut results, "MGP1-NET-002").verdict = Verdict::fail("MGP1-ERR-004", "x", "y");
+
     let results = assessed(results);
     assert_eq!(verdicts(&results), [Failed, Partial]);
     assert_eq!(results.profiles[0].violated, ["MGP1-ERR-004"]);
@@ -210,8 +231,10 @@ fn a_known_failure_keeps_status_0_but_is_never_conformant() {
     let outcome = outcome_of(&mut results, "MGP1-JSN-004");
     outcome.verdict = Verdict::fail("MGP1-JSN-004", "x", "y");
     outcome.known_failure = Some("later".to_owned());
+
     let results = assessed(results);
-    assert_eq!((verdicts(&results), results.exit_status()), (vec![Failed], 0));
+    assert_eq!(verdicts(&results), [Failed]);
+    assert_eq!(results.exit_status(), 0);
     assert!(!summary::badge(&results).contains("conformant"));
     assert!(!junit::report(&results, &about()).unwrap().contains("<failure"));
 }
@@ -220,6 +243,7 @@ fn a_known_failure_keeps_status_0_but_is_never_conformant() {
 fn a_violated_should_is_named_but_does_not_prevent_conformance() {
     let mut results = all_pass(&["core"]);
     outcome_of(&mut results, "MGP1-FRM-003").verdict = Verdict::fail("MGP1-FRM-003", "x", "y");
+
     let core = &assessed(results).profiles[0];
     assert_eq!(core.verdict, Conformant);
     assert!(core.detail.ends_with("warning for MGP1-FRM-003"), "{}", core.detail);
@@ -242,6 +266,7 @@ fn screen_over_udp(retried: usize) -> String {
     }
     results.not_run = vec![NotRun::by_choice("node", Part::Adapter, "add an adapter".to_owned())];
     let mut results = assessed(results);
+
     let mut node = Implementation::named("node", String::new());
     node.wire_command = CommandLine::parse("node").ok();
     results.coverage = vec![Coverage::of(&node, &Vec::from_iter(&*SUITE), &results)];
@@ -252,7 +277,8 @@ fn screen_over_udp(retried: usize) -> String {
 fn the_last_screen_has_one_total_and_asks_for_an_adapter_once() {
     let text = screen_over_udp(0);
     assert!(text.starts_with("node passed the suite's checks over UDP.\n"), "{text}");
-    assert_eq!(["an adapter", " passed,"].map(|it| text.matches(it).count()), [1, 1], "{text}");
+    assert_eq!(text.matches("an adapter").count(), 1, "{text}");
+    assert_eq!(text.matches(" passed,").count(), 1, "{text}");
 }
 
 #[test]
@@ -279,6 +305,7 @@ fn every_format_shows_the_same_verdicts_and_marks_a_retry() {
     outcome_of(&mut results, "MGP1-LEG-001").verdict = Verdict::inconclusive("x", "y");
     let retry = Retry { slowdown: 4, first_failure: "too late".to_owned() };
     outcome_of(&mut results, "MGP1-JSN-004").retry = Some(retry);
+
     let results = assessed(results);
     assert_eq!(verdicts(&results)[1..], [Partial, Failed, NotTested]);
 
@@ -286,21 +313,28 @@ fn every_format_shows_the_same_verdicts_and_marks_a_retry() {
     let report = json::report(&results, &about(), &[]);
     let xml = junit::report(&results, &about()).unwrap();
     let document = roxmltree::Document::parse(&xml).unwrap();
-    let (markdown, badge) = (summary::markdown(&results), summary::badge(&results));
+    let markdown = summary::markdown(&results);
+    let badge = summary::badge(&results);
     let page = html::page(&results, &about(), &[]);
-    for (index, it) in results.profiles.iter().enumerate() {
-        let (profile, verdict, detail) = (&it.profile, it.verdict.name(), &it.detail);
-        assert!(terminal.contains(&format!("\n  {profile:<14}{verdict:<13}{}", it.finding)));
-        assert!(it.obstacle.iter().all(|obstacle| terminal.contains(obstacle)));
+
+    for (index, assessment) in results.profiles.iter().enumerate() {
+        let run::ProfileVerdict { profile, detail, finding, obstacle, .. } = assessment;
+        let verdict = assessment.verdict.name();
+
+        assert!(terminal.contains(&format!("\n  {profile:<14}{verdict:<13}{finding}")));
+        assert!(obstacle.iter().all(|obstacle| terminal.contains(obstacle)));
         assert!(markdown.contains(&format!("| node | {profile} | {verdict} | {detail} |")));
         assert_eq!(report["profiles"][index]["verdict"], verdict);
         assert!(page.contains(&report["profiles"][index].to_string()));
+
         let case = document.descendants().find(|node| node.attribute("name") == Some(profile));
         let output = case.unwrap().children().find(|node| node.has_tag_name("system-out"));
         assert_eq!(output.unwrap().text(), Some(&*format!("{verdict}: {detail}")));
+
         let mut segments = badge.split(['>', '<']).filter(|text| !text.contains(':'));
         assert!(segments.any(|text| text.contains(profile) && text.ends_with(verdict)), "{badge}");
     }
+
     for text in [&terminal, &report.to_string(), &xml, &markdown, &page, &badge] {
         assert!(text.contains("1 passed after a retry"));
     }
@@ -323,6 +357,7 @@ for line in sys.stdin:
     std::fs::write(directory.path().join("late.py"), LATE_DEAD).unwrap();
     let adapter = in_checkout("python-node/adapter.py");
     let cases = ["LIV-006/heartbeats", "LIV-009/dead", "LIV-019/dead", "NET-004/ping"];
+
     let output = std::process::Command::new(suite_binary())
         .args(["run", "--json", "r.json", "--adapter", &python(&format!("late.py '{adapter}'"))])
         .args(cases.map(|case| format!("--case=MGP1-{case}")))
@@ -330,11 +365,17 @@ for line in sys.stdin:
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(1), "{output:?}");
+
     let report = std::fs::read(directory.path().join("r.json")).unwrap();
     let report: serde_json::Value = serde_json::from_slice(&report).unwrap();
     let cause = &report["commonCauses"][0];
-    assert_eq!((&cause["firstCase"], &cause["failures"]), (&"MGP1-LIV-009/dead".into(), &4.into()));
-    let failed =
-        report["profiles"].as_array().unwrap().iter().filter(|it| it["verdict"] == "failed");
-    assert_eq!(Vec::from_iter(failed.map(|it| &it["profile"])), ["core"]);
+    assert_eq!(cause["firstCase"], "MGP1-LIV-009/dead");
+    assert_eq!(cause["failures"], 4);
+
+    let failed = report["profiles"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|profile| profile["verdict"] == "failed");
+    assert_eq!(Vec::from_iter(failed.map(|profile| &profile["profile"])), ["core"]);
 }

@@ -155,6 +155,7 @@ fn a_suite_that_is_interrupted_or_killed_stops_the_node_behind_a_python_client()
         let mut suite = project.suite(&format!("run -- {}", python(SILENT_NODE)));
         let mut suite = suite.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_for(|| project.nodes().pop());
+
         kill_process(Pid::from_child(&suite), signal).unwrap();
         suite.wait().unwrap();
         project.assert_no_node_is_left();
@@ -167,10 +168,12 @@ fn a_suite_that_is_interrupted_while_a_python_client_starts_names_that_client() 
     let mut suite = project.suite(&format!("run -- {}", python(SILENT_NODE)));
     let suite = suite.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     wait_for(|| project.nodes().pop());
+
     kill_process(Pid::from_child(&suite), Signal::INT).unwrap();
+
     let warnings = String::from_utf8(suite.wait_with_output().unwrap().stderr).unwrap();
     let warning = warnings.lines().find(|line| line.contains("interrupted the start"));
-    assert!(warning.is_some_and(|it| it.contains("client.py")), "{warnings}");
+    assert!(warning.is_some_and(|line| line.contains("client.py")), "{warnings}");
 }
 
 #[test]
@@ -216,6 +219,7 @@ fn an_ordinary_node_is_killed_without_a_grace_period_and_has_not_crashed() {
     let project = Project::new();
     project.write("watcher.sh", "trap ': >got-sigterm' TERM; \"$@\" & wait");
     let launcher = project.launcher("sh watcher.sh");
+
     let mut node = launcher.launch(&NodeSettings::default()).unwrap();
     node.shut_down();
     assert!(!project.has_file("got-sigterm"));
@@ -239,6 +243,7 @@ fn during_cleanup_only_a_fault_behind_a_python_client_is_a_crash() {
         let client =
             CLIENT.replace("sys.exit(node.wait())", &format!("node.wait(); exit({status})"));
         project.write("client.py", &client);
+
         let launcher = project.launcher(&python("client.py"));
         drop(launcher.launch(&NodeSettings::default()).unwrap());
         assert_eq!(launcher.crashes().len(), crashes, "status {status}");
@@ -253,6 +258,7 @@ fn a_python_client_that_relays_like_podman_stops_its_node_after_an_attempt_to_pa
         let project = Project::new();
         let launcher = project.launcher(&format!("{wrapper} {}", python("slow_client.py 0.2")));
         let mut node = launcher.launch(&NodeSettings::default()).unwrap();
+
         assert!(!node.stop());
         drop(node);
         assert_eq!(project.kill_survivors(), 0, "{wrapper}");
@@ -290,6 +296,7 @@ fn a_suite_that_is_interrupted_or_killed_waits_for_a_slow_python_client() {
         let mut suite = project.suite(&format!("run --jobs 4 -- {node} {FLAGS}"));
         let mut suite = suite.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_for(|| (project.nodes().len() >= 3).then_some(()));
+
         kill_process(Pid::from_child(&suite), signal).unwrap();
         suite.wait().unwrap();
         project.assert_no_node_is_left();
@@ -303,6 +310,7 @@ fn a_hung_node_is_named_only_if_it_survives_behind_a_python_client() {
         let project = Project::new();
         let node = format!("{client} {}", python("hung_node.py {id} {port}"));
         let warnings = project.warnings(&format!("smoke --start-timeout 5 -- {node}"));
+
         assert_eq!(project.kill_survivors(), survivors);
         assert_eq!(warnings.matches("warning:").count(), survivors, "{warnings}");
         assert_eq!(warnings.matches("the node at 127.0.0.1:").count(), survivors, "{warnings}");
@@ -317,6 +325,7 @@ fn a_hung_adapter_behind_a_python_client_is_stopped_or_named() {
         project.write("hung.sh", script);
         let adapter = quote(&python("client.py sh hung.sh"));
         let warnings = project.warnings(&format!("smoke --start-timeout 5 --adapter {adapter}"));
+
         assert_eq!(project.kill_survivors(), survivors);
         let named = warnings.matches("client.py sh hung.sh`, because it did not exit").count();
         assert_eq!(named, survivors, "{warnings}");

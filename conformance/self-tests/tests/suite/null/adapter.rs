@@ -5,6 +5,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::Kind;
+use conformance::implementation::adapter::envelope;
 use conformance::implementation::{Adapter, AdapterError};
 use conformance::oracle::reasons::REASONS;
 
@@ -24,24 +25,28 @@ impl NullAdapter {
     fn answer(&mut self, request: &Value) -> Option<Value> {
         let id = request.get("id").cloned().unwrap_or(Value::Null);
         let op = request.get("op").and_then(Value::as_str).unwrap_or("");
+
         match self.kind {
             Kind::Silent => None,
             Kind::Echo => Some(json!({"id": id, "ok": request})),
             _ => Some(match self.ok(op, request) {
                 Some(ok) => json!({"id": id, "ok": ok}),
                 None => {
-                    json!({"id": id, "error": {"code": "unknown-op", "message": format!("no operation {op}")}})
+                    let message = format!("no operation {op}");
+                    json!({"id": id, "error": {"code": "unknown-op", "message": message}})
                 }
             }),
         }
     }
 
+    /// The `ok` of the response, or `None` for an unknown operation.
     fn ok(&mut self, op: &str, request: &Value) -> Option<Value> {
         let mut effects = json!({
             "sent": [],
             "events": [],
             "wake": request["now"]["mono"].as_u64().unwrap_or(0) + 1_000,
         });
+
         Some(match op {
             "hello" => hello(self.kind),
             "decode" => self.verdict(),
@@ -51,10 +56,13 @@ impl NullAdapter {
                 effects["outcome"] = self.verdict();
                 effects
             }
-            "set" | "delete" => match self.accepts() {
-                true => effects,
-                false => json!({"refused": self.reason()}),
-            },
+            "set" | "delete" => {
+                if self.accepts() {
+                    effects
+                } else {
+                    json!({"refused": self.reason()})
+                }
+            }
             "get" => json!({"entry": null}),
             "state" => json!({
                 "self": {"id": "iut", "address": "127.0.0.1:9000", "metadata": {}, "updated": 0},
@@ -102,9 +110,9 @@ impl NullAdapter {
 
 impl Adapter for NullAdapter {
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
-        let (op, request) = conformance::implementation::adapter::envelope::wrap(body, 1)?;
+        let (op, request) = envelope::wrap(body, 1)?;
         match self.answer(&request) {
-            Some(answer) => conformance::implementation::adapter::envelope::unwrap(&op, 1, answer),
+            Some(answer) => envelope::unwrap(&op, 1, answer),
             None => Err(AdapterError::TimedOut {
                 op,
                 within: std::time::Duration::ZERO,

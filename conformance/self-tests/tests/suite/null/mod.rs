@@ -67,6 +67,7 @@ fn null_adapters_pass_no_case() {
                 procedure(&mut NullAdapter::new(*kind, random_seed)) == Verdict::Pass
             })
         };
+
         let kinds = Kind::ALL.into_iter().filter(passes);
         kinds.map(|kind| format!("{}: {}", kind.name(), case.id)).collect()
     });
@@ -101,7 +102,9 @@ impl Launcher for NullLauncher {
         };
         let mut node = NullNode::bind(self.0, options)
             .map_err(|error| NotLaunched::Failed(error.to_string()))?;
-        let (address, stop) = (node.address(), Arc::new(AtomicBool::new(false)));
+
+        let address = node.address();
+        let stop = Arc::new(AtomicBool::new(false));
         let thread = std::thread::spawn({
             let stop = Arc::clone(&stop);
             move || node.run(&stop)
@@ -160,6 +163,7 @@ impl Drop for NullThread {
 fn null_nodes_pass_no_case_over_udp() {
     let mut cases = cases::all(seed::DEFAULT);
     cases.retain(|case| matches!(case.procedure, Procedure::Wire(_)));
+
     let passes = |kind: Kind, case: &cases::Case| {
         let Procedure::Wire(procedure) = &case.procedure else { return false };
         // New nodes for each case, so that each reports all that is wrong with their datagrams.
@@ -167,18 +171,22 @@ fn null_nodes_pass_no_case_over_udp() {
         attempt_verdict(UdpHarness::new(&case.id, &nodes).run(procedure)) == Verdict::Pass
     };
     let passes = &passes;
-    let passed: Vec<String> = std::thread::scope(|scope| {
-        let runs = Kind::ALL.iter().flat_map(|kind| cases.iter().map(move |case| (*kind, case)));
-        let running: Vec<_> = runs
-            .map(|(kind, case)| (kind, case, scope.spawn(move || passes(kind, case))))
-            .collect();
-        running
-            .into_iter()
-            .filter_map(|(kind, case, thread)| {
-                let has_passed = thread.join().expect("a case does not panic");
-                has_passed.then(|| format!("{}: {}", kind.name(), case.id))
-            })
-            .collect()
+
+    let mut passed = Vec::new();
+    std::thread::scope(|scope| {
+        let mut running = Vec::new();
+        for kind in Kind::ALL {
+            for case in &cases {
+                let name = format!("{}: {}", kind.name(), case.id);
+                running.push((name, scope.spawn(move || passes(kind, case))));
+            }
+        }
+
+        for (name, thread) in running {
+            if thread.join().expect("a case does not panic") {
+                passed.push(name);
+            }
+        }
     });
     assert_none("cases are passed", &passed);
 }

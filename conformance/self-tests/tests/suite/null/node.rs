@@ -83,6 +83,7 @@ impl NullNode {
                 // A datagram that cannot be sent counts as lost.
                 let _ = self.socket.send_to(&answer, from);
             }
+
             if round.elapsed() >= self.interval {
                 round = Instant::now();
                 if let Some(gossip) = self.gossip() {

@@ -36,6 +36,7 @@ pub fn traffic(suspect: Box<dyn Adapter>) -> Result<Vec<Recorded>, CaseError> {
     let mut setup = Setup::new(3, 1).with("metadata", json!({"zone": "a"}));
     setup.is_recorded = true;
     let mut cluster = Cluster::new(&mut mixed, setup)?;
+
     // A broken node can crash: its traffic until then is enough.
     let _ = story(&mut cluster);
     Ok(std::mem::take(&mut cluster.recorded))
@@ -52,8 +53,10 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
             _ => Ok(()),
         }
     };
+
     write(cluster, SUSPECT, "before", json!("it has a member")).ok();
     seconds(cluster, 4)?;
+
     for node in 0..3 {
         write(cluster, node, &format!("load/{node}"), json!(0.123_456_789_1))?;
         write(cluster, node, &format!("text/{node}"), json!("Cafe\u{301}\n\u{1F600}"))?;
@@ -64,6 +67,8 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
         json!({"key": "api", "value": "10.0.0.3:80", "registered": true}),
     )?;
     seconds(cluster, 2)?;
+
+    // Keys are overwritten and deleted.
     for value in 0..3 {
         write(cluster, SUSPECT, "counter", json!(value))?;
         write(cluster, 0, "shared", json!(value))?;
@@ -73,6 +78,8 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     cluster.command(SUSPECT, "delete", json!({"key": "text/0"}))?;
     cluster.command(0, "delete", json!({"key": "load/0"}))?;
     seconds(cluster, 4)?;
+
+    // Many large values are written in quick succession.
     let mut random = Stream::new(1, "values");
     for number in 0..60 {
         // Too little in common to make a zlib stream much shorter.
@@ -81,6 +88,7 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
         cluster.run_for(Micros::millis(20))?;
     }
     seconds(cluster, 5)?;
+
     // A correct node crashes and comes back.
     cluster.kill(1)?;
     seconds(cluster, 12)?;
@@ -90,6 +98,7 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
         seconds(cluster, 5)?;
         write(cluster, SUSPECT, "counter", json!(number))?;
     }
+
     // The network separates the suspect, and both parts write.
     cluster.separate(&[SUSPECT]);
     seconds(cluster, 4)?;
@@ -100,6 +109,7 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     seconds(cluster, 6)?;
     cluster.rejoin(&[SUSPECT]);
     seconds(cluster, 15)?;
+
     // The suspect restarts, first at once, then after a while.
     cluster.kill(SUSPECT)?;
     seconds(cluster, 1)?;
@@ -134,6 +144,19 @@ pub fn long_traffic(adapter: &mut dyn Adapter) -> Result<Vec<Recorded>, CaseErro
     Ok(std::mem::take(&mut cluster.recorded))
 }
 
+fn random_link(random: &mut Stream) -> Link {
+    let share = |random: &mut Stream| match random.below(3) {
+        0 => Probability::default(),
+        _ => Probability::new(f64::from(random.below(30)) / 100.0).unwrap_or_default(),
+    };
+
+    let median = Micros::millis([1, 5, 60][random.below(3) as usize]);
+    let sigma = [0.1, 0.4, 1.2][random.below(3) as usize];
+    let loss = share(random);
+    let duplicate = share(random);
+    Link { latency: Latency { median, sigma }, loss, duplicate }
+}
+
 /// The traffic of a correct cluster to which everything happens that must not look like a fault.
 ///
 /// # Errors
@@ -142,14 +165,8 @@ pub fn random_traffic(adapter: &mut dyn Adapter, seed: u64) -> Result<Vec<Record
     let mut random = Stream::new(seed, "schedule");
     let mut setup = Setup::new(2 + random.below(5) as usize, seed);
     setup.is_recorded = true;
-    let share = |random: &mut Stream| match random.below(3) {
-        0 => Probability::default(),
-        _ => Probability::new(f64::from(random.below(30)) / 100.0).unwrap_or_default(),
-    };
-    let median = Micros::millis([1, 5, 60][random.below(3) as usize]);
-    let sigma = [0.1, 0.4, 1.2][random.below(3) as usize];
-    let (loss, duplicate) = (share(&mut random), share(&mut random));
-    setup.link = Link { latency: Latency { median, sigma }, loss, duplicate };
+    setup.link = random_link(&mut random);
+
     let is_fast = random.below(2) == 0;
     if is_fast {
         setup = setup.ten_times_faster();
@@ -162,11 +179,13 @@ pub fn random_traffic(adapter: &mut dyn Adapter, seed: u64) -> Result<Vec<Record
     }
     let interval = if is_fast { 100 } else { 1_000 };
     let mut cluster = Cluster::new(adapter, setup)?;
+
     let mut separated: Option<usize> = None;
     for step in 0..90 {
         let node = random.below(cluster.nodes().len() as u32) as usize;
         let is_up = cluster.nodes()[node].is_up();
         let key = format!("key/{}", random.below(12));
+
         match random.below(24) {
             0..=7 if is_up => {
                 for value in 0..=random.below(3) {
@@ -206,6 +225,7 @@ pub fn random_traffic(adapter: &mut dyn Adapter, seed: u64) -> Result<Vec<Record
             17..=20 if !is_up && cluster.nodes()[node].has_started() => cluster.start(node)?,
             _ => {}
         }
+
         cluster.run_for(Micros::millis(interval * u64::from(random.below(5)) / 2))?;
     }
     Ok(std::mem::take(&mut cluster.recorded))
@@ -225,7 +245,9 @@ pub fn capture(traffic: &[Recorded], at: Option<SocketAddr>) -> Capture {
             _ => seen.push((time(datagram.at), datagram)),
         }
     }
+
     seen.sort_by_key(|(at, _)| *at);
+
     let datagrams = (1..).zip(seen).map(|(number, (at, datagram))| CapturedDatagram {
         number,
         at,
@@ -236,6 +258,7 @@ pub fn capture(traffic: &[Recorded], at: Option<SocketAddr>) -> Capture {
         copies: 0,
     });
     let datagrams: Vec<CapturedDatagram> = datagrams.collect();
+
     Capture {
         packets: datagrams.len() as u64,
         start: datagrams.first().map(|first| first.at).unwrap_or_default(),

@@ -42,17 +42,12 @@ for line in sys.stdin.buffer:
 
 fn sequences(directory: &Path, bugs: &str, arguments: &[&str]) -> Command {
     std::fs::write(directory.join("faulty.py"), ADAPTER).unwrap();
+    let adapter = python(&format!("faulty.py {bugs}"));
+
     let mut command = Command::new(suite_binary());
-    command.env("TMPDIR", directory);
-    command.args([
-        "sequences",
-        "--name",
-        "node",
-        "--adapter",
-        &python(&format!("faulty.py {bugs}")),
-    ]);
-    command.env("PYTHONPATH", in_checkout("python-node"));
-    command.args(arguments).current_dir(directory).env("TMPDIR", directory);
+    command.args(["sequences", "--name", "node", "--adapter", &adapter]).args(arguments);
+    command.env("PYTHONPATH", in_checkout("python-node")).env("TMPDIR", directory);
+    command.current_dir(directory);
     command
 }
 
@@ -80,7 +75,8 @@ fn the_search_of_a_python_node_continues_after_an_error_and_after_a_finding_that
 fn the_search_gives_up_on_a_python_adapter_that_always_fails() {
     let directory = tempfile::tempdir().unwrap();
     let (status, text) = finish(sequences(directory.path(), "always-babbles", &SEARCH));
-    assert!(status == 3 && text.contains("gave up"), "{status}: {text}");
+    assert_eq!(status, 3, "{text}");
+    assert!(text.contains("gave up"), "{text}");
 }
 
 #[test]
@@ -88,14 +84,18 @@ fn a_search_of_a_python_node_that_is_killed_has_shown_its_seed_and_saved_its_fin
     let directory = tempfile::tempdir().unwrap();
     let mut command = sequences(directory.path(), "exits", &SEARCH);
     let mut search = command.stdout(Stdio::piped()).spawn().unwrap();
+
     let mut lines = BufReader::new(search.stdout.take().unwrap()).lines().map(Result::unwrap);
     assert!(lines.next().unwrap().ends_with("seed 1"));
     assert!(lines.any(|line| line.contains("--replay")));
+
     search.kill().unwrap();
     search.wait().unwrap();
+
     let replay = ["--replay", "node-MGP1-ERR-004-stays-up.json"];
     let (status, text) = finish(sequences(directory.path(), "exits", &replay));
-    assert!(status == 1 && text.contains("the node deletes"), "{status}: {text}");
+    assert_eq!(status, 1, "{text}");
+    assert!(text.contains("the node deletes"), "{text}");
 }
 
 #[test]
@@ -103,9 +103,11 @@ fn an_unwritable_output_for_a_python_node_is_replaced_by_a_temporary_directory()
     let directory = tempfile::tempdir().unwrap();
     let mut command = sequences(directory.path(), "misses", &SEARCH);
     command.args(["--output", "faulty.py/found"]);
+
     let (status, text) = finish(command);
     assert_eq!(status, 1, "{text}");
-    assert!(text.contains("cannot write to") && text.contains("/mumbai-sequence-"), "{text}");
+    assert!(text.contains("cannot write to"), "{text}");
+    assert!(text.contains("/mumbai-sequence-"), "{text}");
 }
 
 #[test]
@@ -118,8 +120,12 @@ fn a_replay_on_a_python_node_runs_to_its_end_or_says_that_it_did_not() {
         std::fs::write(directory.path().join("long.json"), sequence.to_string()).unwrap();
         finish(sequences(directory.path(), bugs, &["--replay", "long.json"]))
     };
+
     let (status, text) = replay("");
-    assert!(status == 0 && text.contains("the node writes \"last\""), "{status}");
+    assert_eq!(status, 0);
+    assert!(text.contains("the node writes \"last\""));
+
     let (status, text) = replay("babbles");
-    assert!(status == 3 && text.contains("stopped at action 1 of 2"), "{status}: {text}");
+    assert_eq!(status, 3, "{text}");
+    assert!(text.contains("stopped at action 1 of 2"), "{text}");
 }

@@ -14,15 +14,17 @@ struct Recorder {
 
 impl Adapter for Recorder {
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
-        let bytes = body["datagram"].as_str().map(|it| hex::decode(it).unwrap());
-        self.texts.extend(bytes.map(|bytes| String::from_utf8(bytes).unwrap()));
+        if let Some(datagram) = body["datagram"].as_str() {
+            self.texts.push(String::from_utf8(hex::decode(datagram).unwrap()).unwrap());
+        }
         self.node.request(body)
     }
 }
 
 #[test]
 fn the_fixed_sequences_reach_rare_checks_with_varied_messages() {
-    let (mut recorder, mut tally) = (Recorder::default(), Tally::default());
+    let mut recorder = Recorder::default();
+    let mut tally = Tally::default();
     let mut subject = Subject::new(&mut recorder).unwrap();
     for sequence in fixed_small_sequences() {
         tally.add(&sequence, &subject.play(&sequence, Detail::None).unwrap());
@@ -30,13 +32,18 @@ fn the_fixed_sequences_reach_rare_checks_with_varied_messages() {
 
     for id in ["REC-006", "REC-007", "REC-011", "REC-012", "NET-004", "STO-018", "LEA-003"] {
         let mut counts = tally.requirements.iter();
-        let count = counts.find(|(it, _)| **it == format!("MGP1-{id}").as_str());
+        let count = counts.find(|(requirement, _)| **requirement == format!("MGP1-{id}").as_str());
         assert!(count.is_some_and(|(_, count)| *count >= 5), "{id}: {count:?}");
     }
+
     for spelling in ["{\"updated\"", "\\u006", " :\t", "00E+"] {
         assert!(recorder.texts.iter().any(|text| text.contains(spelling)), "{spelling:?}");
     }
+
     let messages = recorder.texts.iter().map(|text| serde_json::from_str::<Value>(text).unwrap());
-    let sizes = Vec::from_iter(messages.map(|it| it["data"]["metadata"].to_string().len()));
-    assert!([511, 512, 513].iter().all(|size| sizes.contains(size)));
+    let sizes =
+        Vec::from_iter(messages.map(|message| message["data"]["metadata"].to_string().len()));
+    for size in [511, 512, 513] {
+        assert!(sizes.contains(&size), "no metadata has {size} bytes");
+    }
 }
