@@ -21,16 +21,22 @@ fn main() {
             cluster(nodes, loss, minutes);
         }
     }
+
     println!("\n| Own registrations | CPU time per second |\n|---|---|");
-    [0, 6_000, 60_000].into_iter().for_each(registrations);
+    for count in [0, 6_000, 60_000] {
+        registrations(count);
+    }
 }
 
 fn cluster(nodes: usize, loss_percent: u8, minutes: u64) {
     let mut net = Network::cluster(nodes, 1, |_| {});
     take_suspicions(&mut net);
-    (net.bytes, net.loss) = (0, f64::from(loss_percent) / 100.0);
+    net.bytes = 0;
+    net.loss = f64::from(loss_percent) / 100.0;
+
     let duration = minutes * 60 * SECOND;
     net.run(duration);
+
     let traffic = net.bytes as f64 / nodes as f64 / duration as f64;
     let suspicions = take_suspicions(&mut net) as f64 / minutes as f64;
     println!("| {nodes} | {loss_percent}% | {traffic:.2} kB/s | {suspicions:.1} |");
@@ -53,7 +59,9 @@ fn registrations(count: usize) {
         net.call(host(0), |node, now| node.register(now, &key, &n.into())).expect("there is room");
     }
     net.run(60 * SECOND);
-    let (start, seconds) = (Instant::now(), 600);
+
+    let seconds = 600;
+    let start = Instant::now();
     net.run(seconds * SECOND);
     println!("| {count} | {:.2} ms |", start.elapsed().as_secs_f64() * 1e3 / seconds as f64);
 }

@@ -25,12 +25,14 @@ fn main() {
     if sizes.is_empty() {
         sizes = vec![30, 100, 300, 1_000];
     }
+
     println!(
         "| Nodes | Cold start | Idle traffic per node | Idle CPU time per node | Write reaches all \
          | Crash detected by all | Restart: has all members | Restart: ready \
          | Members missing when ready | False DEAD |"
     );
     println!("|---|---|---|---|---|---|---|---|---|---|");
+
     for nodes in sizes {
         assert!(nodes >= 30, "the benchmark needs at least 30 nodes");
         measure(nodes);
@@ -40,6 +42,7 @@ fn main() {
 fn measure(nodes: usize) {
     let mut cluster = Cluster { net: Network::new(1), nodes, false_deaths: 0 };
     let cold_start = seconds(cluster.start());
+
     // Let the heartbeats from the start grow old before measuring.
     cluster.run(4_000);
     cluster.net.bytes = 0;
@@ -47,11 +50,13 @@ fn measure(nodes: usize) {
     cluster.run(IDLE);
     let cpu = start.elapsed().as_secs_f64() * 1e6 / nodes as f64 / IDLE as f64;
     let idle = cluster.net.bytes as f64 / nodes as f64 / IDLE as f64;
+
     let write = cluster.write();
     // Let the entry stop being recent.
     cluster.run(3_000);
     let Recovery { detected, complete, ready, missing } = cluster.crash_and_restart();
     let [detected, complete, ready] = [detected, complete, ready].map(seconds);
+
     println!(
         "| {nodes} | {cold_start} | {idle:.1} kB/s | {cpu:.2} ms/s | {write} ms | {detected} \
          | {complete} | {ready} | {missing} | {} |",
@@ -105,6 +110,7 @@ impl Cluster {
             self.join(n);
             self.net.run((1_000 / self.nodes) as u64);
         }
+
         let lacks_members = |cluster: &Self, n| {
             cluster.net.machine(host(n)).member_count(State::Alive) < cluster.nodes - 1
         };
@@ -133,18 +139,22 @@ impl Cluster {
             self.net.kill(host(n));
             self.join(n);
         }
-        let (start, running) = (self.net.now, self.net.addresses());
+
+        let start = self.net.now;
+        let running = self.net.addresses();
         let mut recovery = Recovery::default();
         loop {
             // Whatever is unfinished now takes at least until the next look.
             let next = self.net.now - start + STEP;
             assert!(next < LIMIT, "the cluster did not recover");
+
             let is_undetected = |at: &_| {
                 self.net.state(*at, host(CRASHED)).is_some_and(|state| state != State::Dead)
             };
             if running.iter().any(is_undetected) {
                 recovery.detected = next;
             }
+
             for node in RESTARTED.map(|n| self.net.machine(host(n))) {
                 let listed = running.iter().filter(|peer| node.member_state(**peer).is_some());
                 let missing = running.len() - 1 - listed.count();
@@ -157,7 +167,10 @@ impl Cluster {
                     recovery.ready = next;
                 }
             }
-            if ![recovery.detected, recovery.complete, recovery.ready].contains(&next) {
+
+            let is_unfinished =
+                [recovery.detected, recovery.complete, recovery.ready].contains(&next);
+            if !is_unfinished {
                 return recovery;
             }
             self.run(STEP);

@@ -19,6 +19,7 @@ const WALL: u64 = 1_760_000_000_000;
 
 fn main() {
     let keyring: Keyring = sealed::new_key().parse().unwrap();
+
     println!("Processor time to encode, seal, open and decode a full datagram:");
     println!("| content | plain | with keys | |\n|---|---|---|---|");
     let heartbeats = |data: &mut Data, n: usize| {
@@ -81,13 +82,16 @@ fn round_trip(content: &str, message: &Message, keyring: &Keyring) {
         wire::decode(&frame, DecodeOptions::default()).unwrap()
     };
     assert_eq!(plain(), sealed());
-    // In turns, and the fastest of many: nothing interrupted these.
-    let mut fastest = [Duration::MAX; 2];
+
+    // Alternate, and keep the fastest of many runs, because nothing interrupted that run.
+    let mut fastest_plain = Duration::MAX;
+    let mut fastest_sealed = Duration::MAX;
     for _ in 0..5_000 {
-        fastest[0] = fastest[0].min(time(plain));
-        fastest[1] = fastest[1].min(time(sealed));
+        fastest_plain = fastest_plain.min(time(plain));
+        fastest_sealed = fastest_sealed.min(time(sealed));
     }
-    let [plain, sealed] = fastest.map(|time| time.as_secs_f64() * 1e6);
+
+    let [plain, sealed] = [fastest_plain, fastest_sealed].map(|time| time.as_secs_f64() * 1e6);
     let more = 100.0 * (sealed / plain - 1.0);
     println!("| {content} | {plain:.1} µs | {sealed:.1} µs | {more:+.0} % |");
 }
@@ -95,7 +99,9 @@ fn round_trip(content: &str, message: &Message, keyring: &Keyring) {
 fn time<T>(call: impl Fn() -> T) -> Duration {
     const CALLS: u32 = 4;
     let start = Instant::now();
-    (0..CALLS).for_each(|_| drop(black_box(call())));
+    for _ in 0..CALLS {
+        drop(black_box(call()));
+    }
     start.elapsed() / CALLS
 }
 
@@ -110,6 +116,7 @@ fn traffic(nodes: usize, writes: u64, keyring: Option<&Keyring>) -> usize {
         }
     });
     net.run(10_000);
+
     net.bytes = 0;
     for n in 0..SECONDS {
         for write in 0..writes {
@@ -119,5 +126,6 @@ fn traffic(nodes: usize, writes: u64, keyring: Option<&Keyring>) -> usize {
         }
         net.run(if writes == 0 { 1_000 } else { 1_000 % writes });
     }
+
     net.bytes / nodes / SECONDS
 }

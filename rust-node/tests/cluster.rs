@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use mumbai_gossip::protocol::{Config, Event, Snapshot, State};
-use mumbai_gossip::wire::{Data, Entry, Message, Reason, Type};
+use mumbai_gossip::wire::{CanonicalJson, Data, Entry, Message, Reason, Type};
 use rand::RngExt;
 use serde_json::json;
 
@@ -23,9 +23,16 @@ use network::{Network, encoded, host};
 
 const LIVE: [State; 2] = [State::Alive, State::Suspect];
 const FAILURE_TIMEOUT: u64 = 6_000;
+/// A `gossipInterval` with some slack.
 const ROUND: u64 = 1_100;
 
 fn plain(_: &mut Config) {}
+
+fn discard_events(net: &mut Network) {
+    for address in net.addresses() {
+        net.events(address);
+    }
+}
 
 /// A forged message and its source address.
 type Forge = fn(&mut Network) -> (SocketAddr, Message);
@@ -42,38 +49,38 @@ fn victim(net: &mut Network) -> (SocketAddr, Message) {
 
 const ATTACKS: [(&str, Forge); 7] = [
     ("heartbeats", |net| {
-        let (source, mut m) = victim(net);
+        let (source, mut message) = victim(net);
         let all = net.addresses().into_iter();
-        m.data.heartbeats = Some(all.map(|address| (address, 1 << 50)).collect());
-        m.timestamp = 1 << 52;
-        (source, m)
+        message.data.heartbeats = Some(all.map(|address| (address, 1 << 50)).collect());
+        message.timestamp = 1 << 52;
+        (source, message)
     }),
     ("leave messages", |net| {
-        let (source, mut m) = victim(net);
-        m.kind = Type::Membership;
-        (source, m)
+        let (source, mut message) = victim(net);
+        message.kind = Type::Membership;
+        (source, message)
     }),
     ("restarts", |net| {
-        let (source, mut m) = victim(net);
-        m.updated = 1 << 52;
-        (source, m)
+        let (source, mut message) = victim(net);
+        message.updated = 1 << 52;
+        (source, message)
     }),
     ("identities", |net| {
-        let (_, mut m) = victim(net);
-        m.address = SocketAddr::from(([10, 9, 9, 9], net.random.random_range(1..9999)));
-        (m.address, m)
+        let (_, mut message) = victim(net);
+        message.address = SocketAddr::from(([10, 9, 9, 9], net.random.random_range(1..9999)));
+        (message.address, message)
     }),
     ("addresses", |net| {
-        let (source, mut m) = victim(net);
-        m.address = SocketAddr::from(([10, 9, 9, 9], net.random.random_range(1..9999)));
-        (source, m)
+        let (source, mut message) = victim(net);
+        message.address = SocketAddr::from(([10, 9, 9, 9], net.random.random_range(1..9999)));
+        (source, message)
     }),
     ("answers without a probe", |net| {
-        let (source, mut m) = victim(net);
-        m.kind = Type::Pong;
-        m.updated = 1 << 52;
-        m.data.ping_id = Some(format!("{:x}", net.random.random::<u64>()));
-        (source, m)
+        let (source, mut message) = victim(net);
+        message.kind = Type::Pong;
+        message.updated = 1 << 52;
+        message.data.ping_id = Some(format!("{:x}", net.random.random::<u64>()));
+        (source, message)
     }),
     ("invented members", |net| {
         let attacker = SocketAddr::from(([10, 8, 8, 8], net.random.random_range(1..9999)));
@@ -92,16 +99,18 @@ fn forged_datagrams_make_no_member_dead() {
             while net.now < end {
                 let (source, message) = forge(&mut net);
                 let datagram = encoded(&message);
-                let all = net.addresses();
                 // Once a second to all nodes, or 1,000 times a second to one.
-                let some =
-                    if pause == 1 { vec![all[net.random.random_range(0..all.len())]] } else { all };
-                for to in some {
+                let mut targets = net.addresses();
+                if pause == 1 {
+                    targets = vec![targets[net.random.random_range(0..targets.len())]];
+                }
+                for to in targets {
                     net.send(source, to, datagram.clone());
                 }
                 net.run(pause);
                 assert_eq!(net.wrong(&LIVE), 0, "{name}");
             }
+
             net.until(FAILURE_TIMEOUT + 2 * ROUND, |net| net.all_alive());
             net.run(FAILURE_TIMEOUT);
             assert!(net.all_alive(), "{name}");
@@ -114,12 +123,14 @@ fn with_loss_a_cluster_recovers_from_a_flood() {
     for (name, forge) in ATTACKS {
         let mut net = Network::cluster(12, 2, plain);
         net.loss = 0.1;
+
         for _ in 0..10_000 {
             let (source, message) = forge(&mut net);
             let to = host(net.random.random_range(0..12));
             net.send(source, to, encoded(&message));
             net.run(1);
         }
+
         let time = net.until(FAILURE_TIMEOUT + 2 * ROUND, |net| net.all_alive());
         println!("{name}: all ALIVE {time} ms after the flood");
     }
@@ -129,6 +140,7 @@ fn with_loss_a_cluster_recovers_from_a_flood() {
 fn a_newcomer_joins_during_a_flood() {
     let mut net = Network::cluster(12, 3, plain);
     let mut joined = None;
+
     for n in 0..5_000 {
         let attacker = SocketAddr::from(([10, 9, 9, net.random.random()], 1));
         let data = Data { ping_id: Some("x".into()), ..Data::default() };
@@ -136,31 +148,32 @@ fn a_newcomer_joins_during_a_flood() {
         let to = host(net.random.random_range(0..12));
         net.send(attacker, to, encoded(&ping));
         net.run(1);
+
         if n == 1_000 {
-            let mut config = Config::new("new", host(50));
-            config.seeds = vec![host(0)];
-            net.start(config, 0);
+            net.join(50, "new");
         }
         if n > 1_000 && joined.is_none() && net.all_alive() {
             joined = Some(n - 1_000);
         }
     }
+
     assert!(joined.is_some_and(|time| time < 1_000), "{joined:?}");
 }
 
 #[test]
 fn two_processes_with_one_id_report_each_other() {
     let mut net = Network::cluster(5, 4, plain);
-    let mut other = Config::new("node-3", host(9));
-    other.seeds = vec![host(0)];
-    net.start(other, 0);
-    let mut reported = [false; 2];
+    net.join(9, "node-3");
+
+    let reports = |net: &mut Network, at, other| {
+        net.events(host(at)).contains(&Event::IdConflict { address: host(other) })
+    };
+    let mut original_has_reported = false;
+    let mut clone_has_reported = false;
     net.until(5_000, |net| {
-        for (reported, (at, other)) in reported.iter_mut().zip([(3, 9), (9, 3)]) {
-            let conflict = Event::IdConflict { address: host(other) };
-            *reported |= net.events(host(at)).contains(&conflict);
-        }
-        reported == [true; 2]
+        original_has_reported |= reports(net, 3, 9);
+        clone_has_reported |= reports(net, 9, 3);
+        original_has_reported && clone_has_reported
     });
 }
 
@@ -193,16 +206,17 @@ fn a_pause_of_4_seconds_makes_no_member_dead() {
 #[test]
 fn an_idle_node_sends_less_than_1000_bytes_per_second() {
     let mut net = Network::cluster(30, 7, |config| {
-        config.metadata =
-            mumbai_gossip::wire::CanonicalJson::from_value(&json!({"zone": "bkc"})).unwrap();
+        config.metadata = CanonicalJson::from_value(&json!({"zone": "bkc"})).unwrap();
     });
     net.run(5_000);
+
     net.bytes = 0;
-    net.addresses().into_iter().for_each(|at| drop(net.events(at)));
+    discard_events(&mut net);
     net.run(60_000);
     for at in net.addresses() {
         assert_eq!(net.events(at), [], "an idle cluster reports no events");
     }
+
     let rate = net.bytes / 30 / 60;
     println!("{rate} bytes per node and second");
     assert!(rate <= 1_000, "{rate}");
@@ -215,26 +229,34 @@ fn a_write_reaches_200_nodes_within_100_ms() {
         config.parameters.failure_timeout = 12_000;
     });
     net.until(20_000, |net| net.all_alive());
-    let mut times = 0;
+
+    let mut total_time = 0;
     for n in 0..10 {
         let key = format!("key-{n}");
         net.set(host(n * 17), &key, n);
         let all = net.addresses();
-        times += net.until(1_000, |net| all.iter().all(|at| net.machine(*at).get(&key).is_some()));
+        let is_everywhere =
+            |net: &mut Network| all.iter().all(|at| net.machine(*at).get(&key).is_some());
+        total_time += net.until(1_000, is_everywhere);
         net.run(300);
     }
-    println!("a write reaches 200 nodes after {} ms on average", times / 10);
-    assert!(times / 10 <= 100);
+
+    let mean = total_time / 10;
+    println!("a write reaches 200 nodes after {mean} ms on average");
+    assert!(mean <= 100);
 }
 
 #[test]
 fn halves_of_a_cluster_find_each_other_after_a_partition() {
     let mut net = Network::cluster(10, 9, plain);
     net.cut = |from, to| (from < host(5)) != (to < host(5));
+
     net.run(100_000);
     assert_eq!(net.machine(host(0)).members().count(), 4, "the others are removed");
+
     net.set(host(0), "here", 1);
     net.set(host(9), "there", 1);
+
     net.cut = |_, _| false;
     let time = net.until(12_000, |net| net.all_alive());
     println!("all ALIVE {time} ms after the partition");
@@ -246,13 +268,13 @@ fn a_full_member_list_is_a_warning() {
     let mut net = Network::cluster(5, 12, |config| config.parameters.max_members = 3);
     let warnings = |net: &mut Network| net.call(host(0), |machine, _| machine.take_warnings());
     net.run(500_000);
+
     let text = warnings(&mut net).join("\n");
     let expected = "the member list is full with 3 members, so node-";
-    assert!(
-        text.starts_with(expected) && text.contains("larger `Parameters::max_members`"),
-        "{text}"
-    );
+    assert!(text.starts_with(expected), "{text}");
+    assert!(text.contains("larger `Parameters::max_members`"), "{text}");
     assert_eq!(text.lines().count(), 1, "{text}");
+
     net.run(600_000);
     assert_eq!(warnings(&mut net).len(), 1, "it is still full");
 }
@@ -263,6 +285,7 @@ fn a_full_store_is_a_warning() {
     net.run(5_000);
     net.set(host(0), "k", 1);
     net.run(600_000);
+
     for number in 0..2 {
         let [text] = &net.call(host(number), |machine, _| machine.take_warnings())[..] else {
             panic!("one warning in ten minutes");
@@ -279,14 +302,17 @@ fn wrong_clocks_are_reported_and_do_no_harm() {
         config.seeds = vec![host(0)];
         net.start(config, clock);
     }
+
     net.run(20_000);
     assert!(net.all_alive());
+
     let ahead = |event: &Event| {
         matches!(event,
         Event::ClockSkew { address, difference, .. }
             if *address == host(1) && (3_590_000..3_610_000).contains(difference))
     };
     assert_eq!(net.events(host(0)).iter().filter(|event| ahead(event)).count(), 1);
+
     net.kill(host(1));
     net.until(7_000, |net| net.state(host(2), host(1)) == Some(State::Dead));
 }
@@ -296,6 +322,7 @@ fn deletions_leave_room_and_deleted_keys_stay_away() {
     let mut net = Network::cluster(3, 11, |config| config.parameters.max_entries = 100);
     net.set(host(0), "old", 1);
     net.run(1_000);
+
     net.cut = |from, to| from == host(2) || to == host(2);
     for n in 0..1_000 {
         let key = format!("key-{n}");
@@ -306,6 +333,7 @@ fn deletions_leave_room_and_deleted_keys_stay_away() {
     net.call(host(0), |machine, now| machine.delete(now, "old")).unwrap();
     net.set(host(0), "next", 1);
     net.run(100_000);
+
     net.cut = |_, _| false;
     net.until(60_000, |net| net.stores() == 1);
     assert!(net.machine(host(0)).get("old").is_none());
@@ -315,17 +343,21 @@ fn deletions_leave_room_and_deleted_keys_stay_away() {
 #[test]
 fn full_stores_become_equal_and_quiet() {
     let mut net = Network::cluster(4, 12, |config| config.parameters.max_entries = 300);
+
     net.cut = |_, _| true;
     for n in 0..4 {
         for k in 0..300 - net.machine(host(n)).status().entries.len() {
             net.set(host(n), &format!("key-{n}-{k}"), k);
         }
     }
+
     let full = net.call(host(0), |machine, now| machine.set(now, "more", &json!(1)));
     assert_eq!(full, Err(Reason::EntryCapacity));
+
     net.cut = |_, _| false;
     net.until(60_000, |net| net.stores() == 1);
     assert_eq!(net.machine(host(0)).status().entries.len(), 600);
+
     // A node that relayed the entries which it drops on arrival would send them forever.
     net.run(10_000);
     let before = net.bytes;
@@ -342,10 +374,12 @@ fn a_slow_initial_sync_that_makes_progress_does_not_blame_the_network() {
         net.set(host(0), &format!("key-{k}"), value);
     }
     net.run(10_000);
+
     let mut config = Config::new("new", host(1));
     config.seeds = vec![host(0)];
     config.parameters.gossip_interval = 20;
     net.start(config, 0);
+
     let took = net.until(60_000, |net| net.machine(host(1)).is_loaded());
     assert!(took > 40 * 20, "the sync must outlast the patience of 30 intervals");
     assert_eq!(net.call(host(1), |machine, _| machine.take_warnings()), [""; 0]);
@@ -354,22 +388,22 @@ fn a_slow_initial_sync_that_makes_progress_does_not_blame_the_network() {
 #[test]
 fn a_registration_goes_and_comes_with_its_writer() {
     let mut net = Network::cluster(4, 13, plain);
-    let config = || {
-        let mut config = Config::new("writer", host(9));
-        config.seeds = vec![host(0)];
-        config
-    };
-    net.start(config(), 0);
+    net.join(9, "writer");
     for key in ["kept", "dropped"] {
         net.call(host(9), |machine, now| machine.register(now, key, &json!(1))).unwrap();
     }
     net.until(2_000, |net| net.machine(host(1)).get("kept").is_some());
+
     net.kill(host(9));
     net.until(7_000, |net| net.machine(host(1)).get("kept").is_none());
+
     // It comes back with its clock an hour behind, and registers only one of them again.
-    net.start(config(), -3_600_000);
+    let mut config = Config::new("writer", host(9));
+    config.seeds = vec![host(0)];
+    net.start(config, -3_600_000);
     net.call(host(9), |machine, now| machine.register(now, "kept", &json!(2))).unwrap();
-    let value = |net: &Network, key| net.machine(host(1)).get(key).map(|it| it.value.to_value());
+    let value =
+        |net: &Network, key| net.machine(host(1)).get(key).map(|entry| entry.value.to_value());
     net.until(15_000, |net| {
         value(net, "kept") == Some(json!(2)) && value(net, "dropped").is_none()
     });
@@ -378,7 +412,8 @@ fn a_registration_goes_and_comes_with_its_writer() {
 #[test]
 fn each_change_that_readers_see_is_reported() {
     let mut net = Network::cluster(3, 14, plain);
-    net.addresses().into_iter().for_each(|at| drop(net.events(at)));
+    discard_events(&mut net);
+
     net.set(host(1), "k", 1);
     net.call(host(1), |machine, now| machine.register(now, "r", &json!("x"))).unwrap();
     net.run(100);
@@ -388,13 +423,15 @@ fn each_change_that_readers_see_is_reported() {
     net.run(100);
     net.call(host(1), |machine, now| machine.leave(now));
     net.run(3_000);
+
     for n in [0, 2] {
-        let value = |entry: Option<Arc<Entry>>| entry.map(|it| it.value.to_value());
+        let value = |entry: Option<Arc<Entry>>| entry.map(|entry| entry.value.to_value());
         let changes = net.events(host(n)).into_iter().filter_map(|event| match event {
             Event::Entry { key, before, after } => Some((key, value(before), value(after))),
             _ => None,
         });
         let changes: Vec<_> = changes.collect();
+
         let change = |key: &str, before, after| (key.to_owned(), before, after);
         assert_eq!(
             changes,
@@ -418,11 +455,14 @@ fn a_node_is_the_first_of_its_cluster_if_all_seeds_are_itself() {
         net.start(config, 0);
         net.run(1_000);
         assert!(!net.machine(host(n)).is_synchronized());
+
         net.call(host(n), |machine, now| machine.set_seeds(now, vec![host(n)], true));
         assert!(!net.machine(host(n)).is_synchronized());
+
         net.call(host(n), |machine, now| machine.set_seeds(now, vec![host(n)], false));
         assert!(net.machine(host(n)).is_synchronized());
     }
+
     // Both were the first, until their name has both addresses.
     net.call(host(0), |machine, now| machine.set_seeds(now, vec![host(0), host(1)], false));
     net.until(1_000, |net| net.all_alive());
@@ -433,11 +473,13 @@ fn nodes_that_start_together_load_the_store_of_an_older_one() {
     for seed in 0..10 {
         let mut net = Network::cluster(1, seed, plain);
         net.set(host(0), "k", json!(1));
+
         for n in 1..30 {
             let mut config = Config::new(format!("node-{n}"), host(n));
             config.seeds = (0..30).map(host).collect();
             net.start(config, 0);
         }
+
         for n in 1..30 {
             net.until(3_000, |net| net.machine(host(n)).is_synchronized());
             assert!(net.machine(host(n)).get("k").is_some(), "seed {seed}, node {n}");
@@ -454,10 +496,10 @@ fn a_newcomer_is_loaded_once_readers_see_all_registrations() {
             net.call(host(n), |machine, now| machine.register(now, &key, &json!(1))).unwrap();
         }
         net.run(2_000);
-        let mut config = Config::new("newcomer", host(9));
-        config.seeds = vec![host(0)];
-        net.start(config, 0);
+
+        net.join(9, "newcomer");
         net.until(2_000, |net| net.machine(host(9)).is_loaded());
+
         let newcomer = net.machine(host(9));
         let hidden = (0..6).filter(|n| newcomer.get(&format!("service/{n}")).is_none());
         assert_eq!(hidden.count(), 0, "seed {seed}");
@@ -475,9 +517,13 @@ fn a_restarted_node_is_not_ready_while_it_lacks_members() {
         config.seeds = vec![hosts[0]];
         config
     };
-    (0..hosts.len()).for_each(|n| net.start(config(n), 0));
+    for n in 0..hosts.len() {
+        net.start(config(n), 0);
+    }
+
     net.run(5_000);
     net.until(10_000, |net| net.all_alive());
+
     net.kill(hosts[7]);
     net.start(config(7), 0);
     net.until(10_000, |net| net.machine(hosts[7]).is_loaded());
@@ -489,8 +535,10 @@ fn a_founder_that_returns_has_its_cluster_s_entries_when_it_is_synchronized() {
     let mut net = Network::cluster(2, 17, plain);
     net.run(3_000);
     let earlier = net.machine(host(0)).snapshot();
+
     net.kill(host(0));
     net.set(host(1), "k", json!(1));
+
     let founder = || Config::new("node-0", host(0));
     net.restart(founder(), 0, Some(earlier.clone()));
     assert!(!net.machine(host(0)).is_synchronized());
@@ -513,6 +561,7 @@ fn seeds_that_never_answer_are_reported() {
         config.seeds = seeds;
         net.start(config, 0);
     }
+
     net.run(80_000);
     let silent = Event::SeedsSilent { addresses: vec![host(9)] };
     let reports = [0, 1, 2, 3].map(|n| {
@@ -527,9 +576,11 @@ fn others_notice_a_restart_with_an_earlier_clock() {
     let mut net = Network::cluster(3, 17, plain);
     net.set(host(1), "k", 1);
     net.run(1_000);
+
     let earlier = net.machine(host(1)).snapshot();
     net.kill(host(1));
     net.events(host(0));
+
     // It finds the others without seeds.
     net.restart(Config::new("node-1", host(1)), -3_600_000, Some(earlier.clone()));
     assert_eq!(net.machine(host(1)).status().own.updated, earlier.updated + 1);

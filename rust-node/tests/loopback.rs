@@ -10,6 +10,10 @@ use serde_json::json;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
+/// A PING from a stranger whose advertised port is closed.
+const PING: &[u8] = br#"{"protocolVersion":1,"type":"PING","senderId":"x","address":"127.0.0.1:9",
+        "updated":5,"timestamp":5,"data":{"pingId":"p"}}"#;
+
 fn config(id: &str, seeds: &[SocketAddr]) -> Config {
     let mut config = Config::new(id, "127.0.0.1:0".parse().unwrap());
     config.seeds = seeds.to_vec();
@@ -21,7 +25,7 @@ fn config(id: &str, seeds: &[SocketAddr]) -> Config {
 }
 
 async fn state(node: &Node, of: SocketAddr) -> Option<State> {
-    node.members().await.unwrap().get(&of).map(|x| x.state)
+    node.members().await.unwrap().get(&of).map(|member| member.state)
 }
 
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
@@ -46,8 +50,10 @@ async fn a_node_that_ends_after_many_writes_sends_them_all_first() {
     let a = Node::start(config("a", &[])).await.unwrap();
     for is_dropped in [false, true] {
         let b = Node::start(config("b", &[a.local_addr()])).await.unwrap();
-        let (from, to) = (a.local_addr(), b.local_addr());
-        until("b has joined", async || state(&b, from).await == Some(State::Alive)).await;
+        let a_address = a.local_addr();
+        let b_address = b.local_addr();
+        until("b has joined", async || state(&b, a_address).await == Some(State::Alive)).await;
+
         for number in 0..1_000 {
             b.set(format!("{is_dropped}/{number}"), json!(number)).await.unwrap();
         }
@@ -56,7 +62,8 @@ async fn a_node_that_ends_after_many_writes_sends_them_all_first() {
         } else {
             b.stop().await;
         }
-        until("a marks b DEAD", async || state(&a, to).await == Some(State::Dead)).await;
+
+        until("a marks b DEAD", async || state(&a, b_address).await == Some(State::Dead)).await;
         assert_eq!(a.entries(format!("{is_dropped}/")).await.unwrap().len(), 1_000);
     }
 }
@@ -82,24 +89,29 @@ async fn three_nodes_join_share_entries_and_leave() {
     until("the value arrives", async || c.get("load").await.unwrap().as_ref() == Some(&value))
         .await;
     until("the registration arrives", async || c.get("service").await.unwrap().is_some()).await;
+
     let change = |before, after| Some(Ok(KeyChange { key: "load".to_owned(), before, after }));
     assert_eq!(changes.next().await, change(None, Some(value.clone())));
+
     b.delete("load").await.unwrap();
     assert_eq!(changes.next().await, change(Some(value), None));
     until("the deletion arrives", async || c.get("load").await.unwrap().is_none()).await;
+
     let refused = Err(NodeError::Refused(Reason::EntryUnknown));
     assert_eq!(b.delete("load").await, refused);
     b.set("exact", json!(10_u64.pow(18))).await.unwrap();
     let refused = b.set("id", json!([1_234_567_890_123_456_789_u64])).await.unwrap_err();
     assert!(refused.to_string().ends_with("write it as a string"), "{refused}");
 
-    let (b_address, c_address) = (b.local_addr(), c.local_addr());
+    let b_address = b.local_addr();
+    let c_address = c.local_addr();
     b.stop().await;
     assert!(UdpSocket::bind(b_address).is_ok(), "the port is free");
     until("a node that left is DEAD", async || state(&a, b_address).await == Some(State::Dead))
         .await;
     let gone = a.get("service").await.unwrap();
     assert_eq!(gone, None, "the registration of a node that left is hidden");
+
     c.kill().await;
     until("a killed node is DEAD", async || state(&a, c_address).await == Some(State::Dead)).await;
     a.stop().await;
@@ -112,16 +124,16 @@ async fn invalid_datagrams_do_not_stop_a_node() {
     for datagram in [&b""[..], b"{", b"\x78\x9c", &[b'{'; 65_507], &[0xff; 1_400]] {
         sender.send_to(datagram, node.local_addr()).unwrap();
     }
-    // The port of this address is closed: the probe of the node causes a socket error.
-    let ping = br#"{"protocolVersion":1,"type":"PING","senderId":"x","address":"127.0.0.1:9",
-        "updated":5,"timestamp":5,"data":{"pingId":"p"}}"#;
+
+    // The node probes the closed port in the PING, which causes a socket error.
     // On a busy machine, the invalid datagrams can use up the time for strangers.
     sender.set_read_timeout(Some(Duration::from_millis(500))).unwrap();
     until("it answers", async || {
-        sender.send_to(ping, node.local_addr()).unwrap();
+        sender.send_to(PING, node.local_addr()).unwrap();
         sender.recv(&mut [0; 1_400]).is_ok()
     })
     .await;
+
     let counters = node.status().await.unwrap().counters;
     assert!(counters.iter().map(|(_, n)| n).sum::<u64>() >= 5, "{counters:?}");
     assert_eq!(counters.get(Reason::SizeEmpty), 1);
@@ -155,6 +167,7 @@ async fn no_datagram_of_a_burst_is_lost() {
     for _ in 0..200 {
         peer.send_to(b"x", node.local_addr()).unwrap();
     }
+
     until("all datagrams are counted", async || {
         let counters = node.status().await.unwrap().counters;
         counters.iter().map(|(_, count)| count).sum::<u64>() == 200
@@ -166,11 +179,14 @@ async fn no_datagram_of_a_burst_is_lost() {
 async fn subscribers_see_what_readers_see() {
     let patient = |id, seeds: &[SocketAddr]| {
         let mut config = config(id, seeds);
-        (config.parameters.suspect_timeout, config.parameters.failure_timeout) = (10_000, 20_000);
+        config.parameters.suspect_timeout = 10_000;
+        config.parameters.failure_timeout = 20_000;
         Node::start(config)
     };
     let a = patient("a", &[]).await.unwrap();
-    let (mut keys, mut members) = (a.watch_keys("service/"), a.watch_members());
+    let mut keys = a.watch_keys("service/");
+    let mut members = a.watch_members();
+
     let b = patient("b", &[a.local_addr()]).await.unwrap();
     let address = b.local_addr();
     let member =
@@ -181,20 +197,26 @@ async fn subscribers_see_what_readers_see() {
     a.set("service/a", json!(1)).await.unwrap();
     a.set("service/a", json!(1)).await.unwrap();
     a.set("service/a", json!(2)).await.unwrap();
+
     let change = |key: &str, before: Option<i32>, after: Option<i32>| {
-        let value = |it: Option<i32>| it.map(|it| json!(it));
+        let value = |number: Option<i32>| number.map(|number| json!(number));
         Some(Ok(KeyChange { key: key.to_owned(), before: value(before), after: value(after) }))
     };
     assert_eq!(keys.next().await, change("service/a", None, Some(1)));
     assert_eq!(keys.next().await, change("service/a", Some(1), Some(2)), "not one without effect");
+
     b.register("service/b", json!(3)).await.unwrap();
     assert_eq!(keys.next().await, change("service/b", None, Some(3)));
     let entries = a.entries("service/").await.unwrap();
     assert_eq!(json!(entries), json!({"service/a": 2, "service/b": 3}));
+
     let figures = a.statistics().await.unwrap();
-    assert_eq!((figures.alive, figures.entries, figures.synchronized), (1, 3, true));
+    assert_eq!(figures.alive, 1);
+    assert_eq!(figures.entries, 3);
+    assert!(figures.synchronized);
     assert_eq!(figures.free_entries, 65_536 - 3);
-    assert!(figures.sent_bytes > figures.sent_datagrams && figures.received_datagrams > 0);
+    assert!(figures.sent_bytes > figures.sent_datagrams);
+    assert!(figures.received_datagrams > 0);
 
     b.stop().await;
     assert_eq!(keys.next().await, change("service/b", Some(3), None), "it goes with its writer");
@@ -209,19 +231,21 @@ async fn busy_readers_do_not_keep_a_node_from_its_members() {
     for key in 0..5_000 {
         node.set(key.to_string(), json!(key)).await.unwrap();
     }
+
     // These tasks request the status faster than the node builds it, so calls are always queued.
     for _ in 0..100 {
         let node = Arc::clone(&node);
         tokio::spawn(async move { while node.status().await.is_ok() {} });
     }
+
     let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
     peer.set_read_timeout(Some(Duration::from_millis(500))).unwrap();
-    let ping = br#"{"protocolVersion":1,"type":"PING","senderId":"x","address":"127.0.0.1:9",
-        "updated":5,"timestamp":5,"data":{"pingId":"p"}}"#;
     let mut answers = 0;
     until("it answers ten times", async || {
-        peer.send_to(ping, node.local_addr()).unwrap();
-        answers += usize::from(peer.recv(&mut [0; 1_400]).is_ok());
+        peer.send_to(PING, node.local_addr()).unwrap();
+        if peer.recv(&mut [0; 1_400]).is_ok() {
+            answers += 1;
+        }
         answers == 10
     })
     .await;

@@ -34,7 +34,10 @@ fn newcomer(net: &mut Network, keyring: Option<Keyring>) -> usize {
 fn a_key_is_replaced_without_an_event() {
     let mut net = Network::cluster(NODES, 1, |config| config.keyring = keyring(OLD));
     assert!(net.all_alive());
-    (0..NODES).for_each(|n| drop(net.events(host(n))));
+    for n in 0..NODES {
+        net.events(host(n));
+    }
+
     for keys in [format!("{OLD}\n{NEW}"), format!("{NEW}\n{OLD}"), NEW.to_owned()] {
         for n in 0..NODES {
             net.call(host(n), |machine, _| machine.replace_keys(keys.parse().unwrap())).unwrap();
@@ -42,6 +45,7 @@ fn a_key_is_replaced_without_an_event() {
         }
     }
     net.run(10_000);
+
     let events: Vec<Event> = (0..NODES).flat_map(|n| net.events(host(n))).collect();
     assert_eq!(events, []);
     assert!(net.machine(host(0)).counters().get(Reason::SealOtherKey) > 0);
@@ -54,17 +58,20 @@ fn a_plain_cluster_becomes_sealed_by_restarts() {
     let mut net = Network::cluster(NODES, 1, |_| ());
     net.set(host(0), "k", "v");
     net.run(1_000);
+
     for plain in [Plain::Send, Plain::Accept, Plain::Refuse] {
         for n in 0..NODES {
             net.kill(host(n));
             let mut config = Config::new(format!("node-{n}"), host(n));
             config.seeds = vec![host((n + 1) % NODES)];
-            (config.keyring, config.plain) = (keyring(NEW), plain);
+            config.keyring = keyring(NEW);
+            config.plain = plain;
             net.start(config, 0);
             net.until(10_000, |net| net.all_alive());
             net.until(10_000, |net| net.machine(host(n)).get("k").is_some());
         }
     }
+
     assert_eq!(newcomer(&mut net, None), 0, "a node without keys finds no member");
     assert!(net.machine(host(0)).counters().get(Reason::SealMissing) > 0);
 }
@@ -83,28 +90,35 @@ fn entries_that_do_not_fit_into_one_message_arrive() {
 #[test]
 fn repeated_probes_cause_recent_entries_only_once_per_half_interval() {
     let mut net = Network::cluster(2, 1, |config| config.keyring = keyring(NEW));
-    let (node, member) = (host(0), host(1));
+    let node = host(0);
+    let member = host(1);
     let updated = net.machine(member).status().own.updated;
+
     // From now on, only the repeated datagram probes the node.
     net.kill(member);
     net.set(node, "k", "v");
     net.run(50);
+
     let data = Data { ping_id: Some("p".into()), ..Data::default() };
     let probe = Message { updated, ..net.message("node-1", member, Type::Gossip, data) };
     let frame = sealed::encode(&probe, SizeLimits::default()).unwrap();
     let datagram = keyring(NEW).unwrap().seal(&frame, probe.timestamp);
+
     let mut answers = |pause| {
         net.run(pause);
         net.call(node, |machine, now| {
             machine.receive(now, member, &datagram).unwrap();
             let sent = machine.take_effects().sent;
-            sent.iter().filter(|it| it.to == member).count()
+            sent.iter().filter(|transmit| transmit.to == member).count()
         })
     };
+
     assert_eq!(answers(0), 2, "a PONG and a GOSSIP");
     assert_eq!(answers(0), 1);
     let half = Parameters::default().gossip_interval / 2;
-    assert_eq!([answers(half - 1), answers(1), answers(0)], [1, 2, 1]);
+    assert_eq!(answers(half - 1), 1, "just before half an interval has passed");
+    assert_eq!(answers(1), 2, "after half an interval");
+    assert_eq!(answers(0), 1);
 }
 
 #[test]
@@ -124,6 +138,7 @@ fn accepted_datagrams_are_counted_by_key() {
         net.start(config, 0);
     }
     net.run(5_000);
+
     let counters = net.machine(host(1)).counters();
     let old = keyring(OLD).unwrap().first();
     let accepted: Vec<_> = counters.accepted_by_key().collect();
@@ -137,8 +152,10 @@ fn a_configuration_that_the_seal_forbids_is_an_error() {
     config.keyring = keyring(NEW);
     config.legacy = true;
     assert_eq!(config.check(), Err(ConfigError::LegacyRefused));
+
     config.plain = Plain::Accept;
     assert_eq!(config.check(), Ok(()));
+
     config.parameters.tombstone_retention = 3 * config.parameters.seal_window - 1;
     let error = config.check().unwrap_err().to_string();
     assert_eq!(error, "`sealWindow` must be at most 299999, not 300000");
@@ -148,9 +165,11 @@ fn a_configuration_that_the_seal_forbids_is_an_error() {
 fn debug_texts_and_errors_show_no_key() {
     let mut shown = format!("{:?}", keyring(&format!("{OLD}\n{NEW}")));
     assert_eq!(shown, "Some([6620b31f, d93409d9])");
+
     for text in [format!("{NEW}0"), NEW.replace('f', "x"), format!("{NEW}\n{NEW}")] {
         let error = text.parse::<Keyring>().unwrap_err();
         shown += &format!("{error} {error:?}");
     }
-    assert!(!shown.contains("1f1f") && !shown.contains("1x1x"), "{shown}");
+    assert!(!shown.contains("1f1f"), "{shown}");
+    assert!(!shown.contains("1x1x"), "{shown}");
 }

@@ -12,6 +12,7 @@ fn a_seed_notices_a_member_that_receives_nothing_until_the_link_heals() {
     net.run(20_000);
     assert_eq!(net.state(host(0), host(3)), Some(State::Alive));
     assert_eq!(net.machine(host(0)).one_way_members(), [host(3)]);
+
     net.cut = |_, _| false;
     net.until(5_000, |net| net.machine(host(0)).one_way_members().is_empty());
 }
@@ -25,6 +26,7 @@ fn no_member_is_blamed_for_packet_loss_or_for_a_node_that_cannot_send() {
         } else {
             net.loss = 0.3;
         }
+
         for _ in 0..120 {
             net.run(1_000);
             assert_eq!(net.machine(host(0)).one_way_members(), []);
@@ -55,6 +57,7 @@ fn renewing_spreads_a_registration_that_was_made_before_joining() {
     net.join(1, "early");
     net.call(host(1), |node, now| node.register(now, "api/1", &json!(80))).unwrap();
     net.run(5_000);
+
     net.start(Config::new("seed", host(0)), 0);
     net.until(5_000, |net| net.machine(host(1)).is_loaded());
     net.call(host(1), |node, now| node.renew_registrations(now));

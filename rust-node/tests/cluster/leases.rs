@@ -19,6 +19,7 @@ fn cluster() -> Network {
     start_agent(&mut net, 5, "agent");
     net.call(host(5), |agent, now| agent.register_leased(now, "api/1", &json!(80), LEASE)).unwrap();
     net.run(3_000);
+
     assert!(is_visible(&net, OBSERVER));
     net.events(host(OBSERVER));
     net
@@ -44,9 +45,11 @@ fn services_stay_for_the_lease_wherever_their_agent_restarts() {
         net.kill(host(5));
         start_agent(&mut net, new_host, "agent");
         assert_undisturbed(&mut net, 2_000);
+
         net.join(9, "newcomer");
         assert_undisturbed(&mut net, LEASE - 2_100);
-        assert!(is_visible(&net, new_host) && is_visible(&net, 9));
+        assert!(is_visible(&net, new_host));
+        assert!(is_visible(&net, 9));
         net.until(1_000, |net| !is_visible(net, OBSERVER) && !is_visible(net, 9));
     }
 }
@@ -73,6 +76,7 @@ fn services_do_not_reappear_when_their_agent_returns_after_the_lease() {
     let mut net = cluster();
     net.kill(host(5));
     net.until(LEASE + 7_000, |net| !is_visible(net, OBSERVER));
+
     net.events(host(OBSERVER));
     start_agent(&mut net, 6, "agent");
     assert_undisturbed(&mut net, 5_000);
@@ -84,6 +88,7 @@ fn a_refused_registration_does_not_extend_the_lease() {
     let refused =
         net.call(host(5), |agent, now| agent.register_leased(now, "", &json!(1), 600_000));
     assert!(refused.is_err());
+
     net.run(3_000);
     net.kill(host(5));
     net.until(LEASE + 7_000, |net| !is_visible(net, OBSERVER));
@@ -94,6 +99,7 @@ fn a_leased_registration_survives_a_clean_stop_after_the_node_has_refreshed_it()
     let mut net = Network::cluster(2, 1, |config| config.parameters.tombstone_retention = 20_000);
     net.call(host(1), |agent, now| agent.register_leased(now, "api/1", &json!(80), LEASE)).unwrap();
     net.run(11_000);
+
     net.call(host(1), Machine::end_registrations);
     net.run(100);
     assert!(is_visible(&net, OBSERVER));

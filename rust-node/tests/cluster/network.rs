@@ -1,4 +1,7 @@
 //! A cluster in virtual time: machines, a network with latency and loss, and forged datagrams.
+//!
+//! Time passes only in [`Network::run`], which handles ticks and arrivals in the order of their
+//! times. A tick comes before an arrival in the same millisecond.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -12,14 +15,25 @@ use serde_json::Value;
 /// The wall clock when a network starts.
 const WALL: u64 = 1_760_000_000_000;
 
+/// The longest time that an ordinary datagram takes, in milliseconds.
+const MAX_LATENCY: u64 = 10;
+/// The longest time that a copy of a straggler takes.
+const MAX_STRAGGLER_LATENCY: u64 = 3_000;
+
 struct Node {
     machine: Machine,
     /// Its wall clock minus that of the others.
     clock: i64,
     /// Until then it does nothing, and datagrams wait in its socket.
-    paused: u64,
+    paused_until: u64,
     wake: u64,
     events: Vec<Event>,
+}
+
+struct Datagram {
+    from: SocketAddr,
+    to: SocketAddr,
+    bytes: Vec<u8>,
 }
 
 pub struct Network {
@@ -37,16 +51,18 @@ pub struct Network {
     pub bytes: usize,
     pub random: StdRng,
     nodes: BTreeMap<SocketAddr, Node>,
+    /// The time of each node's next tick.
     wakes: BTreeSet<(u64, SocketAddr)>,
-    /// By time of arrival: source, destination, bytes.
-    flying: BTreeMap<(u64, u64), (SocketAddr, SocketAddr, Vec<u8>)>,
+    /// The datagrams on their way, by time of arrival and then by `sequence`.
+    flying: BTreeMap<(u64, u64), Datagram>,
+    /// Counts the datagrams that were scheduled.
     sequence: u64,
 }
 
 /// The address of the n-th host.
 pub fn host(n: usize) -> SocketAddr {
-    let [.., a, b] = n.to_be_bytes();
-    SocketAddr::from(([10, 0, a, b], 9100))
+    let [.., high, low] = n.to_be_bytes();
+    SocketAddr::from(([10, 0, high, low], 9100))
 }
 
 impl Network {
@@ -80,6 +96,7 @@ impl Network {
         network
     }
 
+    /// Starts a node whose wall clock is `clock` milliseconds ahead.
     pub fn start(&mut self, config: Config, clock: i64) {
         self.restart(config, clock, None);
     }
@@ -95,10 +112,13 @@ impl Network {
         let address = config.address;
         let now = self.time(clock);
         let machine = Machine::restart(config, now, self.random.random(), earlier).unwrap();
-        let (wake, events) = (machine.wake(), Vec::new());
+
+        let wake = machine.wake();
         self.wakes.insert((wake, address));
-        let node = Node { machine, clock, paused: 0, wake, events };
+        let node = Node { machine, clock, paused_until: 0, wake, events: Vec::new() };
         self.nodes.insert(address, node);
+
+        // An empty call carries out the effects of the start.
         self.call(address, |_, _| ());
     }
 
@@ -112,42 +132,57 @@ impl Network {
         let now = self.time(clock);
         let node = self.nodes.get_mut(&address).unwrap();
         let result = call(&mut node.machine, now);
+
         let effects = node.machine.take_effects();
         node.events.extend(effects.events);
+
         self.wakes.remove(&(node.wake, address));
-        node.wake = node.machine.wake().max(node.paused);
+        node.wake = node.machine.wake().max(node.paused_until);
         self.wakes.insert((node.wake, address));
+
         for transmit in effects.sent {
-            let decode = || wire::decode(&transmit.datagram, DecodeOptions::default()).unwrap();
-            if self.omits.is_some_and(|omits| omits(&decode().message)) {
-                continue;
-            }
-            self.bytes += transmit.datagram.len();
-            if self.random.random::<f64>() < self.loss || (self.cut)(address, transmit.to) {
-                continue;
-            }
-            if self.straggles.is_some_and(|straggles| straggles(&decode().message)) {
-                for _ in 0..2 {
-                    self.send_within(3_000, address, transmit.to, transmit.datagram.clone());
-                }
-            } else {
-                self.send(address, transmit.to, transmit.datagram);
-            }
+            self.transmit(address, transmit.to, transmit.datagram);
         }
         result
     }
 
+    /// Sends a node's datagram, unless one of the network's faults applies to it.
+    fn transmit(&mut self, from: SocketAddr, to: SocketAddr, datagram: Vec<u8>) {
+        let message = || wire::decode(&datagram, DecodeOptions::default()).unwrap().message;
+        if self.omits.is_some_and(|omits| omits(&message())) {
+            return;
+        }
+
+        self.bytes += datagram.len();
+        let is_lost = self.random.random::<f64>() < self.loss;
+        if is_lost || (self.cut)(from, to) {
+            return;
+        }
+
+        if self.straggles.is_some_and(|straggles| straggles(&message())) {
+            self.send_within(MAX_STRAGGLER_LATENCY, from, to, datagram.clone());
+            self.send_within(MAX_STRAGGLER_LATENCY, from, to, datagram);
+        } else {
+            self.send(from, to, datagram);
+        }
+    }
+
     /// Sends a datagram with any source address.
     pub fn send(&mut self, from: SocketAddr, to: SocketAddr, datagram: Vec<u8>) {
-        self.send_within(10, from, to, datagram);
+        self.send_within(MAX_LATENCY, from, to, datagram);
     }
 
-    fn send_within(&mut self, time: u64, from: SocketAddr, to: SocketAddr, datagram: Vec<u8>) {
-        self.sequence += 1;
+    fn send_within(&mut self, time: u64, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>) {
         let latency = self.random.random_range(2..=time);
-        self.flying.insert((self.now + latency, self.sequence), (from, to, datagram));
+        self.schedule(self.now + latency, Datagram { from, to, bytes });
     }
 
+    fn schedule(&mut self, arrival: u64, datagram: Datagram) {
+        self.sequence += 1;
+        self.flying.insert((arrival, self.sequence), datagram);
+    }
+
+    /// Lets this many milliseconds pass.
     pub fn run(&mut self, time: u64) {
         let end = self.now + time;
         loop {
@@ -157,24 +192,28 @@ impl Network {
                 self.now = end;
                 return;
             }
+
             self.now = arrival.min(wake);
             if wake <= arrival {
                 let (_, address) = *self.wakes.first().unwrap();
                 self.call(address, Machine::tick);
-                continue;
-            }
-            let (_, (from, to, datagram)) = self.flying.pop_first().unwrap();
-            let Some(node) = self.nodes.get(&to) else {
-                continue;
-            };
-            if node.paused > self.now {
-                self.sequence += 1;
-                self.flying.insert((node.paused, self.sequence), (from, to, datagram));
             } else {
-                // Rejected datagrams, such as late answers, are normal.
-                let _ = self.call(to, |machine, now| machine.receive(now, from, &datagram));
+                let (_, datagram) = self.flying.pop_first().unwrap();
+                self.deliver(datagram);
             }
         }
+    }
+
+    fn deliver(&mut self, datagram: Datagram) {
+        let Some(node) = self.nodes.get(&datagram.to) else { return };
+        if node.paused_until > self.now {
+            self.schedule(node.paused_until, datagram);
+            return;
+        }
+
+        let Datagram { from, to, bytes } = datagram;
+        // Rejected datagrams, such as late answers, are normal.
+        let _ = self.call(to, |machine, now| machine.receive(now, from, &bytes));
     }
 
     /// Runs until something holds, and returns how long that took.
@@ -188,8 +227,8 @@ impl Network {
     }
 
     pub fn pause(&mut self, address: SocketAddr, time: u64) {
-        let paused = self.now + time;
-        self.nodes.get_mut(&address).unwrap().paused = paused;
+        self.nodes.get_mut(&address).unwrap().paused_until = self.now + time;
+        // An empty call postpones the node's next tick.
         self.call(address, |_, _| ());
     }
 
@@ -224,13 +263,13 @@ impl Network {
 
     /// Pairs of running nodes of which the first does not hold the second in one of these states.
     pub fn wrong(&self, states: &[State]) -> usize {
-        let awake = self.nodes.iter().filter(|(_, node)| node.paused <= self.now);
-        let held = awake.map(|(_, node)| {
-            let state = |of: &&SocketAddr| node.machine.member_state(**of);
-            let right = |of: &&SocketAddr| state(of).is_some_and(|it| states.contains(&it));
-            self.nodes.len() - 1 - self.nodes.keys().filter(right).count()
-        });
-        held.sum()
+        let mut wrong = 0;
+        for node in self.nodes.values().filter(|node| node.paused_until <= self.now) {
+            let held = self.nodes.keys().filter_map(|peer| node.machine.member_state(*peer));
+            let right = held.filter(|state| states.contains(state)).count();
+            wrong += self.nodes.len() - 1 - right;
+        }
+        wrong
     }
 
     pub fn all_alive(&self) -> bool {

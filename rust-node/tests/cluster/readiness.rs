@@ -93,6 +93,7 @@ fn the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue() 
     net.join(OLDEST, "oldest");
     net.set(host(OLDEST), "key", 1);
     net.run(5_000);
+
     net.omits = Some(is_request_of_peer);
     for n in [10, 11, 12, 13, EMPTY_SEED] {
         net.join(n, &format!("empty-{n}"));
@@ -105,6 +106,7 @@ fn the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue() 
     for (position, n) in (1..).zip(by_age) {
         net.pause(host(n), 500 + position * 100);
     }
+
     let mut config = Config::new("reader", host(READER));
     config.seeds = vec![host(EMPTY_SEED)];
     net.start(config, 0);

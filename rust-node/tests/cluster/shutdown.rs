@@ -1,4 +1,7 @@
 //! What a node waits for and warns about when it stops.
+//!
+//! A stopping node *hands off* its entries: it waits until a peer has *confirmed* that it holds
+//! them, and warns if its time runs out first. In most tests, node 0 is the node that stops.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,8 +69,8 @@ fn encrypted(config: &mut Config) {
 }
 
 /// Whether a message is a SYNC request of a peer of node 0. A `core` node sends none.
-fn is_request_of_peer(m: &Message) -> bool {
-    m.address != host(0) && m.data.digests.is_some()
+fn is_request_of_peer(message: &Message) -> bool {
+    message.address != host(0) && message.data.digests.is_some()
 }
 
 /// Restarts node 0 from its saved state, so that none of its entries has a witness.
@@ -88,8 +91,10 @@ fn a_stop_among_core_peers_is_quick_and_quiet() {
             net.run(500);
             restore(&mut net);
         }
+
         let began = net.now;
-        assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 1_000, "{writes} writes");
+        assert!(!warns_at_shutdown(&mut net, 0), "{writes} writes");
+        assert!(net.now - began < 1_000, "{writes} writes");
         assert_eq!(lost(&mut net), 0);
     }
 }
@@ -101,11 +106,14 @@ fn a_peer_with_an_empty_store_does_not_delay_a_stop_if_another_peer_holds_the_en
         net.omits = Some(is_request_of_peer);
         write(&mut net, "k", 500, 20);
         net.run(4_000);
+
         net.join(2, "empty");
         restore(&mut net);
         net.pause(host(slow), 50);
+
         let began = net.now;
-        assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 400, "node {slow} is slow");
+        assert!(!warns_at_shutdown(&mut net, 0), "node {slow} is slow");
+        assert!(net.now - began < 400, "node {slow} is slow");
     }
 }
 
@@ -113,11 +121,12 @@ fn a_peer_with_an_empty_store_does_not_delay_a_stop_if_another_peer_holds_the_en
 fn a_peer_that_only_answers_probes_confirms_only_the_entries_in_them() {
     for (writes, warns) in [(20, false), (1_000, true)] {
         let mut net = Network::cluster(2, 1, |_| {});
-        net.omits = Some(|m| {
-            let is_broadcast = m.kind == Type::Gossip && m.data.ping_id.is_none();
-            m.address != host(0) && (is_broadcast || m.kind == Type::Sync)
+        net.omits = Some(|message| {
+            let is_broadcast = message.kind == Type::Gossip && message.data.ping_id.is_none();
+            message.address != host(0) && (is_broadcast || message.kind == Type::Sync)
         });
         write(&mut net, "k", writes, 20);
+
         let began = net.now;
         assert_eq!(warns_at_shutdown(&mut net, 0), warns, "{writes} writes");
         assert!(warns || net.now - began < 1_000);
@@ -153,9 +162,11 @@ fn a_scale_down_in_any_order_loses_no_write_and_does_not_warn() {
             begin_stop(&mut net, node);
             net.run(gap);
         }
-        let warnings = order.iter().filter(|node| warns_when_leaving(&mut net, **node)).count();
-        let held = net.machine(host(survivor)).entries("k").count();
-        assert_eq!((held, warnings), (writes, 0), "{case}");
+
+        for &node in &order {
+            assert!(!warns_when_leaving(&mut net, node), "{case}");
+        }
+        assert_eq!(net.machine(host(survivor)).entries("k").count(), writes, "{case}");
     }
 }
 
@@ -165,6 +176,7 @@ fn a_node_hands_off_the_writes_of_a_peer_that_has_left() {
     net.cut = |_, to| to == host(2);
     write(&mut net, "k", 100, 500);
     assert!(!warns_at_shutdown(&mut net, 0));
+
     net.run(20);
     net.cut = |_, _| false;
     assert!(!warns_at_shutdown(&mut net, 1));
@@ -177,6 +189,7 @@ fn a_writer_hands_off_the_writes_that_only_a_departed_peer_has_confirmed() {
     net.cut = |_, to| to == host(2);
     write(&mut net, "k", 1_500, 20);
     net.run(500);
+
     assert!(!warns_at_shutdown(&mut net, 1));
     net.cut = |_, _| false;
     assert!(!warns_at_shutdown(&mut net, 0));
@@ -189,6 +202,7 @@ fn a_node_warns_if_it_cannot_hand_off_the_writes_of_a_peer_that_has_left() {
     net.cut = |_, to| to == host(2);
     net.set(host(0), "k", 1);
     assert!(!warns_at_shutdown(&mut net, 0));
+
     net.run(20);
     assert!(warns_at_shutdown(&mut net, 1));
 }
@@ -204,8 +218,10 @@ fn a_write_that_the_peer_holds_but_never_sent_back_does_not_delay_the_stop() {
         net.set(host(0), "k", 1);
         net.run(3_500);
         net.cut = |_, _| false;
+
         let began = net.now;
-        assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 1_200);
+        assert!(!warns_at_shutdown(&mut net, 0));
+        assert!(net.now - began < 1_200);
     }
 }
 
@@ -218,14 +234,20 @@ fn a_restored_store_is_confirmed_without_being_sent() {
         });
         write(&mut net, "k", 3_000, 20);
         net.run(5_000);
-        let (snapshot, mut config) = (net.machine(host(0)).snapshot(), Config::new("new", host(0)));
+
+        let snapshot = net.machine(host(0)).snapshot();
+        let mut config = Config::new("new", host(0));
         keys(&mut config);
         net.kill(host(0));
         net.restart(config, 0, Some(snapshot));
         net.run(3_000);
-        let (began, bytes) = (net.now, net.bytes);
-        assert!(must_wait(&mut net, 0) && !warns_at_shutdown(&mut net, 0));
-        assert!(net.now - began < 1_200 && net.bytes - bytes < 20_000);
+
+        let began = net.now;
+        let bytes = net.bytes;
+        assert!(must_wait(&mut net, 0));
+        assert!(!warns_at_shutdown(&mut net, 0));
+        assert!(net.now - began < 1_200);
+        assert!(net.bytes - bytes < 20_000);
     }
 }
 
@@ -235,6 +257,7 @@ fn a_peer_that_has_just_joined_gets_the_whole_store() {
         let mut net = Network::cluster(2, seed, |_| {});
         write_at(&mut net, 1, "k", 500, 100);
         assert!(!warns_at_shutdown(&mut net, 1));
+
         net.join(2, "newcomer");
         net.run(50);
         net.loss = 0.05;
@@ -249,14 +272,17 @@ fn the_request_of_a_restarted_peer_confirms_its_restored_entries_despite_later_w
     net.run(4_000);
     write(&mut net, "old", 150, 400);
     net.run(5_000);
+
     let snapshot = net.machine(host(1)).snapshot();
     let mut config = Config::new("node-1", host(1));
     without_exchanges(&mut config);
     net.kill(host(1));
     net.restart(config, 0, Some(snapshot));
     net.run(3_000);
+
     write(&mut net, "new", 100, 20);
     net.run(1_000);
+
     begin_stop(&mut net, 0);
     net.until(1_200, |net| net.machine(host(0)).has_left());
     assert!(!warns_when_leaving(&mut net, 0));
@@ -267,6 +293,7 @@ fn a_rolling_restart_is_quick_and_quiet_while_peers_keep_writing() {
     let mut net = Network::cluster(4, 1, |_| {});
     write(&mut net, "k", 2_000, 20);
     net.run(500);
+
     for node in [0, 1, 2, 3, 2, 1] {
         let writer = host((node + 1) % 4);
         begin_stop(&mut net, node);
@@ -275,6 +302,7 @@ fn a_rolling_restart_is_quick_and_quiet_while_peers_keep_writing() {
             net.machine(host(node)).has_left()
         });
         assert!(!warns_when_leaving(&mut net, node));
+
         let mut config = Config::new(format!("node-{node}"), host(node));
         config.seeds = vec![writer];
         net.kill(host(node));
@@ -290,6 +318,7 @@ fn the_answer_of_a_peer_that_skips_a_write_as_future_dated_does_not_confirm_it()
     config.seeds = vec![host(0)];
     net.start(config, 48 * 3_600_000);
     net.run(4_000);
+
     net.set(host(1), "k", 1);
     assert!(warns_at_shutdown(&mut net, 1));
 }
@@ -299,6 +328,7 @@ fn a_stop_is_quick_and_quiet_while_peers_keep_writing() {
     let mut net = Network::cluster(3, 1, |_| {});
     write_at(&mut net, 1, "k", 2_000, 20);
     net.run(500);
+
     begin_stop(&mut net, 0);
     net.until(500, |net| {
         net.set(host(2), "counter", net.now);
@@ -314,9 +344,14 @@ fn a_whole_cluster_stops_quickly_and_quietly() {
         let mut net = Network::cluster(size, 1, |_| {});
         write(&mut net, "k", 30, 200);
         net.run(200);
+
         let began = net.now;
-        (0..size).for_each(|node| begin_stop(&mut net, node));
-        assert!((0..size).all(|node| !warns_when_leaving(&mut net, node)), "{size} nodes");
+        for node in 0..size {
+            begin_stop(&mut net, node);
+        }
+        for node in 0..size {
+            assert!(!warns_when_leaving(&mut net, node), "{size} nodes");
+        }
         assert!(net.now - began < 1_000, "{size} nodes");
     }
 }
@@ -348,6 +383,7 @@ fn a_node_waits_for_a_dead_peer_that_may_only_be_partitioned() {
     net.run(7_000);
     net.set(host(0), "k", 1);
     assert!(must_wait(&mut net, 0));
+
     net.cut = |_, _| false;
     net.until(5_000, |net| !net.machine(host(0)).has_unsent_entries());
     assert!(net.machine(host(1)).get("k").is_some());
@@ -363,6 +399,7 @@ fn an_unacknowledged_write_always_causes_a_warning() {
         net.set(host(0), "k", 1);
         assert!(warns_at_shutdown(&mut net, 0), "isolated for {isolated_for} ms");
     }
+
     let mut net = Network::cluster(1, 1, |_| {});
     net.set(host(0), "k", 1);
     assert!(warns_at_shutdown(&mut net, 0), "a node that never had a peer");
@@ -374,6 +411,7 @@ fn a_cluster_whose_writes_were_acknowledged_stops_without_warnings() {
     net.call(host(0), |machine, now| machine.register(now, "web", &json!(80))).unwrap();
     net.run(2_000);
     net.set(host(1), "k", 1);
+
     assert!(!warns_at_shutdown(&mut net, 1));
     net.run(20);
     assert!(!warns_at_shutdown(&mut net, 0), "the last node only retracts its registration");
@@ -386,6 +424,7 @@ fn the_last_node_does_not_warn_about_acknowledged_writes_because_a_peer_has_cras
     net.run(3_000);
     net.set(host(0), "k", 1);
     net.run(2_000);
+
     net.cut = |_, _| true;
     net.run(7_000);
     assert!(must_wait(&mut net, 0));
@@ -398,7 +437,9 @@ fn a_write_after_leaving_stays_local_and_causes_a_warning() {
     net.call(host(1), Machine::leave);
     net.set(host(1), "k", 1);
     net.run(2_000);
-    assert!(net.machine(host(1)).get("k").is_some() && net.machine(host(0)).get("k").is_none());
+    assert!(net.machine(host(1)).get("k").is_some());
+    assert!(net.machine(host(0)).get("k").is_none());
+
     let warnings = net.call(host(1), |machine, _| machine.take_warnings());
     assert_eq!(
         warnings,
@@ -413,36 +454,47 @@ fn a_stop_with_packet_loss_delivers_every_write_and_does_not_warn() {
         net.loss = loss;
         write(&mut net, "k", 3_000, 20);
         net.run(500);
-        let outcome = (warns_at_shutdown(&mut net, 0), lost(&mut net));
-        assert_eq!(outcome, (false, 0), "{nodes} nodes, loss {loss}");
+
+        assert!(!warns_at_shutdown(&mut net, 0), "{nodes} nodes, loss {loss}");
+        assert_eq!(lost(&mut net), 0, "{nodes} nodes, loss {loss}");
     }
 }
 
 /// Whether node 0 sends entries outside its probes and answers.
-fn is_transfer(m: &Message) -> bool {
-    let has_entries = m.data.local_data.as_ref().is_some_and(|entries| !entries.is_empty());
-    m.address == host(0) && has_entries && m.data.ping_id.is_none()
+fn is_transfer(message: &Message) -> bool {
+    let has_entries = message.data.local_data.as_ref().is_some_and(|entries| !entries.is_empty());
+    message.address == host(0) && has_entries && message.data.ping_id.is_none()
 }
 
-/// Stops node 0 while SYNC messages are late and duplicated. Returns whether the node warned, and
-/// whether it has an entry that no peer holds.
-fn stop_among_stragglers(seed: u64) -> (bool, bool) {
-    let often = |config: &mut Config| config.parameters.sync_interval = 1_000;
-    let mut net = Network::cluster(2 + usize::from(seed.is_multiple_of(4)), seed, often);
+struct StopOutcome {
+    warns: bool,
+    /// Whether the node has an entry that no peer holds.
+    loses_a_write: bool,
+}
+
+/// Stops node 0 while SYNC messages are late and duplicated.
+fn stop_among_stragglers(seed: u64) -> StopOutcome {
+    let size = if seed.is_multiple_of(4) { 3 } else { 2 };
+    let mut net = Network::cluster(size, seed, |config| config.parameters.sync_interval = 1_000);
     write(&mut net, "old", 60, 10);
     net.run(1_000);
+
     net.straggles = Some(if seed.is_multiple_of(3) {
-        |m| m.kind == Type::Sync
+        |message| message.kind == Type::Sync
     } else {
-        |m| m.data.digests.is_some()
+        |message| message.data.digests.is_some()
     });
-    net.omits = net.random.random_bool(0.8).then_some(is_transfer);
+    if net.random.random_bool(0.8) {
+        net.omits = Some(is_transfer);
+    }
     let pause = net.random.random_range(1_500..3_500);
     net.run(pause);
+
     // A batch with the prefix `old` rewrites keys.
     let prefix = ["old", "new"].choose(&mut net.random).unwrap();
     let count = [2, 20, 60].choose(&mut net.random).unwrap();
     write(&mut net, prefix, *count, 500);
+
     // One of the first two nodes may crash, and restart from its saved state.
     if let node @ 0..2 = net.random.random_range(0..8) {
         let snapshot = net.machine(host(node)).snapshot();
@@ -450,22 +502,34 @@ fn stop_among_stragglers(seed: u64) -> (bool, bool) {
         net.restart(Config::new(format!("node-{node}"), host(node)), 0, Some(snapshot));
         net.run(1_500);
     }
+
     let warns = warns_at_shutdown(&mut net, 0);
     let peers = &net.addresses()[1..];
     let is_held = |entry: &Arc<Entry>| {
         peers.iter().any(|peer| net.machine(*peer).snapshot().entries.contains(entry))
     };
-    (warns, !net.machine(host(0)).snapshot().entries.iter().all(is_held))
+    let is_all_held = net.machine(host(0)).snapshot().entries.iter().all(is_held);
+    StopOutcome { warns, loses_a_write: !is_all_held }
 }
 
 #[test]
 fn late_and_duplicated_sync_messages_never_hide_a_lost_write() {
-    let outcomes = Vec::from_iter((0..40).map(|seed| (seed, stop_among_stragglers(seed))));
-    let seeds = |wanted| Vec::from_iter(outcomes.iter().filter(|it| it.1 == wanted).map(|it| it.0));
-    assert_eq!(seeds((false, true)), [0; 0], "these schedules lose a write silently");
+    let mut silent_losses = Vec::new();
+    let mut reported_losses = 0;
+    let mut quiet_stops = 0;
+    for seed in 0..40 {
+        match stop_among_stragglers(seed) {
+            StopOutcome { loses_a_write: true, warns: false } => silent_losses.push(seed),
+            StopOutcome { loses_a_write: true, warns: true } => reported_losses += 1,
+            StopOutcome { loses_a_write: false, warns: false } => quiet_stops += 1,
+            StopOutcome { loses_a_write: false, warns: true } => {}
+        }
+    }
+
+    assert_eq!(silent_losses, [0; 0], "these schedules lose a write silently");
     // The schedules must be neither harmless nor hopeless.
-    let (quiet, losses) = (seeds((false, false)).len(), seeds((true, true)).len());
-    assert!(quiet > 4 && losses > 4, "{quiet} quiet stops, {losses} with losses");
+    assert!(quiet_stops > 4, "{quiet_stops} quiet stops");
+    assert!(reported_losses > 4, "{reported_losses} stops with losses");
 }
 
 #[test]
@@ -476,9 +540,11 @@ fn the_answer_of_a_peer_that_skips_a_deletion_as_expired_does_not_confirm_it() {
     net.start(config, 48 * 3_600_000);
     net.run(4_000);
     net.set(host(0), "k", 1);
+
     net.run(100);
     net.call(host(0), |machine, now| machine.delete(now, "k")).unwrap();
-    assert!(warns_at_shutdown(&mut net, 0) && net.machine(host(1)).get("k").is_some());
+    assert!(warns_at_shutdown(&mut net, 0));
+    assert!(net.machine(host(1)).get("k").is_some());
 }
 
 #[test]
@@ -487,13 +553,16 @@ fn a_node_hands_off_the_entries_of_a_version_0_node() {
         without_exchanges(config);
         config.legacy = true;
     });
+
     net.loss = 1.0;
     let data = json!({"localData": {"k": {"value": 1, "timestamp": 1}}});
     let gossip = json!({"type": "GOSSIP", "senderId": "old", "timestamp": 1, "data": data});
     net.send(host(9), host(0), gossip.to_string().into_bytes());
     net.run(100);
     net.loss = 0.0;
-    assert!(!warns_at_shutdown(&mut net, 0) && net.machine(host(1)).get("k").is_some());
+
+    assert!(!warns_at_shutdown(&mut net, 0));
+    assert!(net.machine(host(1)).get("k").is_some());
 }
 
 #[test]
@@ -503,10 +572,14 @@ fn a_stop_that_loses_a_write_always_warns() {
         let mut net = Network::cluster(2, seed, encrypted);
         net.loss = [0.3, 0.5, 0.7][seed as usize % 3];
         write(&mut net, "k", [1, 8, 30, 100][seed as usize % 4], 500);
-        let (warns, lost) = (warns_at_shutdown(&mut net, 0), lost(&mut net));
+        let warns = warns_at_shutdown(&mut net, 0);
+        let lost = lost(&mut net);
         assert!(warns || lost == 0, "seed {seed}: {lost} writes were lost silently");
-        losses += usize::from(lost > 0);
+        if lost > 0 {
+            losses += 1;
+        }
     }
+
     assert!(losses > 5, "only {losses} stops lost a write");
 }
 
@@ -516,13 +589,16 @@ fn a_peer_that_has_restarted_does_not_confirm_writes_by_holding_nothing() {
         let mut net = Network::cluster(2, seed, |_| {});
         write(&mut net, "old", 150, 200);
         net.run(1_500);
+
         net.loss = 1.0;
         write(&mut net, "new", 40, 500);
         net.run(3_500);
+
         net.kill(host(1));
         net.join(1, "restarted");
         net.loss = 0.2;
         net.run(30);
+
         let warns = warns_at_shutdown(&mut net, 0);
         net.run(20);
         let held = net.machine(host(1)).entries("new").count();
@@ -536,7 +612,8 @@ fn a_stop_right_after_a_few_encrypted_writes_does_not_warn() {
         let mut net = Network::cluster(2, seed, encrypted);
         write(&mut net, "k", 3, 20);
         let began = net.now;
-        assert!(!warns_at_shutdown(&mut net, 0) && net.now - began < 100, "seed {seed}");
+        assert!(!warns_at_shutdown(&mut net, 0), "seed {seed}");
+        assert!(net.now - began < 100, "seed {seed}");
     }
 }
 
@@ -546,8 +623,10 @@ fn a_stop_delivers_all_writes_from_a_partition() {
     net.cut = |_, _| true;
     write(&mut net, "k", 3_000, 20);
     net.run(2_000);
+
     net.cut = |_, _| false;
-    assert_eq!((warns_at_shutdown(&mut net, 0), lost(&mut net)), (false, 0));
+    assert!(!warns_at_shutdown(&mut net, 0));
+    assert_eq!(lost(&mut net), 0);
 }
 
 #[test]
@@ -556,12 +635,14 @@ fn writes_that_a_busy_peer_has_fetched_by_sync_cause_no_warning() {
     net.cut = |_, _| true;
     write(&mut net, "k", 3_000, 20);
     net.run(4_000);
+
     net.cut = |_, _| false;
     // A write is always in flight, so the two stores are never equal.
     for number in 0..5_000 {
         net.set(host(1), "counter", number);
         net.run(5);
     }
+
     net.cut = |_, _| true;
     assert!(!warns_at_shutdown(&mut net, 0));
 }
@@ -572,11 +653,13 @@ fn steady_writes_during_a_stop_reach_a_peer_without_using_up_the_wait() {
         let mut net = Network::cluster(2, seed, |_| {});
         net.set(host(0), "before", 1);
         begin_stop(&mut net, 0);
+
         let began = net.now;
         while !net.machine(host(0)).has_left() {
             net.set(host(0), &format!("k{}", net.now), 1);
             net.run(10);
         }
+
         assert!(net.now - began < 2_500, "{}", net.now - began);
         // The last write can still be waiting for its broadcast.
         let has_warned = warns_when_leaving(&mut net, 0);
@@ -590,7 +673,9 @@ fn a_key_that_is_rewritten_in_a_tight_loop_does_not_use_up_the_wait() {
     net.set(host(0), "before", 1);
     begin_stop(&mut net, 0);
     net.until(2_500, |net| {
-        (0..500).for_each(|number| net.set(host(0), "k", number));
+        for number in 0..500 {
+            net.set(host(0), "k", number);
+        }
         net.machine(host(0)).has_left()
     });
 }
@@ -601,17 +686,21 @@ fn a_large_batch_during_a_stop_is_delivered() {
     write(&mut net, "before", 1_000, 300);
     begin_stop(&mut net, 0);
     write(&mut net, "during", 3_000, 300);
-    assert_eq!((warns_when_leaving(&mut net, 0), lost(&mut net)), (false, 0));
+
+    assert!(!warns_when_leaving(&mut net, 0));
+    assert_eq!(lost(&mut net), 0);
 }
 
 #[test]
 fn a_batch_that_does_not_fit_into_the_time_uses_all_of_it_and_causes_a_warning() {
     let mut net = Network::cluster(2, 1, encrypted);
     net.set(host(0), "before", 1);
+
     net.call(host(0), |machine, now| machine.stop(now, Duration::from_secs(2)));
     let began = net.now;
     write(&mut net, "during", 12_000, 500);
-    assert!(warns_when_leaving(&mut net, 0) && net.now - began == 2_000);
+    assert!(warns_when_leaving(&mut net, 0));
+    assert_eq!(net.now - began, 2_000);
     assert!((1..11_500).contains(&lost(&mut net)));
 }
 
@@ -620,6 +709,7 @@ fn the_earliest_deadline_applies() {
     let mut net = Network::cluster(2, 1, |_| {});
     net.cut = |_, _| true;
     net.set(host(0), "k", 1);
+
     for millis in [3_000, 700, 2_000] {
         net.call(host(0), |machine, now| machine.stop(now, Duration::from_millis(millis)));
     }
@@ -631,6 +721,7 @@ fn a_write_that_is_not_admitted_does_not_prolong_a_handoff_that_the_caller_drive
     let mut net = Network::cluster(2, 1, |_| {});
     net.set(host(0), "before", 1);
     assert!(must_wait(&mut net, 0));
+
     let began = net.now;
     net.until(2_500, |net| {
         let is_over = net.now - began > 1_000 && !net.machine(host(0)).has_unsent_entries();
@@ -647,12 +738,14 @@ fn a_stop_slows_from_sixteen_datagrams_to_four_only_if_it_has_the_time() {
         let mut net = Network::cluster(2, 1, encrypted);
         net.run(4_000);
         write(&mut net, "k", 2_000, 500);
+
         // The rounded mean of 50 broadcasts, in which each entry takes a datagram.
         let burst = |net: &mut Network| {
             let before = lost(net);
             net.run(480);
             (before - lost(net) + 25) / 50
         };
+
         assert_eq!(burst(&mut net), 16);
         net.call(host(0), |machine, now| machine.stop(now, Duration::from_secs(timeout)));
         assert_eq!(burst(&mut net), pace);
@@ -684,8 +777,10 @@ fn a_fast_stop_repeats_its_entries_at_the_slow_pace() {
     net.run(4_000);
     net.cut = |_, to| to == host(0);
     write(&mut net, "k", 600, 500);
+
     net.call(host(0), |machine, now| machine.stop(now, Duration::from_millis(1_400)));
     net.run(1_000);
+
     // The backlog is the time that the queue takes at the slow pace.
     let before = net.machine(host(0)).broadcast_backlog();
     net.run(100);
@@ -697,30 +792,38 @@ fn a_slow_stop_catches_up_after_late_timers() {
     let mut net = Network::cluster(2, 1, without_exchanges);
     net.cut = |_, to| to == host(0);
     write(&mut net, "k", 300, 500);
+
     begin_stop(&mut net, 0);
     net.pause(host(0), 600);
     net.run(750);
     assert_eq!(lost(&mut net), 0);
 }
 
-/// Stops node 0 without a time limit, and calls `meanwhile` ten times per second. Returns the whole
-/// seconds that the stop took, and its result.
-fn long_stop(net: &mut Network, mut meanwhile: impl FnMut(&mut Network)) -> (u64, bool) {
+#[derive(Debug, PartialEq)]
+struct LongStop {
+    /// The whole seconds that the stop took.
+    seconds: u64,
+    is_confirmed: bool,
+}
+
+/// Stops node 0 without a time limit, and calls `meanwhile` ten times per second.
+fn long_stop(net: &mut Network, mut meanwhile: impl FnMut(&mut Network)) -> LongStop {
     let began = net.now;
     net.call(host(0), |machine, now| machine.stop_within(now, Duration::MAX));
     while !net.machine(host(0)).has_left() && net.now - began < 100_000 {
         meanwhile(net);
         net.run(100);
     }
+
     let is_confirmed = net.machine(host(0)).is_stop_confirmed();
     assert_ne!(warns_when_leaving(net, 0), is_confirmed);
-    ((net.now - began) / 1_000, is_confirmed)
+    LongStop { seconds: (net.now - began) / 1_000, is_confirmed }
 }
 
 /// Node 0 has 100 writes, and its peer gets only the few that each probe carries.
 fn slowly_confirming() -> Network {
     let mut net = Network::cluster(2, 1, |config| config.legacy = true);
-    net.omits = Some(|m| m.data.ping_id.is_none());
+    net.omits = Some(|message| message.data.ping_id.is_none());
     write(&mut net, "k", 100, 500);
     net
 }
@@ -728,29 +831,35 @@ fn slowly_confirming() -> Network {
 #[test]
 fn a_long_stop_waits_while_confirmations_arrive() {
     let mut net = slowly_confirming();
-    let (seconds, is_confirmed) = long_stop(&mut net, |_| {});
-    assert!(seconds > 6 && is_confirmed && lost(&mut net) == 0, "{seconds} s");
+    let LongStop { seconds, is_confirmed } = long_stop(&mut net, |_| {});
+    assert!(seconds > 6, "{seconds} s");
+    assert!(is_confirmed, "{seconds} s");
+    assert_eq!(lost(&mut net), 0, "{seconds} s");
 }
 
 #[test]
 fn a_long_stop_does_not_wait_for_a_steady_writer_of_either_version() {
+    let gives_up = LongStop { seconds: 5, is_confirmed: false };
+
     let local = |net: &mut Network| net.set(host(0), "load", net.now);
-    assert_eq!(long_stop(&mut slowly_confirming(), local), (5, false));
+    assert_eq!(long_stop(&mut slowly_confirming(), local), gives_up);
+
     let legacy = |net: &mut Network| {
         let data = json!({"localData": {net.now.to_string(): {"value": 1, "timestamp": 1}}});
         let gossip = json!({"type": "GOSSIP", "senderId": "old", "timestamp": 1, "data": data});
         net.send(host(9), host(0), gossip.to_string().into_bytes());
     };
-    assert_eq!(long_stop(&mut slowly_confirming(), legacy), (5, false));
+    assert_eq!(long_stop(&mut slowly_confirming(), legacy), gives_up);
+
     let fast = |net: &mut Network| write(net, &format!("{}-", net.now), 60, 500);
-    assert!(long_stop(&mut Network::cluster(2, 1, encrypted), fast).0 < 20);
+    assert!(long_stop(&mut Network::cluster(2, 1, encrypted), fast).seconds < 20);
 }
 
 #[test]
 fn a_long_stop_is_not_confirmed_if_the_node_is_cut_off() {
     let mut net = slowly_confirming();
     net.loss = 1.0;
-    assert!(!long_stop(&mut net, |_| {}).1);
+    assert!(!long_stop(&mut net, |_| {}).is_confirmed);
 }
 
 #[test]
@@ -762,6 +871,7 @@ fn a_few_large_values_do_not_slow_the_broadcast_of_small_values() {
         }
         net.set(host(0), &format!("k{number}"), "production ".repeat(12));
     }
+
     // With the time that `lost` waits, at most three broadcasts of 16 datagrams arrive.
     net.run(20);
     assert_eq!(lost(&mut net), 0);
@@ -771,10 +881,14 @@ fn a_few_large_values_do_not_slow_the_broadcast_of_small_values() {
 fn an_agent_takes_the_time_for_its_backlog_and_refuses_writes_after_a_second() {
     let mut net = Network::cluster(2, 1, encrypted);
     write(&mut net, "k", 4_000, 500);
+
     net.call(host(0), Machine::stop_as_agent);
     assert!(net.call(host(0), Machine::admit_write));
+
     net.run(1_000);
     assert!(!net.call(host(0), Machine::admit_write));
+
     net.run(9_000);
-    assert_eq!((warns_when_leaving(&mut net, 0), lost(&mut net)), (false, 0));
+    assert!(!warns_when_leaving(&mut net, 0));
+    assert_eq!(lost(&mut net), 0);
 }

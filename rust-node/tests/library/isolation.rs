@@ -28,9 +28,11 @@ fn park(future: std::pin::Pin<&mut impl Future>, on_wake: impl Fn() + Send + Syn
 async fn a_panic_in_a_condition_reaches_only_its_caller() {
     let node = Arc::new(start().await);
     node.set("k", json!(1)).await.unwrap();
+
     let shared = Arc::clone(&node);
     let caller = tokio::spawn(async move { shared.delete_if("k", |_| panic!("a bug")).await });
     let outcome = soon(caller).await;
+
     assert_eq!(node.get("k").await, Ok(Some(json!(1))));
     assert_eq!(outcome.unwrap_err().into_panic().downcast_ref(), Some(&"a bug"));
 }
@@ -38,7 +40,9 @@ async fn a_panic_in_a_condition_reaches_only_its_caller() {
 #[tokio::test]
 async fn a_subscriber_whose_waker_panics_affects_no_other_subscriber() {
     let node = start().await;
-    let (mut broken, mut healthy) = (node.watch_keys(""), node.watch_keys(""));
+    let mut broken = node.watch_keys("");
+    let mut healthy = node.watch_keys("");
+
     park(pin!(broken.next()), || panic!("a bug"));
     node.set("k", json!(1)).await.unwrap();
     assert_eq!(soon(healthy.next()).await.unwrap().unwrap().key, "k");
@@ -65,11 +69,13 @@ fn a_waker_can_subscribe() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let node = Arc::new(Node::start(config("a")).await.unwrap());
-            let (mut changes, shared) = (node.watch_keys(""), Arc::clone(&node));
+            let mut changes = node.watch_keys("");
+            let shared = Arc::clone(&node);
             park(pin!(changes.next()), move || drop(shared.watch_members()));
             node.set("k", json!(1)).await.unwrap();
             done.send(node.get("k").await).unwrap();
         });
     });
+
     assert_eq!(is_done.recv_timeout(DEADLINE), Ok(Ok(Some(json!(1)))));
 }

@@ -19,12 +19,15 @@ fn in_own_process(test: impl AsyncFnOnce()) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         return runtime.block_on(test());
     }
+
     let directory = tempfile::tempdir().unwrap();
     let mut child = Command::new(env::current_exe().unwrap());
     child.args(["--exact", thread::current().name().unwrap()]);
     let output = child.env(IS_CHILD, "1").current_dir(&directory).output().unwrap();
+
     let report = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && report.contains("1 passed"), "{report}");
+    assert!(output.status.success(), "{report}");
+    assert!(report.contains("1 passed"), "{report}");
 }
 
 /// Prepares a node that uses the key in the file `keys` and the state directory `state`.
@@ -46,6 +49,7 @@ fn a_relative_state_directory_does_not_follow_the_working_directory() {
         let builder = with_files();
         change_directory();
         let node = builder.start().await.unwrap();
+
         env::set_current_dir("..").unwrap();
         node.set("written-late", json!(1)).await.unwrap();
         soon(node.stop()).await;
@@ -85,11 +89,13 @@ fn no_thread_outlives_a_stopped_node_that_is_still_referenced() {
     in_own_process(async || {
         let threads = || fs::read_dir("/proc/self/task").unwrap().count();
         let before = threads();
+
         let mut config = config("a");
         config.keyring = Some("1".repeat(64).parse().unwrap());
         let node = Node::start(config).await.unwrap();
         node.follow_key_file("keys").unwrap();
         assert_eq!(threads(), before + 1);
+
         soon(node.stop()).await;
         node.follow_key_file("keys").unwrap();
         // The kernel lists a thread for a moment after it has been joined.
@@ -125,6 +131,7 @@ fn a_write_after_stop_fails_and_the_first_one_is_logged() {
         capture_log();
         let node = start().await;
         soon(node.stop()).await;
+
         assert_eq!(node.set("k", json!(1)).await, Err(NodeError::Stopped));
         assert_eq!(node.register("k", json!(1)).await, Err(NodeError::Stopped));
         assert_eq!(node.delete("k").await, Err(NodeError::Stopped));
@@ -149,7 +156,9 @@ fn the_log_names_library_options_instead_of_flags() {
         let node = with_files().start().await.unwrap();
         let _plaintext_peer =
             Node::builder(config("b")).seed(node.local_addr().to_string()).start().await.unwrap();
+
         until(async || log().contains("rejected a plaintext datagram")).await;
-        assert!(log().contains("`Config::keyring`") && !log().contains("--"), "{}", log());
+        assert!(log().contains("`Config::keyring`"), "{}", log());
+        assert!(!log().contains("--"), "{}", log());
     });
 }

@@ -15,6 +15,7 @@ async fn a_write_during_stop_is_either_handed_off_or_refused() {
     let node = node.start().await.unwrap();
     soon(node.loaded()).await.unwrap();
     node.set("before", json!(1)).await.unwrap();
+
     let write = async {
         let mut accepted = Vec::new();
         for key in (0..50).map(|number| format!("during/{number:02}")) {
@@ -25,9 +26,11 @@ async fn a_write_during_stop_is_either_handed_off_or_refused() {
         }
         accepted
     };
+
     let stop = node.stop_confirmed(Duration::MAX);
     let (is_confirmed, accepted) = soon(async { tokio::join!(biased; stop, write) }).await;
-    assert!(is_confirmed && !accepted.is_empty());
+    assert!(is_confirmed);
+    assert!(!accepted.is_empty());
     until(async || peer.entries("during/").await.unwrap().keys().eq(&accepted)).await;
 }
 
@@ -49,11 +52,21 @@ async fn a_registration_during_stop_ends_like_the_earlier_ones() {
 #[tokio::test]
 async fn extreme_durations_saturate() {
     let mut config = config("a");
-    let (p, max) = (&mut config.parameters, 1 << 52);
-    (p.gossip_interval, p.suspect_timeout, p.failure_timeout) = (max - 2, max - 1, max);
-    (p.verify_timeout, p.reconnect_interval, p.sync_interval) = (max, max, max);
-    (p.broadcast_interval, p.max_future_skew, p.tombstone_retention) = (max, max, max);
-    (p.dead_retention, p.remembered_retention, p.clock_warning) = (max, max, max);
+    let max = 1 << 52;
+    let parameters = &mut config.parameters;
+    parameters.gossip_interval = max - 2;
+    parameters.suspect_timeout = max - 1;
+    parameters.failure_timeout = max;
+    parameters.verify_timeout = max;
+    parameters.reconnect_interval = max;
+    parameters.sync_interval = max;
+    parameters.broadcast_interval = max;
+    parameters.max_future_skew = max;
+    parameters.tombstone_retention = max;
+    parameters.dead_retention = max;
+    parameters.remembered_retention = max;
+    parameters.clock_warning = max;
+
     let node = Node::builder(config).lease(Duration::MAX).start().await.unwrap();
     node.register_leased("k", json!(1), Duration::MAX).await.unwrap();
     assert_eq!(node.get("k").await, Ok(Some(json!(1))));
@@ -64,6 +77,7 @@ async fn extreme_durations_saturate() {
 async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
     let (node, _seed) = start_with_silent_seed().await;
     let mut patient = pin!(node.stop_timeout(Duration::MAX));
+
     let calls = async {
         node.set("k", json!(1)).await.unwrap();
         assert_eq!(node.get("k").await, Ok(Some(json!(1))));
@@ -73,10 +87,12 @@ async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
         () = &mut patient => panic!("the node did not wait for its seed"),
         () = calls => {}
     }
+
     // The node leaves as soon as it sees the new deadline, so it never gets to the read.
     let impatient = node.stop_timeout(Duration::ZERO);
     let ((), read) = soon(async { tokio::join!(biased; impatient, node.get("k")) }).await;
     assert_eq!(read, Err(NodeError::Stopped));
+
     soon(patient).await;
     assert!(!soon(node.stop_confirmed(Duration::MAX)).await);
 }
@@ -89,9 +105,11 @@ async fn a_stop_without_waiting_still_saves_the_state_and_tells_the_peers() {
     let node = builder.clone().seed(peer.local_addr().to_string()).start().await.unwrap();
     soon(node.loaded()).await.unwrap();
     until(async || peer.statistics().await.unwrap().alive == 1).await;
+
     node.set("k", json!(1)).await.unwrap();
     soon(node.stop_timeout(Duration::ZERO)).await;
     until(async || peer.departed_members().await.unwrap().contains(&node.local_addr())).await;
+
     peer.kill().await;
     assert_eq!(builder.start().await.unwrap().get("k").await, Ok(Some(json!(1))));
 }

@@ -62,11 +62,13 @@ fn values_survive_reads_subscriptions_the_network_and_a_restart() {
     let directory = tempfile::tempdir().unwrap();
     let builder = Node::builder(config("a")).state_dir(directory.path());
     let node = runtime.block_on(builder.clone().start()).unwrap();
+
     let round_trip = |(key, value): (String, Value)| {
         runtime.block_on(async {
             let key = format!("{}/{key}", node.statistics().await?.entries);
             let mut changes = node.watch_keys(&key);
             node.set(&key, value.clone()).await?;
+
             let read = node.get(&key).await?.unwrap();
             prop_assert!(is_same(&value, &read), "read {}", read);
             prop_assert_eq!(&node.entries(&key).await?[&key], &read);
@@ -79,10 +81,12 @@ fn values_survive_reads_subscriptions_the_network_and_a_restart() {
     runtime.block_on(async {
         let written = node.entries("").await.unwrap();
         assert_eq!(written.len(), 200);
+
         let peer = Node::builder(config("b")).seed(node.local_addr().to_string());
         let peer = peer.start().await.unwrap();
         until(async || peer.statistics().await.unwrap().entries == written.len()).await;
         assert_eq!(peer.entries("").await.unwrap(), written);
+
         soon(node.stop()).await;
         peer.kill().await;
         assert_eq!(builder.start().await.unwrap().entries("").await.unwrap(), written);
@@ -98,6 +102,7 @@ fn an_integer_keeps_all_its_digits_or_is_refused() {
         (any::<i64>(), 0_u32..12).prop_map(|(n, shift): (i64, u32)| json!(n >> shift)),
         any::<i64>().prop_map(|n| json!(n / 1_000 * 1_000)),
     ];
+
     let round_trip = |value: Value| {
         runtime.block_on(async {
             let before = node.get("k").await?;
@@ -120,7 +125,8 @@ fn an_integer_keeps_all_its_digits_or_is_refused() {
 async fn a_plain_refusal_explains_its_reason() {
     let node = start().await;
     let refusal = node.set("k", json!("x".repeat(600))).await.unwrap_err().to_string();
-    assert!(refusal.starts_with("refused: entry.size; ") && refusal.contains("585"), "{refusal}");
+    assert!(refusal.starts_with("refused: entry.size; "), "{refusal}");
+    assert!(refusal.contains("585"), "{refusal}");
 }
 
 #[tokio::test]
@@ -129,6 +135,7 @@ async fn a_detailed_refusal_names_the_key_and_the_problem() {
     config.parameters.max_entries = 1;
     let node = Node::start(config).await.unwrap();
     node.try_set("first", json!(1)).await.unwrap();
+
     let deep = (0..29).fold(json!(1), |inner, _| json!([inner]));
     for (key, value, reason, start) in [
         ("", json!(1), Reason::EntryKey, "'': the key is 0 bytes"),
@@ -137,11 +144,15 @@ async fn a_detailed_refusal_names_the_key_and_the_problem() {
         ("k", json!(1), Reason::EntryCapacity, "'k': the store is full; delete keys, or raise `P"),
     ] {
         let error = node.try_set(key, value).await.unwrap_err();
-        assert_eq!((error.key.as_str(), error.kind), (key, NodeError::Refused(reason)));
+        assert_eq!(error.key, key);
+        assert_eq!(error.kind, NodeError::Refused(reason));
         assert!(error.to_string().starts_with(&format!("cannot store {start}")), "{error}");
     }
+
     let error = node.try_set("é".repeat(100_000), json!(1)).await.unwrap_err().to_string();
-    assert!(error.len() < 1_000 && error.contains("the key is 200000 bytes"), "{error}");
+    assert!(error.len() < 1_000, "{error}");
+    assert!(error.contains("the key is 200000 bytes"), "{error}");
+
     node.stop_timeout(Duration::ZERO).await;
     let error = node.try_register_leased("k", json!(1), Duration::MAX).await.unwrap_err();
     assert_eq!(error.to_string(), "cannot store 'k': the node has stopped");
@@ -151,19 +162,26 @@ async fn a_detailed_refusal_names_the_key_and_the_problem() {
 fn the_size_in_a_refusal_tells_exactly_how_much_to_remove() {
     let runtime = runtime();
     let node = runtime.block_on(start());
+
     let check = |(key, value, is_registration): (String, Value, bool)| {
         let write = |padding: usize| {
-            let (key, value) = (format!("k{key}"), json!(["x".repeat(padding), value]));
-            match is_registration {
-                true => runtime.block_on(node.try_register(key, value)),
-                false => runtime.block_on(node.try_set(key, value)),
+            let key = format!("k{key}");
+            let value = json!(["x".repeat(padding), value]);
+            if is_registration {
+                runtime.block_on(node.try_register(key, value))
+            } else {
+                runtime.block_on(node.try_set(key, value))
             }
         };
+
         let message = write(1_000).unwrap_err().to_string();
         let (_, sizes) = message.rsplit_once("the entry is").unwrap();
         let sizes: Vec<usize> = sizes.split([' ', ';']).filter_map(|it| it.parse().ok()).collect();
-        let fitting = 1_000 - (sizes[0] - sizes[1]);
-        prop_assert!(write(fitting).is_ok() && write(fitting + 1).is_err(), "{}", message);
+        let excess = sizes[0] - sizes[1];
+
+        let fitting = 1_000 - excess;
+        prop_assert!(write(fitting).is_ok(), "{}", message);
+        prop_assert!(write(fitting + 1).is_err(), "{}", message);
         Ok(())
     };
     runner(100).run(&(strings(), values(), any::<bool>()), check).unwrap();

@@ -25,7 +25,7 @@ impl Running {
     pub fn start(mut command: Command) -> Self {
         // Services read their input, so they end with the test.
         let child = command.process_group(0).stdin(Stdio::piped()).spawn().unwrap();
-        let mut process = Process(child, ([0; 4], 0).into());
+        let mut process = Process::without_address(child);
         Self { log: process.log_lines(), process }
     }
 
@@ -37,8 +37,8 @@ impl Running {
     }
 
     pub async fn status(&mut self) -> Option<i32> {
-        until("it ends", async || self.process.0.try_wait().unwrap().is_some()).await;
-        self.process.0.wait().unwrap().code()
+        until("it ends", async || self.process.child.try_wait().unwrap().is_some()).await;
+        self.process.child.wait().unwrap().code()
     }
 }
 
@@ -62,14 +62,22 @@ impl Agent {
         // These ports are below the range of clients, which could take one while its agent is down.
         // None is used twice, because a finished test's processes may still be exiting.
         static NEXT_PORT: AtomicU16 = AtomicU16::new(30_000);
-        let ports = std::iter::repeat_with(|| NEXT_PORT.fetch_add(1, Ordering::Relaxed));
-        let free = ports.take_while(|port| *port < 31_000).find_map(|port| {
-            let _claim = UdpSocket::bind(("127.0.0.1", port + 1_000)).ok()?;
-            probe_tcp_port(port).ok()?;
-            UdpSocket::bind(("127.0.0.1", port)).ok()?;
-            Some(Self { port: port.to_string(), _claim })
-        });
-        free.expect("a free port")
+
+        loop {
+            let port = NEXT_PORT.fetch_add(1, Ordering::Relaxed);
+            assert!(port < 31_000, "no port is free");
+            if let Ok(agent) = Self::claim(port) {
+                return agent;
+            }
+        }
+    }
+
+    /// Fails if the port is in use for TCP or UDP, or if another test process has claimed it.
+    fn claim(port: u16) -> io::Result<Self> {
+        let claim = UdpSocket::bind(("127.0.0.1", port + 1_000))?;
+        probe_tcp_port(port)?;
+        UdpSocket::bind(("127.0.0.1", port))?;
+        Ok(Self { port: port.to_string(), _claim: claim })
     }
 
     pub fn address(&self) -> String {
@@ -85,6 +93,7 @@ impl Agent {
         Process::spawn(self.command("run", &[&own, flags].concat()))
     }
 
+    /// The string at `api/1`, or an empty string.
     pub fn value(&self) -> String {
         let output = self.command("get", &["api/1"]).output().unwrap();
         serde_json::from_slice(&output.stdout).unwrap_or_default()
@@ -101,6 +110,7 @@ impl Agent {
         assert!(set.status.success());
     }
 
+    /// Runs `register` for `api/1`, with a shell script as the service.
     pub fn register(&self, value: &str, script: &str) -> Running {
         self.register_with(value, &[], script)
     }
@@ -112,9 +122,10 @@ impl Agent {
 
     /// The whole response to a GET request.
     pub fn get(&self, path: &str) -> String {
-        let (mut stream, mut response) =
-            (TcpStream::connect(self.address()).unwrap(), String::new());
+        let mut stream = TcpStream::connect(self.address()).unwrap();
         write!(stream, "GET {path} HTTP/1.0\r\nhost: localhost\r\n\r\n").unwrap();
+
+        let mut response = String::new();
         stream.read_to_string(&mut response).unwrap();
         response
     }
@@ -149,6 +160,7 @@ impl List {
         fs::read_to_string(self.path(name)).unwrap_or_default()
     }
 
+    /// Waits until the output has this text.
     pub async fn becomes(&self, text: &str) {
         let path = self.path("list");
         until(text, async || fs::read_to_string(&path).is_ok_and(|found| found == text)).await;

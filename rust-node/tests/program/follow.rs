@@ -28,14 +28,19 @@ async fn a_template_may_set_a_variable_in_a_branch() {
 
 #[tokio::test]
 async fn an_unready_agent_creates_a_missing_file_but_replaces_a_file_only_once_it_is_ready() {
-    let (agent, seed, list, old) = (Agent::new(), Agent::new(), List::new(), List::new());
+    let agent = Agent::new();
+    let seed = Agent::new();
+    let list = List::new();
+    let old = List::new();
     fs::write(old.path("list"), "[b:1]").unwrap();
     let _node = agent.start(&["--seed", &seed.address()]);
+
     let follow = [list.follow(&agent, &[]), old.follow(&agent, &[])];
     follow[1].told("has not finished its initial sync");
     // A proxy cannot start without its file.
     list.becomes("[]").await;
     old.becomes("[b:1]").await;
+
     let _seed = seed.start(&["--set", "api/1=a:1"]);
     list.becomes("[a:1]").await;
     old.becomes("[a:1]").await;
@@ -43,20 +48,25 @@ async fn an_unready_agent_creates_a_missing_file_but_replaces_a_file_only_once_i
 
 #[tokio::test]
 async fn the_file_does_not_become_empty_while_an_agent_is_down() {
-    let (agent, other, list) = (Agent::new(), Agent::new(), List::new());
+    let agent = Agent::new();
+    let other = Agent::new();
+    let list = List::new();
     let fast =
         ["--gossip-interval-ms=200", "--suspect-timeout-ms=700", "--failure-timeout-ms=1200"];
     let _node = agent.start(&fast);
     // Without HTTP, it has no lease.
     let away = ["run", "--id=away", "--register=api/1=a:1", "--seed", &agent.address()];
     let away = Process::spawn(program(&[&away[..], &fast].concat()));
+
     // Its command runs after each change, and the next one waits for that.
     let command = format!("cat {0} >> {0}.all", list.path("list").display());
     until("it is registered", async || agent.value() == "a:1").await;
     let _follow = list.follow(&agent, &["--exec", &command]);
     list.becomes("[a:1]").await;
+
     drop(away);
     until("the node hides it", async || agent.value().is_empty()).await;
+
     let _node =
         other.start(&[&["--set", "api/2=b:1", "--seed", &agent.address()], &fast[..]].concat());
     let all = || fs::read_to_string(list.path("list.all")).unwrap_or_default();
@@ -71,6 +81,7 @@ async fn a_new_node_sees_the_services_of_an_agent_that_has_just_crashed() {
     let agent = away.start(&["--seed", &first.address()]);
     away.set("a:1");
     until("it is registered", async || first.value() == "a:1").await;
+
     drop(agent);
     let _new = new.start(&["--seed", &first.address()]);
     assert_eq!(new.value(), "a:1");
@@ -78,8 +89,10 @@ async fn a_new_node_sees_the_services_of_an_agent_that_has_just_crashed() {
 
 #[tokio::test]
 async fn the_file_of_a_previous_run_stays_until_services_have_had_time_to_register() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     fs::write(list.path("list"), "[a:1]").unwrap();
+
     let started = Instant::now();
     let _processes = (agent.start(&[]), list.follow(&agent, &[]));
     list.becomes("[]").await;
@@ -89,10 +102,13 @@ async fn the_file_of_a_previous_run_stays_until_services_have_had_time_to_regist
 
 #[tokio::test]
 async fn follow_switches_to_the_next_agent_when_its_agent_hangs() {
-    let (first, second, list) = (Agent::new(), Agent::new(), List::new());
+    let first = Agent::new();
+    let second = Agent::new();
+    let list = List::new();
     let hanging = first.start(&["--set", "api/1=a:1"]);
     let follow = list.follow(&first, &["--http", &second.port]);
     list.becomes("[a:1]").await;
+
     let _node = second.start(&["--set", "api/1=b:1"]);
     hanging.signal("STOP");
     follow.told(&format!("{}: no data for 15 s; trying {}", first.port, second.address()));
@@ -101,19 +117,23 @@ async fn follow_switches_to_the_next_agent_when_its_agent_hangs() {
 
 #[tokio::test]
 async fn the_read_only_token_is_enough_to_follow_but_not_to_write() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     let [full, read_only] = ["f", "r"].map(|name| {
         fs::write(list.path(name), name.repeat(16)).unwrap();
         list.path(name).display().to_string()
     });
+
     let flags = ["--http-read-token-file", &read_only, "--set=api/1=a:1"];
     for other in [&[][..], &["--http-token-file", &read_only]] {
         let error = agent.says("run", &[&["--id=a"], &flags[..], other].concat());
         assert!(error.contains("needs a different token for writing"), "{error}");
     }
+
     let _node = agent.start(&[&flags[..], &["--http-token-file", &full]].concat());
     let _follow = list.follow(&agent, &["--http-token-file", &read_only]);
     list.becomes("[a:1]").await;
+
     assert!(
         agent.says("delete", &["api/1", "--http-token-file", &read_only]).contains("read-only")
     );
@@ -123,10 +143,12 @@ async fn the_read_only_token_is_enough_to_follow_but_not_to_write() {
 
 #[tokio::test]
 async fn an_output_that_is_a_symbolic_link_stays_a_link() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     std::os::unix::fs::symlink("real", list.path("list")).unwrap();
     let _processes = (agent.start(&[]), list.follow(&agent, &[]));
     list.becomes("[]").await;
+
     agent.set("a:1");
     list.becomes("[a:1]").await;
     assert!(list.path("list").is_symlink());
@@ -134,14 +156,17 @@ async fn an_output_that_is_a_symbolic_link_stays_a_link() {
 
 #[tokio::test]
 async fn a_file_that_fails_validation_does_not_replace_the_old_one() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     let _node = agent.start(&["--set", "api/1=good:1"]);
     let follow =
         list.follow(&agent, &["--validate", r#"! grep bad "$1""#, "--exec", "cat list >> all"]);
     list.becomes("[good:1]").await;
+
     agent.set("bad:1");
     follow.told("not replacing list");
     assert_eq!(list.read("list"), "[good:1]");
+
     agent.set("better:1");
     until("only valid files are loaded", async || list.read("all") == "[good:1][better:1]").await;
     assert_eq!(fs::read_dir(list.path("")).unwrap().count(), 3, "no temporary file is left");
@@ -149,24 +174,31 @@ async fn a_file_that_fails_validation_does_not_replace_the_old_one() {
 
 #[tokio::test]
 async fn once_writes_the_file_and_exits_with_the_outcome() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     assert_eq!(list.follow(&agent, &["--once"]).status().await, Some(1), "no node is running");
+
     let _node = agent.start(&["--set", "api/1=a:1"]);
     assert_eq!(list.follow(&agent, &["--once", "--validate=false"]).status().await, Some(1));
     assert!(!list.path("list").exists());
+
     assert_eq!(list.follow(&agent, &["--once", "--exec=touch ran"]).status().await, Some(0));
-    assert_eq!((list.read("list").as_str(), list.path("ran").exists()), ("[a:1]", true));
+    assert_eq!(list.read("list"), "[a:1]");
+    assert!(list.path("ran").exists());
 }
 
 #[tokio::test]
 async fn sighup_reloads_the_template_unless_it_is_invalid() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     let _node = agent.start(&["--set", "api/1=a:1"]);
     let follow = list.follow(&agent, &[]);
     list.becomes("[a:1]").await;
+
     fs::write(list.path("template"), "<{{ addresses[0] }}>").unwrap();
     follow.process.signal("HUP");
     list.becomes("<a:1>").await;
+
     fs::write(list.path("template"), "{{ entries | map(attribute='adress') | join }}").unwrap();
     follow.process.signal("HUP");
     follow.told("`adress` is not an attribute");
@@ -176,11 +208,13 @@ async fn sighup_reloads_the_template_unless_it_is_invalid() {
 
 #[tokio::test]
 async fn the_file_keeps_its_mode_and_no_other_file_is_written() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     fs::write(list.path("other"), "precious").unwrap();
     fs::write(list.path("list"), "").unwrap();
     fs::set_permissions(list.path("list"), fs::Permissions::from_mode(0o640)).unwrap();
     std::os::unix::fs::symlink("other", list.path("list.new")).unwrap();
+
     let _processes = (agent.start(&[]), list.follow(&agent, &[]));
     list.becomes("[]").await;
     assert_eq!(list.read("other"), "precious");
@@ -189,10 +223,12 @@ async fn the_file_keeps_its_mode_and_no_other_file_is_written() {
 
 #[tokio::test]
 async fn a_stop_during_an_update_leaves_no_file_behind() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     let _node = agent.start(&[]);
     let mut follow = list.follow(&agent, &["--validate", "echo validating >&2; exec cat"]);
     follow.told("validating");
+
     follow.process.signal("TERM");
     assert_eq!(follow.status().await, None, "the signal kills it");
     assert_eq!(fs::read_dir(list.path("")).unwrap().count(), 1);
@@ -200,8 +236,10 @@ async fn a_stop_during_an_update_leaves_no_file_behind() {
 
 #[test]
 fn a_dry_run_and_standard_output_add_to_a_log_instead_of_replacing_it() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     let _node = agent.start(&["--set", "api/1=a:1"]);
+
     for flags in [
         &["--dry-run", "--output=list", "--exec=touch ran"][..],
         &["--dry-run"],
@@ -212,16 +250,19 @@ fn a_dry_run_and_standard_output_add_to_a_log_instead_of_replacing_it() {
         let mut follow = agent.command("follow", &[&["--template=template"], flags].concat());
         assert!(follow.current_dir(list.path("")).stdout(log).status().unwrap().success());
     }
+
     assert_eq!(list.read("log"), "[a:1]".repeat(4));
     assert_eq!(fs::read_dir(list.path("")).unwrap().count(), 2);
 }
 
 #[tokio::test]
 async fn a_command_that_hangs_is_killed_and_retried_despite_the_minimum_interval() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     let _node = agent.start(&[]);
     let flags = ["--validate=sleep 100", "--validate-timeout=0.1", "--once"];
     assert_eq!(list.follow(&agent, &flags).status().await, Some(1));
+
     let flags = ["--exec=printf x >> tries; sleep 100", "--exec-timeout=1", "--min-interval=600"];
     let follow = list.follow(&agent, &flags);
     follow.told("timed out after 1 s");
@@ -230,11 +271,14 @@ async fn a_command_that_hangs_is_killed_and_retried_despite_the_minimum_interval
 
 #[tokio::test]
 async fn an_empty_template_creates_a_file_but_does_not_empty_one() {
-    let (agent, list) = (Agent::new(), List::of(""));
+    let agent = Agent::new();
+    let list = List::of("");
     let _node = agent.start(&[]);
     assert_eq!(list.follow(&agent, &["--once"]).status().await, Some(0));
     list.becomes("").await;
+
     fs::write(list.path("list"), "[a:1]").unwrap();
     list.follow(&agent, &["--exec=touch ran"]).told("the template is empty");
-    assert!(list.read("list") == "[a:1]" && !list.path("ran").exists());
+    assert_eq!(list.read("list"), "[a:1]");
+    assert!(!list.path("ran").exists());
 }

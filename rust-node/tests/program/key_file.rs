@@ -20,7 +20,8 @@ fn keygen() -> String {
 async fn running_nodes_follow_their_key_file() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("keys");
-    let (old, new) = (keygen(), keygen());
+    let old = keygen();
+    let new = keygen();
     let new_id = new.parse::<Keyring>().unwrap().first();
     fs::write(&path, &old).unwrap();
 
@@ -40,6 +41,7 @@ async fn running_nodes_follow_their_key_file() {
         counters.accepted_by_key().any(|(key, _)| key == Some(new_id))
     })
     .await;
+
     let log = process.log();
     assert!(log.contains(&new_id.to_string()), "{log}");
     assert!(log.contains("gossip is encrypted"), "{log}");
@@ -52,8 +54,10 @@ async fn running_nodes_follow_their_key_file() {
 #[test]
 fn a_node_warns_about_a_key_in_a_comment_without_showing_it() {
     let folder = tempfile::tempdir().unwrap();
-    let (path, new) = (folder.path().join("keys"), keygen());
+    let path = folder.path().join("keys");
+    let new = keygen();
     fs::write(&path, keygen().trim_end().to_owned() + &new).unwrap();
+
     let mut process = Process::start(&["--key-file", path.to_str().unwrap()]);
     let lines = process.log_lines();
     loop {
@@ -70,6 +74,7 @@ fn a_key_file_below_a_section_gets_the_warning_that_the_node_is_unencrypted() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("config.toml");
     fs::write(&path, "log = 'off'\n[metadata]\nkey_file = 'keys'").unwrap();
+
     let mut process = Process::start(&["--config", path.to_str().unwrap()]);
     let lines = process.log_lines();
     while !lines.recv_timeout(DEADLINE).expect("a warning").contains("is unencrypted") {}
@@ -83,8 +88,10 @@ fn wall() -> u64 {
 fn message(kind: &str, sender: &UdpSocket, ping_id: &Value) -> Vec<u8> {
     let address = sender.local_addr().unwrap().to_string();
     let data = json!({"pingId": ping_id, "metadata": {}});
-    let message = json!({"protocolVersion": 1, "type": kind, "senderId": "x", "address": address,
-        "updated": 5, "timestamp": wall(), "data": data});
+    let message = json!({
+        "protocolVersion": 1, "type": kind, "senderId": "x", "address": address,
+        "updated": 5, "timestamp": wall(), "data": data,
+    });
     message.to_string().into_bytes()
 }
 
@@ -100,7 +107,7 @@ fn plain_datagrams_and_wrong_clocks_are_logged() {
     let [member, other] = [(); 2].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
 
     // The node probes the sender of a PING, which becomes a member by its answer.
-    member.send_to(&message("PING", &member, &json!("p")), process.1).unwrap();
+    member.send_to(&message("PING", &member, &json!("p")), process.address).unwrap();
     member.set_read_timeout(Some(DEADLINE)).unwrap();
     let mut buffer = [0; 1_400];
     let probe = loop {
@@ -111,15 +118,17 @@ fn plain_datagrams_and_wrong_clocks_are_logged() {
             break received;
         }
     };
+
     let answer = message("PONG", &member, &probe["data"]["pingId"]);
-    member.send_to(&keyring.seal(&answer, wall()), process.1).unwrap();
+    member.send_to(&keyring.seal(&answer, wall()), process.address).unwrap();
     for sender in [&member, &other] {
         let late = keyring.seal(&message("PING", sender, &json!("p")), wall() - 400_000);
-        sender.send_to(&late, process.1).unwrap();
+        sender.send_to(&late, process.address).unwrap();
     }
 
     let lines = process.log_lines();
-    let (mut plain, mut clock) = (None, None);
+    let mut plain = None;
+    let mut clock = None;
     while plain.is_none() || clock.is_none() {
         let line = lines.recv_timeout(DEADLINE).expect("a warning for each problem");
         assert!(!line.contains("seal.time"), "a second line for one clock: {line}");
@@ -129,6 +138,7 @@ fn plain_datagrams_and_wrong_clocks_are_logged() {
             clock = Some(line);
         }
     }
+
     let other = other.local_addr().unwrap().to_string();
     assert!(clock.unwrap().contains(&other), "old datagrams of a member say nothing of its clock");
 }
@@ -138,7 +148,8 @@ fn a_node_without_keys_names_the_remedy_for_sealed_datagrams() {
     let mut process = Process::start(&[]);
     let sender = UdpSocket::bind("127.0.0.1:0").unwrap();
     let datagram = keygen().parse::<Keyring>().unwrap().seal(b"{}", wall());
-    sender.send_to(&datagram, process.1).unwrap();
+    sender.send_to(&datagram, process.address).unwrap();
+
     let lines = process.log_lines();
     while !lines.recv_timeout(DEADLINE).expect("a warning").contains("--key-file") {}
 }
@@ -154,17 +165,20 @@ fn a_key_file_that_blocks_does_not_keep_a_node_from_exiting() {
     let folder = tempfile::tempdir().unwrap();
     let [path, pipe] = ["keys", "pipe"].map(|name| folder.path().join(name));
     fs::write(&path, keygen()).unwrap();
+
     let mut process = Process::start(&["--key-file", path.to_str().unwrap()]);
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     fs::rename(&pipe, &path).unwrap();
+
     // A pipe opens for writing when the node opens it for reading. Then the node waits for text.
     let (send, opened) = mpsc::channel();
     thread::spawn(move || send.send(fs::OpenOptions::new().write(true).open(path)));
     let _pipe = opened.recv_timeout(DEADLINE).expect("the node reads the pipe").unwrap();
-    let id = process.0.id().to_string();
+
+    let id = process.child.id().to_string();
     assert!(Command::new("kill").arg(id).status().unwrap().success());
     let end = Instant::now() + DEADLINE;
-    while process.0.try_wait().unwrap().is_none() {
+    while process.child.try_wait().unwrap().is_none() {
         assert!(Instant::now() < end, "the node still runs");
         thread::sleep(Duration::from_millis(20));
     }
@@ -179,11 +193,14 @@ fn an_error_is_one_line_that_names_the_file_and_a_remedy() {
         let Output { status, stderr, .. } =
             program(&[&["run", "--id", "a"], arguments].concat()).output().unwrap();
         let error = String::from_utf8(stderr).unwrap();
-        assert_eq!((status.code(), error.lines().count()), (Some(2), 1), "{error}");
+        assert_eq!(status.code(), Some(2), "{error}");
+        assert_eq!(error.lines().count(), 1, "{error}");
         error
     };
+
     let missing = run(&["--key-file", file]);
     assert!(missing.contains(&format!("{file}: ")), "{missing}");
+
     for (text, expected) in [
         (String::new(), "there is no key: add one"),
         (format!("# cluster\n{}", &keygen()[1..]), "line 2 is not a key: use the 64 hex digits"),
@@ -194,8 +211,10 @@ fn an_error_is_one_line_that_names_the_file_and_a_remedy() {
         let error = run(&["--key-file", file]);
         assert!(error.contains(&format!("{file}: {expected}")), "{error}");
     }
+
     let key = &keygen()[..64];
     assert!(!run(&["--key-file", key]).contains(key), "the error shows a key");
+
     fs::write(&path, keygen()).unwrap();
     assert!(run(&["--key-file", file, "--plain", "no"]).contains("send, accept or refuse"));
     assert!(run(&["--key-file", file, "--legacy"]).contains("`legacy`"));

@@ -5,7 +5,7 @@ use std::fs;
 use std::net::UdpSocket;
 
 use mumbai_gossip::{Config, Node, State};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::process::{Process, program};
 use crate::{DEADLINE, until};
@@ -16,9 +16,11 @@ fn a_seed_that_never_answers_is_a_warning() {
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let seed = silent.local_addr().unwrap().to_string();
     let mut process = Process::start(&["--seed", &seed, "--log-format", "json", "--log=warn"]);
+
     let line = process.log_lines().recv_timeout(DEADLINE).unwrap();
     let line: Value = serde_json::from_str(&line).unwrap();
-    assert_eq!((&line["level"], &line["node"]), (&json!("warn"), &json!("b")), "{line}");
+    assert_eq!(line["level"], "warn", "{line}");
+    assert_eq!(line["node"], "b", "{line}");
     let message = line["message"].as_str().unwrap();
     assert!(message.starts_with(&format!("no answer from {seed}: check")), "{line}");
     assert!(line["time"].as_str().unwrap().ends_with('Z'));
@@ -34,6 +36,7 @@ fn a_log_that_nobody_reads_does_not_stop_a_node() {
         writeln!(text, "{}-{n} = 1", "k".repeat(100)).unwrap();
     }
     fs::write(&file, text).unwrap();
+
     Process::start(&["--config", file.to_str().unwrap()]);
 }
 
@@ -41,6 +44,7 @@ fn a_log_that_nobody_reads_does_not_stop_a_node() {
 pub fn ignores_hangup(process: &str) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    // The mask is in hexadecimal, and its lowest bit is SIGHUP.
     ignored.is_some_and(|signals| signals.ends_with(['1', '3', '5', '7', '9', 'b', 'd', 'f']))
 }
 
@@ -52,18 +56,20 @@ async fn a_node_leaves_on_signals() {
     config.parameters.failure_timeout = 1_000_000;
     let a = Node::start(config).await.unwrap();
     let seed = a.local_addr().to_string();
+
     // These tests may run under `nohup` themselves.
     let signals =
         if ignores_hangup("self") { &["INT", "TERM"][..] } else { &["INT", "TERM", "HUP"] };
     for signal in signals {
         let mut process = Process::start(&["--seed", &seed]);
-        let address = process.1;
+        let address = process.address;
         let is = async |state| {
             a.members().await.unwrap().get(&address).is_some_and(|member| member.state == state)
         };
         until("it is a member", async || is(State::Alive).await).await;
+
         process.signal(signal);
-        assert!(process.0.wait().unwrap().success(), "{signal}");
+        assert!(process.child.wait().unwrap().success(), "{signal}");
         let log = process.log();
         assert!(log.contains("gossip is not encrypted"), "{log}");
         assert!(log.contains(&format!("received SIG{signal}")), "{log}");
@@ -78,6 +84,7 @@ fn only_wrong_usage_ends_with_status_2() {
     let state = folder.path().to_str().unwrap();
     // The node cannot write its state, as on a full disk.
     fs::create_dir(folder.path().join("state.json.new")).unwrap();
+
     for (flags, status, expected) in [
         (["--state-dir", state], 1, "state.json"),
         (["--advertise", "nowhere.invalid:9100"], 1, "cannot resolve `nowhere.invalid:9100`"),
@@ -92,7 +99,8 @@ fn only_wrong_usage_ends_with_status_2() {
     ] {
         let output = program(&[&["run", "--id", "a"][..], &flags].concat()).output().unwrap();
         let error = String::from_utf8(output.stderr).unwrap();
-        assert_eq!((output.status.code(), error.lines().count()), (Some(status), 1), "{error}");
+        assert_eq!(output.status.code(), Some(status), "{error}");
+        assert_eq!(error.lines().count(), 1, "{error}");
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -105,6 +113,7 @@ fn more_keys_than_the_store_can_hold_are_wrong_usage() {
     let error = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{error}");
     assert!(error.contains("2 keys, but --max-entries is 1"), "{error}");
+
     // A repeated key counts once.
     Process::start(&flags);
 }
@@ -112,7 +121,7 @@ fn more_keys_than_the_store_can_hold_are_wrong_usage() {
 #[test]
 fn the_log_names_flags_instead_of_library_options() {
     let mut process = Process::start(&["--cluster", "other", "--log", "warn"]);
-    let _stranger = Process::start(&["--seed", &process.1.to_string()]);
+    let _stranger = Process::start(&["--seed", &process.address.to_string()]);
     let line = process.log_lines().recv_timeout(DEADLINE).unwrap();
     assert!(line.contains("need the same --cluster"), "{line}");
 }
@@ -122,7 +131,8 @@ fn completion_scripts_know_the_commands_and_flags() {
     for shell in ["bash", "zsh", "fish"] {
         let output = program(&["completions", shell]).output().unwrap();
         let script = String::from_utf8(output.stdout).unwrap();
-        assert!(script.contains("follow") && script.contains("check-tcp"), "{shell}");
+        assert!(script.contains("follow"), "{shell}");
+        assert!(script.contains("check-tcp"), "{shell}");
     }
 }
 
@@ -130,7 +140,8 @@ fn completion_scripts_know_the_commands_and_flags() {
 fn an_error_cannot_control_the_terminal() {
     let output = program(&["run", "--id", "a\u{1b}[2J\nb"]).output().unwrap();
     let error = String::from_utf8(output.stderr).unwrap();
-    assert!(error.contains(r"a\u001b[2J\u000ab") && error.lines().count() == 1, "{error}");
+    assert!(error.contains(r"a\u001b[2J\u000ab"), "{error}");
+    assert_eq!(error.lines().count(), 1, "{error}");
 }
 
 #[cfg(target_os = "linux")]
@@ -141,10 +152,11 @@ fn a_node_under_nohup_ignores_sighup() {
     command.arg(node.get_program()).args(node.get_args());
     command.stdout(std::process::Stdio::piped()).stderr(std::process::Stdio::piped());
     let mut process = Process::spawn(command);
-    assert!(ignores_hangup(&process.0.id().to_string()));
+
+    assert!(ignores_hangup(&process.child.id().to_string()));
     process.signal("HUP");
     process.signal("TERM");
-    assert!(process.0.wait().unwrap().success());
+    assert!(process.child.wait().unwrap().success());
 }
 
 #[cfg(unix)]
@@ -154,7 +166,8 @@ fn restored_keys_can_be_written_again_even_if_they_exceed_the_limit() {
     let flags = ["--state-dir", directory.path().to_str().unwrap(), "--set=a=1", "--set=b=1"];
     let mut first = Process::start(&flags);
     first.signal("TERM");
-    first.0.wait().unwrap();
+    first.child.wait().unwrap();
+
     Process::start(&[&flags[..], &["--max-entries=1"]].concat());
 }
 
@@ -168,7 +181,8 @@ fn each_line_of_output_is_written_in_one_piece() {
         reader.set_read_timeout(Some(crate::DEADLINE)).unwrap();
         let mut command = program(&arguments);
         command.stdout(OwnedFd::from(writer.try_clone().unwrap())).stderr(OwnedFd::from(writer));
-        let _process = Process(command.spawn().unwrap(), ([0; 4], 0).into());
+        let _process = Process::without_address(command.spawn().unwrap());
+
         let mut piece = [0; 1024];
         let length = reader.recv(&mut piece).unwrap();
         assert!(piece[..length].ends_with(b"\n"), "{arguments:?}");
@@ -177,9 +191,11 @@ fn each_line_of_output_is_written_in_one_piece() {
 
 #[test]
 fn an_error_does_not_repeat_a_secret_in_the_wrong_place() {
-    let (key, phrase) = ("1f".repeat(32), "our-secret-passphrase");
+    let key = "1f".repeat(32);
+    let phrase = "our-secret-passphrase";
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("list"), format!("http_token_file = ['{phrase}']")).unwrap();
+
     for arguments in [
         format!("run --id=a --config={key}"),
         format!("run --id=a {key}"),
@@ -204,6 +220,7 @@ fn an_error_does_not_repeat_a_secret_in_the_wrong_place() {
         let output = command.current_dir(&folder).output().unwrap();
         let error = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{arguments}");
-        assert!(!error.contains(&key) && !error.contains(phrase), "{error}");
+        assert!(!error.contains(&key), "{error}");
+        assert!(!error.contains(phrase), "{error}");
     }
 }

@@ -14,13 +14,17 @@ pub fn program(arguments: &[&str]) -> Command {
     command
 }
 
-/// A node process, which ends with this value, and its address.
-pub struct Process(pub Child, pub SocketAddr);
+/// A process, which is killed when this is dropped.
+pub struct Process {
+    pub child: Child,
+    /// The address that a node has printed.
+    pub address: SocketAddr,
+}
 
 impl Drop for Process {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
     }
 }
 
@@ -29,31 +33,37 @@ impl Process {
         Self::spawn(program(&[&["run", "--id", "b"], arguments].concat()))
     }
 
+    /// Takes charge of a process without waiting for it to print an address.
+    pub fn without_address(child: Child) -> Self {
+        Self { child, address: SocketAddr::from(([0; 4], 0)) }
+    }
+
+    /// Starts a node, and waits for its address.
     pub fn spawn(mut command: Command) -> Self {
-        let mut process = Self(command.spawn().unwrap(), SocketAddr::from(([0; 4], 0)));
-        let output = lines(process.0.stdout.take().unwrap());
+        let mut process = Self::without_address(command.spawn().unwrap());
+        let output = lines(process.child.stdout.take().unwrap());
         let line = output.recv_timeout(DEADLINE).expect("an address");
-        process.1 = line.rsplit(' ').next().unwrap().parse().unwrap();
+        process.address = line.rsplit(' ').next().unwrap().parse().unwrap();
         process
     }
 
     /// Sends a signal to the process.
     pub fn signal(&self, name: &str) {
-        let id = self.0.id().to_string();
+        let id = self.child.id().to_string();
         assert!(Command::new("kill").args(["-s", name, &id]).status().unwrap().success());
     }
 
     /// Kills the node and returns its log.
     pub fn log(mut self) -> String {
-        self.0.kill().unwrap();
+        self.child.kill().unwrap();
         let mut log = String::new();
-        self.0.stderr.take().unwrap().read_to_string(&mut log).unwrap();
+        self.child.stderr.take().unwrap().read_to_string(&mut log).unwrap();
         log
     }
 
     /// The lines of its log, as they are written.
     pub fn log_lines(&mut self) -> mpsc::Receiver<String> {
-        lines(self.0.stderr.take().unwrap())
+        lines(self.child.stderr.take().unwrap())
     }
 }
 

@@ -1,7 +1,7 @@
 //! Client commands that reach an agent by name, directly or through a proxy.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
+use std::net::{TcpListener, TcpStream};
 use std::process::Stdio;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
@@ -56,21 +56,25 @@ impl Proxy {
     fn with_default(other: Reply, mut reply: impl FnMut(&str) -> Reply + Send + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = format!("{NAME}:{}", listener.local_addr().unwrap().port());
-        let ((to_named, named), (to_default, default)) = (channel(), channel());
         let named_header = format!("host: {address}");
+        let (to_named, named) = channel();
+        let (to_default, default) = channel();
+
         thread::spawn(move || {
             for mut stream in listener.incoming().map(Result::unwrap) {
-                let mut reader = BufReader::new(&stream);
-                let lines = reader.by_ref().lines().map_while(Result::ok);
-                let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
-                let Some((request, _)) = head.first().and_then(|it| it.rsplit_once(' ')) else {
+                let head = read_request(&stream);
+                let Some((request, _)) = head.first().and_then(|line| line.rsplit_once(' ')) else {
                     continue;
                 };
-                let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
-                let _ = reader.read_exact(&mut vec![0; length.map_or(0, |it| it.parse().unwrap())]);
-                let is_named = head.contains(&named_header);
-                let _ = if is_named { &to_named } else { &to_default }.send(request.to_owned());
-                if let Some(response) = if is_named { reply(request) } else { other } {
+
+                let response = if head.contains(&named_header) {
+                    let _ = to_named.send(request.to_owned());
+                    reply(request)
+                } else {
+                    let _ = to_default.send(request.to_owned());
+                    other
+                };
+                if let Some(response) = response {
                     let _ = write!(stream, "HTTP/1.0 {response}");
                 }
             }
@@ -91,6 +95,17 @@ impl Proxy {
     }
 }
 
+/// Returns the lines of a request's head, and discards its body.
+fn read_request(stream: &TcpStream) -> Vec<String> {
+    let mut reader = BufReader::new(stream);
+    let lines = reader.by_ref().lines().map_while(Result::ok);
+    let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+
+    let length = head.iter().find_map(|line| line.strip_prefix("content-length: "));
+    let _ = reader.read_exact(&mut vec![0; length.map_or(0, |length| length.parse().unwrap())]);
+    head
+}
+
 #[test]
 fn a_request_that_succeeds_is_the_only_one() {
     let proxy = Proxy::new(|_| OK);
@@ -104,7 +119,8 @@ fn a_request_that_succeeds_is_the_only_one() {
 fn an_agent_that_refuses_the_name_gets_a_write_once_by_address_with_one_warning() {
     let proxy = Proxy::new(|_| NAME_REFUSED);
     let said = proxy.says(&["delete", "k"]);
-    assert!(said.contains(FALLBACK) && said.contains("pass --http 127.0.0.1:"), "{said}");
+    assert!(said.contains(FALLBACK), "{said}");
+    assert!(said.contains("pass --http 127.0.0.1:"), "{said}");
     assert_eq!(said.lines().count(), 1, "{said}");
     assert_eq!(Vec::from_iter(proxy.default.try_iter()), ["DELETE /keys/k"]);
 }
@@ -115,8 +131,10 @@ fn only_a_read_falls_back_after_the_refusal_of_a_proxy() {
         let proxy = Proxy::new(move |_| refusal);
         proxy.assert_writes_fail();
         assert!(proxy.says(&["delete", "k"]).contains("pass --http 127.0.0.1:"));
+
         let said = proxy.says(&["get", "k"]);
-        assert!(said.starts_with("1\n") && said.contains(FALLBACK), "{said}");
+        assert!(said.starts_with("1\n"), "{said}");
+        assert!(said.contains(FALLBACK), "{said}");
     }
 }
 
@@ -124,13 +142,15 @@ fn only_a_read_falls_back_after_the_refusal_of_a_proxy() {
 fn a_site_that_refuses_only_writes_keeps_them() {
     let failures =
         [NAME_REFUSED, FORBIDDEN, NOT_FOUND, REDIRECT, Some("502 Bad Gateway\r\n\r\n"), None];
-    for (failure, readable) in failures.into_iter().flat_map(|it| [(it, "GET /"), (it, "GET /k")]) {
-        let proxy = Proxy::new(move |request| match request {
-            _ if request.starts_with(readable) => OK,
-            _ if request.starts_with("GET /hosts") => Some("405 Method Not Allowed\r\n\r\n"),
-            _ => failure,
-        });
-        proxy.assert_writes_fail();
+    for failure in failures {
+        for readable in ["GET /", "GET /k"] {
+            let proxy = Proxy::new(move |request| match request {
+                _ if request.starts_with(readable) => OK,
+                _ if request.starts_with("GET /hosts") => Some("405 Method Not Allowed\r\n\r\n"),
+                _ => failure,
+            });
+            proxy.assert_writes_fail();
+        }
     }
 }
 
@@ -138,7 +158,8 @@ fn a_site_that_refuses_only_writes_keeps_them() {
 fn a_missing_key_is_not_looked_up_or_deleted_at_the_default_site() {
     // The first site forwards only keys. The second site replaces an agent's errors with its own.
     for (of_key, of_others) in [(NO_SUCH_KEY, NOT_FOUND), (NOT_FOUND, OK)] {
-        let proxy = Proxy::new(move |it| if it.contains("/keys") { of_key } else { of_others });
+        let proxy =
+            Proxy::new(move |request| if request.contains("/keys") { of_key } else { of_others });
         for command in ["get", "delete"] {
             assert_eq!(proxy.says(&[command, "k"]).lines().count(), 1);
         }
@@ -159,7 +180,8 @@ fn a_site_that_is_down_gets_no_fallback() {
 #[test]
 fn both_results_are_reported_if_the_name_and_the_address_fail() {
     let said = Proxy::with_default(NOT_FOUND, |_| NAME_REFUSED).says(&["delete", "k"]);
-    assert!(said.contains("403 Forbidden") && said.ends_with(": 404 Not Found\n"), "{said}");
+    assert!(said.contains("403 Forbidden"), "{said}");
+    assert!(said.ends_with(": 404 Not Found\n"), "{said}");
 }
 
 #[test]
@@ -167,8 +189,10 @@ fn a_chosen_host_gets_no_fallback() {
     let proxy = Proxy::new(|_| NOT_FOUND);
     let said = proxy.says(&["delete", "k", "--host-header", &proxy.address]);
     assert_eq!(said, "mumbai-gossip: 404 Not Found\n");
+
     assert_eq!(proxy.says(&["delete", "k", "--host-header", "other.test"]), "");
-    assert_eq!((proxy.named.try_iter().count(), proxy.default.try_iter().count()), (1, 1));
+    assert_eq!(proxy.named.try_iter().count(), 1);
+    assert_eq!(proxy.default.try_iter().count(), 1);
 }
 
 #[test]
@@ -183,8 +207,10 @@ fn register_behind(proxy: &Proxy) -> String {
     let arguments = ["register", "k", "a:1", "--ttl", "3", "--http", &proxy.address, "--", "cat"];
     let mut command = program(&arguments);
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+
     let requests = std::iter::from_fn(|| proxy.named.recv_timeout(DEADLINE).ok()).take(100);
-    let of_key = requests.filter(|it| it.contains("/keys/k")).take(6).count();
+    let of_key = requests.filter(|request| request.contains("/keys/k")).take(6).count();
+
     child.kill().unwrap();
     let log = String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap();
     assert_eq!(of_key, 6, "{log}");
@@ -208,10 +234,11 @@ fn register_writes_by_name_although_its_probes_fall_back_and_warns_once() {
 fn register_keeps_to_a_name_that_has_worked() {
     let mut is_removed = false;
     let proxy = Proxy::new(move |request| {
-        let reply = if request == "GET /keys/k" { NO_SUCH_KEY } else { OK };
-        let reply = if is_removed { NOT_FOUND } else { reply };
-        is_removed |= request.starts_with("PUT");
-        reply
+        if is_removed {
+            return NOT_FOUND;
+        }
+        is_removed = request.starts_with("PUT");
+        if request == "GET /keys/k" { NO_SUCH_KEY } else { OK }
     });
     register_behind(&proxy);
     assert!(proxy.default.try_iter().all(|request| request.starts_with("GET /ready")));
@@ -234,6 +261,7 @@ async fn an_agent_without_a_token_can_be_used_by_name() {
     let agent = Agent::new();
     let _node = agent.start(&["--set=k=1"]);
     let address = format!("{NAME}:{}", agent.port);
+
     until("a read works", async || says(&address, &["get", "k"]).starts_with("1\n")).await;
     assert!(says(&address, &["set", "k", "2"]).contains(FALLBACK));
     assert_eq!(says(&agent.port, &["get", "k"]), "2\n");
@@ -245,6 +273,7 @@ fn an_https_address_gets_advice_and_does_not_disable_a_fallback() {
         assert!(says(address, &["members"]).contains("open a tunnel"), "{address}");
         assert!(says(address, &["validate", "--id=a"]).contains("TLS to a proxy"), "{address}");
     }
+
     let agent = Agent::new();
     let _node = agent.start(&["--set=k=1"]);
     assert_eq!(says(&agent.port, &["get", "k", "--http=https://localhost:1"]), "1\n");

@@ -1,7 +1,7 @@
 //! The `register` command.
 
 use std::fs;
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{TryRecvError, channel};
 use std::thread;
@@ -27,6 +27,7 @@ async fn a_service_registers_again_after_its_agent_restarts_whatever_its_ttl() {
     let node = agent.start(&[]);
     let register = agent.register("a:1", "exec cat");
     register.told("registered");
+
     drop(node);
     let _node = agent.start(&[]);
     until("it is registered again", async || agent.value() == "a:1").await;
@@ -37,6 +38,7 @@ async fn a_replaced_instance_registers_again_only_when_the_key_is_free() {
     let agent = Agent::new();
     let _node = agent.start(&[]);
     let mut old = agent.register("a:1", "exec cat");
+
     // Repeated, because a renewal may be under way.
     let is_replaced = async || {
         agent.set("b:1");
@@ -44,9 +46,11 @@ async fn a_replaced_instance_registers_again_only_when_the_key_is_free() {
         old.log.try_iter().any(|line| line.contains(said))
     };
     until("it sees its successor", &is_replaced).await;
+
     agent.command("delete", &["api/1"]).output().unwrap();
     until("it takes the free key", async || agent.value() == "a:1").await;
     until("it sees its next successor", &is_replaced).await;
+
     old.process.signal("TERM");
     assert_eq!(old.status().await, Some(143));
     assert_eq!(agent.value(), "b:1");
@@ -54,13 +58,15 @@ async fn a_replaced_instance_registers_again_only_when_the_key_is_free() {
 
 #[tokio::test]
 async fn a_recovered_instance_takes_the_key_from_another_instance_but_not_from_maintenance() {
-    let (agent, files) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let files = List::new();
     let _node = agent.start(&[]);
     let sick = files.path("sick");
     let check = format!("--check-command=test ! -e {}", sick.display());
     let flags = [&check, "--check-interval=0.2", "--check-timeout=60"];
     let register = agent.register_with("a:1", &flags, "exec cat");
     register.told("registered api/1");
+
     for (value, outcome) in [("b:1", "registered api/1"), ("maintenance", "not registering")] {
         fs::write(&sick, "").unwrap();
         until("it is deregistered", async || agent.value().is_empty()).await;
@@ -83,18 +89,21 @@ async fn a_service_gets_signals_and_ctrl_c_only_after_its_key_is_gone() {
         env!("CARGO_BIN_EXE_mumbai-gossip"),
         agent.port
     );
+
     let mut register = agent.register("a:1", &script);
     // The key and the traps, in any order.
     register.told("registered");
     register.told("registered");
+
     let hangup = (!ignores_hangup("self")).then_some("HUP");
     for name in hangup.into_iter().chain(["QUIT", "USR1", "USR2", "WINCH", "TTIN"]) {
         register.process.signal(name);
         register.told(&format!("got {name}"));
         assert_eq!(agent.value(), "a:1");
     }
+
     // A terminal sends it to the whole group.
-    kill_process_group(Pid::from_child(&register.process.0), Signal::INT).unwrap();
+    kill_process_group(Pid::from_child(&register.process.child), Signal::INT).unwrap();
     assert_eq!(register.status().await, Some(7));
 }
 
@@ -121,12 +130,14 @@ async fn a_service_does_not_outlive_a_register_that_is_killed() {
 
 #[tokio::test]
 async fn a_service_is_registered_only_while_its_port_is_open() {
-    let (agent, service) = (Agent::new(), Agent::new());
+    let agent = Agent::new();
+    let service = Agent::new();
     let _node = agent.start(&[]);
     let listener = TcpListener::bind(service.address()).unwrap();
     let flags = ["--check-tcp", &service.port, "--check-interval=0.2"];
     let register = agent.register_with("a:1", &flags, "exec cat");
     until("it is registered", async || agent.value() == "a:1").await;
+
     drop(listener);
     register.told("deregistering the service: the check of TCP port");
     until("it is deregistered", async || agent.value().is_empty()).await;
@@ -134,16 +145,19 @@ async fn a_service_is_registered_only_while_its_port_is_open() {
 
 #[tokio::test]
 async fn a_check_command_that_hangs_fails_and_the_service_can_recover() {
-    let (agent, directory) = (Agent::new(), tempfile::tempdir().unwrap());
+    let agent = Agent::new();
+    let directory = tempfile::tempdir().unwrap();
     let _node = agent.start(&[]);
     let hang = directory.path().join("hang");
     let command = format!("test ! -e {} || sleep 100", hang.display());
     let flags = ["--check-command", &command, "--check-timeout=1.5", "--check-fall=1"];
     let register = agent.register_with("a:1", &flags, "exec cat");
     register.told("registered api/1");
+
     fs::write(&hang, "").unwrap();
     register.told("timed out after 1.5 s");
     until("it is deregistered", async || agent.value().is_empty()).await;
+
     fs::remove_file(&hang).unwrap();
     until("it is registered again", async || agent.value() == "a:1").await;
 }
@@ -165,23 +179,32 @@ fn a_command_that_cannot_run_gives_the_status_that_a_shell_would() {
     }
 }
 
+/// Copies one direction of a connection in the background, and then closes `to`.
+fn pipe(mut from: TcpStream, mut to: TcpStream) {
+    thread::spawn(move || {
+        let _ = io::copy(&mut from, &mut to);
+        let _ = to.shutdown(Shutdown::Both);
+    });
+}
+
 #[tokio::test]
 async fn renewals_reuse_one_connection() {
-    let (agent, relay) = (Agent::new(), Agent::new());
+    let agent = Agent::new();
+    let relay = Agent::new();
     let _node = agent.start(&[]);
-    let (listener, address) = (TcpListener::bind(relay.address()).unwrap(), agent.address());
+    let listener = TcpListener::bind(relay.address()).unwrap();
+    let address = agent.address();
     let (connected, connections) = channel();
+
     thread::spawn(move || {
         for client in listener.incoming().map(Result::unwrap) {
             let server = TcpStream::connect(&address).unwrap();
             let _ = connected.send(());
-            for (mut from, mut to) in
-                [(client.try_clone().unwrap(), server.try_clone().unwrap()), (server, client)]
-            {
-                thread::spawn(move || (io::copy(&mut from, &mut to), to.shutdown(Shutdown::Both)));
-            }
+            pipe(client.try_clone().unwrap(), server.try_clone().unwrap());
+            pipe(server, client);
         }
     });
+
     let _register = relay.register("a:1", "exec cat");
     for _ in 0..3 {
         until("it renews the key", async || agent.value() == "a:1").await;
@@ -193,8 +216,10 @@ async fn renewals_reuse_one_connection() {
 /// Forwards a client's requests to an agent, and the agent's responses until the first PUT.
 fn withhold_response_to_put(mut client: TcpStream, agent: &str) -> io::Result<u64> {
     let mut server = TcpStream::connect(agent)?;
-    let (mut from, mut to) = (server.try_clone()?, client.try_clone()?);
+    let mut from = server.try_clone()?;
+    let mut to = client.try_clone()?;
     thread::spawn(move || io::copy(&mut from, &mut to));
+
     let mut request = [0; 4_096];
     while client.peek(&mut request)? > 0 && !request.starts_with(b"PUT ") {
         let length = client.read(&mut request)?;
@@ -205,18 +230,23 @@ fn withhold_response_to_put(mut client: TcpStream, agent: &str) -> io::Result<u6
 
 #[tokio::test]
 async fn a_service_that_exits_before_its_registration_is_acknowledged_is_deregistered() {
-    let (agent, relay) = (Agent::new(), Agent::new());
+    let agent = Agent::new();
+    let relay = Agent::new();
     let _node = agent.start(&[]);
-    let (listener, address) = (TcpListener::bind(relay.address()).unwrap(), agent.address());
+    let listener = TcpListener::bind(relay.address()).unwrap();
+    let address = agent.address();
+
     thread::spawn(move || {
         for client in listener.incoming().map(Result::unwrap) {
             let address = address.clone();
             thread::spawn(move || withhold_response_to_put(client, &address));
         }
     });
+
     let mut register = relay.register("a:1", "cat; exit 3");
     until("the agent has the key", async || agent.value() == "a:1").await;
-    drop(register.process.0.stdin.take());
+
+    drop(register.process.child.stdin.take());
     assert_eq!(register.status().await, Some(3));
     assert_eq!(agent.value(), "");
 }
@@ -225,10 +255,12 @@ async fn a_service_that_exits_before_its_registration_is_acknowledged_is_deregis
 async fn an_agent_that_is_never_ready_is_passed_over() {
     let [unready, ready, absent] = [(); 3].map(|()| Agent::new());
     let _unready = unready.start(&["--seed", &absent.address()]);
+
     let list = List::new();
     let register = unready.register_with("a:1", &["--http", &ready.port], "exec cat");
     let _follow = list.follow(&unready, &["--http", &ready.port]);
     register.told("is not ready (no seed has answered yet)");
+
     let _ready = ready.start(&["--set", "api/2=b:1"]);
     until("the second agent has the service", async || ready.value() == "a:1").await;
     list.becomes("[a:1 b:1]").await;
@@ -236,8 +268,10 @@ async fn an_agent_that_is_never_ready_is_passed_over() {
 
 #[test]
 fn a_request_goes_to_the_next_agent_if_a_ready_one_drops_it() {
-    let (failing, healthy) = (Agent::new(), Agent::new());
+    let failing = Agent::new();
+    let healthy = Agent::new();
     let _node = healthy.start(&["--set", "api/1=a:1"]);
+
     let listener = TcpListener::bind(failing.address()).unwrap();
     thread::spawn(move || {
         for mut client in listener.incoming().flatten() {
@@ -247,22 +281,27 @@ fn a_request_goes_to_the_next_agent_if_a_ready_one_drops_it() {
             }
         }
     });
+
     let output = failing.command("get", &["api/1", "--http", &healthy.port]).output().unwrap();
     assert_eq!(output.stdout, b"\"a:1\"\n");
 }
 
 #[tokio::test]
 async fn every_http_check_runs_with_its_headers_and_credentials() {
-    let (agent, service, files) = (Agent::new(), Agent::new(), List::new());
+    let agent = Agent::new();
+    let service = Agent::new();
+    let files = List::new();
+
     let listener = TcpListener::bind(service.address()).unwrap();
     let (sender, requests) = channel();
     thread::spawn(move || {
         for (mut client, status) in listener.incoming().flatten().zip([200, 503].iter().cycle()) {
-            let head = io::BufRead::lines(io::BufReader::new(&client)).map_while(Result::ok);
+            let head = BufReader::new(&client).lines().map_while(Result::ok);
             let _ = sender.send(head.take_while(|line| !line.is_empty()).collect::<Vec<_>>());
             let _ = write!(client, "HTTP/1.1 {status} X\r\ncontent-length: 5\r\n\r\nno db");
         }
     });
+
     fs::write(files.path("headers"), "Host: api\nX-Token: t\n").unwrap();
     let flags = [
         format!("--check=http://me:p%40ss@{}/a", service.address()),
@@ -270,12 +309,15 @@ async fn every_http_check_runs_with_its_headers_and_credentials() {
         format!("--check-header=@{}", files.path("headers").display()),
         "--check-output=publish".to_owned(),
     ];
+
     let _node = agent.start(&[]);
     let _register = agent.register_with("a:1", &flags.each_ref().map(String::as_str), "exec cat");
+
     let first = requests.recv_timeout(crate::DEADLINE).unwrap();
     for line in ["host: api", "x-token: t", "authorization: Basic bWU6cEBzcw=="] {
-        assert!(first.iter().any(|it| it == line), "{first:?}");
+        assert!(first.iter().any(|header| header == line), "{first:?}");
     }
+
     let status = "GET /b: status 503: no db";
     until(status, async || agent.says("services", &[]).contains(status)).await;
 }
@@ -303,9 +345,11 @@ async fn a_restart_ends_maintenance_unless_a_flag_keeps_it() {
     let _node = agent.start(&["--set=api/1=maintenance"]);
     let mut keeping = agent.register_with("a:1", &["--keep-maintenance"], "exec cat");
     keeping.told("not registering until the key is deleted");
+
     keeping.process.signal("TERM");
     keeping.status().await;
     assert_eq!(agent.value(), "maintenance");
+
     agent.register("a:1", "exec cat").told("registered api/1");
 }
 

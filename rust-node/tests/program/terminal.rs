@@ -18,16 +18,19 @@ fn in_terminal(directory: &List, script: &str) -> Running {
 
 #[tokio::test]
 async fn follow_reloads_on_sighup_and_exits_when_its_terminal_closes() {
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     let _node = agent.start(&[]);
     let follow =
         format!("mumbai-gossip follow --template template --output list --http {}", agent.port);
     let terminal = in_terminal(&list, &format!("echo $$ > pid; exec {follow}"));
     list.becomes("[]").await;
+
     let pid = list.read("pid").trim().to_owned();
     fs::write(list.path("template"), "reloaded").unwrap();
     assert!(Command::new("kill").args(["-HUP", &pid]).status().unwrap().success());
     list.becomes("reloaded").await;
+
     if ignores_hangup("self") {
         Command::new("kill").arg(&pid).status().unwrap();
     }
@@ -46,6 +49,7 @@ async fn resizing_the_terminal_does_not_signal_the_service() {
     // `stty` runs in a background process group, which may change the terminal only if it ignores
     // SIGTTOU.
     fs::write(directory.path("service"), format!("trap '' TTOU\n{service}")).unwrap();
+
     let register = format!("mumbai-gossip register k v --http {}", Agent::new().port);
     let _terminal = in_terminal(&directory, &format!("exec {register} -- sh service $(tty)"));
     until("the service gets SIGUSR1", async || directory.read("got").contains("USR1")).await;

@@ -43,8 +43,10 @@ fn events(agent: &Agent, token: &str) -> impl Iterator<Item = String> + use<> {
     let mut stream = TcpStream::connect(agent.address()).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
     write!(stream, "GET /events HTTP/1.0\r\nauthorization: Bearer {token}\r\n\r\n").unwrap();
+
     let mut lines = BufReader::new(stream).lines().map(Result::unwrap);
     assert!(lines.any(|line| line.starts_with("data: ")));
+
     // The stream's keep-alive comments prevent the socket's read timeout.
     let end = Instant::now() + DEADLINE;
     lines
@@ -64,7 +66,8 @@ fn the_token_command_prints_nothing_from_a_file_that_a_reload_would_refuse() {
     for text in ["####################", r#"{"error":"permission denied"}"#] {
         let file = TokenFile::new(text);
         let output = program(&["token", "--from", file.path()]).output().unwrap();
-        assert!(!output.status.success() && output.stdout.is_empty(), "{output:?}");
+        assert!(!output.status.success(), "{output:?}");
+        assert!(output.stdout.is_empty(), "{output:?}");
     }
 }
 
@@ -95,7 +98,8 @@ async fn register_and_follow_work_at_every_step_of_a_rotation_of_both_tokens() {
         ["new-token-for-writing", "new-token-for-reading"],
     ];
     let [at_agent, at_clients] = [(); 2].map(|()| old.map(TokenFile::new));
-    let (agent, list) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let list = List::new();
     let [full, read_only] = &at_agent;
     let _node = agent.start(&[
         "--http-token-file",
@@ -106,6 +110,7 @@ async fn register_and_follow_work_at_every_step_of_a_rotation_of_both_tokens() {
     let register = agent.register_with("a:1", &at_clients[0].flag(), "cat");
     let follow = list.follow(&agent, &at_clients[1].flag());
     list.becomes("[a:1]").await;
+
     let mut round = 0;
     // `register` must write the key again, and `follow` must see a new one.
     let mut clients_work = async || {
@@ -116,20 +121,30 @@ async fn register_and_follow_work_at_every_step_of_a_rotation_of_both_tokens() {
         list.becomes(&format!("[a:1 b:{round}]")).await;
         until("the key is back", async || run("get", &["api/1"]).contains("a:1")).await;
     };
+
+    // A file's first token is the one that a client sends.
     let write = |files: &[TokenFile; 2], first: [&str; 2], second: [&str; 2]| {
-        (0..2).for_each(|at| files[at].write(&format!("{} also-accept={}", first[at], second[at])));
+        for (index, file) in files.iter().enumerate() {
+            file.write(&format!("{} also-accept={}", first[index], second[index]));
+        }
     };
 
     write(&at_agent, old, new);
-    until("the new tokens work", async || new.iter().all(|it| accepts(&agent, it))).await;
+    until("the new tokens work", async || new.iter().all(|token| accepts(&agent, token))).await;
     clients_work().await;
+
     write(&at_clients, new, old);
     clients_work().await;
+
     write(&at_agent, new, old);
     clients_work().await;
-    at_agent.iter().zip(new).for_each(|(file, token)| file.write(token));
-    until("the old tokens fail", async || !old.iter().any(|it| accepts(&agent, it))).await;
+
+    for (file, token) in at_agent.iter().zip(new) {
+        file.write(token);
+    }
+    until("the old tokens fail", async || !old.iter().any(|token| accepts(&agent, token))).await;
     clients_work().await;
+
     let said: Vec<_> = register.log.try_iter().chain(follow.log.try_iter()).collect();
     assert!(!said.iter().any(|line| line.contains("token") || line.contains("lost")), "{said:?}");
 }
@@ -147,6 +162,7 @@ async fn a_stream_closes_when_its_token_is_revoked_and_other_streams_stay_open()
         files[1].path(),
     ]);
     let [revoked, mut kept] = [old, new].map(|token| events(&agent, token));
+
     files[1].write(new);
     until("the old token fails", async || !accepts(&agent, old)).await;
     assert_eq!(agent.says("set", &["k", "1", "--http-token-file", files[0].path()]), "");
@@ -158,8 +174,10 @@ async fn a_stream_closes_when_its_token_is_revoked_and_other_streams_stay_open()
 async fn watch_waits_for_its_file_to_get_the_new_token_but_exits_if_it_has_no_file() {
     let [old, new] = ["the-old-token-of-ours", "the-new-token-of-ours"];
     let [at_agent, at_client] = [old, old].map(TokenFile::new);
-    let (agent, output) = (Agent::new(), List::new());
+    let agent = Agent::new();
+    let output = List::new();
     let _node = agent.start(&at_agent.flag());
+
     let [with_file, mut without] =
         [("with", &at_client.flag()[..]), ("without", &[])].map(|(name, flags)| {
             let mut command = agent.command("watch", flags);
@@ -168,11 +186,15 @@ async fn watch_waits_for_its_file_to_get_the_new_token_but_exits_if_it_has_no_fi
                 .stdout(fs::File::create(output.path(name)).unwrap());
             Running::start(command)
         });
-    until("both watch", async || ["with", "without"].iter().all(|it| !output.read(it).is_empty()))
-        .await;
+    until("both watch", async || {
+        ["with", "without"].iter().all(|name| !output.read(name).is_empty())
+    })
+    .await;
+
     at_agent.write(new);
     with_file.told("rejected the token");
     assert_eq!(without.status().await, Some(1));
+
     assert_eq!(agent.says("set", &["later", "1", "--http-token-file", at_agent.path()]), "");
     at_client.write(new);
     until("it has reconnected", async || output.read("with").contains("later")).await;
@@ -182,23 +204,32 @@ async fn watch_waits_for_its_file_to_get_the_new_token_but_exits_if_it_has_no_fi
 fn with_strict_tokens_a_reload_takes_only_a_generated_token() {
     const ERROR: &str = "AccessDeniedException";
     let generate = || String::from_utf8(program(&["token"]).output().unwrap().stdout).unwrap();
-    let (old, new) = (generate(), generate());
-    let (agent, file) = (Agent::new(), TokenFile::new(&old));
+    let old = generate();
+    let new = generate();
+    let agent = Agent::new();
+    let file = TokenFile::new(&old);
     let flags = ["--id=a", "--http-strict-tokens", "--http-token-file", file.path()];
     let node = Running::start(agent.command("run", &flags));
     node.told("synchronized");
+
     file.write(ERROR);
     node.told("the old token is still valid");
-    assert!(accepts(&agent, &old) && !accepts(&agent, ERROR));
+    assert!(accepts(&agent, &old));
+    assert!(!accepts(&agent, ERROR));
+
     file.write(&new);
     node.told("loaded a new token");
-    assert!(accepts(&agent, &new) && !accepts(&agent, &old));
+    assert!(accepts(&agent, &new));
+    assert!(!accepts(&agent, &old));
 }
 
 #[test]
 fn with_strict_tokens_any_other_token_is_a_usage_error_at_startup() {
-    let (first, second, other) = ("1f".repeat(32), "2e".repeat(32), "a-token-of-our-own");
+    let first = "1f".repeat(32);
+    let second = "2e".repeat(32);
+    let other = "a-token-of-our-own";
     let both = format!("{first} also-accept={other}");
+
     for (full, read_only, status) in
         [(&*first, &*second, 0), (other, &second, 2), (&first, other, 2), (&both, &second, 2)]
     {

@@ -14,17 +14,20 @@ const STATE: &str = r#"{"cluster":"","members":[],"updated":5,"version":1,
 
 #[test]
 fn valid_settings_are_printed_without_secrets_and_without_using_the_port_or_the_directory() {
-    let (taken, folder) = (UdpSocket::bind("127.0.0.1:0").unwrap(), tempfile::tempdir().unwrap());
+    let taken = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let folder = tempfile::tempdir().unwrap();
     let port = taken.local_addr().unwrap().port();
+
     let mut command = program(&["validate", "--id=a", "--http=0", "--set=k=secret"]);
     command.arg(format!("--port={port}")).arg("--state-dir=state").current_dir(&folder);
     let output = command.env("MUMBAI_GOSSIP_HTTP_TOKEN", "secret".repeat(3)).output().unwrap();
-    assert!(output.status.success() && !format!("{output:?}").contains("secret"), "{output:?}");
+
+    assert!(output.status.success(), "{output:?}");
+    assert!(!format!("{output:?}").contains("secret"), "{output:?}");
     let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(
-        json!([shown["port"], shown["set"], shown["lease_ms"]]),
-        json!([port, ["k"], 15_000])
-    );
+    assert_eq!(shown["port"], port);
+    assert_eq!(shown["set"], json!(["k"]));
+    assert_eq!(shown["lease_ms"], 15_000);
     assert!(!folder.path().join("state").exists());
 }
 
@@ -34,6 +37,7 @@ fn invalid_settings_get_the_error_and_the_status_of_run() {
     fs::write(folder.path().join("state.json"), r#"{"version":2}"#).unwrap();
     let later = format!("--state-dir={}", folder.path().display());
     let large = format!("--register=k={}", "x".repeat(570));
+
     for flag in [
         "--host=0.0.0.0",
         "--fanout=0",
@@ -56,6 +60,7 @@ fn a_state_directory_that_cannot_be_created_or_is_full_gets_the_error_of_run() {
     let folder = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink("nowhere", folder.path().join("dangling")).unwrap();
     fs::write(folder.path().join("state.json"), STATE).unwrap();
+
     for directory in ["dangling", "dangling/below", "state.json", "state.json/below", "."] {
         let [checked, run] = ["validate", "run"].map(|name| {
             let mut command = program(&[name, "--id=a", "--log=off", "--max-entries=1"]);
@@ -73,11 +78,13 @@ fn the_files_get_the_warnings_of_run_and_stay_unchanged() {
     fs::write(path("keys"), format!("{} # retired {}", "0".repeat(64), "1".repeat(64))).unwrap();
     fs::write(path("state.json"), STATE).unwrap();
     fs::File::create(path("lock")).unwrap().set_modified(UNIX_EPOCH).unwrap();
+
     let mut command = program(&["validate", "--id=a", "--key-file=keys", "--state-dir=."]);
     let log = String::from_utf8(command.current_dir(&folder).output().unwrap().stderr).unwrap();
     for warning in ["has a key in its comment", "has invalid entries", "this node was down for"] {
         assert!(log.contains(warning), "{log}");
     }
+
     assert_eq!(fs::read_dir(&folder).unwrap().count(), 3);
     assert_eq!(fs::read_to_string(path("state.json")).unwrap(), STATE);
     assert_eq!(fs::metadata(path("lock")).unwrap().modified().unwrap(), UNIX_EPOCH);
