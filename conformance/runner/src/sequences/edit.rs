@@ -5,10 +5,13 @@ use serde_json::{Value, json};
 
 use crate::oracle::frame;
 
-/// Stands in a message for the text of an [`Edit::Text`].
+/// A placeholder in a message, which the serialized message has in place of an [`Edit::Text`].
 const MARK: &str = "TEXT";
+/// The default level of zlib.
+const COMPRESSION_LEVEL: u32 = 6;
 
-/// A change at a JSON pointer. It does nothing to a message that lacks the pointer's parent.
+/// A change to a message. Where a variant has two fields, the first is a JSON pointer, and the edit
+/// does nothing to a message that lacks the pointer's parent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Edit {
@@ -18,12 +21,14 @@ pub(super) enum Edit {
     Name(String, String),
     /// The field gets this JSON text, which need not be valid.
     Text(String, String),
-    /// White space at its end gives the text this size.
+    /// Trailing white space brings the JSON text to this size.
     Padded(usize),
+    /// The JSON text is sent as a zlib stream.
     Compressed,
 }
 
 impl Edit {
+    /// Applies the part of the edit that comes before serialization.
     pub fn change_message(&self, message: &mut Value) {
         match self {
             Self::Value(pointer, value) => put(message, pointer, value.clone()),
@@ -39,6 +44,7 @@ impl Edit {
         }
     }
 
+    /// Applies the part of the edit that comes after serialization.
     pub fn change_bytes(&self, mut bytes: Vec<u8>) -> Vec<u8> {
         match self {
             Self::Value(..) | Self::Name(..) => bytes,
@@ -49,7 +55,7 @@ impl Edit {
                 bytes.resize(bytes.len().max(*size), b' ');
                 bytes
             }
-            Self::Compressed => frame::deflate(&bytes, 6),
+            Self::Compressed => frame::deflate(&bytes, COMPRESSION_LEVEL),
         }
     }
 
@@ -71,6 +77,7 @@ fn parent<'a>(message: &'a mut Value, pointer: &'a str) -> Option<(&'a mut Value
     Some((message.pointer_mut(parent)?, name))
 }
 
+/// Replaces the value at a pointer, or adds it to its parent object.
 fn put(message: &mut Value, pointer: &str, value: Value) {
     if let Some(old) = message.pointer_mut(pointer) {
         *old = value;

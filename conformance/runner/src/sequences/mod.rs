@@ -4,6 +4,10 @@
 //! A sequence is a configuration, some peers and a list of actions. Actions are symbolic, such as
 //! "the peer answers its last probe", so any part of a sequence is a sequence too. That is why
 //! shrinking needs only deletion, and does not use proptest.
+//!
+//! A [`Subject`] is the implementation under test. Playing a sequence on it is a *trial*. A
+//! *candidate* is a set of profiles that the subject may implement: the profiles that it claims,
+//! and possibly more. The model checks a trial under one candidate at a time.
 
 mod edit;
 mod excerpt;
@@ -15,14 +19,11 @@ mod selection;
 mod sequence;
 mod shrinking;
 mod spelling;
+mod tally;
 mod transcript;
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
 
-use self::excerpt::{abridge, clip};
 pub use self::generator::generate;
 pub use self::player::{Detail, Played};
 pub(crate) use self::player::{End, Trial};
@@ -31,12 +32,13 @@ pub use self::selection::fixed_small_sequences;
 pub(crate) use self::selection::{Batch, fresh_sequence};
 pub use self::sequence::Sequence;
 pub(crate) use self::shrinking::MAX_ATTEMPTS;
+pub use self::tally::{Counterexample, Tally, describe};
 use self::transcript::Transcript;
 use crate::implementation::Adapter;
 use crate::implementation::adapter::TimeLimit;
-use crate::oracle::model::{BEHAVIOR_PROFILES, Check, Finding, VETTED};
+use crate::oracle::model::{BEHAVIOR_PROFILES, Finding, VETTED};
 use crate::spec::requirements::RequirementId;
-use crate::verdict::{CaseError, Violation};
+use crate::verdict::CaseError;
 
 /// The beginning of the id of each test case that plays generated sequences.
 pub(crate) const CASE_PREFIX: &str = "MGP1-ERR-004/sequences-";
@@ -62,9 +64,9 @@ pub(crate) fn can_fail_requirement(requirement: &str) -> bool {
 /// The nodes of an adapter, and what the adapter says about them.
 pub struct Subject<'a> {
     adapter: &'a mut dyn Adapter,
+    /// The profiles that the adapter claims.
     profiles: Vec<String>,
-    /// Each set of profiles that the node may implement. The set that last explained it comes
-    /// first.
+    /// All candidates, starting with the one that last explained the node's behavior.
     candidates: Vec<Vec<String>>,
     /// Whether a node can announce a lease.
     can_lease: bool,
@@ -78,6 +80,7 @@ impl<'a> Subject<'a> {
             let names = hello[field].as_array().into_iter().flatten();
             names.filter_map(|name| Some(name.as_str()?.to_owned())).collect()
         };
+
         let profiles = names("profiles");
         let capabilities = names("capabilities");
         let has = |names: &[String], name: &str| names.iter().any(|it| it == name);
@@ -112,7 +115,8 @@ impl<'a> Subject<'a> {
     }
 
     /// The model blames the profile `networks` for what goes wrong with a message through NAT. If
-    /// the sequence fails as early without NAT, the bug is elsewhere, and that result counts.
+    /// the sequence fails at least as early without NAT, the bug is elsewhere, so this returns the
+    /// trial without NAT.
     fn look_past_nat(&mut self, trial: Trial, sequence: &Sequence, detail: Detail) -> Trial {
         let is_about_nat =
             |finding: &Finding| finding.check.requirement().requirement().profile == "networks";
@@ -136,9 +140,11 @@ impl<'a> Subject<'a> {
         }
     }
 
+    /// Returns the trial of the candidate that explains the most, given the first candidate's
+    /// trial.
+    ///
     /// A node may implement more profiles than it claims, and a profile can override an earlier
-    /// requirement. So a violation counts only if no set of further profiles explains the node. The
-    /// result is then the one of the set that explained the most. `first` is the first candidate's.
+    /// requirement. A violation therefore counts only if no candidate explains the node's behavior.
     fn best_trial(&mut self, first: Trial, sequence: &Sequence, detail: Detail) -> Trial {
         let mut best = first;
         let mut transcript = Transcript::default();
@@ -220,93 +226,6 @@ fn unexplained(played: &Played) -> usize {
     checks.filter(|check| check.is_absolute() && !check.is_about_exit()).count()
 }
 
-/// What the sequences so far have exercised and found.
-#[derive(Debug, Default)]
-pub struct Tally {
-    /// The number of sequences.
-    pub sequences: u64,
-    /// For each check, the number of sequences in which it applied.
-    pub checks: BTreeMap<Check, u64>,
-    /// For each requirement, the number of sequences in which one of its checks applied.
-    pub requirements: BTreeMap<RequirementId, u64>,
-    /// For each check that did not hold: its first sequence, not shrunk, and the number of sequences.
-    pub failed: BTreeMap<Check, (Counterexample, u64)>,
-}
-
-impl Tally {
-    /// Plays the small sequence that has this random seed.
-    pub fn play(&mut self, subject: &mut Subject<'_>, seed: u64) -> Result<(), CaseError> {
-        let sequence = generate(seed);
-        self.add(&sequence, &subject.play(&sequence, Detail::Actions)?);
-        Ok(())
-    }
-
-    /// Counts a sequence that was played.
-    pub fn add(&mut self, sequence: &Sequence, played: &Played) {
-        self.sequences += 1;
-        for check in &played.reached {
-            *self.checks.entry(*check).or_default() += 1;
-        }
-
-        let requirements: BTreeSet<_> = played.reached.iter().map(|it| it.requirement()).collect();
-        for requirement in requirements {
-            *self.requirements.entry(requirement).or_default() += 1;
-        }
-
-        for finding in &played.findings {
-            let first = || (Counterexample::new(finding, sequence, played), 0);
-            let (_, count) = self.failed.entry(finding.check).or_insert_with(first);
-            *count += 1;
-        }
-    }
-}
-
-/// A sequence that violates a requirement.
-#[derive(Debug, Clone)]
-pub struct Counterexample {
-    /// What the model found.
-    pub finding: Finding,
-    /// The sequence.
-    pub sequence: Sequence,
-    /// The sequence in words, one line per action. The middle of a long sequence is left out.
-    pub steps: Vec<String>,
-}
-
-impl Counterexample {
-    /// Keeps the part of the sequence that was played.
-    pub(crate) fn new(finding: &Finding, sequence: &Sequence, played: &Played) -> Self {
-        let mut sequence = sequence.clone();
-        sequence.actions.truncate(played.actions);
-        let steps = abridge(&played.steps, &sequence.actions);
-        let expected = clip(&finding.expected);
-        let actual = clip(&finding.actual);
-        Self { finding: Finding { expected, actual, ..finding.clone() }, sequence, steps }
-    }
-
-    /// Writes the sequence to a file in the directory, and returns the path of that file.
-    ///
-    /// # Errors
-    /// The file that could not be written, and why.
-    pub fn save(&self, directory: &Path, implementation: &str) -> Result<PathBuf, String> {
-        self.sequence.save(directory, &format!("{implementation}-{}", self.finding.check))
-    }
-
-    /// The finding as the violation of a requirement.
-    pub fn violation(&self) -> Violation {
-        Violation { steps: self.steps.clone(), ..self.finding.violation() }
-    }
-}
-
-/// Describes a finding and the steps that led to it.
-pub fn describe(finding: &Finding, steps: &[String]) -> String {
-    let Finding { check, expected, actual, .. } = finding;
-    let mut text = format!("{check}: {}\n", check.requirement().requirement().sentence);
-    for step in steps {
-        let _ = writeln!(text, "    {step}");
-    }
-    format!("{text}  expected: {expected}\n  actual:   {actual}\n")
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -316,14 +235,18 @@ mod tests {
     use super::*;
     use crate::implementation::AdapterError;
     use crate::implementation::adapter::in_process::RustInProcess;
+    use crate::verdict::Violation;
 
     /// The Rust node, with a bug that changes each request.
-    struct Faulty(RustInProcess, fn(&mut Value));
+    struct Faulty {
+        node: RustInProcess,
+        bug: fn(&mut Value),
+    }
 
     impl Adapter for Faulty {
         fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
-            self.1(&mut body);
-            self.0.request(body)
+            (self.bug)(&mut body);
+            self.node.request(body)
         }
     }
 
@@ -335,7 +258,11 @@ mod tests {
                 "id": "p", "address": "10.0.0.8:9000", "uptime": 0, "clock": 0, "lease": null,
                 "has_run": true, "is_behind_nat": true,
             }],
-            "actions": [{"do": "join", "peer": 0}, {"do": "depart", "peer": 0}, {"do": "wait", "ms": 3000}],
+            "actions": [
+                {"do": "join", "peer": 0},
+                {"do": "depart", "peer": 0},
+                {"do": "wait", "ms": 3000},
+            ],
         });
         serde_json::from_value(sequence).unwrap()
     }
@@ -343,7 +270,7 @@ mod tests {
     /// Returns the shrunk failure of that sequence.
     fn failure(bug: fn(&mut Value)) -> Violation {
         let sequence = leaving_through_nat();
-        let mut adapter = Faulty(RustInProcess::default(), bug);
+        let mut adapter = Faulty { node: RustInProcess::default(), bug };
         let mut subject = Subject::new(&mut adapter).unwrap();
         let check = subject.play(&sequence, Detail::None).unwrap().findings[0].check;
         subject.shrink(sequence, check).unwrap().unwrap().violation()
@@ -395,7 +322,8 @@ mod tests {
             }
         }
 
-        let node = Faulty(RustInProcess::default(), overlooks_the_run_of_a_leave_message);
+        let node =
+            Faulty { node: RustInProcess::default(), bug: overlooks_the_run_of_a_leave_message };
         let mut adapter = OneNode { node, has_destroyed: false };
         let played = Subject::new(&mut adapter).unwrap().play(&leaving_through_nat(), Detail::None);
         assert!(played.unwrap().is_cut_short());

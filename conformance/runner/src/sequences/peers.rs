@@ -26,9 +26,8 @@ pub(super) struct Peers {
     node: String,
     /// The node's cluster name.
     cluster: Value,
-    /// The peer that received the node's last SYNC request, and the prefix of that request.
-    request: Option<(usize, String)>,
-    /// The true time of that request.
+    last_request: Option<SyncRequest>,
+    /// The true time of the node's last SYNC request.
     pub requested: Option<Time>,
     /// The node's wall clock.
     pub wall: Time,
@@ -36,12 +35,18 @@ pub(super) struct Peers {
     pub time: Time,
 }
 
+/// A SYNC request of the node.
+struct SyncRequest {
+    /// The peer that received it.
+    partner: usize,
+    prefix: String,
+}
+
 /// A peer during a sequence.
 pub(super) struct Running {
     pub peer: Peer,
     pub updated: Time,
-    /// The number of its restarts.
-    pub starts: usize,
+    pub restarts: usize,
     pub metadata: Value,
     pub is_up: bool,
     pub is_muted: bool,
@@ -70,7 +75,7 @@ impl Peers {
         let running = |peer: &Peer| Running {
             peer: peer.clone(),
             updated: time + peer.clock - peer.uptime,
-            starts: 0,
+            restarts: 0,
             metadata: Value::Object(peer.metadata.clone()),
             is_up: false,
             is_muted: false,
@@ -80,13 +85,14 @@ impl Peers {
             all: peers.iter().map(running).collect(),
             node,
             cluster,
-            request: None,
+            last_request: None,
             requested: None,
             wall: time,
             time,
         }
     }
 
+    /// The peer with this number, which wraps around.
     pub fn get(&self, peer: usize) -> &Running {
         &self.all[peer % self.all.len()]
     }
@@ -107,14 +113,16 @@ impl Peers {
         peer.map_or(&self.node, |peer| &self.get(peer).peer.address)
     }
 
-    /// The padding comes first, so that a node that truncates tokens confuses them.
+    /// Pads a `run` or `pingId` to the peer's length. The padding comes first, so that a node that
+    /// truncates tokens confuses them.
     fn token(&self, peer: usize, text: &str) -> String {
         let length = usize::from(self.get(peer).peer.token_length.unwrap_or(0));
         format!("{text:_>length$}")
     }
 
-    fn run_of(&self, peer: usize, start: usize) -> String {
-        self.token(peer, &format!("run-{start}-of-peer-{peer}"))
+    /// The `run` of a peer after this many restarts.
+    fn run_of(&self, peer: usize, restarts: usize) -> String {
+        self.token(peer, &format!("run-{restarts}-of-peer-{peer}"))
     }
 
     /// Delivers a message of the node, and returns the reply of a peer that is up.
@@ -130,7 +138,7 @@ impl Peers {
             }
             ("PONG", data)
         } else if message.kind == MessageType::Request {
-            self.request = Some((peer, message.prefix.clone()));
+            self.last_request = Some(SyncRequest { partner: peer, prefix: message.prefix.clone() });
             self.requested = Some(self.time);
             if running.is_muted {
                 return None;
@@ -143,8 +151,9 @@ impl Peers {
         running.is_up.then(|| self.envelope(peer, kind, data))
     }
 
+    /// Wraps `data` in the envelope of this peer, and omits the fields that are null or empty.
     fn envelope(&self, number: usize, kind: &str, data: Value) -> Datagram {
-        let Running { peer, updated, starts, .. } = self.get(number);
+        let Running { peer, updated, restarts, .. } = self.get(number);
         let mut message = json!({
             "protocolVersion": 1,
             "cluster": self.cluster,
@@ -153,7 +162,7 @@ impl Peers {
             "address": peer.address,
             "updated": updated,
             "timestamp": self.time + peer.clock,
-            "run": peer.has_run.then(|| self.run_of(number, *starts)),
+            "run": peer.has_run.then(|| self.run_of(number, *restarts)),
             "lease": if kind == "PONG" { peer.lease.clone() } else { Value::Null },
         });
         message["data"] = data;
@@ -184,11 +193,11 @@ impl Peers {
                 (peer, "SYNC", json!({"prefix": prefix, "digests": digests}))
             }
             Body::Response { prefix, more, is_partner } => {
-                let sender = match &self.request {
-                    Some((partner, _)) if *is_partner => *partner,
+                let sender = match &self.last_request {
+                    Some(request) if *is_partner => request.partner,
                     _ => peer,
                 };
-                let requested = self.request.as_ref().map(|(_, prefix)| prefix.as_str());
+                let requested = self.last_request.as_ref().map(|request| request.prefix.as_str());
                 let prefix = prefix.as_deref().or(requested).unwrap_or_default();
                 (sender, "SYNC", json!({"prefix": prefix, "more": more}))
             }
@@ -271,6 +280,7 @@ impl Peers {
         time.unwrap_or(self.wall)
     }
 
+    /// Resolves a symbolic entry to its JSON form.
     fn entry(&self, entry: &SymbolicEntry, sender: &str, model: &Model) -> Value {
         if entry.kind == EntryKind::Echo
             && let Some(held) = model.entries().get(&entry.key)
@@ -280,6 +290,7 @@ impl Peers {
 
         let writer = entry.writer.as_deref().unwrap_or(sender);
         let (ms, moment) = entry.dated;
+
         let mut fields = Map::new();
         let mut put = |name: &str, value: Value| drop(fields.insert(name.to_owned(), value));
         put("sourceNode", json!(writer));

@@ -58,13 +58,16 @@ impl Adapter for Watched<'_> {
     fn request(&mut self, request: Value) -> Result<Value, AdapterError> {
         let effects = self.adapter.request(request.clone())?;
 
-        // Only the creator of a node can destroy it, so `create` has to return its response.
-        let is_create = request["op"] == "create";
         if input(&request).is_some() {
+            // Only the creator of a node can destroy it, so `create` has to return its response.
+            let is_create = request["op"] == "create";
             let state = json!({"op": "state", "node": request["node"], "now": request["now"]});
             let state = self.adapter.request(state)?;
             let step = Step { request, effects: effects.clone(), state };
-            if self.steps.send(step).is_err() && !is_create {
+
+            // The channel closes when the models have seen enough.
+            let is_closed = self.steps.send(step).is_err();
+            if is_closed && !is_create {
                 let op = "state".to_owned();
                 return Err(AdapterError::OutOfTime { op, limit: Duration::ZERO });
             }
@@ -79,6 +82,7 @@ struct WatchedNode {
     wake: Option<Time>,
 }
 
+/// Lets one model for each node check the steps, until the first violation.
 fn check(steps: Receiver<Step>, profiles: &[String]) -> Replay {
     let mut nodes: BTreeMap<String, WatchedNode> = BTreeMap::new();
     for Step { request, effects, state } in steps.into_iter().take(MAX_STEPS) {
@@ -111,6 +115,7 @@ fn check(steps: Receiver<Step>, profiles: &[String]) -> Replay {
     Replay::NothingFound
 }
 
+/// The model's input for a request, or `None` if the model does not follow such requests.
 fn input(request: &Value) -> Option<Input> {
     let text = |name: &str| request[name].as_str().map(str::to_owned);
     Some(match request["op"].as_str()? {

@@ -16,7 +16,8 @@ const REDUNDANT_SEEDS: &[u64] = &[
     104, 105, 106, 107, 108, 109, 110, 112, 115, 118, 119,
 ];
 
-/// A search repeats the kinds of its sequences with this period.
+/// A search repeats the kinds of its sequences with this period. Of each 20 sequences, two are
+/// large, two try a boundary, and the rest are small.
 const PERIOD: u64 = 20;
 
 /// The sequences of one test case, by their number from 0. Each case has its own time limit.

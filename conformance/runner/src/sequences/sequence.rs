@@ -54,7 +54,8 @@ impl Sequence {
         plain
     }
 
-    /// Returns the sequence with ordinary settings, unless its extreme settings are its subject.
+    /// Returns the sequence with ordinary settings, or `None` if it has no extreme settings that
+    /// can be removed, or if it exists to test them.
     pub(super) fn without_extremes(&self) -> Option<Self> {
         if self.may_be_refused {
             return None;
@@ -183,7 +184,7 @@ pub(super) enum Action {
     AwaitRequest {
         ms: Time,
     },
-    /// The node gets no tick for this long, and then gets one, whenever it has asked for it.
+    /// The node gets no tick for this long and then gets one, regardless of its `wake`.
     TickAfter {
         ms: Time,
     },
@@ -242,6 +243,7 @@ pub(super) struct SymbolicMessage {
     pub edits: Vec<Edit>,
 }
 
+/// The type of a message, and the fields that depend on the type.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Body {
@@ -297,6 +299,7 @@ pub(super) enum Oddity {
     Field(String, Value),
 }
 
+/// An entry whose `timestamp` is resolved when its message is sent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct SymbolicEntry {
     pub key: String,

@@ -25,6 +25,10 @@ const WORK_PER_ATTEMPT: usize = 3_000;
 const MANY_ACTIONS: usize = 100;
 const MANY_ITEMS: usize = 6;
 
+/// The eighths of a long list that remain after a coarse cut, and after a fine cut.
+const COARSE_CUT: usize = 4;
+const FINE_CUT: usize = 7;
+
 /// The settings that can return to their defaults, in groups whose ranges depend on each other.
 const SETTINGS: [&[&str]; 15] = [
     &["cluster", "metadata"],
@@ -112,9 +116,9 @@ impl Subject<'_> {
         };
 
         shrinker.remove_kinds_of_action()?;
-        shrinker.shorten_messages(4)?;
+        shrinker.shorten_messages(COARSE_CUT)?;
         shrinker.remove_actions()?;
-        shrinker.shorten_messages(7)?;
+        shrinker.shorten_messages(FINE_CUT)?;
         shrinker.merge_waits()?;
         shrinker.simplify_settings()?;
         shrinker.simplify_peers()?;
@@ -223,6 +227,7 @@ impl Shrinker<'_, '_> {
         Ok(())
     }
 
+    /// Returns each group of settings to its defaults.
     fn simplify_settings(&mut self) -> Result<(), CaseError> {
         let interval = self.best.sequence.config.get("gossipInterval").and_then(Value::as_u64);
         let is_slow = interval.is_some_and(|it| it > parameters::default("gossipInterval"));
@@ -269,6 +274,7 @@ impl Shrinker<'_, '_> {
             |message| message.oddity = None,
             |message| message.heartbeats = None,
             |message| message.leases.clear(),
+            // Drop the last entry, and then all entries but the last.
             |message| drop(message.entries.pop()),
             |message| drop(message.entries.drain(..message.entries.len().saturating_sub(1))),
             |message| {

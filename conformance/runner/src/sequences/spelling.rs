@@ -53,6 +53,7 @@ enum Part {
 }
 
 impl Part {
+    /// The part that this part's field of this name belongs to.
     fn field(self, name: &str) -> Self {
         match (self, name) {
             (Self::Envelope, "data") => Self::Data,
@@ -88,6 +89,7 @@ impl Writer<'_> {
         self.spellings.contains(&spelling)
     }
 
+    /// Writes optional white space, if the peer uses it.
     fn space(&mut self, space: &str) {
         if self.uses(Spelling::WhiteSpace) {
             self.text.push_str(space);
@@ -144,20 +146,22 @@ impl Writer<'_> {
     /// Escapes one ordinary character and all special ones, so that long strings stay small.
     fn escaped(&mut self, string: &str) {
         let choice = hash(string);
-        let chosen = choice % string.len().max(1);
+        let escaped_place = choice % string.len().max(1);
+        let is_upper_case = choice.is_multiple_of(3);
 
         self.text.push('"');
         for (place, character) in string.char_indices() {
             let is_ordinary = matches!(character, ' '..='~') && !"\"\\".contains(character);
             if character == '/' {
                 self.text.push_str("\\/");
-            } else if is_ordinary && place != chosen {
+            } else if is_ordinary && place != escaped_place {
                 self.text.push(character);
             } else {
                 for unit in character.encode_utf16(&mut [0; 2]) {
-                    let _ = match choice % 3 {
-                        0 => write!(self.text, "\\u{unit:04X}"),
-                        _ => write!(self.text, "\\u{unit:04x}"),
+                    let _ = if is_upper_case {
+                        write!(self.text, "\\u{unit:04X}")
+                    } else {
+                        write!(self.text, "\\u{unit:04x}")
                     };
                 }
             }
@@ -166,7 +170,8 @@ impl Writer<'_> {
     }
 }
 
-/// Another text for the same IEEE 754 double.
+/// Another text for the same IEEE 754 double. For example, 1.5 becomes `1.500E+0`, `1.50` or
+/// `1.5e0`.
 fn other_form(number: &Number) -> String {
     let Some(double) = number.as_f64() else { return number.to_string() };
     let scientific = format!("{double:e}");
@@ -184,6 +189,9 @@ fn other_form(number: &Number) -> String {
 
 /// FNV-1a. The standard library's hash can change, and a saved sequence must replay the same bytes.
 fn hash(text: &str) -> usize {
-    let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
-    (text.bytes().fold(0x811c_9dc5, step) >> 8) as usize
+    const OFFSET_BASIS: u32 = 0x811c_9dc5;
+    const PRIME: u32 = 0x0100_0193;
+
+    let step = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(PRIME);
+    (text.bytes().fold(OFFSET_BASIS, step) >> 8) as usize
 }

@@ -14,20 +14,22 @@ impl Generator {
         (0..count).map(|_| self.heartbeat()).collect()
     }
 
+    /// A peer, or the node for `None`, and an age that is often near a timeout.
     pub(super) fn heartbeat(&mut self) -> (Option<usize>, Time) {
-        let about = self.chance(0.9).then(|| self.below(self.peers + STRANGERS));
+        let about = self.chance(0.9).then(|| self.below(self.members + STRANGERS));
 
         let timeout = pick!(self; self.suspect_timeout, self.suspect_timeout, self.failure_timeout);
         let limit = timeout / TENTH_OF_A_SECOND;
         let age = pick!(self; 1, 1, 2, 5, 15, 80, self.around(limit), self.around(limit));
 
-        (about, if self.chance(self.odd / 4.0) { 0 } else { age })
+        (about, if self.chance(self.oddity_rate / 4.0) { 0 } else { age })
     }
 
+    /// The items of `leases`, which most messages lack.
     pub(super) fn lease_items(&mut self, body: &Body) -> Vec<(String, Time, Moment)> {
         let may_have_leases =
             matches!(body, Body::Gossip | Body::Probe | Body::Pong { .. } | Body::Response { .. });
-        let has_leases = may_have_leases && self.chance(self.leased * 0.3);
+        let has_leases = may_have_leases && self.chance(self.lease_rate * 0.3);
         let count = pick!(self; 1, 2);
         if !has_leases {
             return Vec::new();
@@ -136,7 +138,7 @@ impl Generator {
 
     /// Fields that make an entry unusual or invalid. Most entries have none.
     fn overrides(&mut self) -> Map<String, Value> {
-        if !self.chance(self.odd / 3.0) {
+        if !self.chance(self.oddity_rate / 3.0) {
             return Map::new();
         }
 

@@ -1,10 +1,10 @@
 //! Generates a sequence from a random seed.
 //!
-//! Bugs sit where features meet, so the worlds are small: a few keys, shared ids, limits of one or
-//! two, and retention times of seconds. Each sequence has its own weights and leaves some kinds of
-//! action out, which reaches states that a uniform mix would keep disturbing. Some rules need four
-//! or five particular actions in a row, so sequences also contain [`motifs`], and most sequences
-//! have a [`Theme`] that repeats one of them.
+//! Bugs occur where features meet, so the worlds are small: a few keys, shared ids, limits of one
+//! or two, and retention times of seconds. Each sequence has its own weights and leaves some kinds
+//! of action out, which reaches states that a uniform mix would keep disturbing. Some rules need
+//! four or five particular actions in a row, so sequences also contain [`motifs`], and most
+//! sequences have a [`Theme`] that repeats one of them.
 //!
 //! The bugs that need a large count, length or duration are left to the [`large`] sequences, and
 //! the bugs that need one exact value to the [`boundaries`].
@@ -63,6 +63,7 @@ enum Theme {
     LostMembers,
 }
 
+/// The random stream of one sequence, and the choices that hold for the whole sequence.
 struct Generator {
     random: ChaCha8Rng,
     theme: Theme,
@@ -76,19 +77,29 @@ struct Generator {
     failure_timeout: Time,
     verify_timeout: Time,
     clock_warning: Time,
-    /// The number of peers that join. The strangers follow them.
-    peers: usize,
+    /// The number of peers that join. The strangers are numbered after them.
+    members: usize,
     node_id: String,
+    /// The ids from which peers choose.
     ids: Vec<String>,
+    /// The keys from which entries and local writes choose.
     keys: Vec<String>,
+    /// The kinds from which entries choose.
     kinds: Vec<EntryKind>,
-    /// `None` stands for the sender.
+    /// The writers from which entries choose. `None` stands for the sender.
     writers: Vec<Option<String>>,
     has_large_values: bool,
     /// The probability that a peer has a lease.
-    leased: f64,
-    /// The probability that something is odd about a message.
-    odd: f64,
+    lease_rate: f64,
+    /// The base of the probabilities that a peer, a message or an entry is unusual.
+    oddity_rate: f64,
+}
+
+/// The probabilities that a message carries entries, and that it carries heartbeats.
+#[derive(Clone, Copy)]
+struct Odds {
+    entries: f64,
+    heartbeats: f64,
 }
 
 /// Generates the small sequence that has this random seed.
@@ -125,6 +136,7 @@ impl Generator {
         Map::from_iter([("m".to_owned(), json!(self.letters(size - r#"{"m":""}"#.len())))])
     }
 
+    /// Usually empty metadata, sometimes an unusual value, and rarely a size at the limit.
     fn peer_metadata(&mut self) -> Map<String, Value> {
         match self.below(20) {
             0 => {
@@ -136,8 +148,9 @@ impl Generator {
         }
     }
 
+    /// One of the peers that join.
     fn peer(&mut self) -> usize {
-        self.below(self.peers)
+        self.below(self.members)
     }
 
     fn id(&mut self) -> String {
@@ -168,7 +181,7 @@ impl Generator {
 
     /// The `lease` field of a peer: a valid length, or something that gives it no lease.
     fn lease(&mut self) -> Value {
-        if self.chance(self.leased) {
+        if self.chance(self.lease_rate) {
             json!(self.interval * pick!(self; 1, 3, 8, 30))
         } else {
             pick!(self; json!(0), Value::Null, Value::Null, Value::Null, json!(-1), json!("5"))
@@ -183,7 +196,7 @@ impl Generator {
     fn restart_of(&mut self, peer: usize) -> Action {
         let id = self.chance(0.25).then(|| self.id());
         let lease = self.lease();
-        let metadata = if self.chance(self.odd / 3.0) {
+        let metadata = if self.chance(self.oddity_rate / 3.0) {
             self.metadata_of(METADATA.size() + 1)
         } else {
             self.peer_metadata()
@@ -199,6 +212,7 @@ impl Generator {
         }
     }
 
+    /// A local write. A few have a key, size or depth at its limit or beyond it.
     fn set(&mut self) -> Action {
         let registered = self.kinds.contains(&EntryKind::Registration) && self.chance(0.6);
         let key = if self.chance(0.97) {
@@ -221,7 +235,7 @@ impl Generator {
     }
 
     fn gossip(&mut self) -> Action {
-        self.message(Body::Gossip, 0.9, 0.2)
+        self.message(Body::Gossip, Odds { entries: 0.9, heartbeats: 0.2 })
     }
 
     fn pong(&mut self) -> Action {
@@ -229,7 +243,7 @@ impl Generator {
             ago: pick!(self; 0, 0, 0, 1, 9),
             of: self.chance(0.2).then(|| self.peer()),
         };
-        self.message(body, 0.3, 0.7)
+        self.message(body, Odds { entries: 0.3, heartbeats: 0.7 })
     }
 
     fn request(&mut self) -> Action {
@@ -239,24 +253,28 @@ impl Generator {
         let length = pick!(self; 0, 0, 0, 0, 1, 1, 2, PREFIX.size());
         let prefix = key_path[..length].to_owned();
         let digests = pick!(self; Empty, Equal, Equal, OneMissing, Different);
-        self.message(Body::Request { prefix, digests }, self.odd, 0.0)
+
+        let odds = Odds { entries: self.oddity_rate, heartbeats: 0.0 };
+        self.message(Body::Request { prefix, digests }, odds)
     }
 
     fn response(&mut self) -> Action {
         let prefix = self.chance(0.25).then(|| pick!(self; "", "a").to_owned());
         let more = pick!(self; "", "", "", "a", "a3", "aa").to_owned();
         let is_partner = self.chance(0.75);
-        self.message(Body::Response { prefix, more, is_partner }, 0.6, self.odd)
+
+        let odds = Odds { entries: 0.6, heartbeats: self.oddity_rate };
+        self.message(Body::Response { prefix, more, is_partner }, odds)
     }
 
-    /// A message that has entries and heartbeats with these probabilities.
-    fn message(&mut self, body: Body, with_entries: f64, with_heartbeats: f64) -> Action {
-        let first_stranger = self.peers;
+    /// A message of a member, or rarely of a stranger.
+    fn message(&mut self, body: Body, odds: Odds) -> Action {
+        let first_stranger = self.members;
         let peer = if self.chance(0.05) { first_stranger } else { self.peer() };
-        let entries = self.entries(with_entries);
-        let heartbeats = self.chance(with_heartbeats).then(|| self.heartbeats());
+        let entries = self.entries(odds.entries);
+        let heartbeats = self.chance(odds.heartbeats).then(|| self.heartbeats());
         let leases = self.lease_items(&body);
-        let oddity = self.chance(1.5 * self.odd).then(|| self.oddity());
+        let oddity = self.chance(1.5 * self.oddity_rate).then(|| self.oddity());
 
         Action::Send(SymbolicMessage {
             peer,
@@ -268,6 +286,11 @@ impl Generator {
             edits: Vec::new(),
         })
     }
+}
+
+/// The node's `randomSeed`, reduced to an integer that JSON holds exactly.
+fn random_seed(seed: u64) -> u64 {
+    seed % (1 << 53)
 }
 
 /// A number inside this many arrays.

@@ -86,7 +86,7 @@ impl Generator {
     }
 
     fn mute_all(&self, is_muted: bool) -> Vec<Action> {
-        (0..self.peers).map(|peer| Action::Mute { peer, is_muted }).collect()
+        (0..self.members).map(|peer| Action::Mute { peer, is_muted }).collect()
     }
 
     fn await_request(&self) -> Action {
@@ -113,10 +113,12 @@ impl Generator {
         if self.chance(0.3) { crash } else { departure }
     }
 
+    /// A lost peer returns, with or without a restart.
     fn comeback(&mut self, peer: usize) -> Action {
         pick!(self; Action::Join { peer }, self.restart_of(peer), self.restart_of(peer))
     }
 
+    /// A peer is lost and returns. SYNC requests show the node's store in between and afterward.
     fn lease_and_return(&mut self, peer: usize) -> Vec<Action> {
         let mut motif = vec![self.gossip(), self.gossip()];
         motif.extend(self.loss(peer));
@@ -128,7 +130,7 @@ impl Generator {
 
     /// Another peer has a heartbeat of a DEAD member.
     fn heard_of_again(&mut self, peer: usize) -> Vec<Action> {
-        let witness = (peer + 1) % self.peers.max(2);
+        let witness = (peer + 1) % self.members.max(2);
         let mut motif = vec![Action::Join { peer: witness }];
         motif.extend(self.loss(peer));
 
@@ -143,7 +145,7 @@ impl Generator {
             self.intervals(away),
         ]);
 
-        let newcomer = self.below(self.peers + STRANGERS);
+        let newcomer = self.below(self.members + STRANGERS);
         motif.extend([Action::Join { peer: newcomer }, self.comeback(peer)]);
         motif
     }
@@ -185,7 +187,7 @@ impl Generator {
 
     /// A stranger answers its probe at the last moment, or just too late.
     fn late_answer(&mut self) -> Vec<Action> {
-        let peer = self.peers + 1;
+        let peer = self.members + 1;
         vec![
             Action::Crash { peer },
             Action::Send(bare(peer, Body::Ping)),
@@ -285,6 +287,7 @@ impl Generator {
         motif
     }
 
+    /// SYNC responses arrive while the node's clock is slow, and the clock is corrected.
     fn slow_clock(&mut self, peer: usize) -> Vec<Action> {
         vec![
             Action::Mute { peer, is_muted: true },
@@ -318,7 +321,8 @@ impl Generator {
     fn set_back_at_start(&mut self) -> Vec<Action> {
         let ms = pick!(self; 1, self.interval, self.around(self.skew), self.around(self.skew));
         let set = Action::Set { key: self.key(), value: self.value(), registered: true };
-        vec![step(-ms, false), set, step(ms, false)]
+        let with_peers = false;
+        vec![step(-ms, with_peers), set, step(ms, with_peers)]
     }
 
     /// Three random actions happen while the node waits for its first SYNC response.
@@ -346,19 +350,25 @@ impl Generator {
         // Items of `leases` count until one `gossipInterval` after the node is synchronized.
         actions.extend([self.response(), last_response(Vec::new())]);
         actions.push(Action::Wait { ms: self.around(self.interval) });
-
-        let key = self.key();
-        let writer = ABSENT_WRITER.to_owned();
-        let ahead = self.around(0);
-        let entry = self.value_entry(key, ahead);
-        let kind = EntryKind::Registration;
-        let entries = vec![SymbolicEntry { kind, writer: Some(writer.clone()), ..entry }];
-        let leases = vec![(writer, 4 * self.interval, Moment::Now)];
-        actions.push(Action::Send(SymbolicMessage { entries, leases, ..bare(peer, Body::Gossip) }));
+        actions.push(self.leased_registration(peer));
 
         let stays_muted = self.chance(0.3);
         actions.extend(self.mute_all(stays_muted));
         actions
+    }
+
+    /// The peer sends a registration of an absent writer, with an item of `leases` for that writer.
+    fn leased_registration(&mut self, peer: usize) -> Action {
+        let key = self.key();
+        let ahead = self.around(0);
+        let entry = SymbolicEntry {
+            kind: EntryKind::Registration,
+            writer: Some(ABSENT_WRITER.to_owned()),
+            ..self.value_entry(key, ahead)
+        };
+
+        let leases = vec![(ABSENT_WRITER.to_owned(), 4 * self.interval, Moment::Now)];
+        Action::Send(SymbolicMessage { entries: vec![entry], leases, ..bare(peer, Body::Gossip) })
     }
 
     /// About `maxFutureSkew`, and more often than not too far ahead.
@@ -395,11 +405,12 @@ impl Generator {
         actions
     }
 
-    /// A node waits only for writes, and only until a peer answers.
+    /// Stops the node, and disturbs its wait. A node waits only for writes, and only until a peer
+    /// answers, so the peers usually crash and the node usually writes before the stop.
     pub(super) fn ending(&mut self) -> Vec<Action> {
         let mut actions = Vec::new();
         if self.chance(0.8) {
-            actions.extend((0..self.peers).map(|peer| Action::Crash { peer }));
+            actions.extend((0..self.members).map(|peer| Action::Crash { peer }));
         }
 
         let most = WRITES_PER_ROUND.size();

@@ -3,7 +3,7 @@
 
 use rand::seq::IndexedRandom;
 
-use super::{Generator, Theme};
+use super::{Generator, Odds, Theme};
 use crate::sequences::sequence::{Action, Body};
 use crate::spec::limits::WRITES_PER_ROUND;
 
@@ -33,10 +33,10 @@ const ORDINARY_MAKERS: &[Maker] = &[
     Maker::optional(4, Generator::restart),
     Maker::optional(3, |it| Action::Crash { peer: it.peer() }),
     Maker::optional(2, |it| Action::Depart { peer: it.peer() }),
-    Maker::optional(1, |it| it.message(Body::Membership, 0.0, 0.0)),
+    Maker::optional(1, Generator::membership),
     Maker::optional(2, |it| Action::Mute { peer: it.peer(), is_muted: it.chance(0.7) }),
-    Maker::optional(6, |it| it.message(Body::Probe, 0.2, 0.6)),
-    Maker::optional(2, |it| it.message(Body::Ping, it.odd, it.odd)),
+    Maker::optional(6, Generator::probe),
+    Maker::optional(2, Generator::ping),
     Maker::optional(4, Generator::pong),
     Maker::optional(6, Generator::request),
     Maker::optional(6, Generator::response),
@@ -63,7 +63,7 @@ impl Generator {
             return actions;
         }
 
-        for peer in 0..self.peers {
+        for peer in 0..self.members {
             if self.chance(0.8) {
                 actions.push(Action::Join { peer });
             }
@@ -115,6 +115,18 @@ impl Generator {
                 }
             }
         }
+    }
+
+    fn membership(&mut self) -> Action {
+        self.message(Body::Membership, Odds { entries: 0.0, heartbeats: 0.0 })
+    }
+
+    fn probe(&mut self) -> Action {
+        self.message(Body::Probe, Odds { entries: 0.2, heartbeats: 0.6 })
+    }
+
+    fn ping(&mut self) -> Action {
+        self.message(Body::Ping, Odds { entries: self.oddity_rate, heartbeats: self.oddity_rate })
     }
 
     fn long_wait(&mut self) -> Action {

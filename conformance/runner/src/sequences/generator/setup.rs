@@ -5,7 +5,8 @@ use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Map, Value, json};
 
-use super::{ABSENT_WRITER, Generator, NODE_ID, STRANGERS, Theme};
+use super::{ABSENT_WRITER, Generator, NODE_ID, STRANGERS, Theme, random_seed};
+use crate::oracle::model::Time;
 use crate::oracle::store::path;
 use crate::sequences::sequence::{EntryKind, Peer};
 use crate::sequences::spelling::Spelling;
@@ -15,7 +16,10 @@ use crate::spec::parameters;
 /// The number of peers that join in the largest cluster.
 const MOST_PEERS: usize = 7;
 
-/// Keys that trip up some languages, and last some whose paths begin with the same digit.
+/// A limit on members or entries that is high enough to have no effect.
+const AMPLE: usize = 99;
+
+/// The names of keys, some of which trip up some languages. [`key`] expands `e` and `x0` to `x5`.
 const KEYS: [&str; 16] = [
     "a",
     "b",
@@ -47,22 +51,22 @@ impl Generator {
             failure_timeout: 0,
             verify_timeout: 0,
             clock_warning: parameters::default("clockWarning").cast_signed(),
-            peers: 0,
+            members: 0,
             node_id: NODE_ID.to_owned(),
             ids: Vec::new(),
             keys: Vec::new(),
             kinds: Vec::new(),
             writers: Vec::new(),
             has_large_values: false,
-            leased: 0.0,
-            odd: 0.0,
+            lease_rate: 0.0,
+            oddity_rate: 0.0,
         };
 
         generator.draw_timeouts();
         generator.draw_ids();
         generator.draw_contents();
-        generator.leased = pick!(generator; 0.0, 0.7, 1.0);
-        generator.odd = pick!(generator; 0.0, 0.1, 0.3);
+        generator.lease_rate = pick!(generator; 0.0, 0.7, 1.0);
+        generator.oddity_rate = pick!(generator; 0.0, 0.1, 0.3);
         generator.draw_theme();
         generator
     }
@@ -78,8 +82,8 @@ impl Generator {
 
     /// Draws the number of peers, and the ids from which they choose.
     fn draw_ids(&mut self) {
-        self.peers = pick!(self; 1, 1, 2, 2, 2, 3, 3, 4, MOST_PEERS);
-        self.ids = if self.peers == MOST_PEERS {
+        self.members = pick!(self; 1, 1, 2, 2, 2, 3, 3, 4, MOST_PEERS);
+        self.ids = if self.members == MOST_PEERS {
             ids(&["Z", "b", "p", "q", "9", "10"])
         } else {
             pick!(self;
@@ -109,10 +113,10 @@ impl Generator {
             vec![Value],
         );
 
-        let members: Vec<_> = self.ids.iter().cloned().map(Some).collect();
+        let peer_ids: Vec<_> = self.ids.iter().cloned().map(Some).collect();
         self.writers = pick!(self;
-            [members, vec![writer(NODE_ID), writer(ABSENT_WRITER)]].concat(),
-            members,
+            [peer_ids, vec![writer(NODE_ID), writer(ABSENT_WRITER)]].concat(),
+            peer_ids,
             vec![writer(NODE_ID), writer(NODE_ID), None],
             vec![None],
             vec![None, None, writer(ABSENT_WRITER)],
@@ -133,10 +137,10 @@ impl Generator {
 
         match self.theme {
             Theme::Leases => {
-                self.leased = pick!(self; 0.7, 1.0);
+                self.lease_rate = pick!(self; 0.7, 1.0);
                 self.kinds = vec![Registration];
                 self.retention = self.interval * pick!(self; 20, 1_000, 1_000);
-                self.peers = self.peers.min(3);
+                self.members = self.members.min(3);
                 self.ids = pick!(self; ids(&["p"]), ids(&["p", "q"]));
                 self.writers = vec![writer("p"), writer("p"), None, writer(ABSENT_WRITER)];
             }
@@ -145,7 +149,7 @@ impl Generator {
                 self.ids = pick!(self; ids(&["p"]), ids(&["p", NODE_ID]));
                 self.writers = vec![writer(NODE_ID), writer(NODE_ID), writer(NODE_ID), writer("p")];
             }
-            Theme::LostMembers => self.peers = self.peers.clamp(2, 4),
+            Theme::LostMembers => self.members = self.members.clamp(2, 4),
             Theme::None | Theme::Clocks => {}
         }
     }
@@ -156,7 +160,7 @@ impl Generator {
         let shares_host = self.chance(0.25);
 
         let mut peers = Vec::new();
-        for number in 0..self.peers + STRANGERS {
+        for number in 0..self.members + STRANGERS {
             // As strings, hosts 8 and 9 come after the node's host 2, and hosts from 10 before it.
             let (host, port) =
                 if shares_host && number > 0 { (9, 9_000 + number) } else { (8 + number, 9_000) };
@@ -175,19 +179,24 @@ impl Generator {
             id: self.id(),
             address,
             uptime: pick!(self; 0, self.around(0), 5_000, self.around(5_000), 99_000),
-            clock: if self.chance(self.odd) {
-                pick!(self; -1, 1)
-                    * pick!(self; self.around(self.clock_warning), 7_000, 2 * self.skew)
-            } else {
-                0
-            },
+            clock: self.peer_clock(),
             lease: self.lease(),
             has_run: self.chance(0.85),
-            is_behind_nat: self.chance(self.odd / 2.0),
+            is_behind_nat: self.chance(self.oddity_rate / 2.0),
             metadata: self.peer_metadata(),
             spelling: Spelling::ALL.into_iter().filter(|_| self.chance(0.4)).collect(),
             token_length: None,
         }
+    }
+
+    /// How far a peer's clock is ahead. Most clocks are right.
+    fn peer_clock(&mut self) -> Time {
+        if !self.chance(self.oddity_rate) {
+            return 0;
+        }
+
+        let sign = pick!(self; -1, 1);
+        sign * pick!(self; self.around(self.clock_warning), 7_000, 2 * self.skew)
     }
 
     pub(super) fn config(&mut self, seed: u64, peers: &[Peer]) -> Map<String, Value> {
@@ -213,7 +222,7 @@ impl Generator {
             "nodeId": self.node_id,
             "host": host,
             "port": 9_000,
-            "randomSeed": seed % (1 << 53),
+            "randomSeed": random_seed(seed),
             "seeds": seeds,
             "cluster": pick!(self; "", "", "0"),
             "metadata": metadata,
@@ -228,13 +237,13 @@ impl Generator {
             "syncInterval": interval * pick!(self; 1, 3, 6, 10),
             "broadcastInterval": pick!(self; 10, 10, 120),
             "fanout": pick!(self; 1, 1, 3),
-            "maxMembers": if self.peers < MOST_PEERS {
-                pick!(self; 1, 2, 3, 99, 99, 99, 99)
+            "maxMembers": if self.members < MOST_PEERS {
+                pick!(self; 1, 2, 3, AMPLE, AMPLE, AMPLE, AMPLE)
             } else {
-                99
+                AMPLE
             },
-            "maxEntries": pick!(self; 1, 2, 99, 99),
-            "maxTombstones": pick!(self; 1, 2, 99),
+            "maxEntries": pick!(self; 1, 2, AMPLE, AMPLE),
+            "maxTombstones": pick!(self; 1, 2, AMPLE),
             "maxFutureSkew": self.skew,
             "tombstoneRetention": self.retention,
             "maxPacketSize": pick!(self; 1_400, 1_400, PACKET_SIZE.least),
@@ -251,7 +260,8 @@ fn writer(id: &str) -> Option<String> {
     Some(id.to_owned())
 }
 
-/// Turns a name of [`KEYS`] into a key.
+/// Turns a name of [`KEYS`] into a key. `e` becomes the longest key, and the names with `x` become
+/// keys whose paths begin with the same digit.
 fn key(name: &str) -> String {
     match name {
         "e" => "k".repeat(KEY.size()),

@@ -1,12 +1,13 @@
-//! One short conversation, played again and again with another awkward value in one of its fields
-//! or map keys.
+//! One short conversation, which is replayed with each awkward value in each of its fields and map
+//! keys.
 //!
-//! A *place* is such a field or key, and a *cell* is one value in one place. Every `run` plays the
-//! *fixed* cells, and a search draws from all cells.
+//! A *place* is such a field or key, and a *cell* is one value in one place. A place's *edges* are
+//! the values at and around its limits. Every `run` plays the *fixed* cells, which include all
+//! edges, and a search draws from all cells.
 
 use serde_json::{Value, json};
 
-use super::{INTERVAL, absent_writer, registration, request, setting};
+use super::{INTERVAL, absent_writer, empty_sequence, registration, request};
 use crate::sequences::edit::Edit;
 use crate::sequences::generator::motifs::{answer, bare};
 use crate::sequences::sequence::{Action, Body, Moment, Oddity, Sequence, SymbolicMessage};
@@ -19,6 +20,8 @@ const WRITER: &str = "w";
 const STRANGER: &str = "10.0.1.1:9000";
 /// A place gets one in this many awkward values, unless it needs them all.
 const STRIDE: usize = 37;
+/// The time in the varied item of `leases`.
+const LONG_LEASE: i64 = 3 * INTERVAL;
 
 /// The messages of the conversation that a cell changes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,14 +33,16 @@ enum Part {
     Response,
 }
 
-/// Which of the awkward values a `run` puts into a place, in addition to those at its limits.
+/// Which of the awkward values a `run` puts into a place, in addition to its edges.
 #[derive(Clone, Copy)]
 enum Share {
-    /// The decoder's result shows what a node makes of the place, and `cases::grid` tries every
-    /// value there.
+    /// Only a sample. The decoder's result shows what a node makes of the place, and `cases::grid`
+    /// tries every value there.
     Sample,
-    /// The place is not part of a message's meaning, so only later steps show a mistake.
+    /// The sample and all strings. The place is not part of a message's meaning, so only later
+    /// steps show a mistake.
     Strings,
+    /// The sample and all values that are not strings, for the same reason.
     OtherTypes,
 }
 
@@ -53,10 +58,12 @@ struct Cell {
 struct Cells(Vec<Cell>);
 
 impl Cells {
+    /// Adds a fixed cell.
     fn add(&mut self, part: Part, edits: Vec<Edit>) {
         self.0.push(Cell { part, edits, is_fixed: true });
     }
 
+    /// Adds a cell that is fixed only if the place's share includes the value.
     fn add_awkward(&mut self, part: Part, share: Share, value: &Value, edits: Vec<Edit>) {
         let is_sampled = self.0.len().is_multiple_of(STRIDE);
         let is_needed = match share {
@@ -105,8 +112,8 @@ impl Cells {
         self.field(Probe, "/protocolVersion", Sample, integers(limits::VERSION));
         self.field(Probe, "/cluster", Sample, names(limits::CLUSTER));
         self.field(Probe, "/address", Sample, addresses());
-        self.field(Probe, "/type", Sample, none());
-        self.field(Probe, "/data", Sample, none());
+        self.field(Probe, "/type", Sample, no_edges());
+        self.field(Probe, "/data", Sample, no_edges());
         self.field(Probe, "/unknown", Sample, awkward::nested(limits::JSON_DEPTH, 1));
 
         for size in limits::TEXT.sizes() {
@@ -125,10 +132,10 @@ impl Cells {
         let heartbeat = format!("/data/heartbeats/{STRANGER}");
         self.field(Probe, "/data/pingId", Sample, names(limits::PING_ID));
         self.field(Answer, "/data/metadata", Sample, awkward::metadata());
-        self.field(Answer, "/data/metadata/m", Sample, none());
+        self.field(Answer, "/data/metadata/m", Sample, no_edges());
         self.key(Answer, Sample, Vec::new(), rename("/data/metadata/m"));
 
-        self.field(Probe, "/data/heartbeats", Sample, none());
+        self.field(Probe, "/data/heartbeats", Sample, no_edges());
         self.field(Probe, &heartbeat, Sample, integers(limits::HEARTBEAT));
         self.key(Answer, Sample, addresses(), rename(&heartbeat));
     }
@@ -140,14 +147,14 @@ impl Cells {
         let entry = format!("/data/localData/{WRITER}");
         let field = |name: &str| format!("{entry}/{name}");
 
-        self.field(Probe, "/data/localData", Sample, none());
-        self.field(Probe, &entry, Sample, none());
+        self.field(Probe, "/data/localData", Sample, no_edges());
+        self.field(Probe, &entry, Sample, no_edges());
         self.key(Probe, Sample, texts(limits::KEY), rename(&entry));
         self.field(Probe, &field("value"), Sample, awkward::nested(limits::VALUE_DEPTH, 0));
         self.field(Probe, &field("timestamp"), Sample, integers(limits::INTEGER));
         self.field(Probe, &field("sourceNode"), Sample, names(limits::NODE_ID));
-        self.field(Probe, &field("deleted"), Sample, none());
-        self.field(Probe, &field("registered"), Sample, none());
+        self.field(Probe, &field("deleted"), Sample, no_edges());
+        self.field(Probe, &field("registered"), Sample, no_edges());
 
         for text in awkward::json_texts() {
             self.add(Probe, vec![Edit::Text(field("value"), text)]);
@@ -159,7 +166,7 @@ impl Cells {
         use Share::Sample;
 
         self.field(Request, "/data/prefix", Sample, names(limits::PREFIX));
-        self.field(Request, "/data/digests", Sample, none());
+        self.field(Request, "/data/digests", Sample, no_edges());
         self.field(Request, "/data/digests/a", Sample, names(limits::DIGEST));
         self.key(Request, Sample, Vec::new(), |name| {
             let digest = json!("0".repeat(limits::DIGEST.size()));
@@ -167,7 +174,7 @@ impl Cells {
         });
 
         self.field(Response, "/data/prefix", Sample, names(limits::PREFIX));
-        self.field(Response, "/data/more", Sample, none());
+        self.field(Response, "/data/more", Sample, no_edges());
     }
 
     fn leases(&mut self) {
@@ -187,10 +194,11 @@ impl Cells {
     }
 }
 
-fn none() -> Vec<Value> {
+fn no_edges() -> Vec<Value> {
     Vec::new()
 }
 
+/// Returns the edits that give the field at this pointer another name.
 fn rename(pointer: &str) -> impl Fn(String) -> Vec<Edit> {
     move |name| vec![Edit::Name(pointer.to_owned(), name)]
 }
@@ -217,13 +225,11 @@ fn all_cells() -> Vec<Cell> {
     cells.0
 }
 
-/// The time in the varied item of `leases`.
-const LONG_LEASE: i64 = 3 * INTERVAL;
-
 /// The node has room for one member and one running lease. A node that keeps an item of `leases`
 /// that it must ignore therefore loses the valid item, whichever lease it drops.
 fn conversation(cell: &Cell) -> Sequence {
-    let mut sequence = setting(json!({"maxMembers": 1, "maxEntries": 2, "maxTombstones": 1}), 2);
+    let mut sequence =
+        empty_sequence(json!({"maxMembers": 1, "maxEntries": 2, "maxTombstones": 1}), 2);
     sequence.peers[0].metadata.insert("m".to_owned(), json!(1));
 
     let send = |part: Part, message: SymbolicMessage| {
@@ -235,9 +241,9 @@ fn conversation(cell: &Cell) -> Sequence {
     let heartbeats = Some(vec![(Some(1), 1)]);
     // Readers see a registration from before its writer's start only if the writer has no lease.
     let entries = vec![registration("p0", (-1, Moment::Now))];
+
     let varied = absent_writer(WRITER, LONG_LEASE);
     let probe = SymbolicMessage { body: Body::Probe, heartbeats: heartbeats.clone(), ..varied };
-    let response = Body::Response { prefix: None, more: String::new(), is_partner: false };
     let relocated = SymbolicMessage { oddity: Some(Oddity::OtherPort), ..probe.clone() };
 
     sequence.actions = vec![
@@ -250,6 +256,7 @@ fn conversation(cell: &Cell) -> Sequence {
     ];
 
     if cell.part == Part::Response {
+        let response = Body::Response { prefix: None, more: String::new(), is_partner: false };
         sequence.actions.push(Action::AwaitRequest { ms: INTERVAL });
         sequence.actions.push(send(Part::Response, bare(0, response)));
     }
@@ -257,6 +264,7 @@ fn conversation(cell: &Cell) -> Sequence {
     sequence
 }
 
+/// The conversations with the fixed cells.
 pub(in crate::sequences) fn sequences() -> Vec<Sequence> {
     all_cells().iter().filter(|cell| cell.is_fixed).map(conversation).collect()
 }

@@ -1,11 +1,11 @@
 //! The valid settings of a node at their limits, and its local writes.
 //!
-//! The model cannot follow a node with invalid settings, so the modules `settings` of the cases try
-//! those.
+//! The model cannot follow a node with invalid settings, so those are left to the `settings`
+//! modules of the test cases.
 
 use serde_json::{Value, json};
 
-use super::{INTERVAL, entry, gossip, registration, request, setting};
+use super::{INTERVAL, empty_sequence, entry, gossip, registration, request};
 use crate::oracle;
 use crate::sequences::generator::motifs::bare;
 use crate::sequences::sequence::{Action, Body, EntryKind, Moment, Sequence};
@@ -23,7 +23,8 @@ pub(in crate::sequences) fn optional_sequences() -> Vec<Sequence> {
         .collect()
 }
 
-/// Chapters 4 and 5 give every node any valid id and cluster name, and metadata of up to 512 bytes.
+/// Chapters 4 and 5 require every node to accept any valid id and cluster name, and metadata of up
+/// to 512 bytes.
 fn is_obligatory(settings: &Value) -> bool {
     ["nodeId", "cluster", "metadata"].iter().any(|name| settings.get(name).is_some())
 }
@@ -34,7 +35,7 @@ pub(in crate::sequences) fn sequences() -> Vec<Sequence> {
     let mut sequences = Vec::from_iter(obligatory.map(with_settings));
 
     for writes in writes().chunks(WRITES_PER_NODE) {
-        let mut sequence = setting(json!({}), 1);
+        let mut sequence = empty_sequence(json!({}), 1);
         sequence.actions = [&[Action::Join { peer: 0 }], writes].concat();
         sequence.actions.extend([Action::Wait { ms: INTERVAL / 20 }, Action::Send(request())]);
         sequences.push(sequence);
@@ -45,7 +46,7 @@ pub(in crate::sequences) fn sequences() -> Vec<Sequence> {
 /// Makes the node send each type of message, and hold each kind of entry.
 fn with_settings(settings: Value) -> Sequence {
     let interval = settings["gossipInterval"].as_i64().map_or(INTERVAL, |it| it.min(INTERVAL));
-    let mut sequence = setting(settings, 1);
+    let mut sequence = empty_sequence(settings, 1);
 
     let now = (0, Moment::Now);
     let entries = vec![registration("p0", now), entry("t", EntryKind::Tombstone, "p0", now)];
@@ -84,8 +85,8 @@ fn writes() -> Vec<Action> {
 
     for size in limits::ENTRY.sizes() {
         for registered in [false, true] {
-            writes
-                .push(Action::SetSized { key: format!("é{size}{registered}"), size, registered });
+            let key = format!("é{size}{registered}");
+            writes.push(Action::SetSized { key, size, registered });
         }
     }
     writes

@@ -24,7 +24,7 @@ use crate::sequences::sequence::{
 const INTERVAL: Time = 1_000;
 
 /// A sequence without actions. Its node has the default settings, except for these, and no seeds.
-fn setting(settings: Value, peers: usize) -> Sequence {
+fn empty_sequence(settings: Value, peers: usize) -> Sequence {
     let identity = json!({"nodeId": NODE_ID, "host": "10.0.0.2", "port": 9_000, "randomSeed": 1});
     let mut config = Map::new();
     for part in [identity, settings] {

@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::{INTERVAL, absent_writer, entry, gossip, registration, request, setting};
+use super::{INTERVAL, absent_writer, empty_sequence, entry, gossip, registration, request};
 use crate::oracle::model::Time;
 use crate::sequences::generator::motifs::{answer, bare};
 use crate::sequences::generator::{NODE_ID, STRANGERS};
@@ -14,10 +14,11 @@ use crate::sequences::sequence::{
 use crate::spec::limits::{self, OFFSETS};
 use crate::virtual_time::WALL;
 
-/// Short timeouts need few ticks.
-const SUSPECT: Time = 1_300;
-const FAILURE: Time = 1_700;
-const VERIFY: Time = INTERVAL;
+// The node's timeouts. They are short, so that a scene needs few ticks.
+const SUSPECT_TIMEOUT: Time = 1_300;
+const FAILURE_TIMEOUT: Time = 1_700;
+const VERIFY_TIMEOUT: Time = INTERVAL;
+
 /// The time between two probes of one address.
 const PROBE_GAP: Time = INTERVAL / limits::PROBES_PER_INTERVAL.most;
 /// Any other time that a scene configures or announces.
@@ -30,8 +31,8 @@ type Scene = fn(Time) -> Sequence;
 
 /// Each scene with a check that has to apply in it.
 pub(super) const SCENES: [(&str, Scene); 28] = [
-    ("LIV-011/early", |offset| silence(SUSPECT + offset)),
-    ("LIV-011/early", |offset| silence(FAILURE + offset)),
+    ("LIV-011/early", |offset| silence(SUSPECT_TIMEOUT + offset)),
+    ("LIV-011/early", |offset| silence(FAILURE_TIMEOUT + offset)),
     ("LIV-011/early", verification),
     ("LIV-016/early", removal),
     ("LIV-013/early", pause),
@@ -49,7 +50,7 @@ pub(super) const SCENES: [(&str, Scene); 28] = [
     ("STO-014/shown", earliest_registrations),
     ("STO-011/refuses", full_store),
     ("STO-017/renews", renewal),
-    ("SYN-007/reports", |offset| slow_partner(SUSPECT + offset, SUSPECT)),
+    ("SYN-007/reports", |offset| slow_partner(SUSPECT_TIMEOUT + offset, SUSPECT_TIMEOUT)),
     ("SYN-007/reports", |offset| {
         let longest = limits::EXCHANGE_INTERVALS.most * INTERVAL;
         slow_partner(longest + offset, 2 * longest)
@@ -67,11 +68,14 @@ pub(in crate::sequences) fn sequences() -> Vec<Sequence> {
     SCENES.iter().flat_map(|(_, scene)| OFFSETS.map(scene)).collect()
 }
 
-/// A node with short timeouts, of whose peers the first `members` have joined.
+/// A node with short timeouts, which this many peers have joined. Further peers stay strangers.
 fn joined(settings: Value, members: usize) -> Sequence {
-    let mut sequence = setting(settings, members + STRANGERS);
-    let timeouts =
-        [("suspectTimeout", SUSPECT), ("failureTimeout", FAILURE), ("verifyTimeout", VERIFY)];
+    let mut sequence = empty_sequence(settings, members + STRANGERS);
+    let timeouts = [
+        ("suspectTimeout", SUSPECT_TIMEOUT),
+        ("failureTimeout", FAILURE_TIMEOUT),
+        ("verifyTimeout", VERIFY_TIMEOUT),
+    ];
     for (name, time) in timeouts {
         sequence.config.entry(name).or_insert(json!(time));
     }
@@ -81,7 +85,7 @@ fn joined(settings: Value, members: usize) -> Sequence {
 /// The short timeouts, scaled up to `LONG_INTERVAL`.
 fn slow_timers() -> Value {
     let [interval, suspect, failure] =
-        [INTERVAL, SUSPECT, FAILURE].map(|it| it * LONG_INTERVAL / INTERVAL);
+        [INTERVAL, SUSPECT_TIMEOUT, FAILURE_TIMEOUT].map(|time| time * LONG_INTERVAL / INTERVAL);
     json!({
         "gossipInterval": interval,
         "suspectTimeout": suspect,
@@ -112,7 +116,7 @@ impl Sequence {
 
     /// The first peer leaves, and is DEAD at the end.
     fn lose_member(self) -> Self {
-        self.then([Action::Depart { peer: 0 }]).tick_after(VERIFY + 1)
+        self.then([Action::Depart { peer: 0 }]).tick_after(VERIFY_TIMEOUT + 1)
     }
 }
 
@@ -139,16 +143,19 @@ fn restart(peer: usize, lease: Value) -> Action {
     }
 }
 
-// Chapter 5
+// Chapter 5: members
 
+/// A member is silent for this long.
 fn silence(ms: Time) -> Sequence {
     joined(json!({}), 1).then([Action::Crash { peer: 0 }]).tick_after(ms)
 }
 
+/// A member leaves, and about `verifyTimeout` passes.
 fn verification(offset: Time) -> Sequence {
-    joined(json!({}), 1).then([Action::Depart { peer: 0 }]).tick_after(VERIFY + offset)
+    joined(json!({}), 1).then([Action::Depart { peer: 0 }]).tick_after(VERIFY_TIMEOUT + offset)
 }
 
+/// A member is DEAD for about `deadRetention`.
 fn removal(offset: Time) -> Sequence {
     joined(json!({"deadRetention": SPAN}), 1).lose_member().tick_after(SPAN + offset)
 }
@@ -157,14 +164,18 @@ fn removal(offset: Time) -> Sequence {
 /// `gossipInterval`.
 fn pause(offset: Time) -> Sequence {
     let mut sequence = joined(json!({}), 2).then([Action::Crash { peer: 1 }]);
-    for ms in [2 * FAILURE, INTERVAL + offset] {
+    for ms in [2 * FAILURE_TIMEOUT, INTERVAL + offset] {
         sequence = sequence.then([Action::Pause { ms, ticks: false }]).send(bare(0, Body::Probe));
     }
-    sequence.then([Action::Wait { ms: FAILURE }])
+    sequence.then([Action::Wait { ms: FAILURE_TIMEOUT }])
 }
 
+/// A stranger answers its probe after about `failureTimeout`.
 fn late_answer(offset: Time) -> Sequence {
-    joined(json!({}), 0).send(bare(0, Body::Ping)).tick_after(FAILURE + offset).send(answer(0))
+    joined(json!({}), 0)
+        .send(bare(0, Body::Ping))
+        .tick_after(FAILURE_TIMEOUT + offset)
+        .send(answer(0))
 }
 
 /// The node reports the age of a member after one tenth of a second, and after hundreds.
@@ -175,21 +186,23 @@ fn ages(offset: Time) -> Sequence {
     joined(slow_timers(), 2).then(actions.concat())
 }
 
-/// A member's last sign of life comes from a heartbeat of hundreds of tenths.
+/// A member was last heard of in a heartbeat that is a minute old, and then times out.
 fn old_heartbeat(offset: Time) -> Sequence {
     let tenths = 600;
-    let timeout = SUSPECT * LONG_INTERVAL / INTERVAL;
+    let timeout = SUSPECT_TIMEOUT * LONG_INTERVAL / INTERVAL;
     let heartbeats = Some(vec![(Some(1), tenths)]);
+
     joined(slow_timers(), 2)
         .then([Action::Crash { peer: 1 }, Action::Wait { ms: LONG_INTERVAL }])
         .send(SymbolicMessage { heartbeats, ..bare(0, Body::Gossip) })
         .tick_after(timeout - tenths * limits::TENTH.most + offset)
 }
 
+/// An answer names about as many strangers as the limit on candidates.
 fn candidates(offset: Time) -> Sequence {
     let strangers = count(limits::CANDIDATES.most, offset);
     let heartbeats = Some((1..=strangers).map(|peer| (Some(peer), 1)).collect());
-    setting(json!({}), strangers + 1)
+    empty_sequence(json!({}), strangers + 1)
         .send(bare(0, Body::Ping))
         .send(SymbolicMessage { heartbeats, ..answer(0) })
         .then([Action::Wait { ms: INTERVAL }])
@@ -203,6 +216,7 @@ fn repeated_reports(offset: Time) -> Sequence {
     sequence.tick_after(limits::REPORT_PERIOD.most + offset).then([restart(0, Value::Null)])
 }
 
+/// One member's clock is ahead by about `clockWarning`, and another member's clock is behind.
 fn clock_differences(offset: Time) -> Sequence {
     let mut sequence = joined(json!({"clockWarning": SPAN}), 2);
     sequence.peers[0].clock = SPAN + offset;
@@ -210,7 +224,7 @@ fn clock_differences(offset: Time) -> Sequence {
     sequence.then([Action::Wait { ms: INTERVAL / 2 }])
 }
 
-// Chapter 6
+// Chapter 6: the store
 
 /// Entries are about `maxFutureSkew` ahead, or about `tombstoneRetention` old now or in a tick.
 fn dated_entries(offset: Time) -> Sequence {
@@ -238,6 +252,7 @@ fn earliest_registrations(offset: Time) -> Sequence {
         .send(request())
 }
 
+/// Local writes, received values and received tombstones each reach their limit.
 fn full_store(offset: Time) -> Sequence {
     const LIMIT: Time = 3;
     let entries = |kind, most| -> Vec<SymbolicEntry> {
@@ -252,13 +267,14 @@ fn full_store(offset: Time) -> Sequence {
         .then([Action::Wait { ms: INTERVAL / 2 }])
 }
 
+/// The node's own registration becomes due for renewal.
 fn renewal(offset: Time) -> Sequence {
     joined(json!({"tombstoneRetention": limits::RENEWALS_PER_RETENTION.most * SPAN}), 1)
         .then([register("k")])
         .tick_after(SPAN + offset)
 }
 
-// Chapter 7
+// Chapter 7: dissemination
 
 /// A broadcast reaches all members unless there are more than `fanout` and the neighbors. A node
 /// that draws the random members too early misses one only in some broadcasts.
@@ -268,6 +284,7 @@ fn ring(offset: Time) -> Sequence {
     joined(json!({"fanout": FANOUT}), count(FANOUT + limits::NEIGHBORS.most, offset)).then(writes)
 }
 
+/// A second write follows about `broadcastInterval` after the first.
 fn second_broadcast(offset: Time) -> Sequence {
     joined(json!({"broadcastInterval": SPAN}), 1)
         .then([set("a")])
@@ -290,6 +307,7 @@ fn second_probe(offset: Time) -> Sequence {
         .then([ping(0), ping(1), ping(3)])
 }
 
+/// A probe arrives at about the time when the node's write stops being recent.
 fn recent_entry(offset: Time) -> Sequence {
     joined(json!({}), 1)
         .then([set("k")])
@@ -297,7 +315,7 @@ fn recent_entry(offset: Time) -> Sequence {
         .send(bare(0, Body::Probe))
 }
 
-// Chapters 8 and 16
+// Chapters 8 and 16: anti-entropy and recovery
 
 /// The partner of the first exchange responds after this long.
 fn slow_partner(ms: Time, suspect_timeout: Time) -> Sequence {
@@ -317,18 +335,20 @@ fn slow_partner(ms: Time, suspect_timeout: Time) -> Sequence {
         .send(bare(0, response))
 }
 
+/// The node stops after about as many writes as one round sends.
 fn last_writes(offset: Time) -> Sequence {
     let burst = Action::Burst { count: count(limits::WRITES_PER_ROUND.most, offset) };
     joined(json!({}), 1).then([burst, Action::Stop, Action::Wait { ms: 2 * INTERVAL }])
 }
 
+/// The node stops after a write, and its only peer never answers.
 fn unanswered_stop(offset: Time) -> Sequence {
     joined(json!({}), 1)
         .then([Action::Crash { peer: 0 }, set("k"), Action::Stop])
         .tick_after(limits::STOP_WAIT.most + offset)
 }
 
-// Chapter 18
+// Chapter 18: leases
 
 /// A writer with this lease is DEAD for a time, and then restarts.
 fn lease(length: Time, dead_for: Time) -> Sequence {
@@ -345,6 +365,7 @@ fn lease(length: Time, dead_for: Time) -> Sequence {
         .then([restart(0, json!(length)), Action::Join { peer: 0 }])
 }
 
+/// The lease of an absent writer expires.
 fn end_of_item(offset: Time) -> Sequence {
     joined(json!({}), 1).send(absent_writer("away", SPAN)).tick_after(SPAN + offset).send(request())
 }
@@ -354,6 +375,7 @@ fn last_item(offset: Time) -> Sequence {
     joined(json!({}), 1).tick_after(INTERVAL + offset).send(absent_writer("away", SPAN))
 }
 
+/// The node gets a registration of its previous run, and then its own lease passes.
 fn own_lease(offset: Time) -> Sequence {
     const LEASE: Time = 2 * SPAN;
     joined(json!({"lease": LEASE}), 1)

@@ -13,19 +13,23 @@ use crate::spec::awkward::depth;
 use crate::spec::limits::{self, OFFSETS};
 
 /// The Rust node, with a function that sees each request and can change it.
-struct Watched<F>(RustInProcess, F);
+struct Watched<F> {
+    node: RustInProcess,
+    watch: F,
+}
 
 impl<F: FnMut(&mut Value) + Send> Adapter for Watched<F> {
     fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
-        self.1(&mut body);
-        self.0.request(body)
+        (self.watch)(&mut body);
+        self.node.request(body)
     }
 }
 
 /// Returns the checks that the node violates.
 fn play(sequences: &[Sequence], watch: impl FnMut(&mut Value) + Send) -> Vec<String> {
-    let mut adapter = Watched(RustInProcess::default(), watch);
+    let mut adapter = Watched { node: RustInProcess::default(), watch };
     let mut subject = Subject::new(&mut adapter).unwrap();
+
     let mut violated = Vec::new();
     for sequence in sequences {
         let played = subject.play(sequence, Detail::None).unwrap();
@@ -44,7 +48,7 @@ impl Measured {
         self.0.entry(quantity.to_owned()).or_default().extend(number);
     }
 
-    /// Notes each field under its name: the length of a string or array, or the value of a number.
+    /// Notes each field under its name: the length of a string, or the value of an integer.
     fn note_fields(&mut self, prefix: &str, object: &Value) {
         for (name, value) in items(object) {
             let quantity = format!("{prefix}{name}");
@@ -68,7 +72,7 @@ impl Measured {
                 "timestamp": request["now"]["wall"],
             });
             let key = request["key"].as_str().unwrap();
-            self.note("set size", Entry::read(&entry).map(|it| it.canonical(key).len()));
+            self.note("set size", Entry::read(&entry).map(|entry| entry.canonical(key).len()));
         }
 
         if let Some(datagram) = request["datagram"].as_str() {
@@ -82,6 +86,7 @@ impl Measured {
             Ok((_, text)) => text,
             Err(_) => return self.note("text", Some(limits::TEXT.most + 1)),
         };
+
         self.note("text", Some(text.len()));
         let numbers = text.split(|byte| !byte.is_ascii_digit() && *byte != b'.');
         self.note("number", numbers.map(<[u8]>::len).max());
@@ -99,7 +104,7 @@ impl Measured {
             self.note_fields("entry ", entry);
         }
         for (address, age) in items(&data["heartbeats"]) {
-            self.note("port", address.rsplit(':').next().and_then(|it| it.parse::<i64>().ok()));
+            self.note("port", address.rsplit(':').next().and_then(|port| port.parse::<i64>().ok()));
             self.note("heartbeat", age.as_i64());
         }
         for (writer, item) in items(&message["leases"]) {
@@ -124,8 +129,10 @@ fn items(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
 #[test]
 fn the_fixed_sequences_reach_each_limit_and_its_neighbors() {
     use limits::*;
+
     let mut measured = Measured::default();
     let sequences = [fields::sequences(), local::sequences(), local::optional_sequences()].concat();
+
     assert_eq!(play(&sequences, |request| measured.note_request(request)), [""; 0]);
 
     #[rustfmt::skip]
@@ -137,7 +144,7 @@ fn the_fixed_sequences_reach_each_limit_and_its_neighbors() {
         ("set key", KEY), ("set depth", VALUE_DEPTH), ("set size", ENTRY),
     ];
     for (quantity, limit) in sizes {
-        measured.assert_reaches(quantity, limit.edges().into_iter().filter(|it| *it >= 0));
+        measured.assert_reaches(quantity, limit.edges().into_iter().filter(|edge| *edge >= 0));
     }
 
     #[rustfmt::skip]
@@ -159,7 +166,7 @@ fn the_fixed_sequences_reach_each_limit_and_its_neighbors() {
         ("metadata", up_to(METADATA)),
     ];
     for (name, range) in settings.into_iter().chain(PARAMETERS) {
-        let valid = range.edges().into_iter().filter(|it| range.contains(*it));
+        let valid = range.edges().into_iter().filter(|edge| range.contains(*edge));
         measured.assert_reaches(&format!("config {name}"), valid);
     }
 }
@@ -184,6 +191,7 @@ fn each_scene_reaches_the_check_that_it_is_about() {
 
 #[test]
 fn a_parameter_that_is_off_by_one_is_found() {
+    // Each row has a parameter, and the amount that is added to it behind the model's back.
     #[rustfmt::skip]
     let mistakes = [
         ("suspectTimeout", -1), ("failureTimeout", -1), ("deadRetention", -1), ("maxEntries", -1),

@@ -29,9 +29,11 @@ const MAX_TICKS: usize = 200;
 enum Extent {
     /// All of it, because a bug that shows at some size usually shows at every greater size.
     Full,
+    /// Each size is drawn up to the shape's size, and the episodes are shuffled.
     Random,
 }
 
+/// The generator of one large sequence.
 struct Large {
     /// Holds the random numbers, timeouts, ids and keys, and makes the ordinary actions.
     base: Generator,
@@ -90,6 +92,7 @@ impl Large {
         }
     }
 
+    /// Draws a time of up to `most` on a log scale.
     fn duration(&mut self, most: Time) -> Time {
         self.log_scale(most.unsigned_abs()).cast_signed()
     }
@@ -97,7 +100,7 @@ impl Large {
     /// The member that sends the large messages. No ordinary action disturbs it, so that the node
     /// does not ignore them.
     fn informant(&self) -> usize {
-        self.base.peers + self.strangers
+        self.base.members + self.strangers
     }
 
     fn actions(mut self) -> Vec<Action> {
@@ -106,7 +109,7 @@ impl Large {
         }
 
         self.actions.push(Action::Join { peer: self.informant() });
-        self.actions.extend((0..self.base.peers).map(|peer| Action::Join { peer }));
+        self.actions.extend((0..self.base.members).map(|peer| Action::Join { peer }));
 
         let mut episodes = self.shape.episodes.to_vec();
         if self.extent == Extent::Random {

@@ -7,31 +7,36 @@ use crate::sequences::{Counterexample, Detail, Subject, describe};
 use crate::spec::limits::DATAGRAM;
 
 /// The Rust node, with a function that sees each request and can change its response.
-struct Watched<F>(RustInProcess, F);
+struct Watched<F> {
+    node: RustInProcess,
+    watch: F,
+}
 
 impl<F: FnMut(&Value, &mut Value) + Send> Adapter for Watched<F> {
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
-        let mut response = self.0.request(body.clone())?;
-        self.1(&body, &mut response);
+        let mut response = self.node.request(body.clone())?;
+        (self.watch)(&body, &mut response);
         Ok(response)
     }
 }
 
 fn watched(watch: impl FnMut(&Value, &mut Value) + Send) -> impl Adapter {
-    Watched(RustInProcess::default(), watch)
+    Watched { node: RustInProcess::default(), watch }
 }
 
 #[test]
 fn the_fixed_sequences_take_a_node_past_the_usual_limits() {
-    let mut members = 0;
-    let mut entries = 0;
-    let mut datagram = 0;
+    let mut most_members = 0;
+    let mut most_entries = 0;
+    let mut largest_datagram = 0;
     let mut uptime = 0;
     let mut adapter = watched(|request, response| {
         let count = |name: &str| response[name].as_object().map_or(0, serde_json::Map::len);
-        members = members.max(count("members"));
-        entries = entries.max(count("entries"));
-        datagram = datagram.max(request["datagram"].as_str().map_or(0, str::len) / 2);
+        most_members = most_members.max(count("members"));
+        most_entries = most_entries.max(count("entries"));
+
+        let hex_digits = request["datagram"].as_str().map_or(0, str::len);
+        largest_datagram = largest_datagram.max(hex_digits / 2);
         uptime = uptime.max(request["now"]["mono"].as_u64().unwrap_or(0));
     });
 
@@ -41,15 +46,19 @@ fn the_fixed_sequences_take_a_node_past_the_usual_limits() {
     }
     drop(adapter);
 
-    assert!(members > 256);
-    assert!(entries > 1_024);
+    assert!(most_members > 256);
+    assert!(most_entries > 1_024);
     assert!(uptime > 1 << 32);
-    assert!((DATAGRAM.size() * 9 / 10..=DATAGRAM.size()).contains(&datagram), "{datagram}");
+
+    let nearly_full = DATAGRAM.size() * 9 / 10..=DATAGRAM.size();
+    assert!(nearly_full.contains(&largest_datagram), "{largest_datagram}");
 }
 
 #[test]
 fn a_large_failure_gets_fewer_attempts_and_a_short_report() {
     const ATTEMPTS: usize = 30;
+
+    // The node loses its members once it has more than 100. Each attempt creates a node.
     let mut nodes = 0;
     let mut adapter = watched(|request, response| {
         if request["op"] == "create" {

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::Large;
 use super::shapes::{Limits, Names, Packets};
 use crate::oracle::model::Time;
-use crate::sequences::generator::{NODE_ID, STRANGERS, Theme, nested};
+use crate::sequences::generator::{NODE_ID, STRANGERS, Theme, nested, random_seed};
 use crate::sequences::sequence::Peer;
 use crate::sequences::spelling::Spelling;
 use crate::spec::limits::{self, CLUSTER, KEY, METADATA, PACKET_SIZE, RUN, VALUE_DEPTH};
@@ -40,7 +40,7 @@ impl Large {
     }
 
     pub(super) fn draw_names(&mut self) {
-        self.base.peers = self.size(self.shape.members);
+        self.base.members = self.size(self.shape.members);
         // The ordinary actions need two strangers.
         self.strangers = self.size(self.shape.strangers).max(STRANGERS);
 
@@ -86,6 +86,7 @@ impl Large {
         pick!(self.base;
             json!(self.base.letters(length)),
             json!(self.base.letters(length)),
+            // Each of these strings has four bytes.
             json!(pick!(self.base; "xxxx", "éé", "😀", "\n\"").repeat(length / 4)),
             (0..length / 2).map(|number| number % 10).collect(),
             (0..length / 7).map(|number| (number.to_string(), number % 10)).collect(),
@@ -127,13 +128,13 @@ impl Large {
 
         // Some members share an id, and some share a host.
         let id = self.base.id();
-        let with_same_id = self.up_to(self.base.peers / 30);
+        let with_same_id = self.up_to(self.base.members / 30);
         for peer in &mut peers[..with_same_id] {
             peer.id.clone_from(&id);
         }
 
         let host = self.address(0).ip();
-        let with_same_host = self.up_to(self.base.peers / 2);
+        let with_same_host = self.up_to(self.base.members / 2);
         for (peer, port) in peers[..with_same_host].iter_mut().zip(9_000..) {
             peer.address = SocketAddr::new(host, port).to_string();
         }
@@ -154,6 +155,7 @@ impl Large {
             token_length: u8::try_from(self.name_length(RUN.size())).ok(),
         };
 
+        // Some peers have a wrong clock, NAT or unusual JSON.
         if number != self.informant() && self.base.chance(0.2) {
             peer.clock = pick!(self.base; -1, 0, 1) * self.duration(LONG_TIME);
             peer.is_behind_nat = self.base.chance(0.3);
@@ -165,6 +167,7 @@ impl Large {
     pub(super) fn config(&mut self, seed: u64, peers: &[Peer]) -> Map<String, Value> {
         let own = self.address(peers.len());
         let seeds = peers.iter().rev().take(self.size(self.shape.seeds));
+
         let smallest = PACKET_SIZE.least as usize;
         let packet_size = match self.shape.packets {
             Packets::Usual => pick!(self.base; 1_400, 1_400, smallest),
@@ -175,7 +178,7 @@ impl Large {
             "nodeId": self.base.node_id,
             "host": own.ip().to_string(),
             "port": own.port(),
-            "randomSeed": seed % (1 << 53),
+            "randomSeed": random_seed(seed),
             "seeds": Vec::from_iter(seeds.map(|peer| &peer.address)),
             "cluster": self.stem(CLUSTER.size()),
             "metadata": self.metadata(),
@@ -198,7 +201,7 @@ impl Large {
 
         if self.shape.limits == Limits::Exceeded {
             let third = self.base.keys.len().div_ceil(3);
-            config["maxMembers"] = json!(self.base.peers);
+            config["maxMembers"] = json!(self.base.members);
             config["maxEntries"] = json!(self.size(third));
             config["maxTombstones"] = json!(self.size(2 * third));
         }
