@@ -123,12 +123,17 @@ impl Stream {
 
     /// True with this probability. Always takes 64 bits from the stream.
     pub fn happens(&mut self, probability: Probability) -> bool {
-        (self.bits() >> 11) < probability.0
+        self.steps() < probability.0
     }
 
     /// A real number from 0 (inclusive) to 1 (exclusive), a multiple of 2^-53.
     pub fn unit(&mut self) -> f64 {
-        (self.bits() >> 11) as f64 / STEPS as f64
+        self.steps() as f64 / STEPS as f64
+    }
+
+    /// A number below [`STEPS`], from the upper 53 of 64 random bits.
+    fn steps(&mut self) -> u64 {
+        self.bits() >> 11
     }
 
     /// A real number from `low` to `high`.

@@ -104,9 +104,9 @@ impl fmt::Display for Micros {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             0 => write!(f, "0s"),
-            v if v % 1_000_000 == 0 => write!(f, "{}s", v / 1_000_000),
-            v if v % 1_000 == 0 => write!(f, "{}ms", v / 1_000),
-            v => write!(f, "{v}us"),
+            micros if micros % 1_000_000 == 0 => write!(f, "{}s", micros / 1_000_000),
+            micros if micros % 1_000 == 0 => write!(f, "{}ms", micros / 1_000),
+            micros => write!(f, "{micros}us"),
         }
     }
 }
