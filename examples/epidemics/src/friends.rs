@@ -39,10 +39,12 @@ enum Variant {
 }
 
 struct Person {
+    /// The probability that the person tells a friend who has not heard the story.
     enthusiasm: f64,
     friends: Vec<u32>,
 }
 
+/// Why a run ends.
 #[derive(Debug, PartialEq)]
 enum End {
     EverybodyHeard,
@@ -50,6 +52,7 @@ enum End {
     OutOfRounds,
 }
 
+/// The results of one run.
 struct Evening {
     end: End,
     /// The fraction of people who have heard a story, averaged over the stories, at the start and

@@ -39,15 +39,7 @@ impl Growth {
             let rounds: Vec<Vec<f64>> =
                 sizes.iter().map(|size| self.rounds(strategy, loss, *size, runs)).collect();
 
-            for larger in 1..sizes.len() {
-                let smaller = larger - 1;
-                let [few, many] = [sizes[smaller], sizes[larger]];
-                let label = format!("{name}: extra rounds from {few} to {many} nodes");
-                let name = format!("{name}: rounds more for {many} than for {few}");
-                let pairs = rounds[larger].iter().zip(&rounds[smaller]);
-                let extra_rounds = pairs.map(|(more, less)| more - less);
-                rows.push(Row::mean(name, claim, extra_rounds).label(label));
-            }
+            rows.extend(extra_rounds(&name, claim, &sizes, &rounds));
 
             let samples = rounds.into_iter().map(Sample::of);
             let points = sizes.iter().map(|size| f64::from(*size)).zip(samples).collect();
@@ -83,6 +75,23 @@ impl Growth {
     }
 }
 
+/// Returns one row for each tenfold increase in size. `rounds` has the runs of each of the `sizes`.
+fn extra_rounds(name: &str, claim: &'static str, sizes: &[u32], rounds: &[Vec<f64>]) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for larger in 1..sizes.len() {
+        let smaller = larger - 1;
+        let pairs = rounds[larger].iter().zip(&rounds[smaller]);
+        let differences = pairs.map(|(more, less)| more - less);
+
+        let few = sizes[smaller];
+        let many = sizes[larger];
+        let label = format!("{name}: extra rounds from {few} to {many} nodes");
+        let name = format!("{name}: rounds more for {many} than for {few}");
+        rows.push(Row::mean(name, claim, differences).label(label));
+    }
+    rows
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -92,8 +101,9 @@ mod tests {
     fn ten_times_as_many_nodes_need_the_extra_rounds_that_theory_predicts() {
         let growth = Growth { fanout: 1, loss: 0.25 };
         let report = growth.report(&Runs::default());
+
         // Push needs log2 10 + ln 10 extra rounds. Pull needs log2 10 and push-pull needs log3 10,
-        // each plus a term that grows as log log n.
+        // each plus a term that grows as log log n. These rows compare 1,000 with 10,000 nodes.
         for (row, theory) in [(1, 5.62), (3, 3.74), (5, 2.51)] {
             let Found::Sample(more) = report.rows[row].found else { panic!("{report:?}") };
             assert!((more.mean - theory).abs() < 0.6, "{:?}", report.rows[row]);

@@ -5,12 +5,15 @@
 //! receiver's phone. Each hop is retried until it succeeds, and a server handles one message at a
 //! time. The results say nothing about the real WhatsApp.
 
+mod listing;
+
 use clap::{Args, value_parser};
 use simulation::network::Latency;
 use simulation::queue::EventQueue;
 use simulation::random::Stream;
 use simulation::time::Micros;
 
+use self::listing::{Printed, as_printed};
 use crate::probability::happens;
 use crate::report::{Curve, Report, Row, Sample, quantile};
 use crate::runs::Runs;
@@ -21,14 +24,14 @@ pub struct Festival {
     #[arg(long, default_value_t = 1000, value_parser = value_parser!(u32).range(1..=10_000_000))]
     messages: u32,
     /// Time within which the messages are sent, such as 500ms or 5m
-    #[arg(long, default_value = "1s", value_parser = time)]
+    #[arg(long, default_value = "1s", value_parser = parse_duration)]
     within: Micros,
     /// Percentage of messages that stay in the sender's city
     #[arg(long, default_value_t = 0, value_parser = value_parser!(u32).range(..=100))]
     local_percent: u32,
 }
 
-fn time(text: &str) -> Result<Micros, String> {
+fn parse_duration(text: &str) -> Result<Micros, String> {
     Micros::parse(text)
         .filter(|time| *time > Micros::ZERO)
         .ok_or_else(|| "expected a positive duration with its unit, such as 500ms".to_owned())
@@ -53,6 +56,9 @@ const SERVERS: [Server; 8] = [
 
 /// The probability that a hop between two servers has to be retried.
 const LOSS_BETWEEN_SERVERS: f64 = 0.05;
+/// The mean time for which an offline phone stays offline.
+const MEAN_OFFLINE_MICROS: f64 = 60e6;
+const SECONDS_PER_DAY: f64 = 86_400.0;
 
 /// The quality of a phone's connection (L593 to L597).
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -93,23 +99,17 @@ struct Message {
     way: Way,
     /// The servers that the message passes through.
     route: Vec<usize>,
-    born: Micros,
+    sent_at: Micros,
     /// The seconds from sending until delivery to the receiver's phone.
     latency: f64,
 }
 
+/// The results of one run.
 struct Evening {
     messages: Vec<Message>,
     /// The longest time that a message waited for a server, in seconds.
     longest_wait: f64,
     printed: Printed,
-}
-
-/// The listing's results for all messages of an evening.
-struct Printed {
-    success_rate: f64,
-    /// In seconds.
-    mean_latency: f64,
 }
 
 impl User {
@@ -138,7 +138,7 @@ impl User {
         let latency = Latency { median: Micros::millis(median_ms), sigma };
 
         let is_offline = self.class == Class::VeryPoor && happens(0.5, stream);
-        let offline = if is_offline { 60e6 * stream.exponential() } else { 0.0 };
+        let offline = if is_offline { MEAN_OFFLINE_MICROS * stream.exponential() } else { 0.0 };
         Micros(offline as u64) + retries(loss, stream) + latency.draw(stream)
     }
 }
@@ -155,7 +155,7 @@ fn retries(loss: f64, stream: &mut Stream) -> Micros {
 }
 
 impl Message {
-    fn new(from: User, to: User, born: Micros, stream: &mut Stream) -> Self {
+    fn new(from: User, to: User, sent_at: Micros, stream: &mut Stream) -> Self {
         // The route is chosen as in the listing (L736 to L755).
         let way = match (from.class, to.class) {
             (Class::Excellent | Class::Good, Class::Excellent | Class::Good) => Way::Direct,
@@ -171,82 +171,8 @@ impl Message {
             }
             route.push(to.city);
         }
-        Message { from, to, way, route, born, latency: 0.0 }
+        Message { from, to, way, route, sent_at, latency: 0.0 }
     }
-}
-
-/// The listing's handling of one message (L757 to L893). Each method that tries a way returns
-/// whether the listing counts the message as delivered.
-struct Listing {
-    from: User,
-    to: User,
-    /// For how many seconds the listing has slept.
-    slept: f64,
-}
-
-impl Listing {
-    fn send(&mut self, way: Way, stream: &mut Stream) -> bool {
-        match way {
-            Way::Direct => self.direct(stream),
-            Way::MultiHop => self.multi_hop(stream),
-            Way::StoreForward => self.store_and_forward(stream),
-            Way::Adaptive => {
-                self.direct(stream) || self.multi_hop(stream) || self.store_and_forward(stream)
-            }
-        }
-    }
-
-    fn direct(&mut self, stream: &mut Stream) -> bool {
-        self.slept += (latency_in_seconds(self.from.city) + latency_in_seconds(self.to.city)) / 2.0;
-        let success_rate = if self.to.class == Class::Excellent { 0.98 } else { 0.95 };
-        happens(success_rate, stream)
-    }
-
-    fn multi_hop(&mut self, stream: &mut Stream) -> bool {
-        let mut success_rate = 0.95;
-        if self.from.city != self.to.city {
-            for city in detour(self.from, self.to, stream) {
-                self.slept += latency_in_seconds(city);
-                if !happens(success_rate, stream) {
-                    return false;
-                }
-                success_rate *= 0.98;
-            }
-        }
-
-        self.slept += latency_in_seconds(self.to.city);
-        happens(success_rate, stream)
-    }
-
-    fn store_and_forward(&mut self, stream: &mut Stream) -> bool {
-        for attempt in 0..5 {
-            self.slept += 0.1;
-            if happens(0.3 + 0.1 * f64::from(attempt), stream) {
-                return true;
-            }
-        }
-        false
-    }
-}
-
-fn latency_in_seconds(city: usize) -> f64 {
-    SERVERS[city].latency_ms as f64 / 1000.0
-}
-
-/// Lets the listing handle all messages.
-fn as_printed(messages: &[Message], stream: &mut Stream) -> Printed {
-    let mut successes = 0_u32;
-    let mut slept = 0.0;
-    for message in messages {
-        let mut listing = Listing { from: message.from, to: message.to, slept: 0.0 };
-        if listing.send(message.way, stream) {
-            successes += 1;
-        }
-        slept += listing.slept;
-    }
-
-    let count = messages.len() as f64;
-    Printed { success_rate: f64::from(successes) / count, mean_latency: slept / count }
 }
 
 /// Picks one or two servers other than the sender's and the receiver's (L826 to L840).
@@ -298,8 +224,8 @@ impl Festival {
             to.city = from.city;
         }
 
-        let born = Micros(stream.below_u64(self.within.0));
-        Message::new(from, to, born, stream)
+        let sent_at = Micros(stream.below_u64(self.within.0));
+        Message::new(from, to, sent_at, stream)
     }
 
     pub fn report(&self, runs: &Runs) -> Report {
@@ -324,32 +250,31 @@ impl Festival {
 }
 
 fn rows(users: u32, evenings: &[Evening]) -> Vec<Row> {
-    let until = |share: f64, way| {
+    let latency_quantiles = |share: f64, way| {
         let times = evenings.iter().map(move |evening| quantile(&evening.latencies(way), share));
         times.filter(|time| time.is_finite())
     };
+
     let capacity = SERVERS.iter().map(|server| server.messages_per_second as f64).sum::<f64>();
-    let succeed = evenings.iter().map(|evening| 100.0 * evening.printed.success_rate);
+    let billions_per_day = capacity * SECONDS_PER_DAY / 1e9;
+
+    let successes = evenings.iter().map(|evening| 100.0 * evening.printed.success_rate);
     let slept = evenings.iter().map(|evening| evening.printed.mean_latency);
     let hops = evenings.iter().map(Evening::servers_per_message);
     let waits = evenings.iter().map(|evening| 1000.0 * evening.longest_wait);
 
     let mut rows = vec![
         Row::exact("users", "400+ million (L579)", users.into()),
-        Row::exact(
-            "messages a day that the servers take",
-            "60+ billion (L616)",
-            capacity * 86_400.0 / 1e9,
-        )
-        .label("server capacity in messages per day")
-        .unit("billion"),
-        Row::mean("succeed, as printed", "prints 97.4 to 98.5 % (L940)", succeed)
+        Row::exact("messages a day that the servers take", "60+ billion (L616)", billions_per_day)
+            .label("server capacity in messages per day")
+            .unit("billion"),
+        Row::mean("succeed, as printed", "prints 97.4 to 98.5 % (L940)", successes)
             .label("success rate, as printed")
             .unit("%"),
         Row::mean("mean latency, as printed", "prints 0.079 to 0.090 s (L942)", slept).unit("s"),
         Row::mean("servers passed", "prints 1.3 to 1.4 (L964)", hops).label("servers per message"),
         Row::mean("longest wait for a server", "", waits).unit("ms"),
-        Row::mean("95 % have arrived", "", until(0.95, None))
+        Row::mean("95 % have arrived", "", latency_quantiles(0.95, None))
             .label("95th percentile of latency")
             .unit("s"),
     ];
@@ -357,7 +282,8 @@ fn rows(users: u32, evenings: &[Evening]) -> Vec<Row> {
     for (way, name, claim) in WAYS {
         let label = format!("median latency, {name}");
         let name = format!("half have arrived, {name}");
-        rows.push(Row::mean(name, claim, until(0.5, Some(way))).label(label).unit("s"));
+        let medians = latency_quantiles(0.5, Some(way));
+        rows.push(Row::mean(name, claim, medians).label(label).unit("s"));
     }
     rows
 }
@@ -383,7 +309,7 @@ fn deliver(messages: &mut [Message], stream: &mut Stream) -> Micros {
     // An event is a message's index, and the place in its route at which it arrives.
     let mut arrivals = EventQueue::default();
     for (index, message) in messages.iter().enumerate() {
-        arrivals.push(message.born + message.from.time_on_air(stream), (index, 0));
+        arrivals.push(message.sent_at + message.from.time_on_air(stream), (index, 0));
     }
 
     let mut busy_until = [Micros::ZERO; SERVERS.len()];
@@ -404,7 +330,7 @@ fn deliver(messages: &mut [Message], stream: &mut Stream) -> Micros {
             arrivals.push(arrival, (index, place + 1));
         } else {
             let arrival = end + message.to.time_on_air(stream);
-            message.latency = arrival.since(message.born).as_seconds();
+            message.latency = arrival.since(message.sent_at).as_seconds();
         }
     }
     longest_wait

@@ -4,6 +4,9 @@
 //! A node that knows the rumor *tells* it until it loses interest. With *feedback*, only contacts
 //! with informed nodes count toward that, and a *blind* node counts all contacts. A *counter* stops
 //! the node after k such contacts, and a *coin* stops it with probability 1/k at each of them.
+//!
+//! The *residue* is the fraction of nodes that never hear the rumor, and the *traffic* is the
+//! number of messages per node.
 
 use clap::{Args, value_parser};
 use simulation::random::Stream;
@@ -37,11 +40,23 @@ pub struct Mongering {
     demers: bool,
 }
 
+/// The results of one run.
 struct Spread {
     /// The number of informed nodes at the start and after each round.
-    know: Vec<u32>,
+    informed: Vec<u32>,
     /// The number of messages in all rounds.
-    tellings: f64,
+    messages: f64,
+}
+
+impl Spread {
+    /// The number of informed nodes at the end.
+    fn reached(&self) -> u32 {
+        self.informed.last().copied().unwrap_or_default()
+    }
+
+    fn round_of_last_delivery(&self) -> Option<usize> {
+        self.informed.iter().position(|informed| *informed == self.reached())
+    }
 }
 
 /// What one node has done in a round.
@@ -94,6 +109,7 @@ const TABLES: [Table; 3] = [
 ];
 
 impl Mongering {
+    /// Whether the command line selects this model instead of the rumor among friends.
     pub fn is_chosen(&self) -> bool {
         self.demers || self.k.is_some()
     }
@@ -112,6 +128,7 @@ impl Mongering {
         )
     }
 
+    /// Spreads a rumor from node 0, until no node tells it any longer.
     fn spread(&self, people: u32, stream: &mut Stream) -> Spread {
         let mut knows = vec![false; people as usize];
         // For each node that is spreading the rumor: its contacts that count toward k.
@@ -119,13 +136,13 @@ impl Mongering {
         knows[0] = true;
         telling[0] = Some(0);
 
-        let mut spread = Spread { know: vec![1], tellings: 0.0 };
+        let mut spread = Spread { informed: vec![1], messages: 0.0 };
         while telling.iter().any(Option::is_some) {
             let (told, hearers) = self.contact_peers(&knows, &telling, stream);
 
             for (counter, told) in telling.iter_mut().zip(told) {
                 if let Some(so_far) = *counter {
-                    spread.tellings += f64::from(told.messages);
+                    spread.messages += f64::from(told.messages);
                     *counter = self.next_counter(so_far, told, stream);
                 }
             }
@@ -134,7 +151,7 @@ impl Mongering {
                 knows[hearer] = true;
                 telling[hearer] = Some(0);
             }
-            spread.know.push(knows.iter().filter(|knows| **knows).count() as u32);
+            spread.informed.push(knows.iter().filter(|knows| **knows).count() as u32);
         }
         spread
     }
@@ -206,12 +223,10 @@ impl Mongering {
         let people = runs.nodes.unwrap_or(PAPER_NODES);
         let all = runs.of(&self.name(), people, |stream| self.spread(people, stream));
 
-        let share = |count: u32| f64::from(count) / f64::from(people);
-        let reached = |run: &Spread| run.know.last().copied().unwrap_or_default();
-        let last = |run: &Spread| run.know.iter().position(|know| *know == reached(run));
-        let residues = all.iter().map(|run| 1.0 - share(reached(run)));
-        let traffic = all.iter().map(|run| run.tellings / f64::from(people));
-        let delays = all.iter().filter_map(last).map(|round| round as u32);
+        let residues = all.iter().map(|run| 1.0 - f64::from(run.reached()) / f64::from(people));
+        let traffic = all.iter().map(|run| run.messages / f64::from(people));
+        let delays =
+            all.iter().filter_map(Spread::round_of_last_delivery).map(|round| round as u32);
 
         let [paper_residue, paper_traffic, paper_delay] = self.published(people).unwrap_or([""; 3]);
         let rows = vec![
@@ -222,8 +237,8 @@ impl Mongering {
                 .label("rounds until the last delivery"),
         ];
 
-        let know = all.iter().map(|run| &run.know);
-        (rows, Curve::by_rounds(self.name(), people, know))
+        let informed = all.iter().map(|run| &run.informed);
+        (rows, Curve::by_rounds(self.name(), people, informed))
     }
 
     pub fn report(&self, runs: &Runs) -> Report {

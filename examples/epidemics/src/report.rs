@@ -5,6 +5,8 @@ use std::iter::once;
 use serde::Serialize;
 
 const MAX_PLOTTED_ROUNDS: usize = 40;
+/// The most decimal places that a printed number has.
+const MAX_DECIMALS: f64 = 6.0;
 
 /// The figures and curves of a model.
 #[derive(Debug, Serialize)]
@@ -15,7 +17,9 @@ pub struct Report {
     /// Comments on the results. A comment on the published text begins with its line, such as
     /// `L57`.
     pub notes: Vec<&'static str>,
+    /// The title of the x axis.
     pub x: &'static str,
+    /// The title of the y axis.
     pub y: &'static str,
     /// Whether the x axis is logarithmic.
     pub logarithmic: bool,
@@ -36,6 +40,7 @@ pub struct Row {
     pub unit: &'static str,
 }
 
+/// What the simulation found.
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Found {
@@ -175,7 +180,8 @@ impl Row {
             Found::Sample(sample) if sample.mean.is_nan() => ("never".to_owned(), String::new()),
             Found::Sample(sample) if sample.error == 0.0 => (number(sample.mean, 4), String::new()),
             Found::Sample(Sample { mean, error, low, high }) => {
-                let digits = (-libm::log10(*error)).ceil().clamp(0.0, 6.0) as usize;
+                // Show the decimal places up to the error's first significant digit.
+                let digits = (-libm::log10(*error)).ceil().clamp(0.0, MAX_DECIMALS) as usize;
                 let found = format!("{mean:.digits$} ± {error:.digits$}");
                 (found, format!("{} to {}", number(*low, 3), number(*high, 3)))
             }
@@ -260,6 +266,7 @@ impl Report {
     }
 }
 
+/// The block character for a height from 0 to 1.
 fn bar(height: f64) -> char {
     const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
     BARS[((height * 7.0).round() as usize).min(7)]
@@ -268,7 +275,7 @@ fn bar(height: f64) -> char {
 /// Rounds the decimal places of a number to this many significant digits.
 pub fn number(value: f64, digits: u8) -> String {
     let magnitude = libm::log10(value.abs()).floor();
-    let decimals = (f64::from(digits) - 1.0 - magnitude).clamp(0.0, 6.0) as usize;
+    let decimals = (f64::from(digits) - 1.0 - magnitude).clamp(0.0, MAX_DECIMALS) as usize;
 
     let text = format!("{value:.decimals$}");
     if !text.contains('.') {
@@ -307,6 +314,7 @@ mod tests {
     fn a_mean_is_rounded_to_the_precision_of_its_error() {
         let cells = Row::mean("rounds", "4 to 5", [6, 6, 6, 7, 5, 6]).cells();
         assert_eq!(cells, ["rounds", "4 to 5", "6.0 ± 0.7 ", "5 to 7"]);
+
         assert_eq!(
             [0.0, 1.0, 4.15664, 72_000.0].map(|value| number(value, 4)),
             ["0", "1", "4.157", "72000"]

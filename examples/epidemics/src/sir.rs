@@ -6,24 +6,24 @@ use simulation::random::Stream;
 use crate::report::{Curve, Report, Row, Sample};
 use crate::runs::Runs;
 
-/// The number of integration steps per minute.
-const STEPS: usize = 1000;
+const STEPS_PER_MINUTE: usize = 1000;
+/// The equations are integrated over this many minutes.
 const MINUTES: usize = 100;
 
 #[derive(Debug, Args)]
 pub struct Sir {
     /// Number of people that a spreader tells per minute
-    #[arg(long, default_value_t = 2.5, value_parser = rate)]
+    #[arg(long, default_value_t = 2.5, value_parser = parse_rate)]
     pub beta: f64,
     /// Rate per minute at which spreaders stop
-    #[arg(long, default_value_t = 0.1, value_parser = rate)]
+    #[arg(long, default_value_t = 0.1, value_parser = parse_rate)]
     pub gamma: f64,
     /// Number of people who are informed at the start
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..))]
     pub sources: u32,
 }
 
-fn rate(text: &str) -> Result<f64, String> {
+fn parse_rate(text: &str) -> Result<f64, String> {
     text.parse()
         .ok()
         .filter(|rate| (0.001..=100.0).contains(rate))
@@ -51,6 +51,7 @@ impl Shares {
 }
 
 impl Sir {
+    /// The SIR equations: dS/dt = -βSI, and dI/dt = βSI - γI.
     fn slope(&self, Shares { uninformed, spreading }: Shares) -> Shares {
         let told = self.beta * uninformed * spreading;
         Shares { uninformed: -told, spreading: told - self.gamma * spreading }
@@ -61,12 +62,12 @@ impl Sir {
         let spreading = f64::from(self.sources.min(people)) / f64::from(people);
         let start = Shares { uninformed: 1.0 - spreading, spreading };
 
-        let length = 1.0 / STEPS as f64;
+        let length = 1.0 / STEPS_PER_MINUTE as f64;
         let next = |now: &Shares| {
             let middle = now.advanced(self.slope(*now), length / 2.0);
             Some(now.advanced(self.slope(middle), length))
         };
-        std::iter::successors(Some(start), next).take(STEPS * MINUTES).collect()
+        std::iter::successors(Some(start), next).take(STEPS_PER_MINUTE * MINUTES).collect()
     }
 
     /// Returns the minute at which each person hears the rumor in one random run (Gillespie 1977).
@@ -96,23 +97,19 @@ impl Sir {
         let people = runs.nodes.unwrap_or(1000);
 
         let shares = self.equations(people);
-        let at = |minute: f64| shares[(minute * STEPS as f64) as usize];
+        let at = |minute: f64| shares[(minute * STEPS_PER_MINUTE as f64) as usize];
         let minutes_to = |share: f64| {
             let step = shares.iter().position(|shares| shares.informed() >= share);
-            step.map_or(f64::NAN, |step| step as f64 / STEPS as f64)
+            step.map_or(f64::NAN, |step| step as f64 / STEPS_PER_MINUTE as f64)
         };
 
         let all = runs.of("sir", people, |stream| self.one_by_one(people, stream));
         let most = (u64::from(people) * 95).div_ceil(100) as usize;
-        let reached: Vec<f64> =
+        let minutes_to_most: Vec<f64> =
             all.iter().filter_map(|heard| heard.get(most - 1)).copied().collect();
-
-        let times = || (0..=32).map(|quarter| f64::from(quarter) / 4.0);
-        let share = |heard: &Vec<f64>, minute| {
-            heard.partition_point(|time| *time <= minute) as f64 / f64::from(people)
-        };
-        let curve = |name: &str, of: &dyn Fn(f64) -> Sample| {
-            Curve::new(name, times().map(|minute| (minute, of(minute))).collect())
+        let informed_at = |minute: f64| {
+            let counts = all.iter().map(|heard| heard.partition_point(|time| *time <= minute));
+            Sample::of(counts.map(|count| count as f64 / f64::from(people)))
         };
 
         Report {
@@ -127,7 +124,7 @@ impl Sir {
                 Row::exact("95 % know", "after 6 to 7 min (L57)", minutes_to(0.95))
                     .label("time until 95% are informed, by the equations")
                     .unit("min"),
-                Row::mean("95 % know, person by person", "", reached)
+                Row::mean("95 % know, person by person", "", minutes_to_most)
                     .label("time until 95% are informed, person by person")
                     .unit("min"),
                 Row::count("the rumour dies out before", "", &all, |heard| heard.len() < most)
@@ -138,17 +135,20 @@ impl Sir {
             y: "fraction of people",
             logarithmic: false,
             curves: vec![
-                curve("know, by the equations", &|minute| Sample::of([at(minute).informed()]))
+                curve("know, by the equations", |minute| Sample::of([at(minute).informed()]))
                     .label("informed, by the equations"),
-                curve("know, person by person", &|minute| {
-                    Sample::of(all.iter().map(|heard| share(heard, minute)))
-                })
-                .label("informed, person by person"),
-                curve("tell, by the equations", &|minute| Sample::of([at(minute).spreading]))
+                curve("know, person by person", informed_at).label("informed, person by person"),
+                curve("tell, by the equations", |minute| Sample::of([at(minute).spreading]))
                     .label("spreading, by the equations"),
             ],
         }
     }
+}
+
+/// Plots a value every quarter of a minute, for eight minutes.
+fn curve(name: &str, value_at: impl Fn(f64) -> Sample) -> Curve {
+    let minutes = (0..=32).map(|quarter| f64::from(quarter) / 4.0);
+    Curve::new(name, minutes.map(|minute| (minute, value_at(minute))).collect())
 }
 
 #[cfg(test)]
@@ -171,6 +171,7 @@ mod tests {
     fn one_rumor_in_25_dies_out_and_the_rest_take_4_37_minutes() {
         let runs = Runs { trials: Some(2000), ..Runs::default() };
         let all = runs.of("test", 1, |stream| TRAIN.one_by_one(1000, stream));
+        // The time at which the 950th person hears the rumor, in the runs that get that far.
         let times: Vec<f64> = all.iter().filter_map(|heard| heard.get(949)).copied().collect();
 
         let died = 1.0 - times.len() as f64 / 2000.0;

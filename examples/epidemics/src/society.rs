@@ -32,6 +32,7 @@ struct Run {
     proclaimed: bool,
 }
 
+/// Starts each flat with a book of its own, and plays rounds until the variant stops.
 fn synchronize(flats: u32, variant: Variant, stream: &mut Stream) -> Run {
     let mut books: Vec<u32> = (0..flats).collect();
     let mut run = Run { different: vec![flats], proclaimed: false };
@@ -80,10 +81,11 @@ fn play_round(books: &mut [u32], variant: Variant, stream: &mut Stream) -> u32 {
 }
 
 impl Run {
-    fn is_same(&self) -> bool {
+    fn has_converged(&self) -> bool {
         self.different.last() == Some(&1)
     }
 
+    /// The number of rounds until all books are the same, if that happens.
     fn rounds(&self) -> Option<u32> {
         self.different.iter().position(|books| *books == 1).map(|round| round as u32)
     }
@@ -91,7 +93,7 @@ impl Run {
 
 /// Returns the root of the listing's Merkle tree, which has 32-bit hashes and pairs the last node
 /// of an odd level with itself (L238).
-fn root(items: &[&str]) -> String {
+fn merkle_root(items: &[&str]) -> String {
     let hash = |text: &str| -> String {
         let digest = Sha256::digest(text.as_bytes());
         digest.iter().take(4).map(|byte| format!("{byte:02x}")).collect()
@@ -112,7 +114,8 @@ pub fn report(runs: &Runs) -> Report {
     let corrected = play(Variant::Corrected);
     let equal_times = play(Variant::PrintedWithEqualTimes);
 
-    let roots = format!("{} and {}", root(&["a", "b", "c"]), root(&["a", "b", "c", "c"]));
+    let roots =
+        format!("{} and {}", merkle_root(&["a", "b", "c"]), merkle_root(&["a", "b", "c", "c"]));
     let curve =
         |name, runs: &[Run]| Curve::by_rounds(name, 1, runs.iter().map(|run| &run.different));
     let rounds = |runs: &[Run]| runs.iter().filter_map(Run::rounds).collect::<Vec<_>>();
@@ -132,14 +135,14 @@ pub fn report(runs: &Runs) -> Report {
                 "all are the same, and it says so, as printed",
                 "synchronized (L363)",
                 &printed,
-                |run| run.is_same() && run.proclaimed,
+                |run| run.has_converged() && run.proclaimed,
             )
             .label("convergence is reached and reported, as printed"),
             Row::count(
                 "all are the same, if one key has two values of one time",
                 "",
                 &equal_times,
-                Run::is_same,
+                Run::has_converged,
             )
             .label("the books converge despite a timestamp tie"),
             Row::new(
@@ -175,21 +178,21 @@ mod tests {
 
     #[test]
     fn the_listing_reports_convergence_in_49_of_50_runs() {
-        let through = many(Variant::Printed).iter().filter(|run| run.proclaimed).count();
+        let reported = many(Variant::Printed).iter().filter(|run| run.proclaimed).count();
         // The Python listing reports convergence in 489 of 500 runs.
-        assert!((960..=995).contains(&through), "{through} of 1000");
+        assert!((960..=995).contains(&reported), "{reported} of 1000");
     }
 
     #[test]
     fn as_printed_equal_timestamps_prevent_convergence() {
-        assert!(!many(Variant::PrintedWithEqualTimes).iter().any(Run::is_same));
+        assert!(!many(Variant::PrintedWithEqualTimes).iter().any(Run::has_converged));
     }
 
     #[test]
     fn the_published_tree_gives_different_lists_the_same_root() {
         // The expected roots come from the Python listing.
-        assert_eq!(root(&["a", "b", "c"]), "85d4605a");
-        assert_eq!(root(&["a", "b", "c", "c"]), "85d4605a");
-        assert_eq!(root(&["a", "b"]), "e321172c");
+        assert_eq!(merkle_root(&["a", "b", "c"]), "85d4605a");
+        assert_eq!(merkle_root(&["a", "b", "c", "c"]), "85d4605a");
+        assert_eq!(merkle_root(&["a", "b"]), "e321172c");
     }
 }

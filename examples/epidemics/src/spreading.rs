@@ -33,6 +33,7 @@ pub enum Strategy {
 pub struct Rumor {
     pub strategy: Strategy,
     pub people: u32,
+    /// The number of nodes that are informed at the start.
     pub sources: u32,
     pub fanout: u32,
     /// The probability that a pull request or a push arrives.
@@ -86,11 +87,12 @@ impl Rumor {
         };
 
         self.rounds(most(self.people), |knows, learn| {
-            let (know, ignorant): (Vec<u32>, Vec<u32>) =
+            let (informed, ignorant): (Vec<u32>, Vec<u32>) =
                 (0..self.people).partition(|person| knows[*person as usize]);
+
             match self.strategy {
                 Strategy::Push => {
-                    for _ in know {
+                    for _ in informed {
                         let targets = sample(self.people, 3, stream);
                         learn.extend(targets.iter().filter(|_| happens(0.7, stream)));
                     }
@@ -99,13 +101,18 @@ impl Rumor {
                     learn.extend(ignorant.iter().filter(|_| happens(0.8, stream)));
                 }
                 Strategy::PushPull => {
-                    for _ in know {
+                    for _ in informed {
                         let targets = sample(ignorant.len() as u32, 2, stream);
                         let told = targets.iter().filter(|_| happens(0.6, stream));
                         learn.extend(told.map(|target| ignorant[*target as usize]));
                     }
-                    let asks = |_: &&u32| happens(0.4, stream) && happens(0.7, stream);
-                    learn.extend(ignorant.iter().filter(asks));
+
+                    for &person in &ignorant {
+                        let asks = happens(0.4, stream);
+                        if asks && happens(0.7, stream) {
+                            learn.push(person);
+                        }
+                    }
                 }
             }
         })
@@ -287,13 +294,13 @@ mod tests {
 
     #[test]
     fn the_printed_variants_need_as_many_rounds_as_the_python_listings() {
-        for (strategy, known) in
+        for (strategy, expected) in
             [(Strategy::Push, 6.09), (Strategy::Pull, 2.19), (Strategy::PushPull, 3.07)]
         {
             let rumor = PUBLISHED.rumor(strategy, 100);
             let rounds = mean_rounds(95, |stream| rumor.as_printed(stream));
             assert!(
-                (rounds.mean - known).abs() < 2.0 * rounds.error + 0.01,
+                (rounds.mean - expected).abs() < 2.0 * rounds.error + 0.01,
                 "{strategy:?}: {rounds:?}"
             );
         }
@@ -301,7 +308,7 @@ mod tests {
 
     #[test]
     fn the_rounds_until_all_are_informed_match_an_independent_simulation() {
-        for (people, fanout, strategy, known) in [
+        for (people, fanout, strategy, expected) in [
             (50, 1, Strategy::Push, 10.5),
             (50, 1, Strategy::Pull, 8.4),
             (50, 1, Strategy::PushPull, 5.7),
@@ -311,17 +318,20 @@ mod tests {
         ] {
             let rumor = Rumor { strategy, people, sources: 1, fanout, request: 1.0, answer: 1.0 };
             let rounds = mean_rounds(people, |stream| rumor.spread(stream));
-            assert!((rounds.mean - known).abs() < 0.25, "{rumor:?}: {rounds:?}");
+            assert!((rounds.mean - expected).abs() < 0.25, "{rumor:?}: {rounds:?}");
         }
     }
 
     #[test]
     fn a_pull_needs_two_datagrams_and_a_push_one() {
         let lossy = Spreading { fanout: Some(1), loss: Some(0.5) };
-        for (strategy, known) in [(Strategy::Push, 2.0), (Strategy::Pull, 4.0)] {
+        for (strategy, expected) in [(Strategy::Push, 2.0), (Strategy::Pull, 4.0)] {
             let pair = Rumor { sources: 1, ..lossy.rumor(strategy, 2) };
             let rounds = mean_rounds(2, |stream| pair.spread(stream));
-            assert!((rounds.mean - known).abs() < 2.0 * rounds.error, "{strategy:?}: {rounds:?}");
+            assert!(
+                (rounds.mean - expected).abs() < 2.0 * rounds.error,
+                "{strategy:?}: {rounds:?}"
+            );
         }
     }
 }

@@ -9,6 +9,9 @@ const RIGHT: f64 = 610.0;
 const TOP: f64 = 50.0;
 const BOTTOM: f64 = 330.0;
 
+/// The classes are `a` for the axes, `l` for a line, `b` for a band and `p` for the background.
+/// `s0` to `s3` give a curve's stroke its color, and `f0` to `f3` its fill.
+///
 /// Color-blind readers can tell these colors apart (after Okabe and Ito), on white and on black.
 const STYLE: &str = "\
 text{font:16px system-ui,sans-serif;fill:#24292f}.a{stroke:#8c959f;fill:none}\
@@ -27,11 +30,14 @@ struct Axis {
     low: f64,
     high: f64,
     logarithmic: bool,
+    /// The coordinate of `low`.
     from: f64,
+    /// The coordinate of `high`.
     to: f64,
 }
 
 impl Axis {
+    /// The coordinate of a value.
     fn place(&self, value: f64) -> f64 {
         let scale = |value: f64| {
             if self.logarithmic { libm::log10(value) } else { value }
@@ -40,7 +46,8 @@ impl Axis {
         self.from + share * (self.to - self.from)
     }
 
-    /// Returns powers of ten on a logarithmic axis, and otherwise about five round numbers.
+    /// Returns powers of ten on a logarithmic axis, and otherwise about five round numbers. The
+    /// margins of 0.1% keep rounding errors from dropping a tick.
     fn ticks(&self) -> Vec<f64> {
         if self.logarithmic {
             let powers = (-9..=9).map(|power| libm::pow(10.0, f64::from(power)));
@@ -93,7 +100,6 @@ pub fn picture(report: &Report) -> String {
     );
 
     svg += &tick_labels(&x, &y);
-
     for (index, curve) in report.curves.iter().enumerate() {
         svg += &line(index, curve, &x, &y);
     }
