@@ -31,6 +31,7 @@ runpy.run_module('mumbai_gossip', run_name='__main__')
 /// Accepts trailing bytes after the JSON object, which violates MGP1-JSN-003 in several vectors.
 const TRIMS: &str = "def change(it): return it[:it.rfind(b'}') + 1] if it[:1] == b'{' else it";
 
+/// A working directory with the script of a broken node or adapter.
 struct Project(TempDir);
 
 impl Project {
@@ -51,6 +52,7 @@ impl Project {
         command
     }
 
+    /// Runs the suite on the node, and returns the exit status and the outcomes.
     fn run(&self, options: &str) -> (Option<i32>, Vec<Value>) {
         let output =
             self.suite(&format!("run {options} --json - -- {}", python(NODE))).output().unwrap();
@@ -98,7 +100,7 @@ fn an_interrupted_run_prints_the_failures_of_a_python_node() {
 
     let mut report = String::new();
     errors.read_to_string(&mut report).unwrap();
-    assert_eq!(suite.wait().unwrap().code(), Some(143));
+    assert_eq!(suite.wait().unwrap().code(), Some(128 + Signal::TERM.as_raw()));
     assert!(report.contains("MUST reject"), "{report}");
     assert!(report.contains("--case MGP1-JSN-003/"), "{report}");
 }
@@ -122,6 +124,7 @@ import os
 has_bug = not os.path.exists('shown')
 def change(it):
     return b'' if has_bug and b'peer-' in it and open('shown', 'w') else it";
+
     for (option, status) in [("", 0), ("--fail-on-retry", 1)] {
         let project = Project::with_node(flaky);
         let (actual, outcomes) = project.run(&format!("{option} --case MGP1-LIV-001/plain-ping"));

@@ -29,9 +29,11 @@ def recvfrom(self, *arguments):
 socket.socket.sendto, socket.socket.recvfrom = sendto, recvfrom
 runpy.run_module('mumbai_gossip', run_name='__main__')
 ";
+
 const TIMELINE: &str = "MGP1-STO-006/changes-of-kind/over-udp";
 const LEAVE: &str = "MGP1-LIV-019/leave/over-udp";
 const PING: &str = "MGP1-LIV-001/plain-ping";
+
 /// The manual's wrapper script, which reports a signal as an exit status.
 const WRAPPER: &str =
     "\"$@\" & node=$!; trap 'kill -TERM $node' INT TERM; wait $node || wait $node";
@@ -102,7 +104,7 @@ fn one_crash_of_a_python_node_at_the_start_of_a_timeline_fails_the_run() {
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn without_a_shortage_a_killed_or_aborted_python_node_fails_the_run() {
-    // A lack of memory or of threads ends a process with these signals too.
+    // A lack of memory or of threads also kills a process with SIGKILL or SIGABRT.
     for signal in [9, 6] {
         let bug = format!("'--seed' in sys.argv and once() and os.kill(os.getpid(), {signal})");
         let [timeline] = fails(&bug, [TIMELINE]);
@@ -216,6 +218,7 @@ fn a_crash_of_a_shared_python_node_in_the_last_cleanup_fails_the_run() {
     let arguments = format!("run --graceful-stop --case {PING}");
     let report = report("atexit.register(crash)", "", &arguments, 1);
     assert_eq!(report["profiles"][0]["violated"][0], "MGP1-ERR-004");
+
     let outcomes = report["outcomes"].as_array().unwrap();
     let failure = outcomes.iter().find(|outcome| outcome["verdict"] == "fail").unwrap();
     assert!(failure["note"].to_string().contains("another case may be the cause"), "{failure}");

@@ -13,6 +13,8 @@ use conformance::verdict::Verdict;
 use crate::assert_none;
 
 const CASE: &str = "MGP1-STO-006/busy-node";
+
+/// Each check, and the name of a fault that it must find.
 const FAULTS: [(&str, &str); 18] = [
     ("DIS-002/only-recent", "never stops repeating a recent entry"),
     ("DIS-003/once", "broadcasts the entries of a SYNC response"),

@@ -45,22 +45,22 @@ fn read(file: &[u8]) -> Capture {
 
 #[test]
 fn every_link_type_and_ip_version_is_read() {
-    // A header of this length, with the EtherType at this place.
-    let cooked = |length: usize, place: usize, kind: u16| {
+    // A link-layer header of this length, with the EtherType at this place.
+    let link_header = |length: usize, place: usize, ether_type: u16| {
         let mut header = vec![0; length];
-        header[place..place + 2].copy_from_slice(&kind.to_be_bytes());
+        header[place..place + 2].copy_from_slice(&ether_type.to_be_bytes());
         header
     };
 
-    for (from, to, kind, family) in [
+    for (from, to, ether_type, address_family) in [
         (node(9_000), node(9_001), 0x0800, 2),
         (address("[::1]:9000"), address("[2001:db8::1]:9001"), 0x86DD, 30),
     ] {
         for (link, header) in [
-            (DataLink::ETHERNET, cooked(14, 12, kind)),
-            (DataLink::LINUX_SLL, cooked(16, 14, kind)),
-            (DataLink::LINUX_SLL2, cooked(20, 0, kind)),
-            (DataLink::NULL, vec![family, 0, 0, 0]),
+            (DataLink::ETHERNET, link_header(14, 12, ether_type)),
+            (DataLink::LINUX_SLL, link_header(16, 14, ether_type)),
+            (DataLink::LINUX_SLL2, link_header(20, 0, ether_type)),
+            (DataLink::NULL, vec![address_family, 0, 0, 0]),
             (DataLink::RAW, vec![]),
         ] {
             let packet = [header, packet(1, from, to, b"text")].concat();
@@ -107,7 +107,7 @@ fn tunnels_are_opened() {
         |content: &[u8]| packet(1, address("10.0.0.1:1"), address("10.0.0.2:2"), content);
     let outer = |protocol: u8, content: Vec<u8>| {
         let mut packet = datagram(&content);
-        // The protocol, instead of a UDP header.
+        // Set the protocol, remove the UDP header, and correct the total length.
         packet[9] = protocol;
         packet.drain(20..28);
         let length = u16::try_from(packet.len()).unwrap();
@@ -162,6 +162,7 @@ fn tunnels_are_opened() {
 fn a_wrong_greatest_length_is_ignored() {
     let mut file = pcap(DataLink::RAW, &[whole(0, packet(1, node(1), node(2), b"text"))]);
     for length in [0, 20] {
+        // The `snaplen` in the file's header.
         file[16..20].copy_from_slice(&u32::to_ne_bytes(length));
         assert_eq!(read(&file).datagrams.len(), 1);
     }
@@ -222,13 +223,17 @@ fn a_damaged_capture_does_not_pass_unless_only_its_last_packet_is_incomplete() {
         suite.arg("observe").arg(saved.path()).output().unwrap().status.code()
     };
 
-    let mut blocks = pcapng_blocks(b"text");
+    let blocks = pcapng_blocks(b"text");
     let intact = blocks.concat();
+
     // The length of the second packet now points beyond the end of the file.
     let mut too_long = blocks.clone();
     too_long[4][6] += 1;
-    // The length of the block after the second packet.
-    blocks[5][4] += 1;
+
+    // The length of the block after the second packet is off by one.
+    let mut wrong_length = blocks;
+    wrong_length[5][4] += 1;
+
     let datagrams = read(&intact).datagrams.into_iter();
     let packets = datagrams.map(|it| whole(0, packet(0, it.from, it.to, &it.payload)));
     let classic = pcap(DataLink::RAW, &Vec::from_iter(packets));
@@ -237,7 +242,7 @@ fn a_damaged_capture_does_not_pass_unless_only_its_last_packet_is_incomplete() {
         ("intact", &intact[..], 0),
         ("pcapng, cut off", &intact[..intact.len() - 60], 0),
         ("pcap, cut off", &classic[..classic.len() - 1], 0),
-        ("a wrong length", &blocks.concat(), 3),
+        ("a wrong length", &wrong_length.concat(), 3),
         ("a length beyond the end", &too_long.concat(), 3),
         ("two captures", &[&classic[..], &classic].concat(), 3),
     ] {
@@ -265,7 +270,7 @@ fn gigabytes_of_other_protocols_need_no_memory() {
     ];
     let size = 60_000;
     packets.extend((3..1_000).map(|id| whole(1, packet(id, node(3), node(4), &vec![1; size]))));
-    // A copy of the first one.
+    // A copy of the probe.
     packets.push(packets[1].clone());
 
     let capture = read(&pcap(DataLink::RAW, &packets));
@@ -278,8 +283,8 @@ fn gigabytes_of_other_protocols_need_no_memory() {
     assert_eq!(observation.findings.len(), 1);
 }
 
-/// What the program says about wrong arguments.
-fn fault(arguments: &[&str]) -> String {
+/// The suite's message about wrong arguments.
+fn usage_error(arguments: &[&str]) -> String {
     let program = suite_binary();
     let output = Command::new(program).args(arguments).output().unwrap();
     assert_eq!(output.status.code(), Some(2));
@@ -291,9 +296,9 @@ fn fault(arguments: &[&str]) -> String {
 #[test]
 fn a_file_without_an_end_is_an_error() {
     let why = "/dev/zero: it has more than 16 MB, so it is probably another file";
-    assert_eq!(fault(&["simulate", "replay", "/dev/zero"]), why);
-    assert!(fault(&["run", "--impl", "/dev/zero"]).contains(why));
-    assert!(fault(&["replay", "/dev/zero"]).starts_with(why));
+    assert_eq!(usage_error(&["simulate", "replay", "/dev/zero"]), why);
+    assert!(usage_error(&["run", "--impl", "/dev/zero"]).contains(why));
+    assert!(usage_error(&["replay", "/dev/zero"]).starts_with(why));
 }
 
 #[test]
@@ -303,7 +308,7 @@ fn messages_say_how_to_get_a_capture() {
     assert_eq!(zstd, "compressed by zstd: unpack it with `zstd -d`");
     assert!(why(b"12:00:01.5 IP a.9100 > b.9100: UDP").contains("`tcpdump -w` writes one"));
     assert_eq!(
-        fault(&["observe", "a.pcap", "b.pcap"]),
+        usage_error(&["observe", "a.pcap", "b.pcap"]),
         "observe reads one capture; merge the files with `mergecap -w all.pcapng a.pcap b.pcap`"
     );
 }
@@ -369,18 +374,13 @@ fn entry(value: Value, timestamp: u64) -> Value {
 
 #[test]
 fn missing_datagrams_are_no_fault() {
+    let answer = json!({"pingId": "the-first-probe", "heartbeats": {"127.0.0.1:3": 4}});
     let messages = [
         // Its probe came before the capture.
         sent(0, 1, 2, "PONG", json!({"pingId": "before-the-capture"})),
         // The answer that made p2 a member is missing.
         sent(5, 1, 2, "GOSSIP", json!({"pingId": "the-first-probe"})),
-        sent(
-            6,
-            2,
-            1,
-            "PONG",
-            json!({"pingId": "the-first-probe", "heartbeats": {"127.0.0.1:3": 4}}),
-        ),
+        sent(6, 2, 1, "PONG", answer),
         // Nobody answers.
         sent(7, 2, 1, "GOSSIP", json!({"pingId": "the-second-probe"})),
         sent(900, 1, 2, "MEMBERSHIP", json!({})),
@@ -396,6 +396,7 @@ fn a_broken_node_is_named() {
     elsewhere.message["address"] = json!("127.0.0.1:3");
 
     for (messages, requirement) in [
+        // The answer to a PING has heartbeats.
         (
             vec![
                 start(),
@@ -404,10 +405,12 @@ fn a_broken_node_is_named() {
             ],
             "MGP1-LIV-002",
         ),
+        // The node sends after it has left.
         (
             vec![sent(0, 2, 1, "MEMBERSHIP", json!({})), sent(5, 2, 1, "GOSSIP", json!({}))],
             "MGP1-LIV-019",
         ),
+        // The node rounds a value that it relays.
         (
             vec![
                 sent(0, 1, 2, "GOSSIP", entry(json!(0.123_456_789), START)),
@@ -415,6 +418,7 @@ fn a_broken_node_is_named() {
             ],
             "MGP1-JSN-014",
         ),
+        // The node gossips an entry long after it held a newer one.
         (
             vec![
                 sent(0, 2, 1, "GOSSIP", entry(json!(2), START)),

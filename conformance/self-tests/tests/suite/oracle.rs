@@ -51,6 +51,7 @@ fn the_oracle_seals_every_vector_to_the_same_bytes() {
             continue;
         }
 
+        // The key's id follows the datagram's first byte.
         let key = keyring.keys.iter().find(|key| data.datagram.get(1..5) == Some(&key.id()));
         let time = || oracle::sealed::time(&data.datagram);
         let sealed = key.map(|key| key.seal(&data.frame, time()));
@@ -134,7 +135,7 @@ fn sent(kind: &str, data: Value) -> Value {
     message::envelope(kind, "iut", ([127, 0, 0, 1], 9000).into(), 5, 7, data)
 }
 
-/// The requirement that the judge finds broken.
+/// The requirement that the oracle finds violated by this message of the node `iut`.
 fn broken(message: &Value) -> Option<&'static str> {
     let sender = Sender {
         id: Some("iut".to_owned()),
@@ -175,7 +176,8 @@ fn a_long_text_that_is_not_compressed_is_advised_against() {
     assert_eq!(judged.advice.unwrap().requirement, "MGP1-FRM-003");
 }
 
-/// A node that was asked by a member, and what it then sends to that member at which time.
+/// Checks the messages that a node sends to a member, at these times, after the member has probed
+/// the node with the `pingId` `q`.
 fn watched(sends: &[(u64, Value)]) -> Result<(), Violation> {
     let peer = ([127, 0, 0, 1], 9001).into();
     let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);

@@ -11,9 +11,9 @@ use mumbai_gossip::{Config, Node as RustNode};
 use serde_json::json;
 
 /// Long enough for a starved machine; on an idle one each step takes a few rounds of 100 ms.
-const WITHIN: Duration = Duration::from_secs(30);
+const DEADLINE: Duration = Duration::from_secs(30);
 /// How long a peer waits for an answer before it retries.
-const SOON: Duration = Duration::from_millis(500);
+const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// A node process, and a scripted peer of it.
 struct Node {
@@ -28,13 +28,13 @@ impl Node {
 
         let any = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let log = DatagramLog::new(Arc::default());
-        let peer = UdpPeer::bind("peer", any, process.address(), SOON, log);
+        let peer = UdpPeer::bind("peer", any, process.address(), RETRY_AFTER, log);
         Ok(Self { process, peer: peer.map_err(|error| error.to_string())? })
     }
 }
 
 fn eventually(what: &str, holds: impl FnMut() -> bool) -> Result<(), String> {
-    within(WITHIN, what, holds)
+    within(DEADLINE, what, holds)
 }
 
 fn within(limit: Duration, what: &str, mut holds: impl FnMut() -> bool) -> Result<(), String> {
@@ -75,8 +75,10 @@ fn reference(name: &str) -> Result<Implementation, String> {
     found.ok_or_else(|| format!("this checkout has no {name} node"))
 }
 
+/// Starts two nodes with one id, and gives the first node a peer whose clock is a minute ahead.
 fn check_warnings(kind: &Implementation) -> Result<(), String> {
     const SAME_ID: [&str; 2] = ["this node's id", "has the same id"];
+
     let first = Node::start(kind, Vec::new())?;
     let second = Node::start(kind, vec![first.process.address()])?;
     first.peer.configure(|peer| peer.clock = 60_000);
@@ -86,7 +88,7 @@ fn check_warnings(kind: &Implementation) -> Result<(), String> {
             line.contains(&address.to_string()) && words.iter().any(|word| line.contains(word))
         };
         eventually(&format!("{address} with {words:?} in the log of {}", kind.name), || {
-            // Whoever asks becomes a member. A node may leave a stranger waiting.
+            // Asking makes the peer a member. A node need not answer a stranger at once.
             let _ = node.peer.fetch_heartbeats();
             node.process.log_tail().lines().any(is_warning)
         })
@@ -120,6 +122,7 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
         gossip_interval_ms: 1_000,
         ..NodeSettings::default()
     };
+
     let launcher = kind.launcher()?;
     let began = Instant::now();
     let mut node = launcher.launch(&settings).map_err(|error| error.to_string())?;
@@ -130,7 +133,8 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
     let time = began.elapsed().as_secs_f64();
     println!("{}: {KEYS} keys {time:.1} s after its start", kind.name);
 
-    let peer = UdpPeer::bind("peer", any, node.address(), SOON, DatagramLog::new(Arc::default()));
+    let log = DatagramLog::new(Arc::default());
+    let peer = UdpPeer::bind("peer", any, node.address(), RETRY_AFTER, log);
     let peer = peer.map_err(|error| error.to_string())?;
 
     // Whatever is missing now was missing when the node called itself synchronized.
@@ -141,11 +145,12 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
             held = peer.fetch_entry(&key).ok();
             held.is_some()
         })?;
+
         let value = held.flatten().map(|entry| entry["value"].clone());
         assert_eq!(value, Some(json!(number)), "{key} at {}", kind.name);
     }
 
-    assert_eq!(node.terminate(WITHIN), Some(0), "{} leaves in good order", kind.name);
+    assert_eq!(node.terminate(DEADLINE), Some(0), "{} leaves in good order", kind.name);
     executor.block_on(full.stop());
     Ok(())
 }

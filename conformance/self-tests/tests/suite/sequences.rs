@@ -36,6 +36,7 @@ fn altered(request: Change, response: Change) -> Altered {
     Altered { node: RustInProcess::default(), request, response }
 }
 
+/// Plays the first `count` small sequences.
 fn tally(adapter: &mut dyn Adapter, count: u64) -> Tally {
     let mut subject = Subject::new(adapter).unwrap();
     let mut tally = Tally::default();
@@ -64,7 +65,7 @@ fn set_in_config(request: &mut Value, name: &str, value: Value) {
     }
 }
 
-/// Returns the contents of a file with these actions.
+/// Returns the JSON form of a sequence with one peer and these actions.
 fn with_one_peer(actions: Vec<Value>) -> Value {
     let config = json!({
         "host": "10.0.0.2", "port": 9000, "nodeId": "iut", "randomSeed": 1, "gossipInterval": 1000,
@@ -76,6 +77,7 @@ fn with_one_peer(actions: Vec<Value>) -> Value {
     json!({"config": config, "peers": [peer], "actions": actions})
 }
 
+/// A bug that makes a stopping node leave without waiting for its unsent entries.
 fn never_waits(response: &mut Value) {
     if response["unsent"] == true {
         response["unsent"] = json!(false);
@@ -170,11 +172,13 @@ fn a_node_that_ignores_the_fields_of_a_profile_fails_only_that_profile() {
         hide(request, &["lease", "leases"]);
         set_in_config(request, "lease", json!(0));
     };
-    for (profile, bug) in
-        [("leases", ignores_leases), ("networks", |request| hide(request, &["run"]))]
-    {
+    let ignores_run: Change = |request| hide(request, &["run"]);
+
+    for (profile, bug) in [("leases", ignores_leases), ("networks", ignores_run)] {
         let tally = tally(&mut altered(bug, |_| ()), 120);
-        let (own, others): (Vec<&Check>, Vec<&Check>) = (tally.failed.keys())
+        let (own, others): (Vec<&Check>, Vec<&Check>) = tally
+            .failed
+            .keys()
             .filter(|check| check.can_fail())
             .partition(|check| check.requirement().requirement().profile == profile);
         assert!(!own.is_empty(), "{profile}: {others:?}");

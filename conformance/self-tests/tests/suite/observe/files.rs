@@ -10,14 +10,16 @@ use pcap_file::pcap::{PcapHeader, PcapPacket, PcapWriter};
 /// When the captures begin, in milliseconds of Unix time.
 pub const START: u64 = 1_760_000_000_000;
 
-/// An IP packet with a datagram. Packets with one `id` are copies of each other.
+const HOP_LIMIT: u8 = 64;
+
+/// An IP packet with a datagram. IPv4 packets with the same `id` are copies of each other.
 pub fn packet(id: u16, from: SocketAddr, to: SocketAddr, payload: &[u8]) -> Vec<u8> {
     let builder = match (from, to) {
         (SocketAddr::V4(from), SocketAddr::V4(to)) => {
-            PacketBuilder::ipv4(from.ip().octets(), to.ip().octets(), 64)
+            PacketBuilder::ipv4(from.ip().octets(), to.ip().octets(), HOP_LIMIT)
         }
         (SocketAddr::V6(from), SocketAddr::V6(to)) => {
-            PacketBuilder::ipv6(from.ip().octets(), to.ip().octets(), 64)
+            PacketBuilder::ipv6(from.ip().octets(), to.ip().octets(), HOP_LIMIT)
         }
         _ => panic!("{from} and {to} have different IP versions"),
     };
@@ -39,6 +41,7 @@ pub struct Record {
     real_length: usize,
 }
 
+/// A packet that was captured completely.
 pub fn whole(at: u64, packet: Vec<u8>) -> Record {
     Record { at, real_length: packet.len(), bytes: packet }
 }
@@ -68,6 +71,7 @@ pub fn block(kind: u32, fields: &[u8], options: &[(u16, &[u8])]) -> Vec<u8> {
         body.extend([&code.to_le_bytes()[..], &length.to_le_bytes(), &padded(value)].concat());
     }
 
+    // The length includes the block's type, and both copies of the length itself.
     let length = u32::try_from(body.len() + 12).unwrap().to_le_bytes();
     [&kind.to_le_bytes()[..], &length, &body, &length].concat()
 }

@@ -1,4 +1,6 @@
-//! Traffic of clusters in virtual time: what `observe` must name, and what it must not.
+//! Records the traffic of clusters in virtual time, and turns it into captures for `observe`.
+//!
+//! The *suspect* is the one node of a cluster that may have a fault.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -14,7 +16,7 @@ use simulation::network::{Latency, Link};
 use simulation::random::{Probability, Stream};
 use simulation::time::Micros;
 
-/// Number of the node that can be broken.
+/// The suspect's number in its cluster.
 const SUSPECT_NUMBER: usize = 2;
 /// How findings name this node.
 pub const SUSPECT: &str = "suspect-2 10.0.0.3:9100";
@@ -61,11 +63,8 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
         write(cluster, node, &format!("load/{node}"), json!(0.123_456_789_1))?;
         write(cluster, node, &format!("text/{node}"), json!("Cafe\u{301}\n\u{1F600}"))?;
     }
-    cluster.command(
-        SUSPECT,
-        "set",
-        json!({"key": "api", "value": "10.0.0.3:80", "registered": true}),
-    )?;
+    let registration = json!({"key": "api", "value": "10.0.0.3:80", "registered": true});
+    cluster.command(SUSPECT, "set", registration)?;
     seconds(cluster, 2)?;
 
     // Keys are overwritten and deleted.
@@ -125,9 +124,6 @@ fn story(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
 
 /// An hour of a cluster of three. Most of the time, the third node is down, so that the others have
 /// only one member.
-///
-/// # Errors
-/// [`CaseError`].
 pub fn long_traffic(adapter: &mut dyn Adapter) -> Result<Vec<Recorded>, CaseError> {
     let mut setup = Setup::new(3, 1);
     setup.is_recorded = true;
@@ -157,10 +153,8 @@ fn random_link(random: &mut Stream) -> Link {
     Link { latency: Latency { median, sigma }, loss, duplicate }
 }
 
-/// The traffic of a correct cluster to which everything happens that must not look like a fault.
-///
-/// # Errors
-/// [`CaseError`].
+/// The traffic of a correct cluster with random writes, crashes, pauses, clock steps and
+/// partitions.
 pub fn random_traffic(adapter: &mut dyn Adapter, seed: u64) -> Result<Vec<Recorded>, CaseError> {
     let mut random = Stream::new(seed, "schedule");
     let mut setup = Setup::new(2 + random.below(5) as usize, seed);
@@ -238,14 +232,17 @@ pub fn capture(traffic: &[Recorded], at: Option<SocketAddr>) -> Capture {
     for datagram in traffic {
         match at {
             Some(host) if host != datagram.from => {
-                // `Capture::read` finds the copies of a datagram.
-                let arrival = datagram.arrivals.iter().min().filter(|_| host == datagram.to);
-                seen.extend(arrival.map(|at| (time(*at), datagram)));
+                if host != datagram.to {
+                    continue;
+                }
+                // Only the first arrival counts, because `Capture::read` merges the copies.
+                if let Some(arrival) = datagram.arrivals.iter().min() {
+                    seen.push((time(*arrival), datagram));
+                }
             }
             _ => seen.push((time(datagram.at), datagram)),
         }
     }
-
     seen.sort_by_key(|(at, _)| *at);
 
     let datagrams = (1..).zip(seen).map(|(number, (at, datagram))| CapturedDatagram {

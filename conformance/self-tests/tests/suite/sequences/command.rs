@@ -12,7 +12,11 @@ use serde_json::json;
 use super::with_one_peer;
 use crate::python::python;
 
-/// The Python node. Each argument adds a bug.
+/// The Python node. Each argument adds a bug:
+/// - `exits`: it exits on a deletion.
+/// - `misses`: it deletes the wrong key.
+/// - `flakes`: one write has an internal error.
+/// - `babbles` and `always-babbles`: one tick, or every tick, gets an invalid response.
 const ADAPTER: &str = r#"
 import json, os, sys
 import adapter

@@ -36,10 +36,12 @@ fn the_fixed_sequences_reach_rare_checks_with_varied_messages() {
         assert!(count.is_some_and(|(_, count)| *count >= 5), "{id}: {count:?}");
     }
 
+    // Traces of reversed fields, needless escapes, white space and other number forms.
     for spelling in ["{\"updated\"", "\\u006", " :\t", "00E+"] {
         assert!(recorder.texts.iter().any(|text| text.contains(spelling)), "{spelling:?}");
     }
 
+    // Metadata reaches its limit of 512 bytes, and both neighboring sizes.
     let messages = recorder.texts.iter().map(|text| serde_json::from_str::<Value>(text).unwrap());
     let sizes =
         Vec::from_iter(messages.map(|message| message["data"]["metadata"].to_string().len()));
