@@ -17,6 +17,7 @@ const STEP: u64 = 50;
 const LIMIT: u64 = 60_000;
 /// How long the idle traffic is measured.
 const IDLE: u64 = 5_000;
+/// The host that crashes, and the hosts that restart at the same moment.
 const CRASHED: usize = 1;
 const RESTARTED: [usize; 5] = [5, 10, 15, 20, 25];
 
@@ -48,10 +49,12 @@ fn measure(nodes: usize) {
     cluster.net.bytes = 0;
     let start = Instant::now();
     cluster.run(IDLE);
+    // Microseconds per millisecond are milliseconds per second, and bytes per millisecond are kB/s.
     let cpu = start.elapsed().as_secs_f64() * 1e6 / nodes as f64 / IDLE as f64;
     let idle = cluster.net.bytes as f64 / nodes as f64 / IDLE as f64;
 
     let write = cluster.write();
+
     // Let the entry stop being recent.
     cluster.run(3_000);
     let Recovery { detected, complete, ready, missing } = cluster.crash_and_restart();
@@ -89,6 +92,7 @@ struct Recovery {
 }
 
 impl Cluster {
+    /// Lets time pass, and counts the false deaths.
     fn run(&mut self, duration: u64) {
         self.net.run(duration);
         let is_false_death = |event: &&Event| {

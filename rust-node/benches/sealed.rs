@@ -1,4 +1,4 @@
-//! What keys cost, next to plain datagrams: `cargo bench -p mumbai-gossip --bench sealed`.
+//! What encryption costs in CPU time and traffic: `cargo bench -p mumbai-gossip --bench sealed`.
 
 #[path = "../tests/cluster/network.rs"]
 #[allow(dead_code, reason = "the tests use more of it")]
@@ -44,6 +44,7 @@ fn main() {
     }
 }
 
+/// A typical entry. The factors here and in `main` only vary the numbers from item to item.
 fn entry(n: usize) -> Entry {
     let value = json!({"load": n * 7_919 % 1_000, "state": "running", "zone": "worli"});
     Entry {
@@ -70,6 +71,7 @@ fn full(add: impl Fn(&mut Data, usize)) -> Message {
     message
 }
 
+/// Prints the row that compares the CPU time of a plaintext and an encrypted datagram.
 fn round_trip(content: &str, message: &Message, keyring: &Keyring) {
     let sizes = SizeLimits::default();
     let plain = || {
@@ -96,6 +98,7 @@ fn round_trip(content: &str, message: &Message, keyring: &Keyring) {
     println!("| {content} | {plain:.1} µs | {sealed:.1} µs | {more:+.0} % |");
 }
 
+/// The mean duration of a few calls.
 fn time<T>(call: impl Fn() -> T) -> Duration {
     const CALLS: u32 = 4;
     let start = Instant::now();

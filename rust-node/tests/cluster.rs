@@ -47,6 +47,7 @@ fn victim(net: &mut Network) -> (SocketAddr, Message) {
     (victim, message)
 }
 
+/// Each kind of forged message, by what it forges.
 const ATTACKS: [(&str, Forge); 7] = [
     ("heartbeats", |net| {
         let (source, mut message) = victim(net);

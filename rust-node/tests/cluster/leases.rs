@@ -7,17 +7,20 @@ use crate::network::{Network, host};
 
 const LEASE: u64 = 15_000;
 const OBSERVER: usize = 0;
+/// The host on which the agent first runs.
+const AGENT: usize = 5;
 
 fn start_agent(net: &mut Network, n: usize, id: &str) {
     net.join(n, id);
     net.call(host(n), |machine, _| machine.inherit_registrations(LEASE));
 }
 
-/// An observer, and an agent on host 5 that has registered `api/1`.
+/// An observer, and an agent that has registered `api/1`.
 fn cluster() -> Network {
     let mut net = Network::cluster(1, 1, |_| {});
-    start_agent(&mut net, 5, "agent");
-    net.call(host(5), |agent, now| agent.register_leased(now, "api/1", &json!(80), LEASE)).unwrap();
+    start_agent(&mut net, AGENT, "agent");
+    net.call(host(AGENT), |agent, now| agent.register_leased(now, "api/1", &json!(80), LEASE))
+        .unwrap();
     net.run(3_000);
 
     assert!(is_visible(&net, OBSERVER));
@@ -40,9 +43,9 @@ fn assert_undisturbed(net: &mut Network, duration: u64) {
 
 #[test]
 fn services_stay_for_the_lease_wherever_their_agent_restarts() {
-    for new_host in [4, 5, 6] {
+    for new_host in [AGENT - 1, AGENT, AGENT + 1] {
         let mut net = cluster();
-        net.kill(host(5));
+        net.kill(host(AGENT));
         start_agent(&mut net, new_host, "agent");
         assert_undisturbed(&mut net, 2_000);
 
@@ -57,8 +60,8 @@ fn services_stay_for_the_lease_wherever_their_agent_restarts() {
 #[test]
 fn services_stay_for_the_lease_when_another_node_takes_their_agents_address() {
     let mut net = cluster();
-    net.kill(host(5));
-    start_agent(&mut net, 5, "other");
+    net.kill(host(AGENT));
+    start_agent(&mut net, AGENT, "other");
     assert_undisturbed(&mut net, LEASE - 100);
     net.until(1_500, |net| !is_visible(net, OBSERVER));
 }
@@ -66,19 +69,19 @@ fn services_stay_for_the_lease_when_another_node_takes_their_agents_address() {
 #[test]
 fn an_agent_keeps_showing_its_own_services_when_another_node_uses_its_id() {
     let mut net = cluster();
-    start_agent(&mut net, 6, "agent");
+    start_agent(&mut net, AGENT + 1, "agent");
     net.run(3_000);
-    assert!(is_visible(&net, 5));
+    assert!(is_visible(&net, AGENT));
 }
 
 #[test]
 fn services_do_not_reappear_when_their_agent_returns_after_the_lease() {
     let mut net = cluster();
-    net.kill(host(5));
+    net.kill(host(AGENT));
     net.until(LEASE + 7_000, |net| !is_visible(net, OBSERVER));
 
     net.events(host(OBSERVER));
-    start_agent(&mut net, 6, "agent");
+    start_agent(&mut net, AGENT + 1, "agent");
     assert_undisturbed(&mut net, 5_000);
 }
 
@@ -86,11 +89,11 @@ fn services_do_not_reappear_when_their_agent_returns_after_the_lease() {
 fn a_refused_registration_does_not_extend_the_lease() {
     let mut net = cluster();
     let refused =
-        net.call(host(5), |agent, now| agent.register_leased(now, "", &json!(1), 600_000));
+        net.call(host(AGENT), |agent, now| agent.register_leased(now, "", &json!(1), 600_000));
     assert!(refused.is_err());
 
     net.run(3_000);
-    net.kill(host(5));
+    net.kill(host(AGENT));
     net.until(LEASE + 7_000, |net| !is_visible(net, OBSERVER));
 }
 

@@ -15,17 +15,20 @@ use serde_json::Value;
 /// The wall clock when a network starts.
 const WALL: u64 = 1_760_000_000_000;
 
-/// The longest time that an ordinary datagram takes, in milliseconds.
+/// The shortest time that a datagram takes, in milliseconds.
+const MIN_LATENCY: u64 = 2;
+/// The longest time that an ordinary datagram takes.
 const MAX_LATENCY: u64 = 10;
 /// The longest time that a copy of a straggler takes.
 const MAX_STRAGGLER_LATENCY: u64 = 3_000;
 
 struct Node {
     machine: Machine,
-    /// Its wall clock minus that of the others.
+    /// How far the node's wall clock is ahead.
     clock: i64,
-    /// Until then it does nothing, and datagrams wait in its socket.
+    /// Until this time, the node does nothing, and datagrams wait in its socket.
     paused_until: u64,
+    /// The time of the node's next tick.
     wake: u64,
     events: Vec<Event>,
 }
@@ -41,7 +44,7 @@ pub struct Network {
     pub now: u64,
     /// The share of datagrams that get lost.
     pub loss: f64,
-    /// Whether a datagram is cut off.
+    /// Whether the link from the first address to the second is cut.
     pub cut: fn(SocketAddr, SocketAddr) -> bool,
     /// Whether a plaintext message is dropped, to imitate a node that never sends it.
     pub omits: Option<fn(&Message) -> bool>,
@@ -82,7 +85,7 @@ impl Network {
         }
     }
 
-    /// A cluster of `count` nodes that start within a second and join by the first one.
+    /// A cluster of `count` nodes that start within a second, with the first node as their seed.
     pub fn cluster(count: usize, seed: u64, adjust: impl Fn(&mut Config)) -> Self {
         let mut network = Self::new(seed);
         for n in 0..count {
@@ -108,6 +111,7 @@ impl Network {
         self.start(config, 0);
     }
 
+    /// Like [`Self::start`], but the node can continue from the state of an earlier run.
     pub fn restart(&mut self, config: Config, clock: i64, earlier: Option<Snapshot>) {
         let address = config.address;
         let now = self.time(clock);
@@ -172,8 +176,8 @@ impl Network {
         self.send_within(MAX_LATENCY, from, to, datagram);
     }
 
-    fn send_within(&mut self, time: u64, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>) {
-        let latency = self.random.random_range(2..=time);
+    fn send_within(&mut self, max_latency: u64, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>) {
+        let latency = self.random.random_range(MIN_LATENCY..=max_latency);
         self.schedule(self.now + latency, Datagram { from, to, bytes });
     }
 
@@ -216,7 +220,7 @@ impl Network {
         let _ = self.call(to, |machine, now| machine.receive(now, from, &bytes));
     }
 
-    /// Runs until something holds, and returns how long that took.
+    /// Runs until a condition holds, and returns how long that took. Panics after `limit`.
     pub fn until(&mut self, limit: u64, mut holds: impl FnMut(&mut Self) -> bool) -> u64 {
         let start = self.now;
         while !holds(self) {
@@ -232,7 +236,7 @@ impl Network {
         self.call(address, |_, _| ());
     }
 
-    /// Ends a node without a leave message.
+    /// Removes a node without a leave message, as in a crash.
     pub fn kill(&mut self, address: SocketAddr) {
         let node = self.nodes.remove(&address).unwrap();
         self.wakes.remove(&(node.wake, address));
@@ -246,7 +250,7 @@ impl Network {
         self.nodes.keys().copied().collect()
     }
 
-    /// The events of a node since the last call of this.
+    /// Takes the events that a node has reported since they were last taken.
     pub fn events(&mut self, address: SocketAddr) -> Vec<Event> {
         std::mem::take(&mut self.nodes.get_mut(&address).unwrap().events)
     }
@@ -261,7 +265,8 @@ impl Network {
         self.machine(at).member_state(of)
     }
 
-    /// Pairs of running nodes of which the first does not hold the second in one of these states.
+    /// Counts the pairs of nodes in which the first does not list the second in one of these
+    /// states. A paused node's own list is ignored.
     pub fn wrong(&self, states: &[State]) -> usize {
         let mut wrong = 0;
         for node in self.nodes.values().filter(|node| node.paused_until <= self.now) {

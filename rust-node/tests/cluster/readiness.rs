@@ -1,4 +1,8 @@
 //! What a node holds when it becomes ready while its peers restart.
+//!
+//! The node under test is the *reader*. It often joins through a seed that is still *empty*,
+//! because the SYNC requests of all other nodes are dropped. It must then get the key from an older
+//! member.
 
 use mumbai_gossip::protocol::Config;
 use mumbai_gossip::wire::{Message, Type};
@@ -25,6 +29,7 @@ fn cluster() -> Network {
     net
 }
 
+/// Whether a message is a SYNC request of any node but the reader.
 fn is_request_of_peer(message: &Message) -> bool {
     message.data.digests.is_some() && message.address != host(READER)
 }
@@ -61,6 +66,7 @@ fn restart_oldest_during_its_exchange(net: &mut Network) {
     net.omits = Some(is_request_of_peer);
 }
 
+/// Checks that the reader is not ready for this long without a SYNC response, and then gets ready.
 fn assert_waits_for_a_response(net: &mut Network, time: u64) {
     net.omits =
         Some(|message| is_request_of_peer(message) || is_sync_from(message, &[SECOND, EMPTY_SEED]));

@@ -14,6 +14,9 @@ use serde_json::json;
 
 use crate::network::{Network, host};
 
+/// A clock that is this far ahead is beyond the default `maxFutureSkew`.
+const TWO_DAYS: i64 = 48 * 3_600_000;
+
 /// Begins a clean shutdown, and returns whether the node has to wait before it leaves.
 fn must_wait(net: &mut Network, node: usize) -> bool {
     net.call(host(node), Machine::end_registrations);
@@ -37,6 +40,7 @@ fn warns_at_shutdown(net: &mut Network, node: usize) -> bool {
     warns_when_leaving(net, node)
 }
 
+/// Like [`write_at`] for node 0.
 fn write(net: &mut Network, prefix: &str, count: usize, digits: usize) {
     write_at(net, 0, prefix, count, digits);
 }
@@ -140,10 +144,12 @@ fn a_scale_down_in_any_order_loses_no_write_and_does_not_warn() {
         let size = 2 + seed as usize % 3;
         let mut net =
             Network::cluster(size, seed, if seed % 2 == 0 { encrypted } else { plaintext });
+
         let mut order = Vec::from_iter(0..size);
         order.shuffle(&mut net.random);
         let survivor = order.pop().unwrap();
         let writer = *order.choose(&mut net.random).unwrap();
+
         let writes = *[1, 3, 10, 11, 40, 150].choose(&mut net.random).unwrap();
         let gap = *[0, 20, 200].choose(&mut net.random).unwrap();
         net.loss = *[0.0, 0.05, 0.3].choose(&mut net.random).unwrap();
@@ -316,7 +322,7 @@ fn the_answer_of_a_peer_that_skips_a_write_as_future_dated_does_not_confirm_it()
     let mut net = Network::cluster(1, 1, |_| {});
     let mut config = Config::new("fast", host(1));
     config.seeds = vec![host(0)];
-    net.start(config, 48 * 3_600_000);
+    net.start(config, TWO_DAYS);
     net.run(4_000);
 
     net.set(host(1), "k", 1);
@@ -537,12 +543,13 @@ fn the_answer_of_a_peer_that_skips_a_deletion_as_expired_does_not_confirm_it() {
     let mut net = Network::cluster(1, 1, |_| {});
     let mut config = Config::new("fast", host(1));
     config.seeds = vec![host(0)];
-    net.start(config, 48 * 3_600_000);
+    net.start(config, TWO_DAYS);
     net.run(4_000);
-    net.set(host(0), "k", 1);
 
+    net.set(host(0), "k", 1);
     net.run(100);
     net.call(host(0), |machine, now| machine.delete(now, "k")).unwrap();
+
     assert!(warns_at_shutdown(&mut net, 0));
     assert!(net.machine(host(1)).get("k").is_some());
 }

@@ -1,4 +1,7 @@
 //! Agents, and the `register` and `follow` commands that use them, as processes.
+//!
+//! Most tests use one service instance with the key `api/1`, whose value is an address such as
+//! `a:1`. An [`Agent`] only reserves a port, and nothing listens there until [`Agent::start`].
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -23,7 +26,7 @@ pub struct Running {
 
 impl Running {
     pub fn start(mut command: Command) -> Self {
-        // Services read their input, so they end with the test.
+        // The services read their input, so they exit when the test closes it.
         let child = command.process_group(0).stdin(Stdio::piped()).spawn().unwrap();
         let mut process = Process::without_address(child);
         Self { log: process.log_lines(), process }
@@ -36,6 +39,7 @@ impl Running {
             .unwrap_or_else(|| panic!("it says nothing about {about:?}"))
     }
 
+    /// Waits for the command to exit, and returns its status, or `None` if a signal killed it.
     pub async fn status(&mut self) -> Option<i32> {
         until("it ends", async || self.process.child.try_wait().unwrap().is_some()).await;
         self.process.child.wait().unwrap().code()
@@ -84,10 +88,12 @@ impl Agent {
         format!("127.0.0.1:{}", self.port)
     }
 
+    /// A subcommand with this agent's `--http` option.
     pub fn command(&self, name: &str, arguments: &[&str]) -> Command {
         program(&[&[name, "--http", &self.port], arguments].concat())
     }
 
+    /// Runs the agent, with its port as its id.
     pub fn start(&self, flags: &[&str]) -> Process {
         let own = ["--id", &self.port, "--port", &self.port];
         Process::spawn(self.command("run", &[&own, flags].concat()))
@@ -105,6 +111,7 @@ impl Agent {
         String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
     }
 
+    /// Registers `api/1` for ten minutes.
     pub fn set(&self, value: &str) {
         let set = self.command("set", &["api/1", value, "--ttl", "600"]).output().unwrap();
         assert!(set.status.success());
@@ -131,10 +138,11 @@ impl Agent {
     }
 }
 
-/// The folder of a template and its output.
+/// A directory in which `follow` renders the file `template` to the file `list`.
 pub struct List(TempDir);
 
 impl List {
+    /// A template that renders the addresses in brackets, as in `[a:1 b:1]`.
     pub fn new() -> Self {
         Self::of("[{{ addresses | join(' ') }}]")
     }
@@ -156,6 +164,7 @@ impl List {
         Running::start(command)
     }
 
+    /// The text of a file, which is empty if the file is missing.
     pub fn read(&self, name: &str) -> String {
         fs::read_to_string(self.path(name)).unwrap_or_default()
     }

@@ -22,13 +22,14 @@ fn page(status: u16) -> Reply {
     Some((status, "<html>"))
 }
 
-/// A ready agent at which `api/1` is `a:1`, except that requests that begin with `start` get `reply`.
+/// A ready agent at which `api/1` is `a:1`. Only the requests that begin with `start` get `reply`.
 fn mock(start: &'static str, reply: Reply) -> Agent {
     let (agent, _) = stub(move |request| if request.starts_with(start) { reply } else { OK });
     agent
 }
 
-/// A server that replies according to the first line of a request, and each such line that it gets.
+/// Starts a server that chooses its reply by the first line of a request. The receiver gets the
+/// first line of each request.
 fn stub(reply: impl Fn(&str) -> Reply + Copy + Send + 'static) -> (Agent, Receiver<String>) {
     let (record, requests) = channel();
     let agent = Agent::new();
@@ -109,6 +110,8 @@ fn outcome(servers: &[[Reply; 3]], method: &str, command: &[&str]) -> Outcome {
 fn a_request_goes_to_the_next_agent_unless_an_agent_has_handled_it() {
     let no_key = Some((404, r#"{"error":"no such key","reason":"entry.unknown"}"#));
     let denied = Some((403, r#"{"error":"use an IP address"}"#));
+
+    // A server is its replies to `/ready`, to a read and to a write.
     let agent = [OK; 3];
     let unready = [STOPPING, OK, OK];
     let down = [CLOSED; 3];
@@ -116,12 +119,14 @@ fn a_request_goes_to_the_next_agent_unless_an_agent_has_handled_it() {
 
     // The servers, then the `outcome` of `get`, and the `outcome` of `set` and of `delete`.
     let table: &[(&[_], _, _)] = &[
+        // These proxies answer `/ready` with their own page.
         (&[[page(200), OK, OK]], ok_at(1), ok_at(1)),
         (&[[page(200), OK, OK], agent], ok_at(1), ok_at(1)),
         (&[[page(200); 3], agent], ok_at(2), ok_at(2)),
         (&[[page(502); 3], agent], ok_at(2), ok_at(2)),
         (&[[page(200), page(301), page(301)], agent], ok_at(2), ok_at(2)),
         (&[[page(200), page(401), page(401)], agent], ok_at(2), ok_at(2)),
+        // These proxies seem ready, but do not pass on an agent's response to every request.
         (&[proxy(Some((200, "welcome"))), agent], ok_at(2), ok_at(2)),
         (&[proxy(Some((204, ""))), agent], ok_at(2), ok_at(2)),
         (&[proxy(CLOSED), unready], ok_at(2), ok_at(2)),

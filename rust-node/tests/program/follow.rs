@@ -35,8 +35,9 @@ async fn an_unready_agent_creates_a_missing_file_but_replaces_a_file_only_once_i
     fs::write(old.path("list"), "[b:1]").unwrap();
     let _node = agent.start(&["--seed", &seed.address()]);
 
-    let follow = [list.follow(&agent, &[]), old.follow(&agent, &[])];
-    follow[1].told("has not finished its initial sync");
+    let _follow_list = list.follow(&agent, &[]);
+    let follow_old = old.follow(&agent, &[]);
+    follow_old.told("has not finished its initial sync");
     // A proxy cannot start without its file.
     list.becomes("[]").await;
     old.becomes("[b:1]").await;
@@ -54,11 +55,12 @@ async fn the_file_does_not_become_empty_while_an_agent_is_down() {
     let fast =
         ["--gossip-interval-ms=200", "--suspect-timeout-ms=700", "--failure-timeout-ms=1200"];
     let _node = agent.start(&fast);
-    // Without HTTP, it has no lease.
+
+    // A node without `--http` has no lease.
     let away = ["run", "--id=away", "--register=api/1=a:1", "--seed", &agent.address()];
     let away = Process::spawn(program(&[&away[..], &fast].concat()));
 
-    // Its command runs after each change, and the next one waits for that.
+    // The command appends each version of the file to a log. The next change waits for the command.
     let command = format!("cat {0} >> {0}.all", list.path("list").display());
     until("it is registered", async || agent.value() == "a:1").await;
     let _follow = list.follow(&agent, &["--exec", &command]);
@@ -134,9 +136,9 @@ async fn the_read_only_token_is_enough_to_follow_but_not_to_write() {
     let _follow = list.follow(&agent, &["--http-token-file", &read_only]);
     list.becomes("[a:1]").await;
 
-    assert!(
-        agent.says("delete", &["api/1", "--http-token-file", &read_only]).contains("read-only")
-    );
+    let refusal = agent.says("delete", &["api/1", "--http-token-file", &read_only]);
+    assert!(refusal.contains("read-only"));
+
     assert_eq!(agent.says("delete", &["api/1", "--http-token-file", &full]), "");
     list.becomes("[]").await;
 }

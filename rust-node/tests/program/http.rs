@@ -123,7 +123,8 @@ fn the_description_is_complete() {
     api.check(&clone, "GET /ready", "", 200, "");
 
     let mut documented = api.documented();
-    // Responses without end, of a node that stops, and to slow clients: other tests cause these.
+    // Other tests cause the endless stream, the timeout of a slow client, and the responses of a
+    // stopping node.
     documented.retain(|kind| *kind != "GET /events 200" && *kind != "PUT /keys/{key} 408");
     documented.retain(|kind| !kind.ends_with(" 503") || *kind == "GET /ready 503");
     assert_eq!(api.seen, documented);
@@ -155,6 +156,7 @@ fn check_access(api: &mut Description, free: &Node, closed: &Node) {
 }
 
 fn check_invalid_requests(api: &mut Description, node: &Node) {
+    // Both are just beyond their limits.
     let deep = "[".repeat(29) + &"]".repeat(29);
     let long_key = format!("PUT /keys/{}", "k".repeat(257));
     let misspelt = "unknown parameter `prefx`; use `prefix`";
@@ -181,7 +183,7 @@ fn check_invalid_requests(api: &mut Description, node: &Node) {
 
 /// Fills the store of the node `a`, which has room for one entry, and deletes that entry again.
 fn check_a_store_for_one_entry(api: &mut Description, node: &Node) {
-    // With the quotes, the key and the id of the node: 585 and 586 bytes.
+    // With the quotes, the key and the node's id, these entries have 585 and 586 bytes.
     let [largest, large] = [581, 582].map(|length| format!("\"{}\"", "x".repeat(length)));
     let huge = " ".repeat(1 << 17);
 
@@ -242,13 +244,9 @@ fn a_token_opens_the_interface() {
 
 #[test]
 fn other_hosts_need_a_token() {
-    let start = |token: &str| {
-        let mut command = program();
-        command.args(["run", "--id", "a", "--http", "0.0.0.0:0"]);
-        command.env("MUMBAI_GOSSIP_HTTP_TOKEN", token).output().unwrap()
-    };
-
-    let short = start("secret");
+    let mut command = program();
+    command.args(["run", "--id", "a", "--http", "0.0.0.0:0"]);
+    let short = command.env("MUMBAI_GOSSIP_HTTP_TOKEN", "secret").output().unwrap();
     assert_eq!(short.status.code(), Some(2));
     assert!(line(&short).contains("at least 16 printable"), "{}", line(&short));
 
@@ -362,10 +360,10 @@ fn slow_clients_disturb_nobody() {
 
     drop(streams);
     until("the streams are free again", || {
-        let status = a.send("GET /events", &[], "");
-        let mut line = String::new();
-        BufReader::new(status).read_line(&mut line).unwrap();
-        line.contains("200")
+        let response = a.send("GET /events", &[], "");
+        let mut status_line = String::new();
+        BufReader::new(response).read_line(&mut status_line).unwrap();
+        status_line.contains("200")
     });
 
     a.put("/keys/end", "1");
@@ -413,6 +411,7 @@ fn no_client_keeps_others_out() {
 
     // A busy machine can delay a probe. Waiting for other clients to time out would delay more.
     let is_healthy = || (0..12).filter(|_| is_late()).count() < 3;
+
     let idle: Vec<_> = (0..300).map(|_| TcpStream::connect(node.http).unwrap()).collect();
     assert!(is_healthy(), "with idle connections");
     drop(idle);
@@ -433,6 +432,8 @@ fn no_client_keeps_others_out() {
 fn a_connection_stays_open_between_requests() {
     let node = Node::start("a", &[]);
     let mut stream = TcpStream::connect(node.http).unwrap();
+
+    // Sends a request, and then waits this long for the node to close the connection.
     let mut request = |wait| {
         write!(stream, "GET /health HTTP/1.1\r\nhost: localhost\r\n\r\n").unwrap();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -459,6 +460,7 @@ fn a_registration_ends_when_its_program_does_not_renew_it() {
     b.until("/ready", &json!("ready"));
     let mut events = b.events("/events?prefix=service/");
 
+    // A later write takes away the time limit of each of these two registrations.
     a.put("/keys/kept?register&ttl=1", "1");
     a.put("/keys/kept?register", "1");
     a.put("/keys/service/other?register&ttl=5", "1");
@@ -478,6 +480,7 @@ fn a_registration_ends_when_its_program_does_not_renew_it() {
     let (_, next) = events.find(|(name, _)| name == "key").unwrap();
     assert_eq!(next, json!({"key": "service/api", "before": {"port": 80}}));
     assert!(renewed.elapsed() >= Duration::from_secs(3), "{:?}", renewed.elapsed());
+
     let rest = json!({"kept": 1, "service/other": 2});
     assert_eq!(b.get("/keys"), rest, "later writes are for good");
 }

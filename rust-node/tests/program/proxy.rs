@@ -1,4 +1,7 @@
 //! Client commands that reach an agent by name, directly or through a proxy.
+//!
+//! A proxy chooses a *site* by the `Host` header. A command *falls back* when it repeats a request
+//! with the address in place of the name, which takes that request to the proxy's default site.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -12,6 +15,7 @@ use crate::{DEADLINE, until};
 
 /// Resolves to 127.0.0.1 without DNS, but is a name to an agent.
 const NAME: &str = "127.1";
+/// Part of the warning about a fallback.
 const FALLBACK: &str = "using `Host: 127.0.0.1:";
 const WRITES: [&[&str]; 3] = [&["set", "k", "1"], &["delete", "k"], &["retire", "h"]];
 
