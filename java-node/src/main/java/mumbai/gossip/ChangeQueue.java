@@ -15,6 +15,9 @@ import org.jspecify.annotations.Nullable;
 /**
  * Delivers changes to one listener, in order. A slow listener delays no other thread. It misses the
  * oldest changes instead, and is told how many.
+ *
+ * <p>At most one delivery task exists at a time. It reports missed changes first, then delivers the
+ * requested changes, and reports a failure last.
  */
 @NullMarked
 final class ChangeQueue<T> {
@@ -26,10 +29,16 @@ final class ChangeQueue<T> {
     private final Executor executor;
     private final ChangeListener<? super T> listener;
     private final Queue<Supplier<T>> waiting = new ArrayDeque<>();
+
+    /** How many more changes the listener has asked for. */
     private long requested;
+    /** How many changes were dropped since the listener was last told. */
     private long missed;
+
     private @Nullable IllegalStateException failure;
+    /** Whether a delivery task has been submitted and has not finished. */
     private boolean delivering;
+
     private boolean cancelled;
 
     /**
@@ -51,6 +60,7 @@ final class ChangeQueue<T> {
             waiting.remove();
             missed++;
         }
+
         waiting.add(change);
         deliverIfDue();
     }
@@ -73,7 +83,11 @@ final class ChangeQueue<T> {
     }
 
     private boolean isDue() {
-        return !cancelled && (missed > 0 || failure != null || (requested > 0 && !waiting.isEmpty()));
+        return !cancelled && (missed > 0 || failure != null || hasRequestedChange());
+    }
+
+    private boolean hasRequestedChange() {
+        return requested > 0 && !waiting.isEmpty();
     }
 
     private void deliverIfDue() {
@@ -107,24 +121,31 @@ final class ChangeQueue<T> {
                 LOGGER.log(System.Logger.Level.ERROR, "a listener could not handle a change; skipping the change", e);
             }
         }
+
         if (wasInterrupted) {
             Thread.currentThread().interrupt();
         }
     }
 
+    /** Returns the next call to the listener, or null to end the delivery task. */
     private synchronized @Nullable Runnable next() {
         delivering = isDue();
         if (!delivering) {
             return null;
-        } else if (missed > 0) {
+        }
+
+        if (missed > 0) {
             long count = missed;
             missed = 0;
             return () -> listener.missed(count);
-        } else if (requested == 0 || waiting.isEmpty()) {
+        }
+
+        if (!hasRequestedChange()) {
             cancel();
             IllegalStateException reason = requireNonNull(failure);
             return () -> listener.failed(reason);
         }
+
         requested--;
         Supplier<T> change = waiting.remove();
         return () -> convertAndCall(change);

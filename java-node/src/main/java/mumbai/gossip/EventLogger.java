@@ -32,12 +32,12 @@ final class EventLogger {
         if (event instanceof Event.EntryChanged) {
             return System.Logger.Level.DEBUG;
         }
-        return event instanceof Event.IdConflict
-                        || event instanceof Event.ClockSkew
-                        || event instanceof Event.SeedSilent
-                        || event instanceof Event.NetworkWarning
-                ? System.Logger.Level.WARNING
-                : System.Logger.Level.INFO;
+
+        boolean isProblem = event instanceof Event.IdConflict
+                || event instanceof Event.ClockSkew
+                || event instanceof Event.SeedSilent
+                || event instanceof Event.NetworkWarning;
+        return isProblem ? System.Logger.Level.WARNING : System.Logger.Level.INFO;
     }
 
     /** Returns the log message of an event, or null if the event is not logged. */
@@ -53,16 +53,7 @@ final class EventLogger {
             return "another node has this node's id; give each node a unique id (the node at " + conflict.address()
                     + " has the same id)";
         } else if (event instanceof Event.ClockSkew clock) {
-            // The member's own limit is unknown, so assume the default.
-            boolean isRefused = -clock.difference() > Parameter.MAX_FUTURE_SKEW.defaultValue();
-            return String.format(
-                    Locale.ROOT,
-                    "a member's clock differs from this node's%s; synchronize the clocks "
-                            + "(the clock of %s at %s is off by %+.1f seconds)",
-                    isRefused ? ", so the member skips this node's writes" : "",
-                    clock.id(),
-                    clock.address(),
-                    clock.difference() / 1_000.0);
+            return describeSkew(clock);
         } else if (event instanceof Event.SeedSilent seed) {
             return "no answer from " + seed.address() + ": check that a node is running there, "
                     + "has the same cluster name and keys, and can reach this node";
@@ -72,9 +63,23 @@ final class EventLogger {
         return event instanceof Event.Synchronized ? "synchronized" : null;
     }
 
+    private static String describeSkew(Event.ClockSkew clock) {
+        // The member's own limit is unknown, so assume the default.
+        boolean isRefused = -clock.difference() > Parameter.MAX_FUTURE_SKEW.defaultValue();
+        return String.format(
+                Locale.ROOT,
+                "a member's clock differs from this node's%s; synchronize the clocks "
+                        + "(the clock of %s at %s is off by %+.1f seconds)",
+                isRefused ? ", so the member skips this node's writes" : "",
+                clock.id(),
+                clock.address(),
+                clock.difference() / 1_000.0);
+    }
+
     /** Returns a key in quotes, for use in a message. */
     static String quote(String key) {
-        return "'" + escape(key.length() > MAX_QUOTED_LENGTH ? key.substring(0, MAX_QUOTED_LENGTH) + "..." : key) + "'";
+        String shown = key.length() > MAX_QUOTED_LENGTH ? key.substring(0, MAX_QUOTED_LENGTH) + "..." : key;
+        return "'" + escape(shown) + "'";
     }
 
     /** Escapes the characters that could forge a log line or control a terminal. */

@@ -45,15 +45,20 @@ final class KeyValues {
                     return true;
                 },
                 () -> {
-                    boolean exists = get(key) != null;
-                    // Counting exactly for each write would take quadratic time.
-                    int size = lifecycle.visibleEntries().size() + queued.growth();
-                    if (!exists && size >= config.get(Parameter.MAX_ENTRIES)) {
-                        throw new RefusedWriteException(key, new RefusedException(Reason.ENTRY_CAPACITY));
-                    }
-                    enqueue(entry, exists);
+                    enqueueWrite(entry);
                     return true;
                 });
+    }
+
+    private void enqueueWrite(Entry entry) {
+        boolean exists = get(entry.key()) != null;
+        // Counting exactly for each write would take quadratic time.
+        int size = lifecycle.visibleEntries().size() + queued.growth();
+        if (!exists && size >= config.get(Parameter.MAX_ENTRIES)) {
+            throw new RefusedWriteException(entry.key(), new RefusedException(Reason.ENTRY_CAPACITY));
+        }
+
+        enqueue(entry, exists);
     }
 
     /** Runs the application's serializers, so it must be called without a lock. */
@@ -67,21 +72,27 @@ final class KeyValues {
 
     boolean delete(String key) {
         requireNonNull(key, "key");
-        return lifecycle.write((machine, now) -> QueuedWrites.delete(machine, now, key), () -> {
-            if (get(key) == null) {
-                return false;
-            }
-            enqueue(new Entry(key, "null", 0, nodeId, true, false, 0), true);
-            return true;
-        });
+        return lifecycle.write((machine, now) -> QueuedWrites.delete(machine, now, key), () -> enqueueDeletion(key));
+    }
+
+    /** Queues a tombstone if readers see the key, and returns whether they do. */
+    private boolean enqueueDeletion(String key) {
+        if (get(key) == null) {
+            return false;
+        }
+
+        Entry tombstone = new Entry(key, "null", 0, nodeId, true, false, 0);
+        enqueue(tombstone, /* wasVisible= */ true);
+        return true;
     }
 
     private void enqueue(Entry entry, boolean wasVisible) {
         // The node assigns the timestamp and the digest when it starts.
-        queued.add(
-                new Entry(entry.key(), entry.valueText(), 0, nodeId, entry.deleted(), entry.registered(), 0),
-                wasVisible);
-        if (lifecycle.current() != null) {
+        Entry undated = new Entry(entry.key(), entry.valueText(), 0, nodeId, entry.deleted(), entry.registered(), 0);
+        queued.add(undated, wasVisible);
+
+        boolean wasStarted = lifecycle.current() != null;
+        if (wasStarted) {
             lateWrites.warn(() -> nodeId + ": the write to " + EventLogger.quote(entry.key())
                     + " will not be sent unless the node is started again; finish writing before you stop the node");
         }
@@ -103,6 +114,7 @@ final class KeyValues {
         Map<String, Entry> entries = new TreeMap<>();
         below(lifecycle.visibleEntries(), prefix).forEach(entry -> entries.put(entry.key(), entry));
         overlay.forEach(entry -> entries.put(entry.key(), entry));
+
         Map<String, T> found = new TreeMap<>();
         for (Entry entry : entries.values()) {
             if (!entry.deleted()) {
@@ -139,9 +151,15 @@ final class KeyValues {
     int size() {
         List<Entry> overlay = List.copyOf(queued.all().values());
         Map<String, Entry> stored = lifecycle.visibleEntries();
+
         int size = stored.size();
         for (Entry entry : overlay) {
-            size += (entry.deleted() ? 0 : 1) - (stored.containsKey(entry.key()) ? 1 : 0);
+            if (stored.containsKey(entry.key())) {
+                size--;
+            }
+            if (!entry.deleted()) {
+                size++;
+            }
         }
         return size;
     }

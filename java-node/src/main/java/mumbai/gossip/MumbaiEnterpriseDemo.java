@@ -17,9 +17,11 @@ final class MumbaiEnterpriseDemo {
     private static final String[] OFFICES = {
         "mumbai_bkc", "mumbai_nariman", "mumbai_andheri", "mumbai_powai", "mumbai_worli"
     };
+    /** The index of the office whose network fails. */
     private static final int FAILING = 3;
-    private static final long TIMEOUT = 30_000;
-    private static final long LOOK_AGAIN = 20;
+
+    private static final long TIMEOUT_MILLIS = 30_000;
+    private static final long POLL_INTERVAL_MILLIS = 20;
 
     /** The demonstration prints what happens, so the log has only warnings. */
     private static final Logger LOGGER = Logger.getLogger("mumbai.gossip");
@@ -38,11 +40,12 @@ final class MumbaiEnterpriseDemo {
             await("every office knows the other four", () -> allSee(OFFICES.length - 1, NodeState.ALIVE));
             await("every office has the data of all", this::allShare);
             report();
+
             out.println();
             out.println("The network of " + OFFICES[FAILING] + " fails: it goes silent without a leave message.");
             nodes.get(FAILING).kill();
-            await("the other four suspect it", () -> failureIsNoticed(false));
-            await("the other four consider it DEAD", () -> failureIsNoticed(true));
+            await("the other four suspect it", () -> allSeeFailingAs(NodeState.SUSPECT, NodeState.DEAD));
+            await("the other four consider it DEAD", () -> allSeeFailingAs(NodeState.DEAD));
             await("its registration is hidden everywhere", this::registrationIsGone);
             report();
         } finally {
@@ -57,24 +60,21 @@ final class MumbaiEnterpriseDemo {
         for (int i = 0; i < OFFICES.length; i++) {
             MumbaiGossipProtocol node = new MumbaiGossipProtocol(OFFICES[i], "127.0.0.1", 0);
             if (i > 0) {
-                node.addNode(
-                        OFFICES[0], "127.0.0.1", nodes.get(0).getLocalAddress().getPort());
+                int seedPort = nodes.get(0).getLocalAddress().getPort();
+                node.addNode(OFFICES[0], "127.0.0.1", seedPort);
             }
+
             node.register("office_location/" + OFFICES[i], OFFICES[i].substring("mumbai_".length()));
             node.setLocalData("employee_count/" + OFFICES[i], 50 + i * 25);
+
             node.start();
             nodes.add(node);
             out.println("  " + OFFICES[i] + " listens on " + Address.of(node.getLocalAddress()));
         }
     }
 
-    private boolean allSee(int count, NodeState state) {
-        return nodes.stream()
-                .filter(MumbaiGossipProtocol::isRunning)
-                .allMatch(node -> node.getMembers().values().stream()
-                                .filter(member -> member.state == state)
-                                .count()
-                        == count);
+    private boolean allSee(int expected, NodeState state) {
+        return nodes.stream().filter(MumbaiGossipProtocol::isRunning).allMatch(node -> count(node, state) == expected);
     }
 
     private boolean allShare() {
@@ -88,10 +88,10 @@ final class MumbaiEnterpriseDemo {
         return true;
     }
 
-    private boolean failureIsNoticed(boolean dead) {
+    private boolean allSeeFailingAs(NodeState... states) {
         return nodes.stream().filter(MumbaiGossipProtocol::isRunning).allMatch(node -> {
             NodeState state = requireNonNull(node.getMembers().get(OFFICES[FAILING])).state;
-            return state == NodeState.DEAD || (!dead && state == NodeState.SUSPECT);
+            return List.of(states).contains(state);
         });
     }
 
@@ -104,10 +104,10 @@ final class MumbaiEnterpriseDemo {
     private void await(String what, BooleanSupplier condition) throws IOException, InterruptedException {
         long start = System.nanoTime();
         while (!condition.getAsBoolean()) {
-            if (System.nanoTime() - start > TIMEOUT * 1_000_000) {
-                throw new IOException("after " + TIMEOUT + " ms this did not happen: " + what);
+            if (System.nanoTime() - start > TIMEOUT_MILLIS * 1_000_000) {
+                throw new IOException("after " + TIMEOUT_MILLIS + " ms this did not happen: " + what);
             }
-            Thread.sleep(LOOK_AGAIN);
+            Thread.sleep(POLL_INTERVAL_MILLIS);
         }
         out.println("  after " + (System.nanoTime() - start) / 1_000_000 + " ms " + what);
     }

@@ -28,7 +28,11 @@ import mumbai.gossip.wire.Entry;
 import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
-/** Starts and stops a node. No lock is held while a stop waits for the peers. */
+/**
+ * Starts and stops a node. Each start begins a <em>run</em>, which is a new {@link UdpNode}. A run is <em>active</em>
+ * until it fails or is asked to stop, and only an active run takes writes. A run that has ended still answers reads.
+ * No lock is held while a stop waits for the peers.
+ */
 @NullMarked
 final class NodeLifecycle {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
@@ -77,6 +81,7 @@ final class NodeLifecycle {
             // Waits without the lock, so that another thread can still shorten this stop.
             leaving.awaitStop();
         }
+
         synchronized (lock) {
             UdpNode previous = node;
             if (previous != null) {
@@ -86,22 +91,30 @@ final class NodeLifecycle {
                 // The previous run may still be leaving, or saving its state after a failure.
                 previous.awaitStop();
             }
-            KeyFile keyFile = config.keyFile == null ? null : new KeyFile(config.keyFile, config.plain);
-            StateFile stateFile = config.stateDir == null ? null : new StateFile(config.stateDir, config.cluster);
-            UdpNode started = null;
-            try {
-                StartingPoint from = new StartingPoint(earlierSnapshot(previous, stateFile), previous, queued);
-                RunObserver observer = new RunObserver(nodeId, subscriptions, from.events());
-                started = launch(from, observer, keyFile, stateFile);
-                node = started;
-                queued.clear();
-                observer.release();
-            } finally {
-                if (started == null && stateFile != null) {
-                    stateFile.close();
-                }
-            }
+
+            startRun(previous);
             LOGGER.log(System.Logger.Level.INFO, nodeId + ": started at " + Address.of(localAddress()));
+        }
+    }
+
+    /** Must be called with the lock, after the previous run has ended. */
+    private void startRun(@Nullable UdpNode previous) throws IOException {
+        KeyFile keyFile = config.keyFile == null ? null : new KeyFile(config.keyFile, config.plain);
+        StateFile stateFile = config.stateDir == null ? null : new StateFile(config.stateDir, config.cluster);
+
+        UdpNode started = null;
+        try {
+            StartingPoint from = new StartingPoint(earlierSnapshot(previous, stateFile), previous, queued);
+            RunObserver observer = new RunObserver(nodeId, subscriptions, from.events());
+            started = launch(from, observer, keyFile, stateFile);
+
+            node = started;
+            queued.clear();
+            observer.release();
+        } finally {
+            if (started == null && stateFile != null) {
+                stateFile.close();
+            }
         }
     }
 
@@ -113,6 +126,7 @@ final class NodeLifecycle {
         if (stateFile == null) {
             return null;
         }
+
         Snapshot earlier = stateFile.read();
         if (earlier != null) {
             stateFile.checkAge(earlier, config.get(Parameter.TOMBSTONE_RETENTION));
@@ -123,6 +137,7 @@ final class NodeLifecycle {
     private UdpNode launch(
             StartingPoint from, RunObserver observer, @Nullable KeyFile keyFile, @Nullable StateFile stateFile)
             throws IOException {
+        boolean isDaemon = config.daemon == null ? Thread.currentThread().isDaemon() : config.daemon;
         return new UdpNode(
                 listen,
                 (port, now) -> {
@@ -135,21 +150,30 @@ final class NodeLifecycle {
                 keyFile,
                 stateFile,
                 observer,
-                config.daemon == null ? Thread.currentThread().isDaemon() : config.daemon);
+                isDaemon);
     }
 
     private Config machineConfig(int port, @Nullable KeyFile keyFile) {
         InetSocketAddress advertised = config.advertised == null ? listen : config.advertised;
-        String address = Address.of(
-                advertised.getAddress(),
-                config.advertised == null || advertised.getPort() == 0 ? port : advertised.getPort());
+        boolean usesBoundPort = config.advertised == null || advertised.getPort() == 0;
+        String address = Address.of(advertised.getAddress(), usesBoundPort ? port : advertised.getPort());
+
         // The machine gets the seeds' addresses later, once they have been resolved.
-        return config.of(
-                nodeId, address, seeds.isEmpty() ? List.of() : null, keyFile == null ? null : keyFile.keyring());
+        List<String> seedAddresses = seeds.isEmpty() ? List.of() : null;
+        return config.toMachineConfig(nodeId, address, seedAddresses, keyFile == null ? null : keyFile.keyring());
     }
 
-    /** Stops the node. If it leaves, it first waits up to {@code timeout} for acknowledgments. */
-    void stop(boolean leave, Duration timeout) {
+    /** Waits up to {@code timeout} for acknowledgments, and then leaves the cluster. */
+    void stop(Duration timeout) {
+        endRun(/* leave= */ true, timeout);
+    }
+
+    /** Stops the node without a leave message. */
+    void kill() {
+        endRun(/* leave= */ false, UdpNode.STOP_TIMEOUT);
+    }
+
+    private void endRun(boolean leave, Duration timeout) {
         long begin = System.nanoTime();
         UdpNode current;
         boolean wasActive;
@@ -161,10 +185,12 @@ final class NodeLifecycle {
             wasActive = isActive(current);
             current.requestStop(leave, timeout);
         }
+
         current.awaitStop();
         if (wasActive) {
             LOGGER.log(System.Logger.Level.INFO, nodeId + ": stopped");
         }
+
         long remaining = TimeUnit.NANOSECONDS.convert(timeout) - (System.nanoTime() - begin);
         subscriptions.awaitIdle(Math.min(remaining, LISTENER_GRACE_NANOS));
         BackgroundLogger.flush();
@@ -210,6 +236,7 @@ final class NodeLifecycle {
                 throw new IllegalStateException(
                         "node " + nodeId + " is not running; call start() before awaitLoaded()");
             }
+
             if (current.call((machine, now) -> machine.isLoaded())) {
                 return true;
             }

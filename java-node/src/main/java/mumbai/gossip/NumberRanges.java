@@ -44,8 +44,8 @@ final class NumberRanges extends BeanDeserializerModifier {
     static Module module() {
         SimpleModule module = new SimpleModule(NumberRanges.class.getName());
         // Older versions of Jackson apply no modifier to an array of primitives.
-        module.setDeserializers(new SimpleDeserializers(
-                Map.of(float[].class, new Floats(PrimitiveArrayDeserializers.forType(float.class)))));
+        Floats floats = new Floats(PrimitiveArrayDeserializers.forType(float.class));
+        module.setDeserializers(new SimpleDeserializers(Map.of(float[].class, floats)));
         return module.setDeserializerModifier(new NumberRanges());
     }
 
@@ -64,6 +64,7 @@ final class NumberRanges extends BeanDeserializerModifier {
         if (!OVERFLOWING.contains(type.getRawClass())) {
             return reader;
         }
+
         return new KeyDeserializer() {
             @Override
             public Object deserializeKey(String key, DeserializationContext context) throws IOException {
@@ -81,6 +82,7 @@ final class NumberRanges extends BeanDeserializerModifier {
         boolean hasOverflowed = number instanceof Number value
                 && Double.isInfinite(value.doubleValue())
                 && text.chars().anyMatch(Character::isDigit);
+
         if (number != null && (hasWrapped || hasOverflowed)) {
             Class<?> type = number.getClass();
             String message = "the number " + text + " is out of range for a " + type.getSimpleName();

@@ -14,9 +14,7 @@ import mumbai.gossip.wire.RefusedException;
 import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
-/**
- * The writes and deletions that wait for the next start. Reads take no lock.
- */
+/** The writes and deletions that wait for the next start. Reads take no lock. */
 @NullMarked
 final class QueuedWrites {
     /** A deletion is queued as a tombstone. */
@@ -37,7 +35,11 @@ final class QueuedWrites {
         if (earlier != null && !Objects.equals(valueOf(earlier), valueOf(entry))) {
             superseded.put(entry.key(), earlier);
         }
-        growth += (entry.deleted() ? 0 : 1) - (wasVisible ? 1 : 0);
+
+        boolean isVisible = !entry.deleted();
+        if (isVisible != wasVisible) {
+            growth += isVisible ? 1 : -1;
+        }
     }
 
     int growth() {
@@ -69,8 +71,17 @@ final class QueuedWrites {
      * {@link StartingPoint}, so that every deletion finds its key.
      */
     void applyTo(Machine machine, Now now) {
-        entries.values().stream().filter(Entry::deleted).forEach(entry -> delete(machine, now, entry.key()));
-        entries.values().stream().filter(entry -> !entry.deleted()).forEach(entry -> write(machine, now, entry));
+        for (Entry entry : entries.values()) {
+            if (entry.deleted()) {
+                delete(machine, now, entry.key());
+            }
+        }
+
+        for (Entry entry : entries.values()) {
+            if (!entry.deleted()) {
+                write(machine, now, entry);
+            }
+        }
     }
 
     synchronized void clear() {

@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import mumbai.gossip.MumbaiGossipProtocol.DataEntry;
+import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 import mumbai.gossip.protocol.State;
 import mumbai.gossip.protocol.Status;
@@ -25,6 +26,7 @@ final class Reports {
         if (current == null) {
             return new Statistics(0, 0, 0, entries, 0, false, 0, 0, 0, 0, 0, Map.of(), Map.of());
         }
+
         Status status = current.status();
         UdpNode.Traffic traffic = current.traffic();
         return new Statistics(
@@ -58,13 +60,16 @@ final class Reports {
     }
 
     /** If members share an id, prefers a member that is not DEAD, and then the oldest. */
-    static Map<String, MumbaiGossipProtocol.MumbaiNode> membersById(List<MemberStatus> listed) {
-        Map<String, MumbaiGossipProtocol.MumbaiNode> members = new TreeMap<>();
-        listed.stream()
-                .sorted(Comparator.comparing((MemberStatus member) -> member.state() == State.DEAD)
-                        .thenComparing(MemberStatus::updated)
-                        .thenComparing(MemberStatus::address))
-                .forEach(member -> members.putIfAbsent(member.id(), new MumbaiGossipProtocol.MumbaiNode(member)));
+    static Map<String, MumbaiNode> membersById(List<MemberStatus> listed) {
+        Comparator<MemberStatus> preferredFirst = Comparator.comparing(
+                        (MemberStatus member) -> member.state() == State.DEAD)
+                .thenComparing(MemberStatus::updated)
+                .thenComparing(MemberStatus::address);
+
+        Map<String, MumbaiNode> members = new TreeMap<>();
+        for (MemberStatus member : listed.stream().sorted(preferredFirst).toList()) {
+            members.putIfAbsent(member.id(), new MumbaiNode(member));
+        }
         return members;
     }
 
@@ -79,29 +84,31 @@ final class Reports {
         local.put("nodeId", nodeId);
         local.put("address", Address.of(node.getLocalAddress()));
         local.put("state", node.isRunning() ? "ALIVE" : "DEAD");
+
         Map<String, Object> nodes = new TreeMap<>();
-        node.getMembers().forEach((id, member) -> {
-            Map<String, Object> view = new LinkedHashMap<>();
-            view.put("address", Address.of(member.getAddress()));
-            view.put("state", member.state.name());
-            view.put("lastSeen", member.lastSeen);
-            view.put("lastSeenAgo", Math.max(0, System.currentTimeMillis() - member.lastSeen));
-            nodes.put(id, view);
-        });
+        node.getMembers().forEach((id, member) -> nodes.put(id, memberView(member)));
+
         Map<String, Object> status = new LinkedHashMap<>();
         status.put("localNode", local);
         status.put("clusterNodes", nodes);
         status.put("localData", data);
-        Statistics statistics = node.statistics();
-        status.put(
-                "statistics",
-                Map.of(
-                        "messagesSent",
-                        statistics.sentDatagrams(),
-                        "messagesReceived",
-                        statistics.receivedDatagrams(),
-                        "bytesTransferred",
-                        statistics.sentBytes() + statistics.receivedBytes()));
+        status.put("statistics", trafficView(node.statistics()));
         return status;
+    }
+
+    private static Map<String, Object> memberView(MumbaiNode member) {
+        Map<String, Object> view = new LinkedHashMap<>();
+        view.put("address", Address.of(member.getAddress()));
+        view.put("state", member.state.name());
+        view.put("lastSeen", member.lastSeen);
+        view.put("lastSeenAgo", Math.max(0, System.currentTimeMillis() - member.lastSeen));
+        return view;
+    }
+
+    private static Map<String, Long> trafficView(Statistics statistics) {
+        return Map.of(
+                "messagesSent", statistics.sentDatagrams(),
+                "messagesReceived", statistics.receivedDatagrams(),
+                "bytesTransferred", statistics.sentBytes() + statistics.receivedBytes());
     }
 }

@@ -35,9 +35,11 @@ final class StartingPoint {
     StartingPoint(@Nullable Snapshot saved, @Nullable UdpNode previous, QueuedWrites queued) {
         this.saved = saved == null ? new Snapshot(0, List.of(), List.of()) : saved;
         this.saved.entries().forEach(entry -> entries.put(entry.key(), entry));
+
         if (previous != null) {
             continueFrom(previous);
         }
+
         for (Entry write : queued.all().values()) {
             reportCancelled(write, queued.superseded(write.key()));
             addStandIn(write);
@@ -66,6 +68,7 @@ final class StartingPoint {
                 registrations.put(entry.key(), entry);
             }
         }
+
         // Every run starts with an empty member list.
         for (MemberStatus member : previous.status().members()) {
             events.add(new Event.MemberChanged(member.id(), member.address(), member.state(), null));
@@ -78,6 +81,7 @@ final class StartingPoint {
         if (superseded == null || !Objects.equals(QueuedWrites.valueOf(before), QueuedWrites.valueOf(write))) {
             return;
         }
+
         Entry after = superseded.deleted() ? null : superseded;
         events.add(new Event.KeyChanged(write.key(), before, after));
         seen.compute(write.key(), (key, old) -> after);
@@ -94,6 +98,7 @@ final class StartingPoint {
         if (!hasNothingToDelete && !registrations.containsKey(key)) {
             return;
         }
+
         // The value is one that listeners know already, or get anyway.
         String value = seen.getOrDefault(key, write).valueText();
         long timestamp = replaced == null ? 0 : replaced.timestamp();

@@ -8,6 +8,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.function.Function;
 import java.util.function.Supplier;
+import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 import mumbai.gossip.MumbaiGossipProtocol.Subscription;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.wire.Entry;
@@ -113,18 +114,21 @@ final class Subscriptions {
 
     private static <T> Selection<T> below(String prefix, Function<Event.KeyChanged, T> convert) {
         requireNonNull(prefix, "prefix");
-        return event -> event instanceof Event.KeyChanged change && change.key().startsWith(prefix)
-                ? () -> convert.apply(change)
-                : null;
+        return event -> {
+            if (event instanceof Event.KeyChanged change && change.key().startsWith(prefix)) {
+                return () -> convert.apply(change);
+            }
+            return null;
+        };
     }
 
     static Selection<MemberChange> members() {
-        return event -> event instanceof Event.MemberChanged change
-                ? () -> new MemberChange(
-                        change.id(),
-                        change.address(),
-                        change.from() == null ? null : Reports.state(change.from()),
-                        change.to() == null ? null : Reports.state(change.to()))
-                : null;
+        return event -> event instanceof Event.MemberChanged change ? () -> memberChange(change) : null;
+    }
+
+    private static MemberChange memberChange(Event.MemberChanged change) {
+        NodeState oldState = change.from() == null ? null : Reports.state(change.from());
+        NodeState newState = change.to() == null ? null : Reports.state(change.to());
+        return new MemberChange(change.id(), change.address(), oldState, newState);
     }
 }

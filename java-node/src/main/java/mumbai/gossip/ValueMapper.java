@@ -70,6 +70,7 @@ final class ValueMapper {
                 super.writeNumber(text);
                 return;
             }
+
             if (Double.toString(number.doubleValue()).equals(text)) {
                 // Before JDK 19, a double can print with more digits than its canonical form has.
                 writeNumber(number.doubleValue());
@@ -142,6 +143,7 @@ final class ValueMapper {
         if (depthLeft < 0) {
             throw Entry.tooDeep();
         }
+
         return switch (value.getNodeType()) {
             case OBJECT -> {
                 ObjectNode object = JsonNodeFactory.instance.objectNode();
@@ -172,10 +174,12 @@ final class ValueMapper {
                     "the " + type + " " + number.asText()
                             + " is outside the range of JSON numbers; write it as a string");
         }
+
         if (number.isFloat()) {
             // Widening would turn 0.1f into 0.10000000149011612.
             return new DoubleNode(Double.parseDouble(Float.toString(number.floatValue())));
         }
+
         if (number.isBigDecimal()) {
             if (!isExactAsDouble(number.decimalValue())) {
                 throw Entry.tooManyDigits(number);
