@@ -10,6 +10,8 @@ import java.net.UnknownHostException;
  * text (chapter 4), so the rest of the program keeps and compares them as strings.
  */
 public final class Address {
+    private static final int MAX_PORT = 65_535;
+    /** The number of 16-bit groups in an IPv6 address. */
     private static final int GROUPS = 8;
 
     private Address() {}
@@ -17,12 +19,20 @@ public final class Address {
     /** Whether a text is an address that a node can have. */
     public static boolean isValid(String text) {
         int colon = text == null ? -1 : text.lastIndexOf(':');
-        int port = colon < 1 ? -1 : decimal(text, colon + 1, text.length());
-        if (port < 1 || port > 65_535) {
+        if (colon < 1) {
             return false;
         }
-        boolean bracketed = text.charAt(0) == '[' && text.charAt(colon - 1) == ']';
-        return bracketed ? colon > 2 && isV6(text.substring(1, colon - 1)) : isV4(text, colon);
+
+        int port = decimal(text, colon + 1, text.length());
+        if (port < 1 || port > MAX_PORT) {
+            return false;
+        }
+
+        boolean isBracketed = text.charAt(0) == '[' && text.charAt(colon - 1) == ']';
+        if (isBracketed) {
+            return colon > 2 && isV6(text.substring(1, colon - 1));
+        }
+        return isV4(text, colon);
     }
 
     /** The text of a resolved socket address. */
@@ -35,12 +45,13 @@ public final class Address {
         if (ip instanceof Inet4Address) {
             return ip.getHostAddress() + ":" + port;
         }
+
         byte[] bytes = ip.getAddress();
         int[] groups = new int[GROUPS];
         for (int i = 0; i < GROUPS; i++) {
-            groups[i] = (bytes[2 * i] & 0xFF) << 8 | bytes[2 * i + 1] & 0xFF;
+            groups[i] = ((bytes[2 * i] & 0xFF) << 8) | (bytes[2 * i + 1] & 0xFF);
         }
-        return "[" + v6(groups) + "]:" + port;
+        return "[" + formatV6(groups) + "]:" + port;
     }
 
     /** The host of a valid address: its text up to the port. */
@@ -65,9 +76,10 @@ public final class Address {
     /** The number of up to 5 digits without leading zeros, or -1. */
     private static int decimal(String text, int from, int to) {
         int length = to - from;
-        if (length < 1 || length > 5 || length > 1 && text.charAt(from) == '0') {
+        if (length < 1 || length > 5 || (length > 1 && text.charAt(from) == '0')) {
             return -1;
         }
+
         int value = 0;
         for (int i = from; i < to; i++) {
             char c = text.charAt(i);
@@ -79,6 +91,7 @@ public final class Address {
         return value;
     }
 
+    /** Whether the text before {@code end} is an IPv4 address that a node can have. */
     private static boolean isV4(String text, int end) {
         long bits = 0;
         int from = 0;
@@ -91,43 +104,62 @@ public final class Address {
             bits = bits << 8 | part;
             from = to + 1;
         }
-        boolean multicast = bits >> 28 == 0xE;
-        return bits != 0 && bits != 0xFFFF_FFFFL && !multicast;
+
+        boolean isUnspecified = bits == 0;
+        boolean isBroadcast = bits == 0xFFFF_FFFFL;
+        boolean isMulticast = bits >> 28 == 0xE;
+        return !isUnspecified && !isBroadcast && !isMulticast;
     }
 
     /** Whether a text is the one that RFC 5952 gives its address, which a node can have. */
     private static boolean isV6(String text) {
-        int[] groups = groups(text);
-        if (groups == null || groups[0] >> 8 == 0xFF || !v6(groups).equals(text)) {
+        int[] groups = parseV6(text);
+        if (groups == null || !formatV6(groups).equals(text)) {
             return false;
         }
-        int highest = groups[0] | groups[1] | groups[2] | groups[3] | groups[4];
-        boolean unspecified = (highest | groups[5] | groups[6] | groups[7]) == 0;
-        boolean mappedV4 = highest == 0 && groups[5] == 0xFFFF;
-        return !unspecified && !mappedV4;
+
+        boolean startsWithFiveZeros = (groups[0] | groups[1] | groups[2] | groups[3] | groups[4]) == 0;
+        boolean isUnspecified = startsWithFiveZeros && (groups[5] | groups[6] | groups[7]) == 0;
+        boolean isMappedV4 = startsWithFiveZeros && groups[5] == 0xFFFF;
+        boolean isMulticast = groups[0] >> 8 == 0xFF;
+        return !isUnspecified && !isMappedV4 && !isMulticast;
     }
 
-    private static int[] groups(String text) {
+    /** Returns the groups of an IPv6 address, or null. {@code ::} must stand for at least two groups. */
+    private static int[] parseV6(String text) {
         String[] halves = text.split("::", -1);
-        String[] head = halves[0].isEmpty() ? new String[0] : halves[0].split(":", -1);
-        String[] tail = halves.length < 2 || halves[1].isEmpty() ? new String[0] : halves[1].split(":", -1);
-        int count = head.length + tail.length;
-        if (halves.length > 2 || (halves.length == 1 ? count != GROUPS : count > GROUPS - 2)) {
+        if (halves.length > 2) {
             return null;
         }
+
+        boolean hasGap = halves.length == 2;
+        String[] head = splitGroups(halves[0]);
+        String[] tail = splitGroups(hasGap ? halves[1] : "");
+        int count = head.length + tail.length;
+        boolean isCountValid = hasGap ? count <= GROUPS - 2 : count == GROUPS;
+        if (!isCountValid) {
+            return null;
+        }
+
         int[] groups = new int[GROUPS];
         for (int i = 0; i < count; i++) {
-            String group = i < head.length ? head[i] : tail[i - head.length];
+            boolean isInHead = i < head.length;
+            String group = isInHead ? head[i] : tail[i - head.length];
             if (!Names.isHex(group, 1, 4)) {
                 return null;
             }
-            groups[i < head.length ? i : GROUPS - count + i] = Integer.parseInt(group, 16);
+            int position = isInHead ? i : GROUPS - count + i;
+            groups[position] = Integer.parseInt(group, 16);
         }
         return groups;
     }
 
+    private static String[] splitGroups(String text) {
+        return text.isEmpty() ? new String[0] : text.split(":", -1);
+    }
+
     /** The text of RFC 5952: the first of the longest runs of zeros becomes {@code ::}. */
-    private static String v6(int[] groups) {
+    private static String formatV6(int[] groups) {
         int start = -1;
         int longest = 1;
         for (int i = 0; i < GROUPS; i++) {
@@ -140,14 +172,17 @@ public final class Address {
                 longest = end - i;
             }
         }
+
         StringBuilder text = new StringBuilder(39);
         for (int i = 0; i < GROUPS; i++) {
             if (i == start) {
                 text.append("::");
                 i += longest - 1;
             } else {
-                boolean separate = i > 0 && text.charAt(text.length() - 1) != ':';
-                text.append(separate ? ":" : "").append(Integer.toHexString(groups[i]));
+                if (i > 0 && text.charAt(text.length() - 1) != ':') {
+                    text.append(':');
+                }
+                text.append(Integer.toHexString(groups[i]));
             }
         }
         return text.toString();

@@ -21,6 +21,7 @@ final class CanonicalEntries {
 
     private final String text;
     private final Function<String, Entry> held;
+    /** The index of the next character to read. */
     private int at;
 
     /** Takes the place of {@code localData} in the tree of a message. */
@@ -51,15 +52,20 @@ final class CanonicalEntries {
         if (skip(",\"cluster\":")) {
             plainString();
         }
+
         expect(",\"data\":{");
         if (skip("\"heartbeats\":{")) {
             restOfObject();
             expect(",");
         }
         expect("\"localData\":{");
+
+        // The general parser gets the message with an empty object in place of the entries.
         String before = text.substring(0, at);
         Section section = new Section(entries());
-        ObjectNode message = (ObjectNode) Json.value(before + '}' + text.substring(at), Json.MAX_DEPTH);
+        String withoutEntries = before + '}' + text.substring(at);
+        ObjectNode message = (ObjectNode) Json.value(withoutEntries, Json.MAX_DEPTH);
+
         // Version 0 has other rules for entries.
         require(message.has("protocolVersion"));
         message.withObjectProperty("data").putPOJO("localData", section);
@@ -76,6 +82,7 @@ final class CanonicalEntries {
             entries.add(entry(key));
             previous = key;
         } while (skip(","));
+
         expect("}");
         return entries;
     }
@@ -88,11 +95,16 @@ final class CanonicalEntries {
         String sourceNode = plainString();
         expect(",\"timestamp\":");
         long timestamp = timestamp();
+
         expect(",\"value\":");
         Entry old = held.apply(key);
-        if (old != null && old.hasFields(timestamp, sourceNode, deleted, registered) && skipLast(old.valueText())) {
-            return old;
+        if (old != null && old.hasFields(timestamp, sourceNode, deleted, registered)) {
+            boolean hasSameValue = skipLast(old.valueText());
+            if (hasSameValue) {
+                return old;
+            }
         }
+
         JsonNode value = Json.value(restOfObject(), Json.MAX_DEPTH - Entry.DEPTH_AROUND_VALUE);
         return Entry.of(key, value, timestamp, sourceNode, deleted, registered);
     }
@@ -111,7 +123,10 @@ final class CanonicalEntries {
         while (at < text.length() && text.charAt(at) >= '0' && text.charAt(at) <= '9') {
             at++;
         }
-        require(at > from && at - from <= MAX_DIGITS && text.charAt(from) != '0');
+
+        int digits = at - from;
+        require(digits >= 1 && digits <= MAX_DIGITS);
+        require(text.charAt(from) != '0');
         return Long.parseLong(text, from, at, 10);
     }
 
@@ -140,9 +155,12 @@ final class CanonicalEntries {
         return text.startsWith("}", at + value.length()) && skip(value) && skip("}");
     }
 
+    /** Moves past a text if it comes next, and returns whether it did. */
     private boolean skip(String expected) {
         boolean isNext = text.startsWith(expected, at);
-        at += isNext ? expected.length() : 0;
+        if (isNext) {
+            at += expected.length();
+        }
         return isNext;
     }
 

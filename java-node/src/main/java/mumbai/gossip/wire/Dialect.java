@@ -7,6 +7,7 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
+import java.util.Objects;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Message.Decoded;
 import mumbai.gossip.wire.Message.Skip;
@@ -21,6 +22,8 @@ public enum Dialect {
     private static final double MILLISECONDS = 1_000;
 
     private final String code;
+
+    // The names that this dialect gives to the fields of a message.
     private final String type;
     private final String senderId;
     private final String localData;
@@ -47,43 +50,63 @@ public enum Dialect {
         return dialect.message(json, source);
     }
 
-    /** The answer to a PING (MGP1-LEG-005) as datagram; {@code messageId} is any new token. */
+    /** The answer to a PING (MGP1-LEG-005) as datagram; {@code newId} is any new token. */
     public byte[] pong(String sender, String answeredId, long timestamp, String newId) {
         ObjectNode json =
                 JsonNodeFactory.instance.objectNode().put(senderId, sender).put(messageId, newId);
         json.putObject("data").put(pingId, answeredId);
+
         if (this == JAVA) {
-            return CanonicalJson.bytes(json.put(type, "PONG").put("timestamp", timestamp));
+            json.put(type, "PONG").put("timestamp", timestamp);
+            return CanonicalJson.bytes(json);
         }
-        return Frame.deflate(CanonicalJson.bytes(json.put(type, "pong").put("timestamp", timestamp / MILLISECONDS)));
+
+        json.put(type, "pong").put("timestamp", timestamp / MILLISECONDS);
+        return Frame.deflate(CanonicalJson.bytes(json));
     }
 
     private Decoded message(ObjectNode json, String source) throws RefusedException {
-        String name = json.path(type).textValue();
-        boolean upper = this == PYTHON && name != null && name.chars().allMatch(c -> c < 0x80);
-        Type named = Type.named(upper ? name.toUpperCase(Locale.ROOT) : name);
+        Type named = typeNamed(json.path(type).textValue());
         String sender = json.path(senderId).textValue();
         long timestamp = time(json.get("timestamp"));
         JsonNode data = json.get("data");
         boolean valid = named != null && Names.isNodeId(sender) && timestamp >= 0 && data instanceof ObjectNode;
         Codec.check(valid, Reason.LEGACY_INVALID);
+
         List<Skip> skipped = new ArrayList<>();
-        Body body = Body.EMPTY;
-        if (named == Type.PING) {
-            body = Body.ping(data.path(pingId).textValue());
-            Codec.check(Names.isPingId(body.pingId()), Reason.LEGACY_INVALID);
-        } else if (named == Type.GOSSIP) {
-            JsonNode section = Codec.optional(data, localData);
-            Codec.check(section == null || section.isObject(), Reason.LEGACY_INVALID);
-            body = Body.gossip(null, null, section == null ? List.of() : Codec.entries(section, this::entry, skipped));
-        }
+        Body body =
+                switch (named) {
+                    case PING -> ping(data);
+                    case GOSSIP -> gossip(data, skipped);
+                    default -> Body.EMPTY;
+                };
         return new Decoded(new Message(this, "", named, sender, source, 0, timestamp, body), skipped);
     }
 
+    /** Returns the type of that name, or null. The Python dialect ignores the case of ASCII letters. */
+    private Type typeNamed(String name) {
+        boolean ignoresCase = this == PYTHON && name != null && name.chars().allMatch(c -> c < 0x80);
+        return Type.named(ignoresCase ? name.toUpperCase(Locale.ROOT) : name);
+    }
+
+    private Body ping(JsonNode data) throws RefusedException {
+        String id = data.path(pingId).textValue();
+        Codec.check(Names.isPingId(id), Reason.LEGACY_INVALID);
+        return Body.ping(id);
+    }
+
+    private Body gossip(JsonNode data, List<Skip> skipped) throws RefusedException {
+        JsonNode section = Codec.optional(data, localData);
+        Codec.check(section == null || section.isObject(), Reason.LEGACY_INVALID);
+
+        List<Entry> entries = section == null ? List.of() : MessageReader.entries(section, this::entry, skipped);
+        return Body.gossip(null, null, entries);
+    }
+
     private Entry entry(String key, JsonNode json) throws RefusedException {
-        JsonNode value = json.get("value");
-        return Entry.of(
-                key, value == null ? NullNode.instance : value, time(json.get("timestamp")), SOURCE_NODE, false, false);
+        JsonNode value = Objects.requireNonNullElse(json.get("value"), NullNode.instance);
+        long timestamp = time(json.get("timestamp"));
+        return Entry.of(key, value, timestamp, SOURCE_NODE, /* deleted= */ false, /* registered= */ false);
     }
 
     /** The time in milliseconds, or -1. */
@@ -91,6 +114,8 @@ public enum Dialect {
         if (this == JAVA || json == null || !json.isNumber()) {
             return Codec.integer(json);
         }
+
+        // The Python dialect has seconds.
         double milliseconds = Math.rint(json.doubleValue() * MILLISECONDS);
         return milliseconds >= 0 && milliseconds <= Json.MAX_INTEGER ? (long) milliseconds : -1;
     }

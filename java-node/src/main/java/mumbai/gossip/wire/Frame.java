@@ -45,6 +45,7 @@ final class Frame {
         if (!isZlib(datagram)) {
             throw new RefusedException(Reason.FRAME_UNKNOWN);
         }
+
         Frame frame = borrow();
         try {
             return frame.inflate(datagram);
@@ -55,8 +56,12 @@ final class Frame {
 
     /** A text as datagram: compressed where it is longer than the threshold and gets smaller. */
     static byte[] datagram(byte[] text, long compressionThreshold) {
-        byte[] stream = text.length <= compressionThreshold ? null : deflate(text);
-        return stream != null && stream.length < text.length ? stream : text;
+        if (text.length <= compressionThreshold) {
+            return text;
+        }
+
+        byte[] stream = deflate(text);
+        return stream.length < text.length ? stream : text;
     }
 
     /** A text as zlib stream. */
@@ -66,6 +71,7 @@ final class Frame {
         deflater.reset();
         deflater.setInput(text);
         deflater.finish();
+
         byte[] stream = new byte[0];
         while (!deflater.finished()) {
             int count = deflater.deflate(frame.buffer);
@@ -73,22 +79,30 @@ final class Frame {
             stream = Arrays.copyOf(stream, length + count);
             System.arraycopy(frame.buffer, 0, stream, length, count);
         }
+
         frame.release();
         return stream;
     }
 
+    /** Returns whether a datagram starts with a zlib header (RFC 1950) that needs no dictionary. */
     private static boolean isZlib(byte[] datagram) {
         if (datagram.length < 2) {
             return false;
         }
-        int b0 = datagram[0] & 0xFF;
-        int b1 = datagram[1] & 0xFF;
-        return (b0 & 0x0F) == 8 && b0 >> 4 <= 7 && (256 * b0 + b1) % 31 == 0 && (b1 & 0x20) == 0;
+
+        int methodAndWindow = datagram[0] & 0xFF;
+        int flags = datagram[1] & 0xFF;
+        boolean isDeflate = (methodAndWindow & 0x0F) == 8;
+        boolean isWindowValid = methodAndWindow >> 4 <= 7;
+        boolean isChecksumValid = (256 * methodAndWindow + flags) % 31 == 0;
+        boolean needsDictionary = (flags & 0x20) != 0;
+        return isDeflate && isWindowValid && isChecksumValid && !needsDictionary;
     }
 
     private byte[] inflate(byte[] datagram) throws RefusedException {
         inflater.reset();
         inflater.setInput(datagram);
+
         int length = 0;
         try {
             while (!inflater.finished()) {
@@ -104,6 +118,7 @@ final class Frame {
         } catch (DataFormatException e) {
             throw new RefusedException(Reason.INFLATE_INVALID);
         }
+
         if (inflater.getRemaining() != 0) {
             throw new RefusedException(Reason.INFLATE_INVALID);
         }

@@ -87,7 +87,9 @@ public record Message(
 
         /** Whether there are heartbeats or entries, which count only from a verified sender. */
         public boolean hasHeartbeatsOrEntries() {
-            return heartbeats != null && !heartbeats.isEmpty() || localData != null && !localData.isEmpty();
+            boolean hasHeartbeats = heartbeats != null && !heartbeats.isEmpty();
+            boolean hasEntries = localData != null && !localData.isEmpty();
+            return hasHeartbeats || hasEntries;
         }
 
         /** The body of a PING. */

@@ -25,23 +25,33 @@ public final class Names {
 
     /** Whether a text is {@code least} to {@code most} lower-case hexadecimal digits. */
     public static boolean isHex(String text, int least, int most) {
-        return text != null
-                && text.length() >= least
-                && text.length() <= most
-                && text.chars().allMatch(c -> c >= '0' && c <= '9' || c >= 'a' && c <= 'f');
+        return hasLength(text, least, most) && text.chars().allMatch(c -> isDigit(c) || (c >= 'a' && c <= 'f'));
     }
 
     private static boolean isName(String text, int least, int most) {
-        if (text == null || text.length() < least || text.length() > most) {
+        if (!hasLength(text, least, most)) {
             return false;
         }
+
         for (int i = 0; i < text.length(); i++) {
-            char c = text.charAt(i);
-            boolean letter = c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z';
-            if (!letter && !(c >= '0' && c <= '9') && c != '.' && c != '_' && c != ':' && c != '-') {
+            if (!isNameCharacter(text.charAt(i))) {
                 return false;
             }
         }
         return true;
+    }
+
+    private static boolean hasLength(String text, int least, int most) {
+        return text != null && text.length() >= least && text.length() <= most;
+    }
+
+    private static boolean isNameCharacter(char c) {
+        boolean isLetter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+        boolean isPunctuation = c == '.' || c == '_' || c == ':' || c == '-';
+        return isLetter || isDigit(c) || isPunctuation;
+    }
+
+    private static boolean isDigit(int c) {
+        return c >= '0' && c <= '9';
     }
 }
