@@ -4,7 +4,10 @@ import java.util.function.BooleanSupplier;
 import mumbai.gossip.config.Parameter;
 import org.jspecify.annotations.Nullable;
 
-/** How far a node has come in loading the cluster's entries. */
+/**
+ * How far a node has come in loading the cluster's entries. It begins as {@link Loading}, is {@link Discovering} once
+ * its initial sync has finished, and becomes {@link Ready} when it is unlikely to lack members or entries.
+ */
 sealed interface Bootstrap {
     /**
      * The node has not finished its initial sync.
@@ -49,11 +52,15 @@ sealed interface Bootstrap {
         /** Returns the state after a completed exchange. */
         Discovering loadedFrom(Donor donor) {
             boolean isOldest = oldestDonor == null || donor.headStart() > oldestDonor.headStart();
-            return new Discovering(since, lastFound, isOldest ? donor : oldestDonor, false);
+            return new Discovering(since, lastFound, isOldest ? donor : oldestDonor, /* needsExchange= */ false);
         }
 
         Discovering foundBetterDonor() {
-            return new Discovering(since, lastFound, oldestDonor, true);
+            return new Discovering(since, lastFound, oldestDonor, /* needsExchange= */ true);
+        }
+
+        Discovering foundMembers(Mono now) {
+            return new Discovering(since, now, oldestDonor, needsExchange);
         }
 
         /** Returns the oldest donor, if even that donor may have been in its first exchange. Otherwise null. */
@@ -86,6 +93,7 @@ sealed interface Bootstrap {
                 // No answer has named any members yet.
                 return false;
             }
+
             long quietIntervals = now.since(lastFound) / gossipInterval;
             if (members < SMALL_CLUSTER) {
                 return quietIntervals >= 1 || isComplete.getAsBoolean();

@@ -13,7 +13,13 @@ import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
 import org.jspecify.annotations.Nullable;
 
-/** Moves a node through the states of {@link Shutdown} (chapter 16), and carries out the policy of {@link Stop}. */
+/**
+ * Moves a node through the states of {@link Shutdown} (chapter 16), and carries out the policy of {@link Stop}.
+ *
+ * <p>During the <em>handoff</em>, the node works in <em>rounds</em>. A round broadcasts the entries that peers may
+ * lack, and then probes members. An answer acknowledges the round, and can start an exchange that shows which entries
+ * the member holds. Rounds continue while {@link Handoff} needs answers or {@link Witnesses} awaits a confirmation.
+ */
 final class CleanStop {
     private final NodeState node;
     private final Ticker ticker;
@@ -49,6 +55,7 @@ final class CleanStop {
         if (stop == null) {
             return;
         }
+
         stop.trackProgress(node.mono(), node.witnesses.unconfirmedCount());
         if (stop.isOver(node.mono(), awaiting())) {
             leave();
@@ -90,13 +97,16 @@ final class CleanStop {
 
     /** Queues the pending writes for a broadcast, if a round is due. */
     void beginHandoffRound() {
-        if (node.shutdown instanceof Shutdown.HandingOff) {
-            node.witnesses.review(node.members);
+        if (!(node.shutdown instanceof Shutdown.HandingOff state)) {
+            return;
         }
-        if (node.shutdown instanceof Shutdown.HandingOff state
-                && needsRound()
-                && !node.members.isAlone()
-                && state.handoff().beginRound(node.mono())) {
+
+        node.witnesses.review(node.members);
+        if (!needsRound() || node.members.isAlone()) {
+            return;
+        }
+
+        if (state.handoff().beginRound(node.mono())) {
             for (Entry entry : entriesToRepeat(state.handoff())) {
                 if (entry.equals(node.store.get(entry.key()))) {
                     node.broadcast.add(entry, Source.GOSSIP, node.mono());
@@ -122,10 +132,14 @@ final class CleanStop {
 
     /** Probes members once a round's broadcast is out. Their answers acknowledge the round. */
     void endHandoffRound() {
-        if (node.shutdown instanceof Shutdown.HandingOff state
-                && !ticker.isBroadcastScheduled()
-                && !node.members.isAlone()
-                && state.handoff().endRound(node.mono())) {
+        if (!(node.shutdown instanceof Shutdown.HandingOff state)) {
+            return;
+        }
+        if (ticker.isBroadcastScheduled() || node.members.isAlone()) {
+            return;
+        }
+
+        if (state.handoff().endRound(node.mono())) {
             List<Entry> sample = node.witnesses.sample();
             node.members.broadcastTargets().forEach(member -> node.sender.probeWith(member, sample));
         }
@@ -144,6 +158,7 @@ final class CleanStop {
         if (!(node.shutdown instanceof Shutdown.HandingOff state)) {
             return;
         }
+
         boolean isFirst = state.handoff().answered(probeSent);
         if (awaitsWitness() && node.members.isLive(answer.address())) {
             node.witnesses.beginComparison(answer);
@@ -161,13 +176,16 @@ final class CleanStop {
         if (node.hasLeft()) {
             return false;
         }
-        if ((ticker.isBroadcastScheduled() || node.pendingWrites.isUnacknowledged())
-                && node.members.hasStayingLiveMember()) {
+
+        boolean isSending = ticker.isBroadcastScheduled() || node.pendingWrites.isUnacknowledged();
+        if (isSending && node.members.hasStayingLiveMember()) {
             return true;
         }
         if (needsRound() && node.members.mayHearFromAny()) {
             return true;
         }
+
+        // Peers ignore the entries of a node that is still joining.
         return node.hasSeeds
                 && node.probes.isJoining(node.mono())
                 && node.broadcast.hasRecent(node.mono())
@@ -189,6 +207,7 @@ final class CleanStop {
         if (mayLoseWrites()) {
             node.warnings.warn(Warning.UNACKNOWLEDGED_WRITES, node.mono());
         }
+
         byte[] message = requireNonNull(node.outbox.encode(Message.Type.MEMBERSHIP, Body.EMPTY));
         node.members.live().forEach(member -> node.outbox.send(member.address, message));
         node.shutdown = new Shutdown.Left();

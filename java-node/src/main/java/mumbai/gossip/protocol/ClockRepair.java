@@ -26,17 +26,18 @@ enum ClockRepair {
      * skipped entries and the clocks of other members reveal the problem (MGP1-REC-011).
      */
     static boolean isClockSlow(Message response, Wall horizon, Wall latestMemberClock, boolean skippedFuture) {
-        return Wall.timestamp(response).isAfter(horizon)
-                || (skippedFuture
-                        && Wall.updated(response).max(latestMemberClock).isAfter(horizon));
+        if (Wall.timestamp(response).isAfter(horizon)) {
+            return true;
+        }
+
+        Wall latestPeerTime = Wall.updated(response).max(latestMemberClock);
+        return skippedFuture && latestPeerTime.isAfter(horizon);
     }
 
     /** Returns whether the wall clock is behind neither a member's nor its own start (MGP1-REC-012). */
     static boolean isClockRight(Run run, Mono now, Wall horizon, Wall latestMemberClock) {
-        return !run.updated()
-                .plus(now.since(run.started()))
-                .max(latestMemberClock)
-                .isAfter(horizon);
+        Wall expected = run.updated().plus(now.since(run.started()));
+        return !expected.max(latestMemberClock).isAfter(horizon);
     }
 
     /**

@@ -46,7 +46,7 @@ public record Config(
     private static final int DEPTH_AROUND_METADATA = 2;
 
     /**
-     * Checks everything.
+     * Validates the settings, and fills in the missing parameters.
      *
      * @throws IllegalArgumentException when a value is out of its range; the message names it
      */
@@ -58,6 +58,23 @@ public record Config(
         require(
                 Address.isValid(address),
                 "peers cannot reach " + address + "; set a reachable address with Builder.advertise");
+        checkMetadata(metadata);
+        if (seeds != null) {
+            for (String seed : seeds) {
+                require(Address.isValid(seed), "the seed " + seed + " is not an address such as 127.0.0.1:9100");
+            }
+        }
+
+        parameters = checkParameters(parameters);
+        if (keyring != null) {
+            require(
+                    !legacy || keyring.plain() != Plain.REFUSE,
+                    "version 0 messages are plaintext, so either set plain to accept or turn legacy off");
+            checkSealWindow(parameters);
+        }
+    }
+
+    private static void checkMetadata(ObjectNode metadata) {
         require(Codec.isMetadata(metadata), "the metadata is longer than " + Codec.MAX_METADATA + " bytes");
         try {
             Json.value(CanonicalJson.text(metadata), Json.MAX_DEPTH - DEPTH_AROUND_METADATA);
@@ -65,20 +82,14 @@ public record Config(
         } catch (RefusedException e) {
             throw new IllegalArgumentException("cannot store the metadata: " + e.explanation(), e);
         }
-        for (String seed : seeds == null ? List.<String>of() : seeds) {
-            require(Address.isValid(seed), "the seed " + seed + " is not an address such as 127.0.0.1:9100");
-        }
-        parameters = checkParameters(parameters);
-        if (keyring != null) {
-            require(
-                    !legacy || keyring.plain() != Plain.REFUSE,
-                    "version 0 messages are plaintext, so either set plain to accept or turn legacy off");
-            long most = requireNonNull(parameters.get(Parameter.TOMBSTONE_RETENTION)) / 3;
-            require(
-                    requireNonNull(parameters.get(Parameter.SEAL_WINDOW)) <= most,
-                    "sealWindow must be at most " + most + ", a third of tombstoneRetention, not "
-                            + parameters.get(Parameter.SEAL_WINDOW));
-        }
+    }
+
+    private static void checkSealWindow(Map<Parameter, Long> parameters) {
+        long window = requireNonNull(parameters.get(Parameter.SEAL_WINDOW));
+        long most = requireNonNull(parameters.get(Parameter.TOMBSTONE_RETENTION)) / 3;
+        require(
+                window <= most,
+                "sealWindow must be at most " + most + ", a third of tombstoneRetention, not " + window);
     }
 
     /**
@@ -92,6 +103,7 @@ public record Config(
             all.put(parameter, given.getOrDefault(parameter, parameter.defaultValue()));
             parameter.check(requireNonNull(all.get(parameter)));
         }
+
         requireGreater(all, Parameter.SUSPECT_TIMEOUT, Parameter.GOSSIP_INTERVAL);
         requireGreater(all, Parameter.FAILURE_TIMEOUT, Parameter.SUSPECT_TIMEOUT);
         requireAtLeast(all, Parameter.VERIFY_TIMEOUT, Parameter.GOSSIP_INTERVAL);
@@ -139,22 +151,24 @@ public record Config(
     }
 
     private static void requireGreater(Map<Parameter, Long> all, Parameter parameter, Parameter other) {
+        long value = requireNonNull(all.get(parameter));
+        long bound = requireNonNull(all.get(other));
         require(
-                requireNonNull(all.get(parameter)) > requireNonNull(all.get(other)),
-                parameter.code() + " must be greater than " + other.code() + " (" + all.get(other) + "), not "
-                        + all.get(parameter));
+                value > bound,
+                parameter.code() + " must be greater than " + other.code() + " (" + bound + "), not " + value);
     }
 
     private static void requireAtLeast(Map<Parameter, Long> all, Parameter parameter, Parameter other) {
+        long value = requireNonNull(all.get(parameter));
+        long bound = requireNonNull(all.get(other));
         require(
-                requireNonNull(all.get(parameter)) >= requireNonNull(all.get(other)),
-                parameter.code() + " must be at least " + other.code() + " (" + all.get(other) + "), not "
-                        + all.get(parameter));
+                value >= bound,
+                parameter.code() + " must be at least " + other.code() + " (" + bound + "), not " + value);
     }
 
-    private static void require(boolean good, String otherwise) {
-        if (!good) {
-            throw new IllegalArgumentException(otherwise);
+    private static void require(boolean condition, String message) {
+        if (!condition) {
+            throw new IllegalArgumentException(message);
         }
     }
 }

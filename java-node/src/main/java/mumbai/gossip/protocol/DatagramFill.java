@@ -5,6 +5,7 @@ import org.jspecify.annotations.Nullable;
 
 /** Finds how many items of a kind fit into a datagram, starting with the last result. */
 final class DatagramFill {
+    /** The number of items to try first. */
     private int last = 1_024;
 
     /** The first {@code count} items in a datagram, which is null if none fits. */
@@ -23,10 +24,13 @@ final class DatagramFill {
             // The items may be much smaller than last time.
             result = grow(result, size, encode);
         }
-        last = result.count() < size ? result.count() : Math.max(last, size);
+
+        boolean hasRoomForAll = result.count() >= size;
+        last = hasRoomForAll ? Math.max(last, size) : result.count();
         return result;
     }
 
+    /** Leaves out an eighth of the items at a time, until the rest fits. */
     private static Result shrink(int guess, IntFunction<byte @Nullable []> encode) {
         for (int count = guess; count > 0; count = count * 7 / 8) {
             byte[] datagram = encode.apply(count);
@@ -37,6 +41,7 @@ final class DatagramFill {
         return new Result(0, null);
     }
 
+    /** Adds items in steps that double, until a step does not fit. */
     private static Result grow(Result fitting, int size, IntFunction<byte @Nullable []> encode) {
         Result best = fitting;
         for (int step = best.count() / 16 + 1; best.count() < size; step *= 2) {

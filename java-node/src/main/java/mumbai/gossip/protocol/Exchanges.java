@@ -14,31 +14,40 @@ import org.jspecify.annotations.Nullable;
 final class Exchanges {
     private final NodeState node;
     private final Replica replica;
+    private final SyncResponder responder;
 
     Exchanges(NodeState node, Replica replica) {
         this.node = node;
         this.replica = replica;
+        this.responder = new SyncResponder(node.store, node.outbox);
     }
 
     /** Starts the exchange that is due, and sends or retries its requests. */
     void tick() {
         Mono now = node.mono();
+        updateClockRepair(now);
+
+        if (!(node.bootstrap instanceof Bootstrap.Loading loading)) {
+            node.awaitBetterDonor();
+            node.sync.tick(Partner.PREFERRED_OR_RANDOM, now);
+        } else if (now.hasReached(loading.seedsUntil()) || !node.probes.isSeedMissing()) {
+            node.sync.tick(Partner.OLDEST, now);
+        }
+    }
+
+    /** Schedules an exchange when the store turns out to hold future-dated entries. */
+    private void updateClockRepair(Mono now) {
         if (node.clockRepair == ClockRepair.IDLE && node.store.mayBeAhead(node.wall())) {
             // The entry may be long gone, and then this node has found nothing.
             node.store.findLatest();
         }
+
         if (!node.store.mayBeAhead(node.wall())) {
             node.clockRepair = ClockRepair.IDLE;
         } else if (node.clockRepair == ClockRepair.IDLE) {
             // Only an exchange that begins after the clock was corrected counts (MGP1-REC-007).
             node.clockRepair = ClockRepair.AWAITING_EXCHANGE;
             node.sync.restart(now);
-        }
-        if (!(node.bootstrap instanceof Bootstrap.Loading loading)) {
-            node.awaitBetterDonor();
-            node.sync.tick(Partner.PREFERRED_OR_RANDOM, now);
-        } else if (now.hasReached(loading.seedsUntil()) || !node.probes.isSeedMissing()) {
-            node.sync.tick(Partner.OLDEST, now);
         }
     }
 
@@ -77,11 +86,14 @@ final class Exchanges {
             onSyncRequest(message.address(), message.body());
             return;
         }
+
         if (hasChanges) {
             node.reachability.progressed(node.mono());
         }
+
         boolean skippedFuture = skipped.stream().anyMatch(skip -> skip.reason() == Reason.ENTRY_FUTURE);
-        if (node.sync.receive(message, hasChanges, skippedFuture, node.mono()) instanceof Progress.Done done) {
+        Progress progress = node.sync.receive(message, hasChanges, skippedFuture, node.mono());
+        if (progress instanceof Progress.Done done) {
             onExchangeDone(message, done);
             node.compareWithNext();
         }
@@ -97,12 +109,14 @@ final class Exchanges {
                 node.sync.differs(sender, node.mono());
             }
         }
-        node.outbox.send(sender, node.sync.response(request));
+
+        node.outbox.send(sender, responder.respond(request));
     }
 
     private void onExchangeDone(Message response, Progress.Done done) {
         // Regular reviews let the requests of peers confirm orphaned entries long before a stop.
         node.witnesses.review(node.members);
+
         Wall latestMemberClock = node.members.latestClock(node.mono());
         if (ClockRepair.isClockSlow(response, node.horizon(), latestMemberClock, done.skippedFuture())) {
             // Either this node's clock is slow or the partner's is fast, so try another (MGP1-REC-013).
@@ -112,9 +126,11 @@ final class Exchanges {
             node.sync.resumeQueue(node.mono());
             node.loadedFrom(response.address());
         }
-        if (node.clockRepair == ClockRepair.AWAITING_EXCHANGE
-                && !Wall.timestamp(response).isAfter(node.horizon())) {
-            repairFutureEntries(ClockRepair.isClockRight(node.run, node.mono(), node.horizon(), latestMemberClock));
+
+        boolean isPartnerAhead = Wall.timestamp(response).isAfter(node.horizon());
+        if (node.clockRepair == ClockRepair.AWAITING_EXCHANGE && !isPartnerAhead) {
+            boolean isClockRight = ClockRepair.isClockRight(node.run, node.mono(), node.horizon(), latestMemberClock);
+            repairFutureEntries(isClockRight);
         }
     }
 

@@ -17,6 +17,10 @@ import org.jspecify.annotations.Nullable;
 /**
  * Whose registrations readers see, and for how long without their writer (chapter 18). This class
  * owns all lease state. {@link Members} reports each change of a member to it.
+ *
+ * <p>A member is the <em>writer</em> of its registrations, and announces a <em>lease</em> in its answers. When the
+ * member dies, the lease runs down as a <em>remainder</em>. Readers see a registration while its writer is live or has
+ * a remainder, unless it is dated before the writer's {@code visibleFrom}.
  */
 final class Leases {
     /** The {@code visibleFrom} that hides no registration. */
@@ -105,6 +109,7 @@ final class Leases {
     /** Records a member's answer. */
     void memberListed(Message answer, Mono now) {
         Writer before = writers.get(answer.address());
+
         Wall from;
         if (before != null && before.isLive() && before.isRunOf(answer)) {
             from = answer.lease() > 0 ? before.visibleFrom() : ALL;
@@ -116,7 +121,9 @@ final class Leases {
             }
             remainders.remove(answer.senderId());
         }
-        put(answer.address(), new Writer(answer.senderId(), Wall.updated(answer), answer.lease(), from, true));
+
+        Wall updated = Wall.updated(answer);
+        put(answer.address(), new Writer(answer.senderId(), updated, answer.lease(), from, /* isLive= */ true));
     }
 
     /**
@@ -131,6 +138,7 @@ final class Leases {
         if (before != null && before.isRunOf(answer)) {
             return before.visibleFrom();
         }
+
         Stream<Wall> live = liveWriters()
                 .filter(writer -> writer.id().equals(answer.senderId()) && writer.lease() > 0)
                 .map(Writer::visibleFrom);
@@ -139,7 +147,8 @@ final class Leases {
     }
 
     private void put(String address, Writer writer) {
-        if (!writer.equals(writers.put(address, writer))) {
+        Writer before = writers.put(address, writer);
+        if (!writer.equals(before)) {
             visibleFrom = null;
         }
     }
@@ -148,6 +157,7 @@ final class Leases {
     void memberDied(String address, Mono now) {
         Writer writer = requireNonNull(writers.get(address));
         put(address, writer.dead());
+
         if (writer.lease() > 0 && (remainders.containsKey(writer.id()) || hasRoom())) {
             remainders.merge(writer.id(), remainder(writer.lease(), writer.visibleFrom(), now), Remainder::merge);
         }
@@ -170,7 +180,8 @@ final class Leases {
 
     /** Hides the registrations whose lease has expired. */
     void expire(Mono now) {
-        if (remainders.values().removeIf(remainder -> now.hasReached(remainder.until()))) {
+        boolean hasExpired = remainders.values().removeIf(remainder -> now.hasReached(remainder.until()));
+        if (hasExpired) {
             visibleFrom = null;
         }
     }
@@ -194,6 +205,21 @@ final class Leases {
         if (ids.isEmpty()) {
             return Map.of();
         }
+
+        Map<String, Long> remaining = remainingById(isSynchronized, now);
+        Map<String, Lease> described = new HashMap<>();
+        for (String id : ids) {
+            long left = remaining.getOrDefault(id, 0L);
+            if (left > 0) {
+                Wall from = requireNonNull(visibleFrom().get(id));
+                described.put(id, new Lease(left, from.millis()));
+            }
+        }
+        return described;
+    }
+
+    /** Returns how long each writer's registrations would stay visible if the writer were gone. */
+    private Map<String, Long> remainingById(boolean isSynchronized, Mono now) {
         Map<String, Long> remaining = new HashMap<>();
         remainders.forEach(
                 (id, remainder) -> remaining.put(id, remainder.until().since(now)));
@@ -201,13 +227,7 @@ final class Leases {
         if (isSynchronized && isInheriting(now)) {
             remaining.merge(config.nodeId(), inheritedUntil.since(now), Math::max);
         }
-        return ids.stream()
-                .filter(id -> remaining.getOrDefault(id, 0L) > 0)
-                .collect(Collectors.toMap(
-                        id -> id,
-                        id -> new Lease(
-                                requireNonNull(remaining.get(id)),
-                                requireNonNull(visibleFrom().get(id)).millis())));
+        return remaining;
     }
 
     /** Makes a new node show the same registrations as the peer that it loads (MGP1-LEA-005). */
@@ -220,6 +240,7 @@ final class Leases {
             }
             return;
         }
+
         visibleFrom = null;
         if (liveWriters().anyMatch(writer -> writer.id().equals(id))) {
             writers.replaceAll((address, writer) ->

@@ -9,7 +9,13 @@ import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.wire.Message;
 import org.jspecify.annotations.Nullable;
 
-/** An address that has answered a probe, and what its last answer said. */
+/**
+ * An address that has answered a probe, and what its last answer said.
+ *
+ * <p>An answer makes the member <em>verified</em>, so that the heartbeats and entries in its messages count. A sign
+ * that it has left, restarted or changed makes it unverified until its next answer. Its <em>silence</em> is the time
+ * since its last sign of life. {@link Members} lists the changes of state.
+ */
 final class Member {
     static final long TENTH_OF_A_SECOND = 100;
 
@@ -158,13 +164,16 @@ final class Member {
         if (!isLive()) {
             return;
         }
+
         boolean isUnanswered =
                 isUnverified() && now.since(requireNonNull(unverifiedSince)) > config.get(Parameter.VERIFY_TIMEOUT);
         if (isUnanswered || silence(now) > config.get(Parameter.FAILURE_TIMEOUT)) {
             state = State.DEAD;
             deadSince = now;
+        } else if (silence(now) > config.get(Parameter.SUSPECT_TIMEOUT)) {
+            state = State.SUSPECT;
         } else {
-            state = silence(now) > config.get(Parameter.SUSPECT_TIMEOUT) ? State.SUSPECT : State.ALIVE;
+            state = State.ALIVE;
         }
     }
 

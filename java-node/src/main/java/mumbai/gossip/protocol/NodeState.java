@@ -43,6 +43,7 @@ final class NodeState {
         this.config = config;
         this.run = new Run(updated, start.mono());
         this.random = new Randomness(config.randomSeed());
+
         this.leases = new Leases(config, run);
         this.members = new Members(config, run, random, events::add, leases);
         this.outbox = new Outbox(
@@ -54,14 +55,16 @@ final class NodeState {
         this.sender = new Sender(this);
         this.probes = new Probes(config, members, random, sender::sendProbe, events::add);
         this.reachability = new Reachability(config, start.mono());
+
         this.visible = new VisibleEntries(leases.visibleFrom(), events::add, seen);
         this.store = new Store(config, counters, visible, this::entryRemoved);
         this.witnesses = new Witnesses(store);
         this.broadcast = new Broadcast(config);
         this.sync = new Sync(config, store, members, outbox, witnesses::onRequest);
-        this.bootstrap = new Bootstrap.Loading(
-                start.mono().plus(config.halfInterval()),
-                start.mono().plus(remembersMembers ? config.get(Parameter.FAILURE_TIMEOUT) : 0));
+
+        Mono seedsUntil = start.mono().plus(config.halfInterval());
+        Mono aloneAfter = start.mono().plus(remembersMembers ? config.get(Parameter.FAILURE_TIMEOUT) : 0);
+        this.bootstrap = new Bootstrap.Loading(seedsUntil, aloneAfter);
         setClocks(start);
     }
 
@@ -111,7 +114,7 @@ final class NodeState {
     /** Ends the initial sync, and reports that once (MGP1-SYN-007). */
     void setSynchronized() {
         if (!isSynchronized()) {
-            bootstrap = new Bootstrap.Discovering(mono(), mono(), null, false);
+            bootstrap = new Bootstrap.Discovering(mono(), mono(), /* oldestDonor= */ null, /* needsExchange= */ false);
             events.add(new Event.Synchronized());
         }
     }
@@ -119,8 +122,7 @@ final class NodeState {
     /** Records a sign that the member list was incomplete until now. */
     void foundMembers() {
         if (bootstrap instanceof Bootstrap.Discovering discovering) {
-            bootstrap = new Bootstrap.Discovering(
-                    discovering.since(), mono(), discovering.oldestDonor(), discovering.needsExchange());
+            bootstrap = discovering.foundMembers(mono());
         }
     }
 
@@ -163,10 +165,14 @@ final class NodeState {
 
     /** Makes a discovering node ready once it is unlikely to lack members or entries. */
     void updateReadiness() {
-        if (bootstrap instanceof Bootstrap.Discovering discovering
-                && discovering.isDone(
-                        gossipInterval(), members.live().size(), probes.hasJoined(), this::isComplete, mono())
-                && !awaitsEntries(discovering)) {
+        if (!(bootstrap instanceof Bootstrap.Discovering discovering)) {
+            return;
+        }
+
+        int liveMembers = members.live().size();
+        boolean hasFoundMembers =
+                discovering.isDone(gossipInterval(), liveMembers, probes.hasJoined(), this::isComplete, mono());
+        if (hasFoundMembers && !awaitsEntries(discovering)) {
             bootstrap = new Bootstrap.Ready(discovering.since());
         }
     }

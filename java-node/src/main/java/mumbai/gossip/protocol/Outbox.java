@@ -78,6 +78,7 @@ final class Outbox {
                 run,
                 type == Message.Type.PONG ? lease.getAsLong() : 0,
                 named);
+
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null
                 ? Codec.encode(message, threshold, maxSize)
@@ -86,7 +87,7 @@ final class Outbox {
 
     /** Makes a body from heartbeats and entries. */
     @FunctionalInterface
-    interface Full {
+    interface BodyFactory {
         Body of(Map<String, Long> heartbeats, List<Entry> entries);
     }
 
@@ -98,34 +99,50 @@ final class Outbox {
      * The datagram of a message with as many heartbeats and entries as fit: the freshest
      * heartbeats, which leave a third of the room to entries, and the first entries.
      */
-    Filled fill(Message.Type type, List<Member> heartbeats, List<Entry> entries, Mono now, Full body) {
+    Filled fill(Message.Type type, List<Member> heartbeats, List<Entry> entries, Mono now, BodyFactory body) {
         long size = config.packetSize();
         long forHeartbeats = entries.isEmpty() ? size : size * 2 / 3;
+
         List<Member> freshest = new ArrayList<>(heartbeats);
         DatagramFill.Result withHeartbeats = heartbeatsFit.largest(freshest.size(), most -> {
+            // The order matters only if some heartbeats are left out.
             if (most < freshest.size()) {
                 freshest.sort(Comparator.comparingLong(member -> member.silence(now)));
             }
-            return encode(type, body.of(ages(freshest.subList(0, most), now), List.of()), Map.of(), forHeartbeats);
+            Map<String, Long> firstAges = ages(freshest.subList(0, most), now);
+            return encode(type, body.of(firstAges, List.of()), Map.of(), forHeartbeats);
         });
         Map<String, Long> ages = ages(freshest.subList(0, withHeartbeats.count()), now);
+
+        Filled withEntries = addEntries(type, ages, entries, body);
+        if (withEntries != null) {
+            return withEntries;
+        }
+
+        byte[] datagram = withHeartbeats.datagram();
+        if (datagram == null) {
+            datagram = requireNonNull(encode(type, body.of(Map.of(), List.of())));
+        }
+        return new Filled(datagram, List.of());
+    }
+
+    /** Returns a message with these heartbeats and the entries that fit beside them, or null if none does. */
+    private @Nullable Filled addEntries(
+            Message.Type type, Map<String, Long> ages, List<Entry> entries, BodyFactory body) {
+        long size = config.packetSize();
         DatagramFill.Result withEntries = entriesFit.largest(entries.size(), most -> {
             List<Entry> first = entries.subList(0, most);
             return encode(type, body.of(ages, first), leases.apply(first), size);
         });
         byte[] datagram = withEntries.datagram();
         List<Entry> carried = entries.subList(0, withEntries.count());
+
         if (withEntries.count() == 0 && entries.size() > 1) {
             // A small entry may fit even though the first entry does not (MGP1-DIS-002).
             carried = List.of(Collections.min(entries, Comparator.comparingInt(Entry::size)));
             datagram = encode(type, body.of(ages, carried), leases.apply(carried), size);
         }
-        if (datagram == null) {
-            datagram = withHeartbeats.datagram();
-            carried = List.of();
-        }
-        return new Filled(
-                requireNonNull(datagram == null ? encode(type, body.of(Map.of(), List.of())) : datagram), carried);
+        return datagram == null ? null : new Filled(datagram, carried);
     }
 
     private static Map<String, Long> ages(List<Member> members, Mono now) {

@@ -13,7 +13,13 @@ import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Message;
 import org.jspecify.annotations.Nullable;
 
-/** Decides which addresses to probe, and keeps the probes that wait for an answer. */
+/**
+ * Decides which addresses to probe, and keeps the probes that wait for an answer.
+ *
+ * <p>A <em>candidate</em> is an address that may belong to a member, because a peer's answer or the previous run named
+ * it. A probe is <em>open</em> until it is answered or forgotten. Most probes start a <em>pause</em> of half a gossip
+ * interval, which holds back further probes of that address (MGP1-DIS-005).
+ */
 final class Probes {
     /** Above this, the oldest probes are forgotten: a flood must not fill the memory. */
     private static final int MAX_REMEMBERED = 65_536;
@@ -34,6 +40,7 @@ final class Probes {
     /** The seeds, and when to report each as silent. */
     private final Map<String, Mono> seeds = new LinkedHashMap<>();
 
+    /** The open probes by ping id, oldest first. */
     private final Map<String, Probe> unanswered = new LinkedHashMap<>();
     /** Addresses and hosts with the time of their last probe, oldest first. */
     private final Map<String, Mono> lastProbe = new LinkedHashMap<>();
@@ -59,7 +66,8 @@ final class Probes {
         seeds.keySet().retainAll(addresses);
         Mono answerDue = now.mono().plus(config.get(Parameter.FAILURE_TIMEOUT));
         for (String address : addresses) {
-            if (seeds.putIfAbsent(address, answerDue) == null) {
+            boolean isNew = seeds.putIfAbsent(address, answerDue) == null;
+            if (isNew) {
                 probe(address, now);
             }
         }
@@ -78,8 +86,8 @@ final class Probes {
 
     /** Whether an address was probed with this ping id. */
     boolean isOpen(String pingId, String address) {
-        return unanswered.containsKey(pingId)
-                && unanswered.get(pingId).address().equals(address);
+        Probe probe = unanswered.get(pingId);
+        return probe != null && probe.address().equals(address);
     }
 
     /** The probe that a PONG answers, or null; each has one answer (MGP1-LIV-004). */
@@ -116,16 +124,22 @@ final class Probes {
             }
         }
         members.earlyProbeTarget(now.mono()).ifPresent(member -> probe(member.address, now));
+
         if (join instanceof Join.Probing) {
             seeds.keySet().forEach(seed -> probe(seed, now));
         }
-        seeds.entrySet().stream()
-                .filter(seed -> now.mono().hasReached(seed.getValue()))
-                .forEach(seed -> {
-                    seed.setValue(now.mono().plus(SEED_REPORT_PAUSE_MS));
-                    events.accept(new Event.SeedSilent(seed.getKey()));
-                });
+        reportSilentSeeds(now.mono());
+
         probeCandidates(now);
+    }
+
+    private void reportSilentSeeds(Mono now) {
+        for (Map.Entry<String, Mono> seed : seeds.entrySet()) {
+            if (now.hasReached(seed.getValue())) {
+                seed.setValue(now.plus(SEED_REPORT_PAUSE_MS));
+                events.accept(new Event.SeedSilent(seed.getKey()));
+            }
+        }
     }
 
     /** Returns whether a peer has accepted this node as a member. */
@@ -141,12 +155,19 @@ final class Probes {
     /** Probes as many candidates as allowed (MGP1-LIV-015). */
     void probeCandidates(Clocks now) {
         candidates.values().removeIf(named -> now.mono().since(named) > config.get(Parameter.FAILURE_TIMEOUT));
+
         long probed = candidates.keySet().stream()
                 .filter(address -> isPaused(address, now.mono()))
                 .count();
         for (String address : List.copyOf(candidates.keySet())) {
-            if (probed < CANDIDATES_AT_ONCE && probe(address, now)) {
+            if (probed >= CANDIDATES_AT_ONCE) {
+                break;
+            }
+
+            boolean wasSent = probe(address, now);
+            if (wasSent) {
                 probed++;
+                // Move the address to the end, so that the other candidates get their turn.
                 candidates.put(address, candidates.remove(address));
             }
         }
@@ -155,6 +176,7 @@ final class Probes {
     /** Probes the seeds that are not live members, and one DEAD or remembered address. */
     void reconnect(Clocks now) {
         seeds.keySet().stream().filter(seed -> !members.isLive(seed)).forEach(seed -> probe(seed, now));
+
         String address = members.randomDeadOrRemembered();
         if (address != null) {
             probe(address, now);
@@ -182,11 +204,11 @@ final class Probes {
         String host = Address.host(address);
         // One host can have any number of ports, so an attacker could name them all (MGP1-DIS-006).
         boolean limitsHost = !members.hasHost(host) && !seeds.containsKey(address);
-        if (address.equals(config.address())
-                || isPaused(address, now.mono())
-                || (limitsHost && isPaused(host, now.mono()))) {
+        boolean mustWait = isPaused(address, now.mono()) || (limitsHost && isPaused(host, now.mono()));
+        if (address.equals(config.address()) || mustWait) {
             return false;
         }
+
         startPause(address, now.mono());
         if (limitsHost) {
             startPause(host, now.mono());
@@ -231,9 +253,11 @@ final class Probes {
         forget(lastProbe.values().iterator(), lastProbe.size(), last -> now.since(last) >= config.halfInterval());
     }
 
+    /** Removes the oldest items for as long as they have expired or there are too many. */
     private static <T> void forget(Iterator<T> oldestFirst, int size, Predicate<T> isExpired) {
         for (int left = size; oldestFirst.hasNext(); left--) {
-            if (!isExpired.test(oldestFirst.next()) && left <= MAX_REMEMBERED) {
+            T oldest = oldestFirst.next();
+            if (!isExpired.test(oldest) && left <= MAX_REMEMBERED) {
                 return;
             }
             oldestFirst.remove();

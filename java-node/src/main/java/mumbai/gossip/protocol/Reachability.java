@@ -45,11 +45,13 @@ final class Reachability {
             lastProgress = now;
             lastAccepted = now;
         }
+
         if (now.since(lastAccepted) >= patience) {
             return Optional.of(Warning.UNREACHABLE);
         }
-        return !isSynchronized && now.since(lastProgress) >= patience
-                ? Optional.of(Warning.SYNC_STALLED)
-                : Optional.empty();
+        if (!isSynchronized && now.since(lastProgress) >= patience) {
+            return Optional.of(Warning.SYNC_STALLED);
+        }
+        return Optional.empty();
     }
 }

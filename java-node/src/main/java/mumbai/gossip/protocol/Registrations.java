@@ -55,11 +55,10 @@ final class Registrations {
 
     /** Returns this run's registrations that are dated before {@code oldest} or after {@code horizon}. */
     List<Entry> outside(Wall oldest, Wall horizon) {
-        return Stream.concat(
-                        byAge.stream().takeWhile(entry -> oldest.isAfter(Wall.timestamp(entry))),
-                        byAge.descendingSet().stream()
-                                .takeWhile(entry -> Wall.timestamp(entry).isAfter(horizon)))
-                .toList();
+        Stream<Entry> tooOld = byAge.stream().takeWhile(entry -> oldest.isAfter(Wall.timestamp(entry)));
+        Stream<Entry> futureDated = byAge.descendingSet().stream()
+                .takeWhile(entry -> Wall.timestamp(entry).isAfter(horizon));
+        return Stream.concat(tooOld, futureDated).toList();
     }
 
     /** Returns this run's registrations that no received entry has replaced. */

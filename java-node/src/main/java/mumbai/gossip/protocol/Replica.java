@@ -45,6 +45,7 @@ final class Replica {
         if (node.hasLeft()) {
             node.warnings.warn(Warning.WRITE_AFTER_LEAVE, node.mono());
         }
+
         node.registrations.wrote(entry);
         node.pendingWrites.record(entry, node.mono());
         node.broadcast.add(entry, Source.GOSSIP, node.mono());
@@ -61,14 +62,18 @@ final class Replica {
     void repairRegistrations() {
         long maxAge = node.config.get(Parameter.TOMBSTONE_RETENTION) / 2;
         node.registrations.outside(node.wall().plus(-maxAge), node.horizon()).forEach(this::renew);
-        if (node.registrations.hasForeign() && node.members.holdsOwnId()) {
-            for (String key : node.registrations.takeForeign(node.leases.isInheriting(node.mono()))) {
-                Entry own = node.registrations.own(key);
-                if (own != null) {
-                    renew(own);
-                } else {
-                    retractRegistration(key);
-                }
+
+        if (!node.registrations.hasForeign() || !node.members.holdsOwnId()) {
+            return;
+        }
+
+        boolean isInheriting = node.leases.isInheriting(node.mono());
+        for (String key : node.registrations.takeForeign(isInheriting)) {
+            Entry own = node.registrations.own(key);
+            if (own != null) {
+                renew(own);
+            } else {
+                retractRegistration(key);
             }
         }
     }
@@ -80,7 +85,7 @@ final class Replica {
 
     private void renew(Entry registration) {
         try {
-            write(registration.key(), registration.value(), true);
+            write(registration.key(), registration.value(), /* registered= */ true);
         } catch (RefusedException e) {
             node.counters.add(e.reason());
         }
@@ -95,6 +100,7 @@ final class Replica {
         if (held == null || !held.registered()) {
             return;
         }
+
         try {
             Wall time = node.store.isAhead(held, node.wall()) ? node.wall() : Wall.timestamp(held);
             // This needs no confirmation, because peers hide the registration anyway once this node is gone.

@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import java.util.List;
 import java.util.Map;
+import mumbai.gossip.protocol.Outbox.BodyFactory;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
@@ -20,11 +21,8 @@ final class Sender {
     void sendProbe(String address, String pingId) {
         Member member = node.members.get(address);
         if (member != null && member.isLive() && !member.legacy) {
-            sendFull(
-                    address,
-                    Message.Type.GOSSIP,
-                    Map.of(),
-                    (heartbeats, entries) -> Body.gossip(pingId, heartbeats, entries));
+            BodyFactory body = (heartbeats, entries) -> Body.gossip(pingId, heartbeats, entries);
+            sendFull(address, Message.Type.GOSSIP, Map.of(), body);
         } else {
             node.outbox.send(address, requireNonNull(node.outbox.encode(Message.Type.PING, Body.ping(pingId))));
         }
@@ -39,11 +37,13 @@ final class Sender {
             node.probes.probe(member, node.now());
             return;
         }
+
         node.probes.tryOpen(member, node.now()).ifPresent(pingId -> {
             List<Member> heartbeats =
                     node.config.keyring() == null ? node.members.fresher(Map.of(), node.mono()) : List.of();
-            Outbox.Full body = (ages, fitting) -> Body.gossip(pingId, ages, fitting);
+            BodyFactory body = (ages, fitting) -> Body.gossip(pingId, ages, fitting);
             Outbox.Filled probe = node.outbox.fill(Message.Type.GOSSIP, heartbeats, entries, node.mono(), body);
+
             node.outbox.send(member, probe.datagram());
             node.witnesses.probed(pingId, probe.entries());
         });
@@ -58,29 +58,33 @@ final class Sender {
     /** Answers a member's GOSSIP with the heartbeats that it lacks, and with recent entries. */
     void sendLongPong(String to, Message probe) {
         String pingId = probe.body().pingId();
-        sendFull(
-                to,
-                Message.Type.PONG,
-                probe.body().heartbeats(),
-                (heartbeats, entries) -> Body.pong(pingId, node.config.metadata(), heartbeats, entries));
+        BodyFactory body = (heartbeats, entries) -> Body.pong(pingId, node.config.metadata(), heartbeats, entries);
+        sendFull(to, Message.Type.PONG, probe.body().heartbeats(), body);
     }
 
     /** Sends recent entries, and the heartbeats that are missing or older in {@code received}. */
-    private void sendFull(String to, Message.Type type, Map<String, Long> received, Outbox.Full body) {
+    private void sendFull(String to, Message.Type type, Map<String, Long> received, BodyFactory body) {
         Mono now = node.mono();
-        Outbox outbox = node.outbox;
         List<Entry> recent = node.broadcast.recent(node.store, now);
-        // With encryption, entries follow in a message of their own (MGP1-SEA-002).
-        boolean separate = node.config.keyring() != null && !recent.isEmpty();
-        Outbox.Filled first =
-                outbox.fill(type, node.members.fresher(received, now), separate ? List.of() : recent, now, body);
-        outbox.send(to, first.datagram());
-        if (separate
-                && (type == Message.Type.GOSSIP
-                        || requireNonNull(node.members.get(to)).admitEntries(now, node.gossipInterval() / 2))) {
-            Outbox.Full gossip = (none, entries) -> Body.gossip(null, none, entries);
-            Outbox.Filled second = outbox.fill(Message.Type.GOSSIP, List.of(), recent, now, gossip);
-            outbox.send(to, second.datagram());
+        List<Member> heartbeats = node.members.fresher(received, now);
+        if (node.config.keyring() == null || recent.isEmpty()) {
+            sendFilled(to, type, heartbeats, recent, body);
+            return;
         }
+
+        // With encryption, entries follow in a message of their own (MGP1-SEA-002).
+        sendFilled(to, type, heartbeats, List.of(), body);
+        boolean mayFollow = type == Message.Type.GOSSIP
+                || requireNonNull(node.members.get(to)).admitEntries(now, node.gossipInterval() / 2);
+        if (mayFollow) {
+            BodyFactory gossip = (noHeartbeats, entries) -> Body.gossip(null, noHeartbeats, entries);
+            sendFilled(to, Message.Type.GOSSIP, List.of(), recent, gossip);
+        }
+    }
+
+    private void sendFilled(
+            String to, Message.Type type, List<Member> heartbeats, List<Entry> entries, BodyFactory body) {
+        Outbox.Filled filled = node.outbox.fill(type, heartbeats, entries, node.mono(), body);
+        node.outbox.send(to, filled.datagram());
     }
 }

@@ -13,11 +13,17 @@ final class Stop {
     /** How long the node waits after a confirmation for the next. A busy peer can be ten seconds behind. */
     private static final long PATIENCE = 15_000;
 
+    /** When overtime begins. */
     private final Mono overtime;
+    /** When the node stops waiting for confirmations, unless another one arrives. */
     private Mono givesUp;
+    /** The number of unconfirmed entries at the last call of {@link #trackProgress}. */
     private int unconfirmed;
+    /** Whether an entry without a witness has arrived in overtime. */
     private boolean hasSteadyWriter;
+    /** The node leaves by then, whatever it is waiting for. */
     private Mono deadline = Mono.NEVER;
+    /** When the {@link #GRACE} ends, once it has begun. */
     private Mono graceEnd = Mono.NEVER;
 
     /** What a stopping node is waiting for. */
@@ -60,16 +66,19 @@ final class Stop {
 
     /** Decides whether the node leaves now. */
     boolean isOver(Mono now, Awaiting awaiting) {
-        return now.hasReached(deadline)
-                || switch (awaiting) {
-                    // The writes of peers can keep the queue from ever being empty.
-                    case HANDOFF -> now.hasReached(overtime) && unconfirmed == 0;
-                    case CONFIRMATION -> {
-                        graceEnd = graceEnd.min(now.plus(GRACE));
-                        yield now.hasReached(graceEnd);
-                    }
-                    case NOTHING -> true;
-                };
+        if (now.hasReached(deadline)) {
+            return true;
+        }
+
+        return switch (awaiting) {
+            // The writes of peers can keep the queue from ever being empty.
+            case HANDOFF -> now.hasReached(overtime) && unconfirmed == 0;
+            case CONFIRMATION -> {
+                graceEnd = graceEnd.min(now.plus(GRACE));
+                yield now.hasReached(graceEnd);
+            }
+            case NOTHING -> true;
+        };
     }
 
     /** Returns the next time at which {@link #isOver} can change without any input. */

@@ -47,24 +47,40 @@ final class VisibleEntries {
     /** Follows a change of what the store holds for a key; either entry can be null. */
     void replace(@Nullable Entry before, @Nullable Entry after) {
         if (before != null && before.registered()) {
-            requireNonNull(registrations.get(before.sourceNode())).remove(before.key());
-            hiddenRegistrations -= isShown(before, writers) ? 0 : 1;
+            removeRegistration(before);
         }
         if (after != null && after.registered()) {
-            registrations
-                    .computeIfAbsent(after.sourceNode(), writer -> new HashMap<>())
-                    .put(after.key(), after);
-            hiddenRegistrations += isShown(after, writers) ? 0 : 1;
+            addRegistration(after);
         }
-        boolean hidden = after == null || after.deleted() || (after.registered() && !isShown(after, writers));
-        show(after == null ? requireNonNull(before).key() : after.key(), hidden ? null : after);
+
+        String key = after == null ? requireNonNull(before).key() : after.key();
+        boolean isHidden = after == null || after.deleted() || (after.registered() && !isShown(after, writers));
+        show(key, isHidden ? null : after);
     }
 
+    private void addRegistration(Entry registration) {
+        registrations
+                .computeIfAbsent(registration.sourceNode(), writer -> new HashMap<>())
+                .put(registration.key(), registration);
+        if (!isShown(registration, writers)) {
+            hiddenRegistrations++;
+        }
+    }
+
+    private void removeRegistration(Entry registration) {
+        requireNonNull(registrations.get(registration.sourceNode())).remove(registration.key());
+        if (!isShown(registration, writers)) {
+            hiddenRegistrations--;
+        }
+    }
+
+    /** Makes readers see an entry, or nothing for null, and reports it if the value changes. */
     private void show(String key, @Nullable Entry entry) {
         Entry before = entry == null ? visible.remove(key) : visible.put(key, entry);
-        boolean isSame =
-                Objects.equals(before == null ? null : before.valueText(), entry == null ? null : entry.valueText());
-        if (!isSame) {
+
+        String oldValue = before == null ? null : before.valueText();
+        String newValue = entry == null ? null : entry.valueText();
+        if (!Objects.equals(oldValue, newValue)) {
             events.accept(new Event.KeyChanged(key, before, entry));
         }
     }
@@ -79,18 +95,27 @@ final class VisibleEntries {
         if (visibleFrom == writers) {
             return;
         }
+
         Map<String, Wall> before = writers;
         writers = visibleFrom;
+
         registrations.forEach((writer, entries) -> {
             if (!Objects.equals(before.get(writer), writers.get(writer))) {
-                entries.forEach((key, entry) -> {
-                    if (isShown(entry, before) != isShown(entry, writers)) {
-                        hiddenRegistrations += isShown(entry, writers) ? -1 : 1;
-                        show(key, isShown(entry, writers) ? entry : null);
-                    }
-                });
+                entries.values().forEach(entry -> updateVisibility(entry, before));
             }
         });
         registrations.values().removeIf(Map::isEmpty);
+    }
+
+    private void updateVisibility(Entry registration, Map<String, Wall> writersBefore) {
+        boolean wasShown = isShown(registration, writersBefore);
+        boolean isShown = isShown(registration, writers);
+        if (isShown && !wasShown) {
+            hiddenRegistrations--;
+            show(registration.key(), registration);
+        } else if (wasShown && !isShown) {
+            hiddenRegistrations++;
+            show(registration.key(), null);
+        }
     }
 }

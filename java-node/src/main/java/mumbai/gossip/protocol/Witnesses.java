@@ -138,7 +138,7 @@ final class Witnesses {
     Stream<Entry> unconfirmed(Doubt... doubts) {
         List<Doubt> wanted = List.of(doubts);
         return unconfirmed.values().stream()
-                .filter(it -> wanted.contains(it.doubt()))
+                .filter(open -> wanted.contains(open.doubt()))
                 .map(Unconfirmed::entry);
     }
 
@@ -153,8 +153,9 @@ final class Witnesses {
      */
     List<Entry> sample() {
         List<Unconfirmed> awaited = unconfirmed.values().stream()
-                .filter(it -> it.doubt() != Doubt.SKIPPED)
+                .filter(open -> open.doubt() != Doubt.SKIPPED)
                 .toList();
+
         Set<Entry> chosen = new LinkedHashSet<>();
         for (int length = 1; chosen.size() < Math.min(SAMPLE, awaited.size()); length++) {
             Set<String> prefixes = new HashSet<>();
@@ -169,15 +170,18 @@ final class Witnesses {
 
     /** Forgets the peers that have left, died or restarted, and finds the entries that this orphans. */
     void review(Members members) {
-        if (!peers.keySet().removeIf(peer -> !members.isStaying(peer.address(), peer.updated()))) {
+        boolean hasLostPeer = peers.keySet().removeIf(peer -> !members.isStaying(peer.address(), peer.updated()));
+        if (!hasLostPeer) {
             return;
         }
+
         Set<Witness> staying = new HashSet<>(peers.values());
         // Each digit gets its new witness first, so that the entries are visited once, however many peers there are.
         Map<String, Witness> byDigit = new HashMap<>();
         for (Witness peer : peers.values()) {
             equalDigits("", peer.digests).forEach(digit -> byDigit.putIfAbsent(digit, peer));
         }
+
         store.forEach((path, entry) -> {
             Witness witness = byDigit.get(Store.digit(path, 0));
             Known about = known.get(entry.key());
@@ -217,6 +221,7 @@ final class Witnesses {
             Witness peer = sender(message);
             body.localData().forEach(entry -> confirm(entry, peer));
         }
+
         if (body.digests() != null) {
             confirmEqual(body.prefix(), body.digests(), sender(message));
             if (body.prefix().isEmpty()) {
@@ -254,6 +259,7 @@ final class Witnesses {
                 keys.add(key);
             }
         });
+
         Shown shown = new Shown(keys, peer.latest);
         peer.shown = peer.shown.isEmpty() ? List.of(shown) : List.of(shown, peer.shown.get(0));
     }
@@ -268,32 +274,63 @@ final class Witnesses {
         if (peer.shown.isEmpty()) {
             return;
         }
-        Set<String> shown = peer.shown.stream()
-                .filter(it -> it.by() < message.timestamp())
-                .map(Shown::keys)
-                .findFirst()
-                .orElse(Set.of());
+
+        Set<String> shown = keysShownBefore(message, peer);
         Predicate<Entry> wasHeld =
                 entry -> shown.contains(entry.key()) && store.isAcceptable(entry, Wall.timestamp(message));
-        int covered = asked.getOrDefault(message.address(), asked.size() == MAX_ASKED ? MAX_ASKED - 1 : -1);
-        Body response = message.body();
-        String prefix = response.prefix();
-        StringBuilder differing = new StringBuilder(response.more());
-        if (response.localData() != null) {
-            response.localData()
-                    .forEach(entry -> differing.append(Store.digit(Sha256.of(entry.key()), prefix.length())));
-        }
+        int covered = coveredEpoch(message.address());
+        String prefix = message.body().prefix();
+        String differing = differingDigits(message.body());
+
         for (String digit : store.belowEachDigit(prefix).keySet()) {
             List<Entry> below = store.entriesBelow(prefix + digit);
-            boolean differs = differing.indexOf(digit) >= 0;
-            boolean isEqual = !differs && below.stream().anyMatch(wasHeld);
-            for (Entry entry : below) {
-                Unconfirmed open = unconfirmed.get(entry.key());
-                if (open != null && isEqual && known(entry.key()).epoch() <= covered) {
-                    addHolder(entry.key(), peer);
-                } else if (open != null && differs && open.doubt() == Doubt.ORPHANED) {
-                    unconfirmed.put(entry.key(), new Unconfirmed(entry, open.path(), Doubt.MISSING));
-                }
+            if (differing.contains(digit)) {
+                below.forEach(this::markMissing);
+            } else if (below.stream().anyMatch(wasHeld)) {
+                confirmCovered(below, covered, peer);
+            }
+        }
+    }
+
+    /** Returns the keys that a peer is known to have held when it wrote a response. */
+    private static Set<String> keysShownBefore(Message response, Witness peer) {
+        for (Shown shown : peer.shown) {
+            if (shown.by() < response.timestamp()) {
+                return shown.keys();
+            }
+        }
+        return Set.of();
+    }
+
+    /** Returns the last epoch whose entries every request to an address has covered, or -1 if there is none. */
+    private int coveredEpoch(String address) {
+        int otherwise = asked.size() == MAX_ASKED ? MAX_ASKED - 1 : -1;
+        return asked.getOrDefault(address, otherwise);
+    }
+
+    /** Returns the digits that a response names, or for which it has entries. A digit can occur several times. */
+    private static String differingDigits(Body response) {
+        StringBuilder digits = new StringBuilder(response.more());
+        if (response.localData() != null) {
+            for (Entry entry : response.localData()) {
+                digits.append(
+                        Store.digit(Sha256.of(entry.key()), response.prefix().length()));
+            }
+        }
+        return digits.toString();
+    }
+
+    private void markMissing(Entry entry) {
+        Unconfirmed open = unconfirmed.get(entry.key());
+        if (open != null && open.doubt() == Doubt.ORPHANED) {
+            unconfirmed.put(entry.key(), new Unconfirmed(entry, open.path(), Doubt.MISSING));
+        }
+    }
+
+    private void confirmCovered(List<Entry> entries, int coveredEpoch, Witness peer) {
+        for (Entry entry : entries) {
+            if (isUnconfirmed(entry) && known(entry.key()).epoch() <= coveredEpoch) {
+                addHolder(entry.key(), peer);
             }
         }
     }
@@ -313,10 +350,12 @@ final class Witnesses {
         if (unconfirmed.isEmpty()) {
             return;
         }
+
         Set<String> equal = equalDigits(prefix, theirs);
         if (equal.isEmpty()) {
             return;
         }
+
         for (Unconfirmed open : unconfirmedBelow(prefix)) {
             if (equal.contains(Store.digit(open.path(), prefix.length()))) {
                 addHolder(open.entry().key(), peer);
@@ -329,6 +368,7 @@ final class Witnesses {
         if (prefix.isEmpty()) {
             return new ArrayList<>(unconfirmed.values());
         }
+
         List<Unconfirmed> below = new ArrayList<>();
         for (Entry entry : store.entriesBelow(prefix)) {
             Unconfirmed open = unconfirmed.get(entry.key());
@@ -349,6 +389,7 @@ final class Witnesses {
     private void addHolder(String key, Witness peer) {
         Known about = known(key);
         if (!about.has(peer)) {
+            // The new witness goes first, and displaces the oldest.
             System.arraycopy(about.holders(), 0, about.holders(), 1, MAX_HOLDERS - 1);
             about.holders()[0] = peer;
         }
