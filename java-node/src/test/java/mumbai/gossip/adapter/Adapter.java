@@ -9,6 +9,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.HexFormat;
+import java.util.List;
 import mumbai.gossip.Version;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.CanonicalJson;
@@ -22,8 +23,13 @@ import mumbai.gossip.wire.RefusedException;
  * from any thread, and a program with one request per line.
  */
 public final class Adapter {
-    private static final Codec CODEC = new Codec(null, false);
-    private static final Codec LEGACY_CODEC = new Codec(null, true);
+    private static final List<String> PROFILES =
+            List.of("core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases");
+    private static final List<String> CAPABILITIES =
+            List.of("codec", "core", "lease", "save", "parallel", "with-state");
+
+    private static final Codec CODEC = new Codec(null, /* legacy= */ false);
+    private static final Codec LEGACY_CODEC = new Codec(null, /* legacy= */ true);
     private static final CoreOps CORE = new CoreOps();
 
     private Adapter() {}
@@ -47,6 +53,7 @@ public final class Adapter {
     public static byte[] handle(byte[] request) {
         ObjectNode response = JsonNodeFactory.instance.objectNode();
         response.set("id", NullNode.instance);
+
         try {
             Request parsed = Request.parse(request);
             JsonNode id = parsed.json().path("id");
@@ -72,6 +79,7 @@ public final class Adapter {
         if (result == null) {
             throw new AdapterException("unknown-op", "unknown operation " + op);
         }
+
         if (request.flag("withState")) {
             result.set("state", CORE.handle("state", request));
         }
@@ -79,25 +87,13 @@ public final class Adapter {
     }
 
     private static ObjectNode hello() {
-        ObjectNode hello =
-                JsonNodeFactory.instance.objectNode().put("adapter", 1).put("name", Version.NAME);
-        hello.put("language", "Java").put("version", Version.NUMBER);
-        hello.putArray("profiles")
-                .add("core")
-                .add("membership")
-                .add("anti-entropy")
-                .add("legacy")
-                .add("sealed")
-                .add("recovery")
-                .add("networks")
-                .add("leases");
-        hello.putArray("capabilities")
-                .add("codec")
-                .add("core")
-                .add("lease")
-                .add("save")
-                .add("parallel")
-                .add("with-state");
+        ObjectNode hello = JsonNodeFactory.instance.objectNode();
+        hello.put("adapter", 1);
+        hello.put("name", Version.NAME);
+        hello.put("language", "Java");
+        hello.put("version", Version.NUMBER);
+        PROFILES.forEach(hello.putArray("profiles")::add);
+        CAPABILITIES.forEach(hello.putArray("capabilities")::add);
         return hello;
     }
 
@@ -106,32 +102,40 @@ public final class Adapter {
         Keyring keyring = request.keyring();
         if (keyring != null) {
             try {
-                datagram = keyring.open(datagram, request.integer("wall"), Parameter.SEAL_WINDOW.defaultValue())
-                        .frame();
+                long window = Parameter.SEAL_WINDOW.defaultValue();
+                datagram =
+                        keyring.open(datagram, request.integer("wall"), window).frame();
             } catch (RefusedException e) {
                 return Codec.rejection(e.reason());
             }
         }
-        return (request.flag("legacy") ? LEGACY_CODEC : CODEC).answer(datagram);
+
+        Codec codec = request.flag("legacy") ? LEGACY_CODEC : CODEC;
+        return codec.answer(datagram);
     }
 
     private static ObjectNode encode(Request request) throws AdapterException {
         ObjectNode result = JsonNodeFactory.instance.objectNode();
-        ObjectNode meaning = request.object("message").json();
-        Keyring keyring = request.keyring();
         try {
-            byte[] datagram = keyring == null
-                    ? Codec.encode(meaning)
-                    : keyring.encode(
-                            Codec.message(meaning),
-                            Parameter.COMPRESSION_THRESHOLD.defaultValue(),
-                            Parameter.MAX_PACKET_SIZE.defaultValue(),
-                            request.integer("wall"));
-            return datagram == null
-                    ? result.put("refused", Reason.SIZE_PACKET.code())
-                    : result.put("datagram", HexFormat.of().formatHex(datagram));
+            return result.put("datagram", HexFormat.of().formatHex(datagramOf(request)));
         } catch (RefusedException e) {
             return result.put("refused", e.reason().code());
         }
+    }
+
+    private static byte[] datagramOf(Request request) throws AdapterException, RefusedException {
+        ObjectNode meaning = request.object("message").json();
+        Keyring keyring = request.keyring();
+        if (keyring == null) {
+            return Codec.encode(meaning);
+        }
+
+        long threshold = Parameter.COMPRESSION_THRESHOLD.defaultValue();
+        long maxSize = Parameter.MAX_PACKET_SIZE.defaultValue();
+        byte[] datagram = keyring.encode(Codec.message(meaning), threshold, maxSize, request.integer("wall"));
+        if (datagram == null) {
+            throw new RefusedException(Reason.SIZE_PACKET);
+        }
+        return datagram;
     }
 }

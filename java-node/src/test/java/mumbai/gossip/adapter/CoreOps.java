@@ -5,10 +5,10 @@ import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.HexFormat;
 import java.util.Map;
-import java.util.Objects;
 import java.util.concurrent.ConcurrentHashMap;
 import mumbai.gossip.protocol.Config;
 import mumbai.gossip.protocol.Effects;
+import mumbai.gossip.protocol.Event;
 import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Now;
 import mumbai.gossip.protocol.Outcome;
@@ -21,30 +21,34 @@ import mumbai.gossip.wire.RefusedException;
 
 /** The capability {@code core}: machines under handles. Each is locked while it works. */
 final class CoreOps {
+    private static final int MAX_PREFIX_DIGITS = 64;
+
     private final Map<String, Node> nodes = new ConcurrentHashMap<>();
 
-    /** A machine with its keys, or null. */
+    /** {@code keyring} is null for a machine without keys. */
     private record Node(Machine machine, Keyring keyring) {}
 
     /** The result, or null if {@code core} does not have this operation. */
     ObjectNode handle(String op, Request request) throws AdapterException {
         return switch (op) {
             case "create" -> create(request);
-            case "destroy" -> {
-                node(request);
-                nodes.remove(request.text("node"));
-                yield JsonNodeFactory.instance.objectNode();
-            }
+            case "destroy" -> destroy(request);
             case "keys" -> {
                 Node node = node(request);
                 synchronized (node.machine()) {
                     yield replaceKeys(node, request);
                 }
             }
-            case "datagram", "tick", "set", "delete", "get", "stop", "leave", "state", "digest", "save" -> {
+            case "datagram", "tick", "set", "delete", "stop", "leave" -> {
                 Machine machine = node(request).machine();
                 synchronized (machine) {
-                    yield call(op, machine, request);
+                    yield step(op, machine, request);
+                }
+            }
+            case "get", "state", "digest", "save" -> {
+                Machine machine = node(request).machine();
+                synchronized (machine) {
+                    yield query(op, machine, request);
                 }
             }
             default -> null;
@@ -52,14 +56,24 @@ final class CoreOps {
     }
 
     private ObjectNode create(Request request) throws AdapterException {
-        Config config = request.object("config").config();
-        Machine machine =
-                new Machine(config, request.now(), request.object("config").saved(), Map.of());
-        machine.inheritRegistrations(request.object("config").lease());
-        if (nodes.putIfAbsent(request.text("node"), new Node(machine, config.keyring())) != null) {
-            throw AdapterException.badRequest("node " + request.text("node") + " exists already");
+        Request settings = request.object("config");
+        Config config = settings.config();
+        Machine machine = new Machine(config, request.now(), settings.saved(), Map.of());
+        machine.inheritRegistrations(settings.lease());
+
+        String handle = request.text("node");
+        Node existing = nodes.putIfAbsent(handle, new Node(machine, config.keyring()));
+        if (existing != null) {
+            throw AdapterException.badRequest("node " + handle + " exists already");
         }
         return effects(machine);
+    }
+
+    private ObjectNode destroy(Request request) throws AdapterException {
+        // Throws if there is no such node.
+        node(request);
+        nodes.remove(request.text("node"));
+        return JsonNodeFactory.instance.objectNode();
     }
 
     private Node node(Request request) throws AdapterException {
@@ -74,6 +88,7 @@ final class CoreOps {
         if (node.keyring() == null) {
             throw AdapterException.badRequest("node " + request.text("node") + " was created without keys");
         }
+
         try {
             node.keyring().replace(request.text("keys"));
         } catch (IllegalArgumentException e) {
@@ -82,14 +97,14 @@ final class CoreOps {
         return effects(node.machine());
     }
 
-    private static ObjectNode call(String op, Machine machine, Request request) throws AdapterException {
-        ObjectNode result = JsonNodeFactory.instance.objectNode();
+    /** Runs an operation that can change a machine, and returns its effects or its refusal. */
+    private static ObjectNode step(String op, Machine machine, Request request) throws AdapterException {
         Now now = request.now();
         try {
             switch (op) {
                 case "datagram" -> {
-                    ObjectNode outcome = outcome(machine.receive(now, address(request), request.hex("datagram")));
-                    return effects(machine).set("outcome", outcome);
+                    Outcome outcome = machine.receive(now, address(request), request.hex("datagram"));
+                    return effects(machine).set("outcome", outcome(outcome));
                 }
                 case "tick" -> machine.tick(now);
                 case "set" -> machine.write(now, request.text("key"), request.any("value"), request.flag("registered"));
@@ -99,27 +114,40 @@ final class CoreOps {
                     machine.confirmEntries(now);
                 }
                 case "leave" -> machine.leave(now);
-                case "get" -> {
-                    Entry entry = machine.visibleEntries().get(request.text("key"));
-                    return result.set("entry", entry == null ? null : entry.json(true));
-                }
-                case "save" -> {
-                    return result.set("saved", ToJson.of(machine.snapshot()));
-                }
-                case "digest" -> {
-                    if (!Names.isHex(request.text("prefix"), 0, 64)) {
-                        throw AdapterException.badRequest("prefix is not 0 to 64 lower-case hexadecimal digits");
-                    }
-                    return result.put("digest", machine.digest(request.text("prefix")));
-                }
-                default -> {
-                    return ToJson.of(machine.status(), machine.allEntries());
-                }
+                default -> throw new IllegalArgumentException(op);
             }
             return effects(machine);
         } catch (RefusedException e) {
-            return result.put("refused", e.reason().code());
+            return JsonNodeFactory.instance
+                    .objectNode()
+                    .put("refused", e.reason().code());
         }
+    }
+
+    /** Runs an operation that only reads a machine. */
+    private static ObjectNode query(String op, Machine machine, Request request) throws AdapterException {
+        // A query does not use the time, but is invalid without it.
+        request.now();
+
+        ObjectNode result = JsonNodeFactory.instance.objectNode();
+        return switch (op) {
+            case "get" -> {
+                Entry entry = machine.visibleEntries().get(request.text("key"));
+                yield result.set("entry", entry == null ? null : entry.json(/* all= */ true));
+            }
+            case "state" -> ToJson.of(machine.status(), machine.allEntries());
+            case "digest" -> result.put("digest", machine.digest(prefix(request)));
+            case "save" -> result.set("saved", ToJson.of(machine.snapshot()));
+            default -> throw new IllegalArgumentException(op);
+        };
+    }
+
+    private static String prefix(Request request) throws AdapterException {
+        String prefix = request.text("prefix");
+        if (!Names.isHex(prefix, 0, MAX_PREFIX_DIGITS)) {
+            throw AdapterException.badRequest("prefix is not 0 to 64 lower-case hexadecimal digits");
+        }
+        return prefix;
     }
 
     private static String address(Request request) throws AdapterException {
@@ -133,21 +161,30 @@ final class CoreOps {
     private static ObjectNode effects(Machine machine) {
         Effects effects = machine.takeEffects();
         ObjectNode result = JsonNodeFactory.instance.objectNode();
+
         ArrayNode sent = result.putArray("sent");
-        effects.sent().forEach(outbound -> sent.addObject()
-                .put("to", outbound.to())
-                .put("datagram", HexFormat.of().formatHex(outbound.datagram())));
+        for (Effects.Outbound outbound : effects.sent()) {
+            String datagram = HexFormat.of().formatHex(outbound.datagram());
+            sent.addObject().put("to", outbound.to()).put("datagram", datagram);
+        }
+
         ArrayNode events = result.putArray("events");
-        effects.events().stream().map(ToJson::of).filter(Objects::nonNull).forEach(events::add);
+        for (Event event : effects.events()) {
+            ObjectNode json = ToJson.of(event);
+            if (json != null) {
+                events.add(json);
+            }
+        }
+
         return result.put("wake", machine.wake()).put("unsent", machine.hasUnsentEntries());
     }
 
     private static ObjectNode outcome(Outcome outcome) {
-        return outcome.rejected() != null
-                ? Codec.rejection(outcome.rejected())
-                : JsonNodeFactory.instance
-                        .objectNode()
-                        .put("verdict", "accepted")
-                        .set("skipped", Codec.json(outcome.skipped()));
+        if (outcome.rejected() != null) {
+            return Codec.rejection(outcome.rejected());
+        }
+
+        ObjectNode accepted = JsonNodeFactory.instance.objectNode().put("verdict", "accepted");
+        return accepted.set("skipped", Codec.json(outcome.skipped()));
     }
 }

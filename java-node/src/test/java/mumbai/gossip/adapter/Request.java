@@ -25,12 +25,12 @@ import mumbai.gossip.wire.RefusedException;
 
 /** A JSON object of the adapter protocol, whose members are read strictly. */
 record Request(ObjectNode json) {
-    private static final JsonMapper MAPPER = JsonMapper.builder(JsonFactory.builder()
-                    .streamReadConstraints(StreamReadConstraints.builder()
-                            .maxStringLength(Integer.MAX_VALUE)
-                            .maxNumberLength(Integer.MAX_VALUE)
-                            .build())
-                    .build())
+    private static final StreamReadConstraints NO_LIMITS = StreamReadConstraints.builder()
+            .maxStringLength(Integer.MAX_VALUE)
+            .maxNumberLength(Integer.MAX_VALUE)
+            .build();
+    private static final JsonMapper MAPPER = JsonMapper.builder(
+                    JsonFactory.builder().streamReadConstraints(NO_LIMITS).build())
             .enable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
             .build();
 
@@ -61,25 +61,32 @@ record Request(ObjectNode json) {
     }
 
     String text(String name) throws AdapterException {
-        if (any(name).isTextual()) {
-            return any(name).textValue();
+        JsonNode member = any(name);
+        if (!member.isTextual()) {
+            throw AdapterException.badRequest(name + " is not a string");
         }
-        throw AdapterException.badRequest(name + " is not a string");
+        return member.textValue();
     }
 
     /** The boolean of that name, false if absent. */
     boolean flag(String name) throws AdapterException {
-        if (!json.hasNonNull(name) || json.get(name).isBoolean()) {
-            return json.path(name).asBoolean();
+        if (!json.hasNonNull(name)) {
+            return false;
         }
-        throw AdapterException.badRequest(name + " is not a boolean");
+
+        JsonNode member = json.get(name);
+        if (!member.isBoolean()) {
+            throw AdapterException.badRequest(name + " is not a boolean");
+        }
+        return member.booleanValue();
     }
 
     long integer(String name) throws AdapterException {
-        if (any(name).isIntegralNumber() && any(name).canConvertToLong()) {
-            return any(name).longValue();
+        JsonNode member = any(name);
+        if (!member.isIntegralNumber() || !member.canConvertToLong()) {
+            throw AdapterException.badRequest(name + " is not an integer");
         }
-        throw AdapterException.badRequest(name + " is not an integer");
+        return member.longValue();
     }
 
     byte[] hex(String name) throws AdapterException {
@@ -108,26 +115,33 @@ record Request(ObjectNode json) {
         if (!json.hasNonNull("saved")) {
             return null;
         }
+
         Request saved = object("saved");
         List<String> members = new ArrayList<>();
         saved.any("members").forEach(member -> members.add(member.asText()));
+
+        Request savedEntries = saved.object("entries");
         List<Entry> entries = new ArrayList<>();
-        for (Map.Entry<String, JsonNode> item : saved.object("entries").json().properties()) {
-            Request entry = saved.object("entries").object(item.getKey());
-            try {
-                entries.add(Entry.of(
-                        item.getKey(),
-                        item.getValue().get("value"),
-                        entry.integer("timestamp"),
-                        entry.text("sourceNode"),
-                        entry.flag("deleted"),
-                        false));
-            } catch (RefusedException e) {
-                throw AdapterException.badRequest("the saved entry " + item.getKey() + " is invalid: "
-                        + e.reason().code());
-            }
+        for (Map.Entry<String, JsonNode> item : savedEntries.json().properties()) {
+            entries.add(savedEntries.savedEntry(item.getKey()));
         }
+
         return new Snapshot(saved.integer("updated"), members, entries);
+    }
+
+    private Entry savedEntry(String key) throws AdapterException {
+        Request entry = object(key);
+        JsonNode value = entry.json().get("value");
+        long timestamp = entry.integer("timestamp");
+        String sourceNode = entry.text("sourceNode");
+        boolean deleted = entry.flag("deleted");
+
+        try {
+            return Entry.of(key, value, timestamp, sourceNode, deleted, /* registered= */ false);
+        } catch (RefusedException e) {
+            throw AdapterException.badRequest(
+                    "the saved entry " + key + " is invalid: " + e.reason().code());
+        }
     }
 
     List<String> seeds() throws AdapterException {
@@ -157,6 +171,7 @@ record Request(ObjectNode json) {
         if (!json.hasNonNull("keys")) {
             return null;
         }
+
         try {
             String plain = json.hasNonNull("plain") ? text("plain") : "refuse";
             return new Keyring(text("keys"), Plain.valueOf(plain.toUpperCase(Locale.ROOT)));
@@ -168,7 +183,9 @@ record Request(ObjectNode json) {
     /** This object as the configuration of a machine. */
     Config config() throws AdapterException {
         String host = text("host");
-        String address = (host.indexOf(':') < 0 ? host : "[" + host + "]") + ":" + integer("port");
+        boolean isV6 = host.contains(":");
+        String address = (isV6 ? "[" + host + "]" : host) + ":" + integer("port");
+
         try {
             return new Config(
                     text("nodeId"),

@@ -17,20 +17,29 @@ final class ToJson {
     static ObjectNode of(Status status, List<Entry> all) {
         ObjectNode json = JsonNodeFactory.instance.objectNode();
         json.set("self", of(status.self()).put("address", status.self().address()));
+
         ObjectNode members = json.putObject("members");
-        status.members()
-                .forEach(member -> members.set(
-                        member.address(), of(member).put("state", member.state().name())));
-        ObjectNode entries = json.putObject("entries");
-        all.forEach(entry -> entries.set(entry.key(), entry.json(true)));
+        for (MemberStatus member : status.members()) {
+            members.set(member.address(), of(member).put("state", member.state().name()));
+        }
+
+        json.set("entries", byKey(all));
         status.counters().forEach(json.putObject("counters")::put);
         return json.put("synchronized", status.isSynchronized());
     }
 
     private static ObjectNode of(MemberStatus member) {
-        ObjectNode json =
-                JsonNodeFactory.instance.objectNode().put("id", member.id()).put("updated", member.updated());
+        ObjectNode json = JsonNodeFactory.instance.objectNode();
+        json.put("id", member.id()).put("updated", member.updated());
         return json.set("metadata", member.metadata());
+    }
+
+    private static ObjectNode byKey(List<Entry> entries) {
+        ObjectNode json = JsonNodeFactory.instance.objectNode();
+        for (Entry entry : entries) {
+            json.set(entry.key(), entry.json(/* all= */ true));
+        }
+        return json;
     }
 
     /** The event, or null if the adapter protocol has none like it. */
@@ -59,8 +68,7 @@ final class ToJson {
     static ObjectNode of(Snapshot snapshot) {
         ObjectNode json = JsonNodeFactory.instance.objectNode().put("updated", snapshot.updated());
         snapshot.members().forEach(json.putArray("members")::add);
-        ObjectNode entries = json.putObject("entries");
-        snapshot.entries().forEach(entry -> entries.set(entry.key(), entry.json(true)));
+        json.set("entries", byKey(snapshot.entries()));
         return json;
     }
 }

@@ -41,8 +41,9 @@ public final class Application {
     /** Makes a call, and returns its outcome. Rust calls this through JNI, with one thread for each application. */
     public static byte[] handle(byte[] request) throws IOException, InterruptedException, ExecutionException {
         JsonNode parsed = JSON.readTree(request);
-        Application application =
-                BY_NUMBER.computeIfAbsent(parsed.get("application").asLong(), it -> new Application());
+        long number = parsed.get("application").asLong();
+        Application application = BY_NUMBER.computeIfAbsent(number, absent -> new Application());
+
         Future<Object> outcome = application.inNewThread(() -> application.outcome(parsed.get("call")));
         return JSON.writeValueAsBytes(outcome.get());
     }
@@ -54,6 +55,7 @@ public final class Application {
         return task;
     }
 
+    /** Makes a call, and describes what it returned or threw. */
     private Object outcome(JsonNode call) {
         try {
             return Collections.singletonMap("returned", result(call));
@@ -82,10 +84,12 @@ public final class Application {
         };
     }
 
+    /** Makes a call that returns nothing. */
     private void perform(JsonNode call, String key) throws IOException {
         Object value = call.has("native")
                 ? Natives.build(call.get("native"))
                 : JSON.convertValue(call.get("value"), Object.class);
+
         switch (call.get("op").asText()) {
             case "create" -> create(call);
             case "start" -> node.start();
@@ -98,10 +102,20 @@ public final class Application {
             case "watch" -> views.watchKeys(call.get("prefix").asText());
             default -> throw new IllegalArgumentException("unknown call " + call);
         }
+
         Natives.scribble(value);
     }
 
     private void create(JsonNode settings) {
+        GossipConfig config = config(settings);
+        String id = settings.get("node_id").asText();
+        node = new MumbaiGossipProtocol(id, HOST, settings.get("port").asInt(), config);
+
+        leftovers.forgetErrors();
+        views = new Views(node, leftovers::addError);
+    }
+
+    private static GossipConfig config(JsonNode settings) {
         JsonNode keyFile = settings.get("key_file");
         GossipConfig.Builder config = GossipConfig.builder()
                 .cluster(settings.get("cluster").asText())
@@ -111,31 +125,33 @@ public final class Application {
                 .lease(Duration.ofMillis(settings.get("lease_ms").asLong()))
                 .metadata(JSON.convertValue(settings.get("metadata"), new TypeReference<Map<String, Object>>() {}));
         settings.get("seed_ports").forEach(port -> config.seed(HOST, port.asInt()));
+
         for (Parameter parameter : Parameter.values()) {
             JsonNode value = settings.get("parameters").get(parameter.code());
             if (value != null) {
                 config.set(parameter, value.asLong());
             }
         }
-        String id = settings.get("node_id").asText();
-        node = new MumbaiGossipProtocol(id, HOST, settings.get("port").asInt(), config.build());
-        leftovers.forgetErrors();
-        views = new Views(node, leftovers::addError);
+        return config.build();
     }
 
+    /** Makes each list of calls in a thread of its own, and returns the outcomes by thread. */
     private List<List<Object>> race(JsonNode threads) throws InterruptedException, ExecutionException {
         List<Future<List<Object>>> running = new ArrayList<>();
         for (JsonNode calls : threads) {
-            running.add(inNewThread(() -> {
-                List<Object> outcomes = new ArrayList<>();
-                calls.forEach(call -> outcomes.add(outcome(call)));
-                return outcomes;
-            }));
+            running.add(inNewThread(() -> outcomes(calls)));
         }
+
         List<List<Object>> outcomes = new ArrayList<>();
         for (Future<List<Object>> thread : running) {
             outcomes.add(thread.get());
         }
+        return outcomes;
+    }
+
+    private List<Object> outcomes(JsonNode calls) {
+        List<Object> outcomes = new ArrayList<>();
+        calls.forEach(call -> outcomes.add(outcome(call)));
         return outcomes;
     }
 

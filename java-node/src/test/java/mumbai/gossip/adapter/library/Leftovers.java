@@ -46,12 +46,15 @@ final class Leftovers extends ThreadGroup {
         errors.clear();
     }
 
+    /** Returns the errors, and the names of the library's threads that are still running. */
     List<String> find() {
         List<String> found = new ArrayList<>(errors);
         for (Thread thread : Thread.getAllStackTraces().keySet()) {
             String name = thread.getName();
+            boolean isOfThisApplication = equals(thread.getThreadGroup());
             // All nodes share the thread that logs, so another application can keep it alive.
-            if (equals(thread.getThreadGroup()) && name.startsWith("mumbai-gossip") && !name.endsWith("-log")) {
+            boolean isShared = name.endsWith("-log");
+            if (isOfThisApplication && name.startsWith("mumbai-gossip") && !isShared) {
                 found.add(name);
             }
         }

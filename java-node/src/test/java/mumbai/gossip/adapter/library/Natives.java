@@ -99,16 +99,9 @@ final class Natives {
     static Map<String, Object> conversions(MumbaiGossipProtocol node, String key, JsonNode written) {
         Map<String, Object> found = new HashMap<>();
         if (node.getClusterData(key) instanceof Number number) {
-            BigDecimal exact = number instanceof Double it ? new BigDecimal(it) : new BigDecimal(number.toString());
-            Map<String, String> typed = new HashMap<>();
-            for (Class<?> type : NUMERIC) {
-                try {
-                    typed.put(type.getSimpleName(), node.get(key, type).toString());
-                } catch (ValueTypeException e) {
-                    typed.put(type.getSimpleName(), null);
-                }
-            }
-            found.putAll(Map.of("digits", exact.toPlainString(), "typed", typed));
+            BigDecimal exact = number instanceof Double real ? new BigDecimal(real) : new BigDecimal(number.toString());
+            found.put("digits", exact.toPlainString());
+            found.put("typed", readAsEachNumericType(node, key));
         }
         if (!written.isNull()) {
             found.put("changed", changed(node, key, build(written)));
@@ -116,17 +109,27 @@ final class Natives {
         return found;
     }
 
+    /** Maps the name of each numeric type to what a typed read returns, or to null if the read throws. */
+    private static Map<String, String> readAsEachNumericType(MumbaiGossipProtocol node, String key) {
+        Map<String, String> typed = new HashMap<>();
+        for (Class<?> type : NUMERIC) {
+            try {
+                typed.put(type.getSimpleName(), node.get(key, type).toString());
+            } catch (ValueTypeException e) {
+                typed.put(type.getSimpleName(), null);
+            }
+        }
+        return typed;
+    }
+
     /** Reads a scalar as the class that was written, and returns the result if that is another value. */
     private static String changed(MumbaiGossipProtocol node, String key, Object written) {
         Object expected = written instanceof LongAdder counter ? (Object) counter.sum() : written;
         // The class of a container does not say which types its items have.
-        if (expected == null
-                || expected instanceof Iterable
-                || expected instanceof Map
-                || expected instanceof Object[]
-                || expected instanceof Holder) {
+        if (expected == null || isContainer(expected)) {
             return null;
         }
+
         try {
             Object read = node.get(key, expected.getClass());
             boolean isEqual = expected instanceof Number
@@ -136,5 +139,12 @@ final class Natives {
         } catch (ValueTypeException e) {
             return Leftovers.printable(e.toString());
         }
+    }
+
+    private static boolean isContainer(Object value) {
+        return value instanceof Iterable
+                || value instanceof Map
+                || value instanceof Object[]
+                || value instanceof Holder;
     }
 }

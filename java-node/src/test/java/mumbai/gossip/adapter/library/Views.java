@@ -16,10 +16,16 @@ import mumbai.gossip.Member;
 import mumbai.gossip.MemberChange;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.MumbaiGossipProtocol.DataEntry;
+import mumbai.gossip.MumbaiGossipProtocol.Subscription;
 import mumbai.gossip.Statistics;
 import mumbai.gossip.ValueChange;
 
-/** Calls every getter of a node, and records what every kind of watcher reports. The result is a {@code Reading}. */
+/**
+ * Calls every getter of a node, and records what every kind of watcher reports. The result is a {@code Reading}.
+ *
+ * <p>A <em>view</em> is what one method of the API shows of the keys below a prefix, or of the members. A getter's view
+ * has its current values. A watcher's view has the values at its start, and the changes since.
+ */
 final class Views {
     private static final TypeReference<Object> ANY = new TypeReference<>() {};
 
@@ -46,13 +52,20 @@ final class Views {
     Views(MumbaiGossipProtocol node, Consumer<String> errors) {
         this.node = node;
         this.errors = errors;
-        node.watchKeys("", change -> errors.accept("a closed subscription got " + change))
-                .close();
+
+        Subscription closed = node.watchKeys("", change -> errors.accept("a closed subscription got " + change));
+        closed.close();
+
         watchKeys("");
+        watchMembers();
+    }
+
+    private void watchMembers() {
         List<Change> listened = new CopyOnWriteArrayList<>();
         List<Change> published = new CopyOnWriteArrayList<>();
         node.watchMembers(change -> listened.add(Change.of(change)));
         subscribe(node.memberChanges(), change -> published.add(Change.of(change)));
+
         memberWatchers.add(watcher("watchMembers", "", Map.of(), listened));
         memberWatchers.add(watcher("memberChanges", "", Map.of(), published));
     }
@@ -62,10 +75,12 @@ final class Views {
         List<Change> typed = new CopyOnWriteArrayList<>();
         List<Change> generic = new CopyOnWriteArrayList<>();
         List<Change> published = new CopyOnWriteArrayList<>();
+
         node.watchKeys(prefix, change -> untyped.add(Change.of(change)));
         node.watchKeys(prefix, Object.class, change -> typed.add(Change.of(change)));
         node.watchKeys(prefix, ANY, change -> generic.add(Change.of(change)));
         subscribe(node.keyChanges(prefix), change -> published.add(Change.of(change)));
+
         Map<String, Object> first = node.getAll(prefix);
         keyWatchers.add(watcher("watchKeys", prefix, first, untyped));
         keyWatchers.add(watcher("watchKeys with a class", prefix, first, typed));
@@ -103,27 +118,13 @@ final class Views {
     }
 
     Map<String, Object> read(List<String> keys, List<String> prefixes) throws InterruptedException {
+        // The results are copies, so changing them must not affect any view.
         node.getAll("").values().forEach(Natives::scribble);
         node.members().forEach(member -> Natives.scribble(member.metadata()));
-        Map<String, Object> status = node.getClusterStatus();
-        List<Object> keyViews = new ArrayList<>(keyWatchers);
-        for (String prefix : prefixes) {
-            keyViews.add(getter("getAll", prefix, node.getAll(prefix)));
-            keyViews.add(getter("getAll with a class", prefix, node.getAll(prefix, JsonNode.class)));
-            keyViews.add(getter("getAll with a TypeReference", prefix, node.getAll(prefix, ANY)));
-            keyViews.add(hidingNull("getAllReadable", prefix, node.getAllReadable(prefix, Object.class)));
-        }
-        keyViews.add(hidingNull("getClusterData", "", each(keys, node::getClusterData)));
-        keyViews.add(hidingNull("get with a class", "", each(keys, key -> node.get(key, Object.class))));
-        keyViews.add(hidingNull("get with a TypeReference", "", each(keys, key -> node.get(key, ANY))));
-        keyViews.add(getter("getClusterStatus", "", convert(status.get("localData"), it -> ((DataEntry) it).value)));
 
-        List<Object> memberViews = new ArrayList<>(memberWatchers);
-        Map<String, Object> states = new HashMap<>();
-        node.getMembers().forEach((id, member) -> states.put(id, member.state));
-        memberViews.add(getter("getMembers", "", states));
-        memberViews.add(getter(
-                "getClusterStatus", "", convert(status.get("clusterNodes"), it -> ((Map<?, ?>) it).get("state"))));
+        Map<String, Object> status = node.getClusterStatus();
+        List<Object> keyViews = keyViews(keys, prefixes, status);
+        List<Object> memberViews = memberViews(status);
         Map<String, Object> members = new HashMap<>();
         for (Member member : node.members()) {
             members.put(member.id(), Map.of("state", member.state(), "metadata", member.metadata()));
@@ -147,10 +148,41 @@ final class Views {
                 node.isRunning() && node.isSynchronized() && node.awaitLoaded(Duration.ZERO));
     }
 
+    private List<Object> keyViews(List<String> keys, List<String> prefixes, Map<String, Object> status) {
+        List<Object> keyViews = new ArrayList<>(keyWatchers);
+        for (String prefix : prefixes) {
+            keyViews.add(getter("getAll", prefix, node.getAll(prefix)));
+            keyViews.add(getter("getAll with a class", prefix, node.getAll(prefix, JsonNode.class)));
+            keyViews.add(getter("getAll with a TypeReference", prefix, node.getAll(prefix, ANY)));
+            keyViews.add(hidingNull("getAllReadable", prefix, node.getAllReadable(prefix, Object.class)));
+        }
+
+        keyViews.add(hidingNull("getClusterData", "", each(keys, node::getClusterData)));
+        keyViews.add(hidingNull("get with a class", "", each(keys, key -> node.get(key, Object.class))));
+        keyViews.add(hidingNull("get with a TypeReference", "", each(keys, key -> node.get(key, ANY))));
+
+        Map<Object, Object> values = convert(status.get("localData"), entry -> ((DataEntry) entry).value);
+        keyViews.add(getter("getClusterStatus", "", values));
+        return keyViews;
+    }
+
+    private List<Object> memberViews(Map<String, Object> status) {
+        List<Object> memberViews = new ArrayList<>(memberWatchers);
+
+        Map<String, Object> states = new HashMap<>();
+        node.getMembers().forEach((id, member) -> states.put(id, member.state));
+        memberViews.add(getter("getMembers", "", states));
+
+        Map<Object, Object> shown = convert(status.get("clusterNodes"), member -> ((Map<?, ?>) member).get("state"));
+        memberViews.add(getter("getClusterStatus", "", shown));
+        return memberViews;
+    }
+
     static Map<String, Object> entry(DataEntry entry) {
         if (entry == null) {
             return null;
         }
+
         Map<String, Object> fields = new HashMap<>(Map.of("writer", entry.sourceNode, "timestamp", entry.timestamp));
         fields.put("value", entry.value);
         return fields;
@@ -173,6 +205,7 @@ final class Views {
         return Map.of("name", name, "prefix", prefix, "values", values);
     }
 
+    /** The view of a getter that cannot tell a JSON null from a missing key. */
     private static Object hidingNull(String name, String prefix, Map<?, ?> values) {
         return Map.of("name", name, "prefix", prefix, "values", values, "hides_null", true);
     }
