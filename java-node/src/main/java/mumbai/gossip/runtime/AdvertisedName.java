@@ -18,6 +18,7 @@ public final class AdvertisedName {
     public static Optional<String> ambiguity(InetSocketAddress advertised) {
         InetAddress chosen = advertised.getAddress();
         String name = advertised.getHostString();
+
         List<String> addresses;
         try {
             addresses = Arrays.stream(InetAddress.getAllByName(name))
@@ -28,6 +29,7 @@ public final class AdvertisedName {
         } catch (UnknownHostException e) {
             return Optional.empty();
         }
+
         if (addresses.size() < 2) {
             return Optional.empty();
         }

@@ -15,7 +15,8 @@ import java.util.concurrent.atomic.AtomicLong;
 public final class BackgroundLogger implements System.Logger {
     private static final int CAPACITY = 10_000;
     private static final long IDLE_MILLIS = 20;
-    private static final AtomicLong MISSING = new AtomicLong();
+    /** The number of lines that found the queue full, and have not been reported yet. */
+    private static final AtomicLong DROPPED = new AtomicLong();
     /** All nodes share this thread, which exits when there is nothing to write. */
     private static final ThreadPoolExecutor THREAD = new ThreadPoolExecutor(
             1,
@@ -24,7 +25,7 @@ public final class BackgroundLogger implements System.Logger {
             TimeUnit.MILLISECONDS,
             new LinkedBlockingQueue<>(CAPACITY),
             BackgroundLogger::thread,
-            (line, full) -> MISSING.incrementAndGet());
+            (line, full) -> DROPPED.incrementAndGet());
 
     static {
         THREAD.allowCoreThreadTimeOut(true);
@@ -46,7 +47,8 @@ public final class BackgroundLogger implements System.Logger {
     /** Waits up to a second for the queued lines to be written, and briefly for the thread to exit. */
     public static void flush() {
         try {
-            THREAD.submit(Thread::currentThread).get(1, TimeUnit.SECONDS).join(10 * IDLE_MILLIS);
+            Thread writer = THREAD.submit(Thread::currentThread).get(1, TimeUnit.SECONDS);
+            writer.join(10 * IDLE_MILLIS);
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
         } catch (ExecutionException | TimeoutException e) {
@@ -91,10 +93,11 @@ public final class BackgroundLogger implements System.Logger {
             implements Runnable {
         @Override
         public void run() {
-            long missing = MISSING.getAndSet(0);
-            if (missing > 0) {
-                logger.log(Level.WARNING, "dropped " + missing + " log lines because the log handler was too slow");
+            long dropped = DROPPED.getAndSet(0);
+            if (dropped > 0) {
+                logger.log(Level.WARNING, "dropped " + dropped + " log lines because the log handler was too slow");
             }
+
             if (thrown == null) {
                 logger.log(level, bundle, text, parameters);
             } else {

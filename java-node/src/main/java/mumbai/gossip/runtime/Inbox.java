@@ -20,6 +20,10 @@ import mumbai.gossip.wire.RefusedException;
  * <p>A sign of life is dated by its sender's clock. A node that worked through a long backlog in order
  * would see only old signs of life, and mark healthy members DEAD. So once a datagram has waited too
  * long, the node is behind until its inbox is empty. It then handles datagrams by their {@link Priority}.
+ *
+ * <p>A datagram arrives in {@link #inOrder}, which is the only queue of a node that keeps up. A node that is behind
+ * moves it to {@link #unexamined}. Once its priority is known, the datagram is handled at once, or waits in
+ * {@link #initialSync} or {@link #deferred}.
  */
 final class Inbox {
     /** The wait after which the node is behind. Ordinary bursts take less, and keep their order. */
@@ -47,7 +51,9 @@ final class Inbox {
 
     private Priority lastTurn = Priority.DEFERRED;
     private long nextNumber;
+    /** The bytes in all queues, as {@link #sizeOf} counts them. */
     private int size;
+
     private int dropped;
 
     /** The order in which a node that is behind handles datagrams. */
@@ -72,6 +78,7 @@ final class Inbox {
             } else {
                 return DEFERRED;
             }
+
             // Once a node learns of a restart, it ignores the previous run's entries, so those must go first.
             if (verifiedRun != null && !Codec.mentionsRun(frame, verifiedRun)) {
                 return DEFERRED;
@@ -102,8 +109,13 @@ final class Inbox {
         /** Each queue is ordered by arrival, and is not empty. */
         final Map<String, List<Queued>> queues = new LinkedHashMap<>();
 
+        boolean isEmpty() {
+            return queues.isEmpty();
+        }
+
         void add(Queued queued) {
             List<Queued> queue = queues.computeIfAbsent(queued.sender(), absent -> new ArrayList<>());
+            // The numbers are unique, so the search fails, and returns the insertion point.
             int notFound = Collections.binarySearch(queue, queued, Comparator.comparingLong(Queued::number));
             queue.add(-notFound - 1, queued);
         }
@@ -151,23 +163,21 @@ final class Inbox {
     /** Removes and returns the datagram to handle next, or null if there is none. */
     Datagram take() {
         long now = nanoTime.getAsLong();
-        Datagram datagram;
-        if (isBehind(now)) {
-            while (!inOrder.isEmpty()) {
-                queueBySender(inOrder.remove());
-            }
-            shed(now);
-            datagram = findUrgent(now);
-            if (datagram == null) {
-                datagram = takeInTurn();
-            }
-        } else {
-            datagram = inOrder.poll();
-        }
+        Datagram datagram = isBehind(now) ? takeByPriority(now) : inOrder.poll();
         if (datagram != null) {
             size -= sizeOf(datagram);
         }
         return datagram;
+    }
+
+    private Datagram takeByPriority(long now) {
+        while (!inOrder.isEmpty()) {
+            queueBySender(inOrder.remove());
+        }
+        shed(now);
+
+        Datagram urgent = findUrgent(now);
+        return urgent != null ? urgent : takeInTurn();
     }
 
     /** Returns how many datagrams were dropped since the last call. */
@@ -178,11 +188,10 @@ final class Inbox {
     }
 
     private boolean isBehind(long now) {
-        return !unexamined.queues.isEmpty()
-                || !initialSync.queues.isEmpty()
-                || !deferred.queues.isEmpty()
-                || size > CAPACITY
-                || (!inOrder.isEmpty() && now - inOrder.getFirst().arrived() > BEHIND);
+        boolean hasBacklog = !unexamined.isEmpty() || !initialSync.isEmpty() || !deferred.isEmpty();
+        boolean hasWaitedTooLong =
+                !inOrder.isEmpty() && now - inOrder.getFirst().arrived() > BEHIND;
+        return hasBacklog || size > CAPACITY || hasWaitedTooLong;
     }
 
     private void queueBySender(Datagram datagram) {
@@ -195,6 +204,7 @@ final class Inbox {
         dropped += expire(unexamined, now) + expire(deferred, now);
         // Expired SYNC messages do not count as dropped, because their requests have been repeated.
         expire(initialSync, now);
+
         List<List<Queued>> queues = new ArrayList<>();
         backlog.forEach(turns -> queues.addAll(turns.queues.values()));
         while (size > CAPACITY) {
@@ -223,9 +233,10 @@ final class Inbox {
 
     /** Examines each sender's newest datagram in turn, and sets aside those that are not urgent. */
     private Datagram findUrgent(long begin) {
-        while (!unexamined.queues.isEmpty()) {
+        while (!unexamined.isEmpty()) {
             Queued queued = unexamined.takeNewest();
             Datagram datagram = queued.datagram();
+
             Priority priority;
             try {
                 priority = triage.priority(datagram);
@@ -233,6 +244,7 @@ final class Inbox {
                 size -= sizeOf(datagram);
                 throw e;
             }
+
             if (priority == Priority.URGENT) {
                 return datagram;
             }
@@ -247,8 +259,8 @@ final class Inbox {
 
     /** Alternates between the initial sync and deferred datagrams, so that neither starves the other. */
     private Datagram takeInTurn() {
-        boolean isDeferredDue = lastTurn == Priority.INITIAL_SYNC && !deferred.queues.isEmpty();
-        if (isDeferredDue || initialSync.queues.isEmpty()) {
+        boolean isDeferredDue = lastTurn == Priority.INITIAL_SYNC && !deferred.isEmpty();
+        if (isDeferredDue || initialSync.isEmpty()) {
             lastTurn = Priority.DEFERRED;
             return takeOldest();
         }
@@ -261,9 +273,10 @@ final class Inbox {
      * That datagram may be unexamined, or may have been queued before its sender became a member.
      */
     private Datagram takeOldest() {
-        if (deferred.queues.isEmpty()) {
+        if (deferred.isEmpty()) {
             return null;
         }
+
         String next = deferred.nextSender();
         List<Queued> oldest = deferred.queues.get(next);
         for (Turns turns : List.of(deferred, unexamined)) {
@@ -274,6 +287,7 @@ final class Inbox {
                 }
             }
         }
+
         Datagram datagram = oldest.remove(0).datagram();
         removeEmptyQueues();
         return datagram;

@@ -30,8 +30,10 @@ final class Intake implements Inbox.Triage {
             machine.dropUnread();
             return;
         }
+
         Outcome outcome = machine.receive(now, source, datagram.payload());
         nonMembers.spend(nonMember ? System.nanoTime() - begin : 0);
+
         if (outcome.rejected() != null) {
             rejections.warn(outcome.rejected(), datagram.payload(), source, machine.isAlive(source));
         }
@@ -50,6 +52,7 @@ final class Intake implements Inbox.Triage {
         if (nonMember && !nonMembers.isLeft(begin)) {
             return Priority.URGENT;
         }
+
         try {
             byte[] payload = datagram.payload();
             // The machine checks the sender's clock later.

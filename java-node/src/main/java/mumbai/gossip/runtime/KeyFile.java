@@ -27,10 +27,15 @@ public final class KeyFile {
     private final RateLimitedLog warnings = new RateLimitedLog(LOGGER, 10);
     private final Path path;
     private final Keyring keyring;
+    /** Whether every user could read or write the file at the last check. */
     private boolean openToAll;
-    private String reportedFirst;
+    /** The text that the keyring holds. */
     private String used;
+    /** The text of the last read. */
     private String last;
+    /** The id of the first key at the last report, or null before the first report. */
+    private String reportedFirst;
+    /** The accepted datagrams by key id at the last report. */
     private Map<String, Long> reported = Map.of();
 
     /**
@@ -47,6 +52,7 @@ public final class KeyFile {
             throw new IllegalArgumentException(
                     "the key file's path looks like a key; save the key in a file, and pass that file's path");
         }
+
         try {
             last = read();
             used = last;
@@ -75,7 +81,9 @@ public final class KeyFile {
         try {
             last = read();
             checkAccess();
-            if (last.equals(before) && !last.equals(used)) {
+
+            boolean isStable = last.equals(before);
+            if (isStable && !last.equals(used)) {
                 keyring.replace(last);
                 used = last;
                 LOGGER.log(System.Logger.Level.INFO, "loaded encryption keys from " + path + ": " + keyring);
@@ -95,6 +103,7 @@ public final class KeyFile {
         // Before the first key changed, the other nodes were right to use the old one.
         boolean isNew = reportedFirst != null && !reportedFirst.equals(first);
         reportedFirst = first;
+
         accepted.forEach((key, count) -> {
             long more = count - reported.getOrDefault(key, 0L);
             if (more > 0 && key.equals(Keyring.PLAIN)) {
@@ -117,6 +126,7 @@ public final class KeyFile {
         if (Files.exists(path) && !Files.isRegularFile(path)) {
             throw new IOException(path + " is not a regular file");
         }
+
         byte[] text = TextFile.read(path.toString());
         if (TextFile.hasMark(text)) {
             throw new IllegalArgumentException(
@@ -126,20 +136,20 @@ public final class KeyFile {
     }
 
     private String describe(Exception e) {
-        return e instanceof IOException
-                ? e.getMessage()
-                        + LiteralPath.shellAdvice(path.toString())
-                                .orElse("; check that the key file exists and is readable")
-                : path + ": " + e.getMessage();
+        if (e instanceof IOException) {
+            String advice =
+                    LiteralPath.shellAdvice(path.toString()).orElse("; check that the key file exists and is readable");
+            return e.getMessage() + advice;
+        }
+        return path + ": " + e.getMessage();
     }
 
     /** Warns about a key after other text, as appending to a file without a final line feed leaves it. */
     private void checkComments() {
         String[] lines = used.split("\n", -1);
         for (int i = 0; i < lines.length; i++) {
-            if (WHOLE_KEY
-                    .matcher(LEADING_KEY.matcher(lines[i]).replaceFirst(""))
-                    .find()) {
+            String rest = LEADING_KEY.matcher(lines[i]).replaceFirst("");
+            if (WHOLE_KEY.matcher(rest).find()) {
                 LOGGER.log(
                         System.Logger.Level.WARNING,
                         path + ": line " + (i + 1) + " has a key in its comment, so that key is not used; "

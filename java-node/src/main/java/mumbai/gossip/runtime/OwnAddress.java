@@ -19,6 +19,7 @@ final class OwnAddress {
     private static final int MAX_ROUTES = 4_096;
 
     private static final long RTF_LOCAL = 0x8000_0000L;
+    private static final int IPV6_BITS = 128;
 
     private OwnAddress() {}
 
@@ -53,9 +54,12 @@ final class OwnAddress {
 
     /** A local default route does not count, because transparent proxies have one for foreign addresses. */
     private static boolean isLocalRouteTo(BigInteger address, String[] route) {
-        int length = Integer.parseInt(route[1], 16);
-        return (Long.parseLong(route[8], 16) & RTF_LOCAL) != 0
-                && length > 0
-                && new BigInteger(route[0], 16).xor(address).bitLength() <= 128 - length;
+        BigInteger destination = new BigInteger(route[0], 16);
+        int prefixLength = Integer.parseInt(route[1], 16);
+        long flags = Long.parseLong(route[8], 16);
+
+        boolean isLocal = (flags & RTF_LOCAL) != 0;
+        boolean isInPrefix = destination.xor(address).bitLength() <= IPV6_BITS - prefixLength;
+        return isLocal && prefixLength > 0 && isInPrefix;
     }
 }

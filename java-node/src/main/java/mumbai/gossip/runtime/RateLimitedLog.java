@@ -27,6 +27,7 @@ public final class RateLimitedLog {
             omitted++;
             return;
         }
+
         String more = omitted == 0 ? "" : " (" + omitted + " similar warnings were omitted)";
         logger.log(System.Logger.Level.WARNING, message.get() + more, cause);
         last = System.nanoTime();

@@ -20,10 +20,12 @@ final class RejectionLog {
                     + " bytes from " + source + ")");
             return;
         }
+
         if (isSourceAlive) {
             // An ALIVE member's clock is in range, so this is a replay of an old datagram.
             return;
         }
+
         double seconds = (Keyring.time(datagram) - System.currentTimeMillis()) / 1_000.0;
         clocks.warn(() -> String.format(
                 Locale.ROOT,

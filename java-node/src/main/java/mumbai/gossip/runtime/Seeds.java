@@ -62,11 +62,13 @@ public final class Seeds {
         for (InetSocketAddress seed : addresses.keySet().stream().sorted(order).toList()) {
             // Resolve outside the map's lock, so that a slow lookup does not block other threads.
             addresses.put(seed, resolve(seed, addresses.get(seed)));
+
             List<String> known = addresses.values().stream()
                     .flatMap(Collection::stream)
                     .distinct()
                     .toList();
-            user.use(known, addresses.values().stream().noneMatch(List::isEmpty));
+            boolean isComplete = addresses.values().stream().noneMatch(List::isEmpty);
+            user.use(known, isComplete);
         }
     }
 
@@ -81,12 +83,15 @@ public final class Seeds {
     }
 
     private static boolean isIpAddress(String host) {
-        return host.indexOf(':') >= 0 || !host.isEmpty() && Character.isDigit(host.charAt(host.length() - 1));
+        boolean isV6 = host.indexOf(':') >= 0;
+        boolean endsWithDigit = !host.isEmpty() && Character.isDigit(host.charAt(host.length() - 1));
+        return isV6 || endsWithDigit;
     }
 
     /** The socket sends to its own family; one that listens on {@code ::} also sends to IPv4. */
     private boolean reaches(InetAddress ip) {
-        return ip.getClass() == local.getClass() || local instanceof Inet6Address && local.isAnyLocalAddress();
+        boolean isDualStack = local instanceof Inet6Address && local.isAnyLocalAddress();
+        return ip.getClass() == local.getClass() || isDualStack;
     }
 
     private List<String> resolve(InetSocketAddress seed, List<String> before) {
@@ -102,13 +107,17 @@ public final class Seeds {
         } catch (UnknownHostException e) {
             error = "unknown host";
         }
+
         if (found.isEmpty()) {
-            String reason = error;
-            RateLimitedLog log = warnings.computeIfAbsent(seed, any -> new RateLimitedLog(LOGGER, 60));
-            log.warn(() -> "cannot resolve seed " + seed.getHostString() + ":" + seed.getPort() + ": " + reason
-                    + "; retrying");
+            warnUnresolved(seed, error);
             return before;
         }
         return found;
+    }
+
+    private void warnUnresolved(InetSocketAddress seed, String reason) {
+        RateLimitedLog log = warnings.computeIfAbsent(seed, any -> new RateLimitedLog(LOGGER, 60));
+        log.warn(() ->
+                "cannot resolve seed " + seed.getHostString() + ":" + seed.getPort() + ": " + reason + "; retrying");
     }
 }

@@ -41,6 +41,7 @@ public final class ShutdownSafeLogger implements System.Logger {
             } else if (logger.isLoggable(Level.ERROR)) {
                 current = Level.ERROR;
             }
+
             if (current != level && !isShuttingDown()) {
                 level = current;
             }
@@ -80,9 +81,8 @@ public final class ShutdownSafeLogger implements System.Logger {
     public void log(Level level, ResourceBundle bundle, String format, Object... parameters) {
         logger.log(level, bundle, format, parameters);
         if (needsStandardError(level)) {
-            print(
-                    level,
-                    parameters == null || parameters.length == 0 ? format : MessageFormat.format(format, parameters));
+            boolean hasParameters = parameters != null && parameters.length > 0;
+            print(level, hasParameters ? MessageFormat.format(format, parameters) : format);
         }
     }
 

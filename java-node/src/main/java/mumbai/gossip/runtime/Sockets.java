@@ -83,11 +83,16 @@ final class Sockets implements Closeable {
         if (source == null || System.nanoTime() - nextCheck < 0) {
             return;
         }
+
         nextCheck = System.nanoTime() + CHECK_INTERVAL_NANOS;
         hasSource = OwnAddress.isOwn(source);
-        if (!hasSource || advertised != null) {
-            return;
+        if (hasSource && advertised == null) {
+            openAdvertised();
         }
+    }
+
+    /** Opens the second socket if possible. The port is shared only while that socket binds. */
+    private void openAdvertised() throws IOException {
         DatagramChannel second = null;
         try {
             second = open(source);
@@ -120,9 +125,13 @@ final class Sockets implements Closeable {
 
     /** Reads a datagram, or returns null if there is none. */
     Datagram receive() throws IOException {
-        Datagram datagram = advertised == null ? null : receive(advertised, false);
-        // Only a second socket tells which datagrams were sent to the advertised address.
-        return datagram != null ? datagram : receive(main, advertised != null);
+        if (advertised == null) {
+            // Only a second socket tells which datagrams were sent to the advertised address.
+            return receive(main, /* isForOther= */ false);
+        }
+
+        Datagram datagram = receive(advertised, /* isForOther= */ false);
+        return datagram != null ? datagram : receive(main, /* isForOther= */ true);
     }
 
     private Datagram receive(DatagramChannel channel, boolean isForOther) throws IOException {
@@ -130,6 +139,7 @@ final class Sockets implements Closeable {
         if (from == null) {
             return null;
         }
+
         byte[] payload = new byte[buffer.flip().remaining()];
         buffer.get(payload);
         return new Datagram(payload, Address.of(from), System.nanoTime(), isForOther);
@@ -149,7 +159,9 @@ final class Sockets implements Closeable {
     int send(byte[] datagram, String address) throws IOException {
         InetSocketAddress to = Address.socket(address);
         checkSource();
-        if (advertised != null && hasSource && !address.equals(other) && canReach(source, to.getAddress())) {
+
+        boolean canUseAdvertised = advertised != null && hasSource && canReach(source, to.getAddress());
+        if (canUseAdvertised && !address.equals(other)) {
             try {
                 return advertised.send(ByteBuffer.wrap(datagram), to);
             } catch (IOException e) {

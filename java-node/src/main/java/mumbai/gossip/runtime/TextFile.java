@@ -37,10 +37,12 @@ public final class TextFile {
     }
 
     private static Charset encoding(byte[] text) {
-        int first = text.length < 2 ? 0 : (text[0] & 0xFF) << 8 | text[1] & 0xFF;
-        return first == 0xFEFF
-                ? StandardCharsets.UTF_16BE
-                : first == 0xFFFE ? StandardCharsets.UTF_16LE : StandardCharsets.UTF_8;
+        int firstTwoBytes = text.length < 2 ? 0 : ((text[0] & 0xFF) << 8) | (text[1] & 0xFF);
+        return switch (firstTwoBytes) {
+            case 0xFEFF -> StandardCharsets.UTF_16BE;
+            case 0xFFFE -> StandardCharsets.UTF_16LE;
+            default -> StandardCharsets.UTF_8;
+        };
     }
 
     /** The text in UTF-8, or in UTF-16 with a mark. */

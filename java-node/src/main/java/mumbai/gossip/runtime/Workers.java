@@ -27,7 +27,10 @@ final class Workers {
     /** The longest pause between two saves, in milliseconds. A state that is slow to write is saved less often. */
     private static final long LONGEST_STATE_PAUSE = 10_000;
 
+    /** The pause after a save is this many times as long as the save took, within the limits above. */
     private static final int STATE_SHARE = 20;
+    /** Seconds between two reports of the datagrams that the first key did not seal. */
+    private static final int REPORT_SEALS = 60;
     /** How long a stop waits for a DNS lookup or a read of the key file that is in progress. */
     private static final long WORKER_GRACE_MILLIS = 200;
 
@@ -82,6 +85,7 @@ final class Workers {
         if (stateThread != null) {
             stateThread.awaitExit();
         }
+
         boolean interrupted = Thread.interrupted();
         try {
             for (Thread thread : threads) {
@@ -110,14 +114,14 @@ final class Workers {
     private NodeThread startThread(String name, Work work, Work last) {
         RateLimitedLog failures = new RateLimitedLog(logger, 60);
         RateLimitedLog lastFailure = new RateLimitedLog(logger, 60);
-        NodeThread worker = new NodeThread(
-                () -> {
-                    while (ended.getCount() > 0) {
-                        attempt(work, name, failures, "; retrying");
-                    }
-                    attempt(last, name, lastFailure, "; the latest changes were not saved");
-                },
-                "mumbai-gossip-" + name + "-" + port);
+        Runnable untilEnded = () -> {
+            while (ended.getCount() > 0) {
+                attempt(work, name, failures, "; retrying");
+            }
+            attempt(last, name, lastFailure, "; the latest changes were not saved");
+        };
+
+        NodeThread worker = new NodeThread(untilEnded, "mumbai-gossip-" + name + "-" + port);
         worker.setDaemon(true);
         worker.start();
         threads.add(worker);
@@ -129,10 +133,7 @@ final class Workers {
             work.run();
         } catch (Throwable e) {
             try {
-                failures.warn(() -> (e instanceof IOException
-                                ? e.getMessage()
-                                : "unexpected error in the thread for " + name + ": " + e)
-                        + effect);
+                failures.warn(() -> describe(e, name) + effect);
             } catch (Throwable unreported) {
                 // Such as a second OutOfMemoryError.
             }
@@ -140,29 +141,42 @@ final class Workers {
         }
     }
 
+    private static String describe(Throwable error, String name) {
+        if (error instanceof IOException) {
+            return error.getMessage();
+        }
+        return "unexpected error in the thread for " + name + ": " + error;
+    }
+
     /** Resolves the seeds periodically. It waits first, so that a persistent error does not cause a busy loop. */
     private void followSeeds(Seeds seeds, Supplier<Status> status, Seeds.User resolved) throws InterruptedException {
         for (int second = 1; ended.getCount() > 0; second++) {
-            List<Status.MemberStatus> members = status.get().members();
-            // A DEAD seed may have been replaced at another address.
-            boolean isUrgent = members.stream().allMatch(member -> member.state() == State.DEAD)
-                    || members.stream()
-                            .anyMatch(member -> member.state() == State.DEAD && seeds.contains(member.address()));
-            boolean isDue =
-                    newSeeds.tryAcquire(1, TimeUnit.SECONDS) || second % (isUrgent ? RESOLVE_SOON : RESOLVE) == 0;
+            int interval = isUrgent(seeds, status.get().members()) ? RESOLVE_SOON : RESOLVE;
+            boolean hasNewSeed = newSeeds.tryAcquire(1, TimeUnit.SECONDS);
+            boolean isDue = hasNewSeed || second % interval == 0;
             if (isDue && ended.getCount() > 0) {
                 seeds.resolve(resolved);
             }
         }
     }
 
+    private static boolean isUrgent(Seeds seeds, List<Status.MemberStatus> members) {
+        boolean isAlone = members.stream().allMatch(member -> member.state() == State.DEAD);
+        // A DEAD seed may have been replaced at another address.
+        return isAlone
+                || members.stream()
+                        .anyMatch(member -> member.state() == State.DEAD && seeds.contains(member.address()));
+    }
+
     private void followKeys(KeyFile keyFile, Supplier<Status> status) throws InterruptedException {
         Map<String, Long> reported = Map.of();
         for (int seconds = 1; !ended.await(1, TimeUnit.SECONDS); seconds++) {
             keyFile.check();
+
             Map<String, Long> accepted = status.get().acceptedByKey();
             // The operator learns of the first plaintext datagram at once.
-            if (seconds == 60 || accepted.containsKey(Keyring.PLAIN) && !reported.containsKey(Keyring.PLAIN)) {
+            boolean isFirstPlaintext = accepted.containsKey(Keyring.PLAIN) && !reported.containsKey(Keyring.PLAIN);
+            if (seconds == REPORT_SEALS || isFirstPlaintext) {
                 keyFile.reportOtherSeals(accepted);
                 reported = accepted;
                 seconds = 0;
@@ -181,8 +195,8 @@ final class Workers {
         try {
             stateFile.write(current);
         } finally {
-            statePause = Math.min(
-                    LONGEST_STATE_PAUSE, Math.max(SECOND, STATE_SHARE * (System.nanoTime() - begin) / 1_000_000));
+            long pause = STATE_SHARE * (System.nanoTime() - begin) / 1_000_000;
+            statePause = Math.min(LONGEST_STATE_PAUSE, Math.max(SECOND, pause));
         }
     }
 }

@@ -1,0 +1,131 @@
+package mumbai.gossip.runtime;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.JsonNodeFactory;
+import com.fasterxml.jackson.databind.node.TextNode;
+import java.io.BufferedReader;
+import java.io.FileInputStream;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.io.Reader;
+import java.io.Writer;
+import java.nio.charset.CharacterCodingException;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import mumbai.gossip.protocol.Snapshot;
+import mumbai.gossip.wire.Address;
+import mumbai.gossip.wire.CanonicalJson;
+import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.Json;
+import mumbai.gossip.wire.Reason;
+import mumbai.gossip.wire.RefusedException;
+
+/**
+ * The format of a {@link StateFile}: a JSON object with the fields {@code version}, {@code cluster}, {@code updated},
+ * {@code members} and {@code entries}.
+ */
+final class StateJson {
+    private static final int VERSION = 1;
+
+    private StateJson() {}
+
+    /**
+     * Returns the state in a file.
+     *
+     * @param skipped gets the invalid entries and members, each with the reason
+     * @throws RefusedException if the file is invalid
+     * @throws IllegalArgumentException if the file belongs to another cluster, or a later version wrote it
+     */
+    static Snapshot read(Path path, String cluster, List<String> skipped) throws IOException, RefusedException {
+        // Unlike Files, FileInputStream says in words why it fails.
+        try (Reader in = new BufferedReader(
+                new InputStreamReader(new FileInputStream(path.toFile()), StandardCharsets.UTF_8.newDecoder()))) {
+            Map<String, Entry> entries = new LinkedHashMap<>();
+            JsonNode json = Json.object(in, "entries", (key, item) -> addEntry(key, item, entries, skipped));
+
+            checkHeader(json, path, cluster);
+            List<String> members = validMembers(json.path("members"), skipped);
+            return new Snapshot(json.path("updated").longValue(), members, List.copyOf(entries.values()));
+        } catch (CharacterCodingException e) {
+            throw new RefusedException(Reason.JSON_ENCODING, "it is not UTF-8");
+        } catch (IOException e) {
+            throw new IOException("cannot read " + e.getMessage() + "; check its owner and mode", e);
+        }
+    }
+
+    private static void addEntry(String key, JsonNode item, Map<String, Entry> entries, List<String> skipped) {
+        try {
+            Entry earlier = entries.putIfAbsent(key, Entry.read(key, item));
+            if (earlier != null) {
+                skipped.add(described(new TextNode(key), Reason.JSON_DUPLICATE));
+            }
+        } catch (RefusedException e) {
+            skipped.add(described(new TextNode(key), e.reason()));
+        }
+    }
+
+    private static void checkHeader(JsonNode json, Path path, String cluster) throws RefusedException {
+        JsonNode version = json.path("version");
+        if (version.isLong() && version.longValue() > VERSION) {
+            throw new IllegalArgumentException(
+                    path + ": the file has format version " + version + ", but this node reads only version " + VERSION
+                            + "; upgrade the node, or use another state directory");
+        }
+
+        String found = json.path("cluster").textValue();
+        boolean isValid = version.isLong()
+                && version.longValue() == VERSION
+                && json.path("updated").isLong()
+                && json.path("members").isArray()
+                && json.path("entries").isObject()
+                && found != null;
+        if (!isValid) {
+            throw new RefusedException(
+                    Reason.JSON_SYNTAX,
+                    "it needs the fields version, cluster, updated, members and entries, each once and valid");
+        }
+
+        if (!found.equals(cluster)) {
+            throw new IllegalArgumentException(
+                    path + ": the state belongs to cluster `" + found + "`; use another state directory");
+        }
+    }
+
+    private static List<String> validMembers(JsonNode listed, List<String> skipped) {
+        List<String> members = new ArrayList<>();
+        for (JsonNode member : listed) {
+            if (Address.isValid(member.textValue())) {
+                members.add(member.textValue());
+            } else {
+                skipped.add(described(member, Reason.ENVELOPE_ADDRESS));
+            }
+        }
+        return members;
+    }
+
+    private static String described(JsonNode name, Reason reason) {
+        return String.format("%.80s (%s)", CanonicalJson.printable(name), reason.code());
+    }
+
+    /** Writes one entry at a time, so that the whole JSON text is never in memory. */
+    static void write(Snapshot snapshot, String cluster, Writer out) throws IOException {
+        out.write("{\"cluster\":" + CanonicalJson.text(new TextNode(cluster)) + ",\"entries\":{");
+
+        String separator = "";
+        for (Entry entry : snapshot.entries()) {
+            out.append(separator).append(CanonicalJson.beforeValue(entry));
+            out.append(entry.valueText()).append('}');
+            separator = ",";
+        }
+
+        ArrayNode members = JsonNodeFactory.instance.arrayNode();
+        snapshot.members().forEach(members::add);
+        out.write("},\"members\":" + CanonicalJson.text(members) + ",\"updated\":" + snapshot.updated()
+                + ",\"version\":" + VERSION + "}\n");
+    }
+}
