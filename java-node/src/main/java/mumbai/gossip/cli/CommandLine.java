@@ -71,19 +71,16 @@ public final class CommandLine {
 
     private static void dispatch(List<String> arguments, InputStream in, PrintStream out)
             throws UsageException, IOException, InterruptedException {
-        // After a flag such as --id, -h is a value.
-        int shortHelp = arguments.indexOf("-h");
-        boolean wantsHelp = arguments.contains("--help")
-                || shortHelp == 0
-                || (shortHelp > 0 && !Options.needsValue(arguments.get(shortHelp - 1)));
-        String command = wantsHelp ? "--help" : arguments.isEmpty() ? "" : arguments.get(0);
+        String first = arguments.isEmpty() ? "" : arguments.get(0);
+        String command = wantsHelp(arguments) ? "--help" : first;
         List<String> rest = arguments.isEmpty() ? arguments : arguments.subList(1, arguments.size());
         boolean legacy = command.equals("decode") && rest.equals(List.of("--legacy"));
-        if (!rest.isEmpty()
-                && !legacy
-                && List.of("decode", "keygen", "demo", "--version").contains(command)) {
+
+        boolean takesNoFlags = List.of("decode", "keygen", "demo", "--version").contains(command);
+        if (takesNoFlags && !rest.isEmpty() && !legacy) {
             throw Options.unexpected(rest.get(0), " for " + command);
         }
+
         switch (command) {
             case "run" -> RunCommand.run(Options.parse(rest, System.getenv()), out);
             case "validate" -> ValidateCommand.run(Options.parse(rest, System.getenv()), out);
@@ -100,10 +97,18 @@ public final class CommandLine {
         }
     }
 
+    private static boolean wantsHelp(List<String> arguments) {
+        int shortHelp = arguments.indexOf("-h");
+        // After a flag such as --id, -h is a value.
+        boolean isValue = shortHelp > 0 && Options.needsValue(arguments.get(shortHelp - 1));
+        return arguments.contains("--help") || (shortHelp >= 0 && !isValue);
+    }
+
     /** Decodes one datagram per line, in hexadecimal (MGP1-ERR-005). */
     private static void decode(InputStream lines, OutputStream answers, Codec codec) throws IOException {
         BufferedReader in = new BufferedReader(new InputStreamReader(lines, StandardCharsets.ISO_8859_1));
         OutputStream out = new BufferedOutputStream(answers);
+
         long number = 0;
         for (String line = in.readLine(); line != null; line = in.readLine()) {
             number++;
@@ -111,10 +116,11 @@ public final class CommandLine {
                 byte[] datagram = HexFormat.of().parseHex(line);
                 out.write(CanonicalJson.bytes(codec.answer(datagram)));
             } catch (IllegalArgumentException e) {
-                out.write(
-                        ("{\"error\":\"line " + number + " is not hexadecimal\"}").getBytes(StandardCharsets.US_ASCII));
+                String error = "{\"error\":\"line " + number + " is not hexadecimal\"}";
+                out.write(error.getBytes(StandardCharsets.US_ASCII));
             }
             out.write('\n');
+
             if (!in.ready()) {
                 out.flush();
             }

@@ -9,16 +9,11 @@ import org.jspecify.annotations.Nullable;
 @NullMarked
 final class FlagNames {
     private static final Map<String, String> FLAGS = Map.of(
-            "Builder.keyFile",
-            "--key-file",
-            "Builder.advertise",
-            "--advertise",
-            "Builder.cluster",
-            "--cluster",
-            "Plain.REFUSE",
-            "--plain refuse",
-            "a non-loopback host",
-            "--host");
+            "Builder.keyFile", "--key-file",
+            "Builder.advertise", "--advertise",
+            "Builder.cluster", "--cluster",
+            "Plain.REFUSE", "--plain refuse",
+            "a non-loopback host", "--host");
 
     private FlagNames() {}
 

@@ -35,8 +35,10 @@ final class JsonFormatter extends Formatter {
             line.getThrown().printStackTrace(new PrintWriter(trace, true));
             message += "\n" + trace;
         }
-        return "{\"time\":\"" + TIME.format(line.getInstant()) + "\",\"level\":\""
-                + LEVELS.getOrDefault(line.getLevel(), "trace") + "\",\"node\":" + json(nodeId) + ",\"message\":"
+
+        String time = TIME.format(line.getInstant());
+        String level = LEVELS.getOrDefault(line.getLevel(), "trace");
+        return "{\"time\":\"" + time + "\",\"level\":\"" + level + "\",\"node\":" + json(nodeId) + ",\"message\":"
                 + json(message) + "}\n";
     }
 

@@ -23,6 +23,7 @@ import java.util.stream.IntStream;
  * @param isInComment whether the key is at the end of a comment instead
  */
 record Misplaced(String place, String key, boolean isInComment) {
+    /** Matches a key at the start of a line. Group 1 is its quote, if it has one, and group 2 is its name. */
     private static final Pattern KEY = Pattern.compile("[ \t]*([\"']?)([\\w-]+)\\1[ \t]*[=.]");
 
     private record Section(List<String> name, boolean hasCertificate) {}
@@ -44,16 +45,23 @@ record Misplaced(String place, String key, boolean isInComment) {
         for (int i = 0; i < lines.length; i++) {
             Matcher start = KEY.matcher(lines[i]);
             if (start.lookingAt() && isUnset.test(settingName(start.group(2)))) {
-                String marker = start.group(2) + "--line-" + (i + 1);
-                candidates.put(marker, new Misplaced(path + ": line " + (i + 1), start.group(2)));
+                String key = start.group(2);
+                String marker = key + "--line-" + (i + 1);
+                candidates.put(marker, new Misplaced(path + ": line " + (i + 1), key));
                 lines[i] = lines[i].substring(0, start.start(2)) + marker + lines[i].substring(start.end(2));
             }
         }
+
         Map<String, Section> sections = new HashMap<>();
         addSections(toml.readTree(String.join("\n", lines)), List.of(), sections);
-        candidates.keySet().retainAll(sections.keySet());
-        candidates.entrySet().removeIf(found -> found.getValue().isUsualData(sections.get(found.getKey())));
-        List<Misplaced> all = new ArrayList<>(candidates.values());
+
+        List<Misplaced> all = new ArrayList<>();
+        candidates.forEach((marker, candidate) -> {
+            Section section = sections.get(marker);
+            if (section != null && !candidate.isUsualData(section)) {
+                all.add(candidate);
+            }
+        });
         all.addAll(commentedKeyFiles(path, text, toml));
         return List.copyOf(all);
     }
@@ -66,13 +74,16 @@ record Misplaced(String place, String key, boolean isInComment) {
         for (int i = 0; i < lines.length; i++) {
             // After a space, the setting is probably an example, unless it ends the file.
             String gap = i == lines.length - 1 ? "\\s*" : "";
-            if (lines[i].matches("[^#]*#.*[^#_\\s]" + gap + "key_file\\s*=.*[\"']\\s*")) {
-                // Unlike a string, a comment can change without changing the parsed file.
-                String[] renamed = lines.clone();
-                renamed[i] = lines[i].replace("key_file", "key_file--renamed");
-                if (toml.readTree(String.join("\n", renamed)).equals(toml.readTree(text))) {
-                    found.add(new Misplaced(path + ": line " + (i + 1), "key_file", true));
-                }
+            boolean looksCommented = lines[i].matches("[^#]*#.*[^#_\\s]" + gap + "key_file\\s*=.*[\"']\\s*");
+            if (!looksCommented) {
+                continue;
+            }
+
+            // Unlike a string, a comment can change without changing the parsed file.
+            String[] renamed = lines.clone();
+            renamed[i] = lines[i].replace("key_file", "key_file--renamed");
+            if (toml.readTree(String.join("\n", renamed)).equals(toml.readTree(text))) {
+                found.add(new Misplaced(path + ": line " + (i + 1), "key_file", /* isInComment= */ true));
             }
         }
         return found;
@@ -83,6 +94,7 @@ record Misplaced(String place, String key, boolean isInComment) {
         if (value.isArray()) {
             value.forEach(item -> addSections(item, section, sections));
         }
+
         boolean hasCertificate = value.properties().stream()
                 .anyMatch(field -> field.getKey().toLowerCase(Locale.ROOT).contains("cert"));
         for (Map.Entry<String, JsonNode> field : value.properties()) {
@@ -127,6 +139,7 @@ record Misplaced(String place, String key, boolean isInComment) {
             return place + ": `" + key + "` is part of a comment, so this node is unencrypted; "
                     + "move it to a line of its own above the first [section]";
         }
+
         return place + ": `" + key + "` is below a [section], so it is data and not a setting"
                 + (disablesEncryption(isEncrypted) ? ", and this node is unencrypted" : "")
                 + "; move it above the first [section] as `" + settingName(key)

@@ -3,41 +3,29 @@ package mumbai.gossip.cli;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
-import com.fasterxml.jackson.databind.node.ArrayNode;
-import com.fasterxml.jackson.databind.node.DoubleNode;
-import com.fasterxml.jackson.databind.node.ObjectNode;
 import com.fasterxml.jackson.databind.node.TextNode;
-import com.fasterxml.jackson.dataformat.toml.TomlMapper;
-import com.fasterxml.jackson.dataformat.toml.TomlReadFeature;
 import java.io.IOException;
-import java.nio.charset.CharacterCodingException;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 import mumbai.gossip.config.Parameter;
-import mumbai.gossip.runtime.LiteralPath;
-import mumbai.gossip.runtime.TextFile;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Json;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
 
 /**
- * The settings of {@code run}, from flags and from a TOML file. The file uses the same names with
- * {@code _} for {@code -}.
+ * The settings of {@code run}, from flags, the environment and a {@link ConfigFile}. A setting is known by the name
+ * of its flag, without the leading dashes.
  */
 final class Options {
-    private static final List<String> PAIRS = List.of("metadata", "set", "register");
     private static final List<String> FROM_ENVIRONMENT = List.of("id", "advertise");
     private static final Map<String, Option> TABLE = new LinkedHashMap<>();
 
+    /** {@code value} is the placeholder that the help shows after the flag. */
     private record Option(String value, String help) {}
 
     static {
@@ -88,14 +76,47 @@ final class Options {
         return argument.startsWith("--") && !argument.equals("--legacy") && TABLE.containsKey(argument.substring(2));
     }
 
+    /** Returns whether a file may have a setting, which is named as in the file or like its flag. */
+    static boolean isSetting(String key) {
+        return TABLE.containsKey(key.replace('_', '-')) && !key.equals("config");
+    }
+
+    static boolean takesNumber(String name) {
+        return TABLE.get(name).value().equals("N") || name.equals("port");
+    }
+
     /** Reads flags, environment and file; the first of these that has an option wins. */
     static Options parse(List<String> arguments, Map<String, String> environment) throws UsageException, IOException {
+        checkEncoding(arguments);
+        Options flags = parseFlags(arguments);
+
+        Options options = new Options();
+        if (flags.has("config")) {
+            options.addFile(ConfigFile.read(flags.text("config", null)));
+        }
+
+        for (String name : FROM_ENVIRONMENT) {
+            String value = environment.getOrDefault("MUMBAI_GOSSIP_" + name.toUpperCase(Locale.ROOT), "");
+            if (!value.isEmpty()) {
+                options.values.put(name, List.of(value));
+            }
+        }
+
+        options.values.putAll(flags.values);
+        options.places.keySet().removeAll(flags.values.keySet());
+        return options;
+    }
+
+    private static void checkEncoding(List<String> arguments) throws UsageException {
         // The JVM has replaced what it could not read.
         boolean isUtf8 = System.getProperty("native.encoding", "UTF-8").equals("UTF-8");
         if (!isUtf8 && arguments.stream().anyMatch(argument -> argument.indexOf('\uFFFD') >= 0)) {
             throw new UsageException(
                     "an argument has characters that this locale cannot represent; set LC_ALL=C.UTF-8, or use --config");
         }
+    }
+
+    private static Options parseFlags(List<String> arguments) throws UsageException {
         Options flags = new Options();
         for (int i = 0; i < arguments.size(); i++) {
             String argument = arguments.get(i);
@@ -104,158 +125,49 @@ final class Options {
             if (!flag.startsWith("--") || !TABLE.containsKey(flag.substring(2))) {
                 throw unexpected(flag, meant(flag));
             }
-            boolean last = i + 1 == arguments.size();
+
+            String name = flag.substring(2);
+            boolean isLast = i + 1 == arguments.size();
             if (equals >= 0) {
-                flags.add(flag.substring(2), argument.substring(equals + 1));
-            } else if (flag.equals("--legacy") && (last || arguments.get(i + 1).startsWith("--"))) {
-                flags.add("legacy", "true");
-            } else if (last) {
+                flags.add(name, argument.substring(equals + 1));
+            } else if (name.equals("legacy") && (isLast || arguments.get(i + 1).startsWith("--"))) {
+                flags.add(name, "true");
+            } else if (isLast) {
                 throw new UsageException(flag + " needs a value");
             } else {
-                flags.add(flag.substring(2), arguments.get(++i));
+                i++;
+                flags.add(name, arguments.get(i));
             }
         }
-        Options options = flags.has("config") ? file(flags.text("config", null)) : new Options();
-        for (String name : FROM_ENVIRONMENT) {
-            String value = environment.getOrDefault("MUMBAI_GOSSIP_" + name.toUpperCase(Locale.ROOT), "");
-            if (!value.isEmpty()) {
-                options.values.put(name, List.of(value));
-            }
-        }
-        options.values.putAll(flags.values);
-        options.places.keySet().removeAll(flags.values.keySet());
-        return options;
+        return flags;
+    }
+
+    private void addFile(ConfigFile file) {
+        values.putAll(file.values);
+        tables.putAll(file.tables);
+        places.putAll(file.places);
+        misplaced = List.copyOf(file.misplaced);
     }
 
     /** Names an unknown flag, but neither its value nor a stray argument, which may be secrets. */
     static UsageException unexpected(String argument, String advice) {
         String flag = argument.split("=", 2)[0];
+        if (flag.matches("--\\S*|-.")) {
+            return new UsageException("unknown flag " + flag + advice + "; see --help");
+        }
         return new UsageException(
-                flag.matches("--\\S*|-.")
-                        ? "unknown flag " + flag + advice + "; see --help"
-                        : "unexpected argument <hidden>; give each flag one value, and quote spaces; see --help");
+                "unexpected argument <hidden>; give each flag one value, and quote spaces; see --help");
     }
 
     /** Advice for a flag that is cut off or too long, such as `--seeds`. */
     private static String meant(String flag) {
-        return TABLE.keySet().stream()
-                .map(name -> "--" + name)
-                .filter(known -> flag.length() > 4 && (flag.startsWith(known) || known.startsWith(flag)))
-                .findFirst()
-                .map(known -> "; did you mean " + known + "?")
-                .orElse("");
-    }
-
-    /** Whether a value is a date, or no finite number. */
-    private static boolean hasNoJson(JsonNode value) {
-        boolean isOne = value.isPojo() || value.isFloatingPointNumber() && !Double.isFinite(value.doubleValue());
-        for (JsonNode part : value) {
-            isOne |= hasNoJson(part);
-        }
-        return isOne;
-    }
-
-    /** A TOML float is a double, but Jackson reads it as a decimal, which the node would not round. */
-    private static JsonNode withDoubles(JsonNode value) {
-        if (value instanceof ObjectNode object) {
-            object.properties().forEach(field -> field.setValue(withDoubles(field.getValue())));
-        } else if (value instanceof ArrayNode array) {
-            for (int i = 0; i < array.size(); i++) {
-                array.set(i, withDoubles(array.get(i)));
+        for (String name : TABLE.keySet()) {
+            String known = "--" + name;
+            if (flag.length() > 4 && (flag.startsWith(known) || known.startsWith(flag))) {
+                return "; did you mean " + known + "?";
             }
         }
-        return value.isBigDecimal() ? new DoubleNode(value.doubleValue()) : value;
-    }
-
-    private static String place(String path, String text, String key) {
-        Matcher found = Pattern.compile("(?m)^[ \t\\[]*([\"']?)" + Pattern.quote(key) + "\\1[ \t]*[=.\\]]")
-                .matcher(text);
-        long before = found.find() ? text.substring(0, found.start()).lines().count() : 0;
-        return path + ": line " + (before + 1) + ": `" + key + "`";
-    }
-
-    private static String kind(String name) {
-        if (PAIRS.contains(name)) {
-            return "a table such as {key = 1}";
-        }
-        return name.equals("seed") ? "a list such as [\"HOST:PORT\"]" : "a single value";
-    }
-
-    private static boolean isSetting(String key) {
-        return TABLE.containsKey(key.replace('_', '-')) && !key.equals("config");
-    }
-
-    private static String unknown(String name, JsonNode value) {
-        if (name.startsWith("http") || name.equals("dns")) {
-            return " is unknown; only the Rust node has it";
-        } else if (isSetting(name)) {
-            return " is unknown; write `" + name.replace('-', '_') + "`";
-        }
-        return value.isObject() ? " is unknown; settings need no section" : " is unknown; see --help";
-    }
-
-    private static Options file(String path) throws UsageException, IOException {
-        Options options = new Options();
-        // Not a constant: few nodes need it, and it loads slowly. It keeps dates apart from texts.
-        TomlMapper toml =
-                TomlMapper.builder().enable(TomlReadFeature.PARSE_JAVA_TIME).build();
-        String text = "";
-        try {
-            text = TextFile.decode(TextFile.read(path));
-            JsonNode settings = toml.readTree(text);
-            for (Map.Entry<String, JsonNode> setting : settings.properties()) {
-                String name = setting.getKey().replace('_', '-');
-                JsonNode value = setting.getValue();
-                boolean known = isSetting(name) && setting.getKey().indexOf('-') < 0;
-                if (!known || PAIRS.contains(name) != value.isObject() || name.equals("seed") != value.isArray()) {
-                    throw new UsageException(place(path, text, setting.getKey())
-                            + (known ? " must be " + kind(name) : unknown(name, value)));
-                }
-                options.places.put(name, place(path, text, setting.getKey()));
-                for (Map.Entry<String, JsonNode> pair : value.properties()) {
-                    if (hasNoJson(pair.getValue())) {
-                        throw new UsageException(
-                                place(path, text, pair.getKey()) + " needs quotes: JSON has no dates, inf or nan");
-                    }
-                    options.tables
-                            .computeIfAbsent(name, any -> new LinkedHashMap<>())
-                            .put(pair.getKey(), withDoubles(pair.getValue()));
-                }
-                for (JsonNode element : value.isArray() ? value : List.of(value)) {
-                    // Such as the cluster 1.10, which would become 1.1.
-                    if (element.isFloatingPointNumber()
-                            && TABLE.get(name).value().length() > 1
-                            && !name.equals("port")) {
-                        throw new UsageException(place(path, text, setting.getKey()) + " must be a quoted string");
-                    }
-                    if (!value.isObject()) {
-                        options.add(name, element.asText());
-                    }
-                }
-            }
-            options.misplaced = Misplaced.find(path, text, toml, name -> isSetting(name) && !settings.has(name));
-            return options;
-        } catch (JsonProcessingException e) {
-            int line = e.getLocation() == null ? 0 : e.getLocation().getLineNr();
-            boolean hasPath = text.lines()
-                    .skip(Math.max(0, line - 1))
-                    .findFirst()
-                    .orElse("")
-                    .contains("\\");
-            throw new UsageException(path + ": line " + line + ": "
-                    + e.getOriginalMessage().lines().findFirst().orElse("not TOML")
-                    + (hasPath ? "; write a path with \\ in single quotes" : ""));
-        } catch (CharacterCodingException e) {
-            throw new UsageException(path + " is neither UTF-8 nor UTF-16; save it as UTF-8");
-        } catch (IllegalArgumentException e) {
-            throw new UsageException(path + ": " + e.getMessage());
-        } catch (IOException e) {
-            if (Files.isRegularFile(Path.of(path))) {
-                throw new IOException("cannot read " + path + ": " + e.getMessage(), e);
-            }
-            throw new UsageException(
-                    path + " is not a file" + LiteralPath.shellAdvice(path).orElse(""));
-        }
+        return "";
     }
 
     private void add(String name, String value) {
@@ -278,7 +190,8 @@ final class Options {
 
     /** The last value of a flag. */
     String text(String name, String otherwise) {
-        return has(name) ? all(name).get(all(name).size() - 1) : otherwise;
+        List<String> given = all(name);
+        return given.isEmpty() ? otherwise : given.get(given.size() - 1);
     }
 
     long number(String name, long otherwise) throws UsageException {
@@ -313,6 +226,7 @@ final class Options {
             if (equals < 1) {
                 throw new UsageException("--" + name + " must be KEY=VALUE, not " + pair);
             }
+
             String key = pair.substring(0, equals);
             String value = pair.substring(equals + 1);
             if (key.endsWith(" ")) {
@@ -320,31 +234,40 @@ final class Options {
                 key = key.strip();
                 value = value.strip();
             }
-            JsonNode json;
-            try {
-                json = Json.value(value, Json.MAX_DEPTH);
-                // Such as the version 1.10.
-                boolean changes = json.isNumber() && !CanonicalJson.text(json).equals(value.strip());
-                json = changes ? new TextNode(value) : json;
-                if (json.isContainerNode() && value.matches("(?s).*\\d{16}.*")) {
-                    // Keeps all digits, so that the node can refuse them. It loads slowly.
-                    json = new ObjectMapper().readTree(value);
-                }
-            } catch (RefusedException | JsonProcessingException e) {
-                if (e instanceof RefusedException refused && refused.reason() == Reason.JSON_DUPLICATE) {
-                    throw new UsageException("--" + name + " `" + value + "` has a duplicate field; remove one");
-                }
-                json = new TextNode(value);
-                if (value.startsWith("{") || value.startsWith("[")) {
-                    // Some shells take its quotes out. The log starts after this class loads.
-                    System.getLogger(Options.class.getName())
-                            .log(
-                                    System.Logger.Level.WARNING,
-                                    CanonicalJson.printable(json) + " is not JSON, so it is stored as a string");
-                }
-            }
-            pairs.put(key, json);
+            pairs.put(key, parseValue(name, value));
         }
         return pairs;
+    }
+
+    /** Reads the value of a pair as JSON, or else as a string. */
+    private static JsonNode parseValue(String name, String value) throws UsageException {
+        try {
+            JsonNode json = Json.value(value, Json.MAX_DEPTH);
+            if (json.isNumber() && !CanonicalJson.text(json).equals(value.strip())) {
+                // Such as the version 1.10, which would change as a number.
+                return new TextNode(value);
+            }
+            if (json.isContainerNode() && value.matches("(?s).*\\d{16}.*")) {
+                // Keeps all digits, so that the node can refuse them. It loads slowly.
+                return new ObjectMapper().readTree(value);
+            }
+            return json;
+        } catch (RefusedException | JsonProcessingException e) {
+            if (e instanceof RefusedException refused && refused.reason() == Reason.JSON_DUPLICATE) {
+                throw new UsageException("--" + name + " `" + value + "` has a duplicate field; remove one");
+            }
+            return asString(value);
+        }
+    }
+
+    /** Returns a text that is not JSON as a string, with a warning if it looks like an object or an array. */
+    private static JsonNode asString(String value) {
+        JsonNode json = new TextNode(value);
+        if (value.startsWith("{") || value.startsWith("[")) {
+            // Some shells take its quotes out. The log starts after this class loads.
+            String warning = CanonicalJson.printable(json) + " is not JSON, so it is stored as a string";
+            System.getLogger(Options.class.getName()).log(System.Logger.Level.WARNING, warning);
+        }
+        return json;
     }
 }

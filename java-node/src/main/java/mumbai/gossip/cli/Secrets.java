@@ -30,8 +30,13 @@ final class Secrets {
     private static String hideCredentials(String word) {
         int at = word.lastIndexOf('@');
         String before = word.substring(0, Math.max(0, at));
-        String scheme = before.contains("://") ? before.substring(0, before.indexOf("://") + "://".length()) : "";
-        return before.contains(":") ? scheme + HIDDEN + word.substring(at) : word;
+        if (!before.contains(":")) {
+            return word;
+        }
+
+        int separator = before.indexOf("://");
+        String scheme = separator < 0 ? "" : before.substring(0, separator + "://".length());
+        return scheme + HIDDEN + word.substring(at);
     }
 
     /** A path stays, because it may contain the id of a container. */

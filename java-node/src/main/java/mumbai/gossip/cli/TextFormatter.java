@@ -21,6 +21,7 @@ final class TextFormatter extends Formatter {
         LocalDateTime time = LocalDateTime.ofInstant(line.getInstant(), offset);
         // An odd number of nanoseconds keeps toString from dropping trailing zeros.
         String digits = time.withNano(time.getNano() | 1).toString();
+
         StringWriter text = new StringWriter();
         text.append(digits.replace('T', ' '), 0, TIME_LENGTH).append(' ');
         text.append(line.getLevel().getName()).append(' ').append(formatMessage(line));

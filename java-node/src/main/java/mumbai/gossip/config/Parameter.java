@@ -99,8 +99,8 @@ public enum Parameter {
      */
     public void check(long value) {
         if (value < least || value > most) {
-            throw new IllegalArgumentException(code() + " must be "
-                    + (value < least ? "at least " + least : "at most " + most) + ", not " + value);
+            String bound = value < least ? "at least " + least : "at most " + most;
+            throw new IllegalArgumentException(code() + " must be " + bound + ", not " + value);
         }
     }
 }

@@ -1,0 +1,178 @@
+package mumbai.gossip.cli;
+
+import com.fasterxml.jackson.core.JsonProcessingException;
+import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.node.ArrayNode;
+import com.fasterxml.jackson.databind.node.DoubleNode;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.fasterxml.jackson.dataformat.toml.TomlMapper;
+import com.fasterxml.jackson.dataformat.toml.TomlReadFeature;
+import java.io.IOException;
+import java.nio.charset.CharacterCodingException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+import mumbai.gossip.runtime.LiteralPath;
+import mumbai.gossip.runtime.TextFile;
+
+/** The settings in a TOML file. The maps use the names of the flags, which have {@code -} for the file's {@code _}. */
+final class ConfigFile {
+    /** The settings that are tables in the file, and {@code KEY=VALUE} pairs as flags. */
+    private static final List<String> PAIRS = List.of("metadata", "set", "register");
+
+    /** The single values and lists, as their flags would give them. */
+    final Map<String, List<String>> values = new HashMap<>();
+    /** The tables, with the types that the file gives their values. */
+    final Map<String, Map<String, JsonNode>> tables = new HashMap<>();
+    /** Where each setting stands in the file, for errors. */
+    final Map<String, String> places = new HashMap<>();
+    /** The keys that look like settings but are in a table. */
+    final List<Misplaced> misplaced = new ArrayList<>();
+
+    private final String path;
+    private final String text;
+
+    private ConfigFile(String path, String text) {
+        this.path = path;
+        this.text = text;
+    }
+
+    static ConfigFile read(String path) throws UsageException, IOException {
+        String text = "";
+        try {
+            text = TextFile.decode(TextFile.read(path));
+            ConfigFile file = new ConfigFile(path, text);
+            file.parse();
+            return file;
+        } catch (JsonProcessingException e) {
+            throw syntaxError(path, text, e);
+        } catch (CharacterCodingException e) {
+            throw new UsageException(path + " is neither UTF-8 nor UTF-16; save it as UTF-8");
+        } catch (IllegalArgumentException e) {
+            throw new UsageException(path + ": " + e.getMessage());
+        } catch (IOException e) {
+            if (Files.isRegularFile(Path.of(path))) {
+                throw new IOException("cannot read " + path + ": " + e.getMessage(), e);
+            }
+            throw new UsageException(
+                    path + " is not a file" + LiteralPath.shellAdvice(path).orElse(""));
+        }
+    }
+
+    private static UsageException syntaxError(String path, String text, JsonProcessingException cause) {
+        int number = cause.getLocation() == null ? 0 : cause.getLocation().getLineNr();
+        String line = text.lines().skip(Math.max(0, number - 1)).findFirst().orElse("");
+
+        String problem = cause.getOriginalMessage().lines().findFirst().orElse("not TOML");
+        String advice = line.contains("\\") ? "; write a path with \\ in single quotes" : "";
+        return new UsageException(path + ": line " + number + ": " + problem + advice);
+    }
+
+    private void parse() throws UsageException, JsonProcessingException {
+        // Not a constant: few nodes need it, and it loads slowly. It keeps dates apart from texts.
+        TomlMapper toml =
+                TomlMapper.builder().enable(TomlReadFeature.PARSE_JAVA_TIME).build();
+        JsonNode settings = toml.readTree(text);
+
+        for (Map.Entry<String, JsonNode> setting : settings.properties()) {
+            addSetting(setting.getKey(), setting.getValue());
+        }
+        misplaced.addAll(Misplaced.find(path, text, toml, name -> Options.isSetting(name) && !settings.has(name)));
+    }
+
+    private void addSetting(String key, JsonNode value) throws UsageException {
+        String name = key.replace('_', '-');
+        boolean isKnown = Options.isSetting(name) && key.indexOf('-') < 0;
+        if (!isKnown) {
+            throw new UsageException(place(key) + unknown(name, value));
+        }
+
+        boolean hasRightKind = PAIRS.contains(name) == value.isObject() && name.equals("seed") == value.isArray();
+        if (!hasRightKind) {
+            throw new UsageException(place(key) + " must be " + kind(name));
+        }
+
+        places.put(name, place(key));
+        if (value.isObject()) {
+            addTable(name, value);
+        } else if (value.isArray()) {
+            for (JsonNode element : value) {
+                addValue(name, element);
+            }
+        } else {
+            addValue(name, value);
+        }
+    }
+
+    private void addTable(String name, JsonNode table) throws UsageException {
+        Map<String, JsonNode> pairs = new LinkedHashMap<>();
+        for (Map.Entry<String, JsonNode> pair : table.properties()) {
+            if (hasNoJson(pair.getValue())) {
+                throw new UsageException(place(pair.getKey()) + " needs quotes: JSON has no dates, inf or nan");
+            }
+            pairs.put(pair.getKey(), withDoubles(pair.getValue()));
+        }
+        tables.put(name, pairs);
+    }
+
+    private void addValue(String name, JsonNode value) throws UsageException {
+        // Such as the cluster 1.10, which would become 1.1.
+        if (value.isFloatingPointNumber() && !Options.takesNumber(name)) {
+            throw new UsageException(places.get(name) + " must be a quoted string");
+        }
+        values.computeIfAbsent(name, any -> new ArrayList<>()).add(value.asText());
+    }
+
+    /** Returns whether a value is or contains a date, or a number that is not finite. */
+    private static boolean hasNoJson(JsonNode value) {
+        for (JsonNode part : value) {
+            if (hasNoJson(part)) {
+                return true;
+            }
+        }
+        return value.isPojo() || (value.isFloatingPointNumber() && !Double.isFinite(value.doubleValue()));
+    }
+
+    /** A TOML float is a double, but Jackson reads it as a decimal, which the node would not round. */
+    private static JsonNode withDoubles(JsonNode value) {
+        if (value instanceof ObjectNode object) {
+            object.properties().forEach(field -> field.setValue(withDoubles(field.getValue())));
+        } else if (value instanceof ArrayNode array) {
+            for (int i = 0; i < array.size(); i++) {
+                array.set(i, withDoubles(array.get(i)));
+            }
+        }
+        return value.isBigDecimal() ? new DoubleNode(value.doubleValue()) : value;
+    }
+
+    /** Names the first line that starts with a key, or else line 1. */
+    private String place(String key) {
+        Matcher found = Pattern.compile("(?m)^[ \t\\[]*([\"']?)" + Pattern.quote(key) + "\\1[ \t]*[=.\\]]")
+                .matcher(text);
+        long before = found.find() ? text.substring(0, found.start()).lines().count() : 0;
+        return path + ": line " + (before + 1) + ": `" + key + "`";
+    }
+
+    private static String kind(String name) {
+        if (PAIRS.contains(name)) {
+            return "a table such as {key = 1}";
+        }
+        return name.equals("seed") ? "a list such as [\"HOST:PORT\"]" : "a single value";
+    }
+
+    private static String unknown(String name, JsonNode value) {
+        if (name.startsWith("http") || name.equals("dns")) {
+            return " is unknown; only the Rust node has it";
+        }
+        if (Options.isSetting(name)) {
+            return " is unknown; write `" + name.replace('-', '_') + "`";
+        }
+        return value.isObject() ? " is unknown; settings need no section" : " is unknown; see --help";
+    }
+}
