@@ -30,28 +30,28 @@ class ChangeQueueTest {
     @Test
     void aSlowListenerLearnsHowManyChangesItMissed() throws Exception {
         CountDownLatch slow = new CountDownLatch(1);
-        ChangeQueue<Integer> queue = new ChangeQueue<>(
-                new ChangeListener<>() {
-                    @Override
-                    public void changed(Integer change) {
-                        calls.add("changed " + change);
-                        try {
-                            slow.await();
-                        } catch (InterruptedException e) {
-                            Thread.currentThread().interrupt();
-                        }
-                    }
+        ChangeListener<Integer> listener = new ChangeListener<>() {
+            @Override
+            public void changed(Integer change) {
+                calls.add("changed " + change);
+                try {
+                    slow.await();
+                } catch (InterruptedException e) {
+                    Thread.currentThread().interrupt();
+                }
+            }
 
-                    @Override
-                    public void missed(long changes) {
-                        calls.add("missed " + changes);
-                    }
-                },
-                threads,
-                Runnable::run);
+            @Override
+            public void missed(long changes) {
+                calls.add("missed " + changes);
+            }
+        };
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, Runnable::run);
         queue.request(Long.MAX_VALUE);
+
         queue.add(() -> 0);
         assertCalls("changed 0");
+
         IntStream.rangeClosed(1, ChangeQueue.CAPACITY + 5).forEach(change -> queue.add(() -> change));
         slow.countDown();
         assertCalls("missed 5", "changed 6", "changed 7");
@@ -59,13 +59,12 @@ class ChangeQueueTest {
 
     @Test
     void aListenerThatThrowsAnErrorGetsTheNextChange() throws Exception {
-        ChangeQueue<Integer> queue = new ChangeQueue<>(
-                change -> {
-                    calls.add("changed " + change);
-                    throw new AssertionError("thrown by a test");
-                },
-                threads,
-                Runnable::run);
+        ChangeListener<Integer> listener = change -> {
+            calls.add("changed " + change);
+            throw new AssertionError("thrown by a test");
+        };
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, Runnable::run);
+
         queue.request(Long.MAX_VALUE);
         List.of(1, 2).forEach(change -> queue.add(() -> change));
         assertCalls("changed 1", "changed 2");
@@ -79,13 +78,12 @@ class ChangeQueueTest {
 
     @Test
     void aListenerThatThrowsACheckedExceptionGetsTheNextChange() throws Exception {
-        ChangeQueue<Integer> queue = new ChangeQueue<>(
-                change -> {
-                    calls.add("changed " + change);
-                    throwUndeclared(new IOException("thrown by a test"));
-                },
-                threads,
-                threads);
+        ChangeListener<Integer> listener = change -> {
+            calls.add("changed " + change);
+            throwUndeclared(new IOException("thrown by a test"));
+        };
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, threads);
+
         List.of(1, 2).forEach(change -> queue.add(() -> change));
         queue.request(2);
         assertCalls("changed 1", "changed 2");
@@ -101,13 +99,12 @@ class ChangeQueueTest {
 
     @Test
     void anInterruptDoesNotReachTheNextCallback() throws Exception {
-        ChangeQueue<Integer> queue = new ChangeQueue<>(
-                change -> {
-                    calls.add("interrupted " + Thread.currentThread().isInterrupted());
-                    Thread.currentThread().interrupt();
-                },
-                threads,
-                Runnable::run);
+        ChangeListener<Integer> listener = change -> {
+            calls.add("interrupted " + Thread.currentThread().isInterrupted());
+            Thread.currentThread().interrupt();
+        };
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, Runnable::run);
+
         List.of(1, 2).forEach(change -> queue.add(() -> change));
         queue.request(2);
         assertCalls("interrupted false", "interrupted false");
@@ -124,9 +121,11 @@ class ChangeQueueTest {
         };
         ListenerThreads own = new ListenerThreads();
         ChangeQueue<Integer> queue = new ChangeQueue<>(change -> calls.add("changed " + change), own, rejectsOnce);
+
         queue.request(2);
         queue.add(() -> 1);
         own.awaitIdle(Long.MAX_VALUE);
+
         queue.add(() -> 2);
         assertCalls("changed 1", "changed 2");
     }
@@ -137,30 +136,30 @@ class ChangeQueueTest {
     }
 
     private ChangeQueue.ForSubscriber<Integer> subscribe(Consumer<Integer> onNext) {
-        ChangeQueue.ForSubscriber<Integer> subscription = new ChangeQueue.ForSubscriber<>(
-                new Flow.Subscriber<>() {
-                    @Override
-                    public void onSubscribe(Flow.Subscription given) {
-                        given.request(1);
-                    }
+        Flow.Subscriber<Integer> subscriber = new Flow.Subscriber<>() {
+            @Override
+            public void onSubscribe(Flow.Subscription given) {
+                given.request(1);
+            }
 
-                    @Override
-                    public void onNext(Integer change) {
-                        onNext.accept(change);
-                    }
+            @Override
+            public void onNext(Integer change) {
+                onNext.accept(change);
+            }
 
-                    @Override
-                    public void onError(Throwable error) {
-                        calls.add(error.getMessage());
-                    }
+            @Override
+            public void onError(Throwable error) {
+                calls.add(error.getMessage());
+            }
 
-                    @Override
-                    public void onComplete() {
-                        calls.add("complete");
-                    }
-                },
-                threads,
-                Runnable::run);
+            @Override
+            public void onComplete() {
+                calls.add("complete");
+            }
+        };
+
+        ChangeQueue.ForSubscriber<Integer> subscription =
+                new ChangeQueue.ForSubscriber<>(subscriber, threads, Runnable::run);
         subscription.start(() -> calls.add("unsubscribed"));
         return subscription;
     }
@@ -178,6 +177,7 @@ class ChangeQueueTest {
         ChangeQueue.ForSubscriber<Integer> subscription = subscribe();
         subscription.queue().add(() -> 0);
         assertCalls("next 0");
+
         IntStream.rangeClosed(1, ChangeQueue.CAPACITY + 1)
                 .forEach(change -> subscription.queue().add(() -> change));
         assertCalls("unsubscribed", "the subscriber was too slow and missed 1 changes");

@@ -50,10 +50,12 @@ class DeserializerTest {
                 calls.add("unreadable");
             }
         });
+
         node.start();
         node.register("api/1", 80);
         node.register("api/1", "maintenance");
         node.register("api/1", 81);
+
         for (Object expected : List.of(new Port(80), "unreadable", new Port(81))) {
             assertEquals(expected, calls.poll(30, SECONDS));
         }
@@ -63,7 +65,9 @@ class DeserializerTest {
     void aReadLeavesTheValueOutOrNamesTheCause() {
         node.setLocalData("api/1", "maintenance");
         node.setLocalData("api/2", 80);
+
         assertEquals(Map.of("api/2", new Port(80)), node.getAllReadable("api/", Port.class));
+
         ValueTypeException thrown = assertThrows(ValueTypeException.class, () -> node.get("api/1", Port.class));
         assertInstanceOf(NumberFormatException.class, thrown.getCause());
     }

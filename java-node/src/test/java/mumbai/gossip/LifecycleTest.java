@@ -55,6 +55,10 @@ class LifecycleTest {
         return node(GossipConfig.builder());
     }
 
+    private static int port(MumbaiGossipProtocol node) {
+        return node.getLocalAddress().getPort();
+    }
+
     private static Set<Thread> libraryThreads() {
         return Thread.getAllStackTraces().keySet().stream()
                 .filter(thread -> thread.getName().startsWith("mumbai-gossip"))
@@ -68,6 +72,7 @@ class LifecycleTest {
         node.setLocalData("gone", 1);
         assertTrue(node.deleteLocalData("gone"));
         assertFalse(node.deleteLocalData("gone"));
+
         assertEquals(Map.of("k", 1), node.getAll(""));
         assertEquals(1, node.statistics().entries());
         assertEquals("", node.getClusterEntry("k").version);
@@ -81,15 +86,18 @@ class LifecycleTest {
         node.setLocalData("a", "old");
         node.setLocalData("b", "old");
         node.stop();
+
         try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class)) {
             node.setLocalData("a", "new");
             while (!log.contains("the write to 'a' will not be sent unless the node is started again")) {
                 Thread.sleep(5);
             }
         }
+
         assertTrue(node.deleteLocalData("a"));
         assertTrue(node.deleteLocalData("b"));
         assertEquals(Map.of(), node.getAll(""));
+
         node.start();
         assertEquals(Map.of(), node.getAll(""));
     }
@@ -100,16 +108,20 @@ class LifecycleTest {
         before.setLocalData("k", 1);
         before.start();
         before.stop();
+
         // The entry now looks as if a peer with a fast clock had written it.
         long written = before.getClusterEntry("k").timestamp;
+        long ahead = written + Duration.ofHours(1).toMillis();
         Path file = folder.resolve("state.json");
         String field = "\"timestamp\":";
-        Files.writeString(file, Files.readString(file).replace(field + written, field + (written + 3_600_000)));
+        Files.writeString(file, Files.readString(file).replace(field + written, field + ahead));
+
         MumbaiGossipProtocol node = node(GossipConfig.builder().stateDir(folder));
         node.start();
         node.register("k", 2);
         long registered = node.getClusterEntry("k").timestamp;
-        assertTrue(registered > written + 3_600_000);
+        assertTrue(registered > ahead);
+
         node.kill();
         node.setLocalData("k", 3);
         node.start();
@@ -121,11 +133,13 @@ class LifecycleTest {
         MumbaiGossipProtocol node = node();
         BlockingQueue<KeyChange> changes = new LinkedBlockingQueue<>();
         node.watchKeys("", changes::add);
+
         node.setLocalData("cancelled", 1);
         node.deleteLocalData("cancelled");
         node.setLocalData("replaced", 1);
         node.setLocalData("replaced", 2);
         node.start();
+
         assertEquals(new KeyChange("cancelled", null, 1, false), changes.take());
         assertEquals(new KeyChange("cancelled", 1, null, true), changes.take());
         assertEquals(new KeyChange("replaced", null, 2, false), changes.take());
@@ -136,9 +150,11 @@ class LifecycleTest {
         MumbaiGossipProtocol node = node(GossipConfig.builder().set(Parameter.MAX_ENTRIES, 1));
         node.setLocalData("z", 1);
         node.setLocalData("z", 2);
+
         RefusedWriteException full = assertThrows(RefusedWriteException.class, () -> node.setLocalData("a", 1));
         assertEquals("entry.capacity", full.reason());
         assertTrue(full.getMessage().contains("Parameter.MAX_ENTRIES"), full::getMessage);
+
         node.start();
         node.stop();
         node.deleteLocalData("z");
@@ -154,10 +170,12 @@ class LifecycleTest {
             first.setLocalData("k" + i, i);
         }
         first.start();
+
         MumbaiGossipProtocol second = node();
         second.start();
         assertTrue(second.awaitLoaded(Duration.ZERO));
-        second.addNode("first", "127.0.0.1", first.getLocalAddress().getPort());
+
+        second.addNode("first", "127.0.0.1", port(first));
         assertTrue(second.awaitLoaded(FOREVER));
         assertEquals(500, second.getAll("").size());
     }
@@ -169,15 +187,19 @@ class LifecycleTest {
         MumbaiGossipProtocol second = node();
         BlockingQueue<String> changes = new LinkedBlockingQueue<>();
         second.watchKeys("", change -> changes.add(change.key()));
+
         second.start();
         second.register("service", 1);
         long before = second.getClusterEntry("service").timestamp;
-        second.addNode("first", "127.0.0.1", first.getLocalAddress().getPort());
+
+        second.addNode("first", "127.0.0.1", port(first));
         while (first.getClusterEntry("service") == null || first.getClusterEntry("service").timestamp == before) {
             Thread.sleep(5);
         }
+
         second.setLocalData("last", 1);
-        assertEquals(List.of("service", "last"), List.of(changes.take(), changes.take()));
+        assertEquals("service", changes.take());
+        assertEquals("last", changes.take());
     }
 
     @Test
@@ -187,14 +209,17 @@ class LifecycleTest {
         before.start();
         before.stop();
         assertEquals(0, before.failedSaves());
+
         // Directories in place of these files keep even root from writing them.
         Files.delete(folder.resolve("lock"));
         Files.createDirectory(folder.resolve("lock"));
         Path obstacle = Files.createDirectory(folder.resolve("state.json.new"));
+
         MumbaiGossipProtocol node = node(GossipConfig.builder().stateDir(folder));
         node.start();
         assertEquals(1, node.getClusterData("k"));
         assertTrue(node.failedSaves() > 0);
+
         node.setLocalData("later", 2);
         Files.delete(obstacle);
         while (!Files.readString(folder.resolve("state.json")).contains("later")) {
@@ -204,18 +229,18 @@ class LifecycleTest {
 
     @Test
     void loneNodesThatAddEachOtherOrThemselvesBecomeReady() throws Exception {
-        List<MumbaiGossipProtocol> all = List.of(node(), node(), node());
+        MumbaiGossipProtocol left = node();
+        MumbaiGossipProtocol right = node();
+        MumbaiGossipProtocol alone = node();
+        List<MumbaiGossipProtocol> all = List.of(left, right, alone);
         for (MumbaiGossipProtocol node : all) {
             node.start();
         }
-        int[] seeds = {1, 0, 2};
-        for (int i = 0; i < seeds.length; i++) {
-            all.get(i)
-                    .addNode(
-                            "seed",
-                            "127.0.0.1",
-                            all.get(seeds[i]).getLocalAddress().getPort());
-        }
+
+        left.addNode("seed", "127.0.0.1", port(right));
+        right.addNode("seed", "127.0.0.1", port(left));
+        alone.addNode("seed", "127.0.0.1", port(alone));
+
         for (MumbaiGossipProtocol node : all) {
             assertTrue(node.awaitLoaded(FOREVER));
         }
@@ -225,13 +250,15 @@ class LifecycleTest {
     void aWaitingStopBlocksNoOtherCallAndAShorterTimeoutEndsIt() throws Exception {
         MumbaiGossipProtocol peer = node();
         peer.start();
+
         // The peer stays a live member after its crash, so the first stop would wait for an hour.
         MumbaiGossipProtocol node = node(GossipConfig.builder()
                 .set(Parameter.SUSPECT_TIMEOUT, Duration.ofHours(1))
                 .set(Parameter.FAILURE_TIMEOUT, Duration.ofHours(2))
-                .seed("127.0.0.1", peer.getLocalAddress().getPort()));
+                .seed("127.0.0.1", port(peer)));
         node.start();
         assertTrue(node.awaitLoaded(FOREVER));
+
         peer.kill();
         node.setLocalData("k", 1);
         Thread stop = new Thread(() -> node.stop(FOREVER));
@@ -241,13 +268,16 @@ class LifecycleTest {
             node.setLocalData("k", 2);
             Thread.sleep(5);
         } while (!node.getClusterEntry("k").version.isEmpty());
+
         assertFalse(node.pingNode("n0"));
         assertTrue(node.isRunning());
+
         Thread restart = new Thread(() -> assertDoesNotThrow(node::start));
         restart.start();
         while (restart.getState() != Thread.State.WAITING) {
             Thread.sleep(5);
         }
+
         node.stop(Duration.ZERO);
         stop.join();
         restart.join();
@@ -265,6 +295,7 @@ class LifecycleTest {
                         node::kill)
                 .map(Thread::new)
                 .toList();
+
         synchronized (node) {
             for (Thread other : others) {
                 other.start();
@@ -273,11 +304,13 @@ class LifecycleTest {
                     Thread.sleep(5);
                 }
             }
+
             node.start();
             node.setLocalData("k", 1);
             assertEquals(1, node.getClusterData("k"));
             node.stop();
         }
+
         for (Thread other : others) {
             other.join();
         }
@@ -294,9 +327,9 @@ class LifecycleTest {
         assertThrows(NullPointerException.class, () -> node.memberChanges().subscribe(null));
         assertThrows(NullPointerException.class, () -> node.setLocalData(null, 1));
         assertThrows(IllegalArgumentException.class, () -> node.stop(Duration.ofSeconds(-1)));
-        assertThrows(IllegalArgumentException.class, () -> GossipConfig.builder()
-                .set(Parameter.DEAD_RETENTION, FOREVER)
-                .build());
+
+        GossipConfig.Builder outOfRange = GossipConfig.builder().set(Parameter.DEAD_RETENTION, FOREVER);
+        assertThrows(IllegalArgumentException.class, outOfRange::build);
     }
 
     @Test
@@ -308,8 +341,10 @@ class LifecycleTest {
             node.watchKeys("", change -> threads.add(Thread.currentThread().getName()));
             node.stop();
             node.start();
+
             node.setLocalData("k", 1);
             assertEquals("application", threads.take());
+
             node.close();
             assertFalse(executor.isShutdown());
         } finally {
@@ -325,6 +360,7 @@ class LifecycleTest {
             node.stop();
             stopped.countDown();
         });
+
         node.start();
         node.setLocalData("k", 1);
         stopped.await();
@@ -336,13 +372,13 @@ class LifecycleTest {
         for (boolean daemon : List.of(true, false)) {
             MumbaiGossipProtocol node = node(GossipConfig.builder().daemon(daemon));
             node.start();
-            String name = "mumbai-gossip-" + node.getLocalAddress().getPort();
-            assertEquals(
-                    List.of(daemon),
-                    libraryThreads().stream()
-                            .filter(thread -> thread.getName().equals(name))
-                            .map(Thread::isDaemon)
-                            .toList());
+
+            String name = "mumbai-gossip-" + port(node);
+            List<Boolean> daemonFlags = libraryThreads().stream()
+                    .filter(thread -> thread.getName().equals(name))
+                    .map(Thread::isDaemon)
+                    .toList();
+            assertEquals(List.of(daemon), daemonFlags);
         }
     }
 
@@ -355,6 +391,7 @@ class LifecycleTest {
         node.start();
         node.setLocalData("k", 1);
         called.await();
+
         node.close();
         for (Thread thread : libraryThreads()) {
             if (!before.contains(thread)) {

@@ -22,6 +22,7 @@ class MicrometerExampleTest {
                     .register(registry);
             Gauge.builder("mumbai_gossip.entries", node, it -> it.statistics().entries())
                     .register(registry);
+
             node.start();
             node.setLocalData("k", 1);
             assertEquals(1, registry.get("mumbai_gossip.entries").gauge().value());

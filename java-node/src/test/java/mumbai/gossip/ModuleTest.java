@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
 
 import java.io.File;
+import java.io.IOException;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -50,17 +51,43 @@ class ModuleTest {
     /** The module and what it needs, without the reader of TOML. */
     private static String modulePath() {
         return Arrays.stream(System.getProperty("java.class.path").split(File.pathSeparator))
-                .filter(path -> path.endsWith("classes") && !path.endsWith("test-classes")
-                        || path.matches(".*jackson-(core|databind|annotations)[^/]*"))
+                .filter(ModuleTest::isNeededByModule)
                 .collect(Collectors.joining(File.pathSeparator));
+    }
+
+    private static boolean isNeededByModule(String path) {
+        boolean isLibrary = path.endsWith("classes") && !path.endsWith("test-classes");
+        return isLibrary || path.matches(".*jackson-(core|databind|annotations)[^/]*");
     }
 
     @Test
     void aModuleCanUseTheLibrary(@TempDir Path folder) throws Exception {
+        compileConsumer(folder);
+
+        Process process = new ProcessBuilder(
+                        Path.of(System.getProperty("java.home"), "bin", "java").toString(),
+                        "--module-path",
+                        modulePath() + File.pathSeparator + folder.resolve("out"),
+                        "--module",
+                        "consumer/consumer.Consumer")
+                .redirectError(folder.resolve("errors").toFile())
+                .start();
+        String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
+
+        assertEquals(
+                "KeyChange[key=k, oldValue=null, newValue={n=1}, deleted=false] [] 1 module mumbai.gossip\n",
+                output,
+                Files.readString(folder.resolve("errors")));
+        assertEquals(0, process.waitFor());
+    }
+
+    /** Compiles {@link #PROGRAM} as a module, into the directory {@code out}. */
+    private static void compileConsumer(Path folder) throws IOException {
         Path module = Files.writeString(
                 folder.resolve("module-info.java"), "module consumer {\n    requires mumbai.gossip;\n}\n");
         Path program = Files.writeString(
                 Files.createDirectory(folder.resolve("consumer")).resolve("Consumer.java"), PROGRAM);
+
         List<String> arguments = new ArrayList<>(List.of(
                 "-Xlint:all",
                 "--module-path",
@@ -73,21 +100,9 @@ class ModuleTest {
         if (Boolean.getBoolean("mumbai.failOnWarnings")) {
             arguments.add("-Werror");
         }
+
         ToolProvider javac = ToolProvider.findFirst("javac").orElseThrow();
         assertEquals(0, javac.run(System.out, System.err, arguments.toArray(String[]::new)));
-        Process process = new ProcessBuilder(
-                        Path.of(System.getProperty("java.home"), "bin", "java").toString(),
-                        "--module-path",
-                        modulePath() + File.pathSeparator + folder.resolve("out"),
-                        "--module",
-                        "consumer/consumer.Consumer")
-                .redirectError(folder.resolve("errors").toFile())
-                .start();
-        assertEquals(
-                "KeyChange[key=k, oldValue=null, newValue={n=1}, deleted=false] [] 1 module mumbai.gossip\n",
-                new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8),
-                Files.readString(folder.resolve("errors")));
-        assertEquals(0, process.waitFor());
     }
 
     @Test

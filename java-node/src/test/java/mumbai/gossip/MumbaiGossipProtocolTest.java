@@ -50,6 +50,8 @@ import org.junit.jupiter.api.io.TempDir;
 @Timeout(value = 300, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class MumbaiGossipProtocolTest {
     private static final long DEADLINE_SECONDS = 60;
+    /** Where the id begins in a line of {@link Keyring#generate}. */
+    private static final int KEY_ID_OFFSET = 67;
 
     private final List<MumbaiGossipProtocol> nodes = new ArrayList<>();
 
@@ -76,13 +78,18 @@ class MumbaiGossipProtocolTest {
         return node;
     }
 
+    /** Starts a node whose seed is the test's first node. */
     private MumbaiGossipProtocol started(String id) throws IOException {
         MumbaiGossipProtocol node = node(id, 0);
         if (nodes.size() > 1) {
-            node.addNode("first", "localhost", nodes.get(0).getLocalAddress().getPort());
+            node.addNode("first", "localhost", port(nodes.get(0)));
         }
         node.start();
         return node;
+    }
+
+    private static int port(MumbaiGossipProtocol node) {
+        return node.getLocalAddress().getPort();
     }
 
     private static void await(BooleanSupplier condition) throws InterruptedException {
@@ -101,57 +108,71 @@ class MumbaiGossipProtocolTest {
     @Test
     void whatReadersWouldNotSeeIsRefused(@TempDir Path folder) throws Exception {
         MumbaiGossipProtocol node = node("a", 0, fast().stateDir(folder));
-        for (int start = 0; start < 2; start++) {
-            for (Object value : List.of(
-                    1_234_567_890_123_456_789L, List.of(Map.of("id", Long.MIN_VALUE)), BigInteger.TEN.pow(30))) {
-                RefusedWriteException refused =
-                        assertThrows(RefusedWriteException.class, () -> node.setLocalData("id", value));
-                assertTrue(
-                        refused.getMessage()
-                                .endsWith("has more digits than a JSON number can hold; write it as a string"),
-                        refused::getMessage);
-            }
-            Map<String, Object> metadata = Map.of("id", Long.MAX_VALUE);
-            assertThrows(IllegalArgumentException.class, () -> node("b", 0, fast().metadata(metadata))
-                    .start());
-            node.setLocalData("exact", List.of(1_000_000_000_000_000_000L, -1, 1e300, BigInteger.TEN.pow(21)));
-            for (String half : List.of("\uD83D", "a\uDE00\uD83D", "\uD83D\uD83D\uDE00")) {
-                for (Object value :
-                        List.of(half, List.of(half), Map.of(half, 1), JsonNodeFactory.instance.textNode(half))) {
-                    assertThrows(RefusedWriteException.class, () -> node.setLocalData("k", value));
-                }
-                RefusedWriteException refused =
-                        assertThrows(RefusedWriteException.class, () -> node.setLocalData(half, 1));
-                assertTrue(refused.getMessage().contains("half a surrogate pair"), refused::getMessage);
-            }
-            if (start == 0) {
-                node.start();
-            }
-        }
+        assertOnlyExactValuesAreStored(node);
+        node.start();
+        assertOnlyExactValuesAreStored(node);
+
         node.stop();
         assertTrue(Files.readString(folder.resolve("state.json")).contains("\"exact\""));
+
         node.start();
         assertEquals(Set.of("exact"), node.getAll("").keySet());
     }
 
+    private void assertOnlyExactValuesAreStored(MumbaiGossipProtocol node) {
+        List<Object> inexact =
+                List.of(1_234_567_890_123_456_789L, List.of(Map.of("id", Long.MIN_VALUE)), BigInteger.TEN.pow(30));
+        for (Object value : inexact) {
+            String message = refusal(node, "id", value);
+            assertTrue(message.endsWith("has more digits than a JSON number can hold; write it as a string"), message);
+        }
+
+        Map<String, Object> metadata = Map.of("id", Long.MAX_VALUE);
+        assertThrows(IllegalArgumentException.class, () -> node("b", 0, fast().metadata(metadata))
+                .start());
+
+        node.setLocalData("exact", List.of(1_000_000_000_000_000_000L, -1, 1e300, BigInteger.TEN.pow(21)));
+
+        for (String half : List.of("\uD83D", "a\uDE00\uD83D", "\uD83D\uD83D\uDE00")) {
+            List<Object> values =
+                    List.of(half, List.of(half), Map.of(half, 1), JsonNodeFactory.instance.textNode(half));
+            for (Object value : values) {
+                assertThrows(RefusedWriteException.class, () -> node.setLocalData("k", value));
+            }
+
+            String message = refusal(node, half, 1);
+            assertTrue(message.contains("half a surrogate pair"), message);
+        }
+    }
+
+    /** Returns the message of a write that must be refused. */
+    private static String refusal(MumbaiGossipProtocol node, String key, Object value) {
+        return assertThrows(RefusedWriteException.class, () -> node.setLocalData(key, value))
+                .getMessage();
+    }
+
     @Test
     void nodesFindEachOtherShareDataAndNoticeACrash() throws Exception {
-        for (String id : List.of("a", "b", "c")) {
-            started(id);
-        }
+        MumbaiGossipProtocol a = started("a");
+        MumbaiGossipProtocol b = started("b");
+        MumbaiGossipProtocol c = started("c");
         await(() -> nodes.stream().allMatch(node -> node.getMembers().size() == 2));
-        nodes.get(1).setLocalData("k", Map.of("n", List.of(1, 1e300)));
-        await(() -> nodes.get(2).getClusterData("k") != null);
-        assertEquals(Map.of("n", List.of(1, 1e300)), nodes.get(2).getClusterData("k"));
-        assertEquals("b", nodes.get(2).getClusterEntry("k").sourceNode);
-        await(() -> nodes.get(0).getClusterData("k") != null);
-        assertTrue(nodes.get(0).deleteLocalData("k"));
-        assertFalse(nodes.get(0).deleteLocalData("k"));
-        await(() -> nodes.get(2).getClusterData("k") == null);
-        nodes.get(1).kill();
-        await(() -> stateAt(nodes.get(0), "b") == NodeState.DEAD && stateAt(nodes.get(2), "b") == NodeState.DEAD);
-        long silence = System.currentTimeMillis() - nodes.get(0).getMembers().get("b").lastSeen;
-        assertTrue(silence >= 500 && silence < TimeUnit.SECONDS.toMillis(DEADLINE_SECONDS), () -> silence + " ms");
+
+        b.setLocalData("k", Map.of("n", List.of(1, 1e300)));
+        await(() -> c.getClusterData("k") != null);
+        assertEquals(Map.of("n", List.of(1, 1e300)), c.getClusterData("k"));
+        assertEquals("b", c.getClusterEntry("k").sourceNode);
+
+        await(() -> a.getClusterData("k") != null);
+        assertTrue(a.deleteLocalData("k"));
+        assertFalse(a.deleteLocalData("k"));
+        await(() -> c.getClusterData("k") == null);
+
+        b.kill();
+        await(() -> stateAt(a, "b") == NodeState.DEAD && stateAt(c, "b") == NodeState.DEAD);
+        long silence = System.currentTimeMillis() - a.getMembers().get("b").lastSeen;
+        assertTrue(silence >= 500, () -> silence + " ms");
+        assertTrue(silence < TimeUnit.SECONDS.toMillis(DEADLINE_SECONDS), () -> silence + " ms");
     }
 
     @Test
@@ -168,10 +189,12 @@ class MumbaiGossipProtocolTest {
         MumbaiGossipProtocol a = started("a");
         MumbaiGossipProtocol b = started("b");
         await(() -> stateAt(b, "a") == NodeState.ALIVE);
+
         for (int i = 0; i < 1_000; i++) {
             b.setLocalData("k" + i, i);
         }
         b.stop();
+
         await(() -> stateAt(a, "b") == NodeState.DEAD);
         assertEquals(1_000, a.getAll("k").size());
     }
@@ -184,18 +207,22 @@ class MumbaiGossipProtocolTest {
         b.watchKeys("k", changes::add);
         BlockingQueue<KeyChange> registrations = new LinkedBlockingQueue<>();
         b.watchKeys("service", registrations::add);
+
         b.setLocalData("k", 1);
         b.register("service", "up");
         await(() -> a.getClusterData("k") != null && a.getClusterData("service") != null);
+
         b.stop();
         await(() -> stateAt(a, "b") == NodeState.DEAD);
         assertNull(a.getClusterData("service"));
         assertEquals(1, a.statistics().entries(), "as readers see them");
         assertEquals(65_536 - 1, a.statistics().freeEntries(), "the registration of a stopped node takes no space");
         assertEquals(1, b.getClusterData("k"));
+
         b.start();
         assertEquals(Map.of("k", 1), b.getAll(""));
         await(() -> stateAt(a, "b") == NodeState.ALIVE);
+
         b.setLocalData("k", 2);
         await(() -> changes.equals(List.of(new KeyChange("k", null, 1, false), new KeyChange("k", 1, 2, false))));
         assertEquals(new KeyChange("service", null, "up", false), registrations.take());
@@ -207,7 +234,42 @@ class MumbaiGossipProtocolTest {
         FailingValue metadata = new FailingValue();
         MumbaiGossipProtocol a = node("a", 0, fast().stateDir(folder).metadata(Map.of("x", metadata)));
         BlockingQueue<String> errors = new LinkedBlockingQueue<>();
-        a.keyChanges("").subscribe(new Flow.Subscriber<>() {
+        a.keyChanges("").subscribe(requestingNothing(errors));
+        a.start();
+        a.setLocalData("k", 1);
+        MumbaiGossipProtocol b = started("b");
+        await(() -> b.getClusterData("k") != null);
+
+        try (RecordedLog log = new RecordedLog(ChangeListener.class)) {
+            a.watchMembers(change -> {});
+            // The node writes its metadata when it answers.
+            metadata.failNext(1);
+            await(() -> !a.isRunning());
+            String ended = "node a has failed, which ends this subscription; start the node and subscribe again";
+            assertEquals(ended, errors.take());
+            await(() -> log.contains(ended));
+        }
+
+        assertThrows(IllegalStateException.class, () -> a.setLocalData("k", 2));
+        assertThrows(IllegalStateException.class, () -> a.register("service", 2));
+        assertThrows(IllegalStateException.class, () -> a.deleteLocalData("k"));
+        assertEquals(Map.of("k", 1), a.getAll(""));
+
+        a.start();
+        a.setLocalData("k", 2);
+        await(() -> b.getClusterData("k").equals(2));
+
+        metadata.failNext(1);
+        await(() -> !a.isRunning());
+        a.stop();
+        a.setLocalData("k", 3);
+        a.start();
+        await(() -> b.getClusterData("k").equals(3));
+    }
+
+    /** Returns a subscriber that adds the message of its error to a queue, and any other signal as a complaint. */
+    private static Flow.Subscriber<KeyChange> requestingNothing(BlockingQueue<String> errors) {
+        return new Flow.Subscriber<>() {
             @Override
             public void onSubscribe(Flow.Subscription subscription) {
                 // It requests nothing, and gets the error all the same.
@@ -227,33 +289,7 @@ class MumbaiGossipProtocolTest {
             public void onComplete() {
                 errors.add("not complete");
             }
-        });
-        a.start();
-        a.setLocalData("k", 1);
-        MumbaiGossipProtocol b = started("b");
-        await(() -> b.getClusterData("k") != null);
-        try (RecordedLog log = new RecordedLog(ChangeListener.class)) {
-            a.watchMembers(change -> {});
-            // The node writes its metadata when it answers.
-            metadata.failNext(1);
-            await(() -> !a.isRunning());
-            String ended = "node a has failed, which ends this subscription; start the node and subscribe again";
-            assertEquals(ended, errors.take());
-            await(() -> log.contains(ended));
-        }
-        assertThrows(IllegalStateException.class, () -> a.setLocalData("k", 2));
-        assertThrows(IllegalStateException.class, () -> a.register("service", 2));
-        assertThrows(IllegalStateException.class, () -> a.deleteLocalData("k"));
-        assertEquals(Map.of("k", 1), a.getAll(""));
-        a.start();
-        a.setLocalData("k", 2);
-        await(() -> b.getClusterData("k").equals(2));
-        metadata.failNext(1);
-        await(() -> !a.isRunning());
-        a.stop();
-        a.setLocalData("k", 3);
-        a.start();
-        await(() -> b.getClusterData("k").equals(3));
+        };
     }
 
     @Test
@@ -262,8 +298,10 @@ class MumbaiGossipProtocolTest {
         founder.start();
         MumbaiGossipProtocol b = started("b");
         await(() -> stateAt(founder, "b") == NodeState.ALIVE && stateAt(b, "founder") == NodeState.ALIVE);
+
         founder.kill();
         b.setLocalData("k", 1);
+
         MumbaiGossipProtocol again = node("founder", 0, fast().stateDir(folder));
         again.start();
         assertNotEquals(founder.getLocalAddress(), again.getLocalAddress());
@@ -276,23 +314,23 @@ class MumbaiGossipProtocolTest {
         for (int run = 0; run < 3; run++) {
             MumbaiGossipProtocol a = node("a", 0, fast().stateDir(folder.resolve("a")));
             a.start();
-            MumbaiGossipProtocol b = node(
-                    "b",
-                    0,
-                    fast().stateDir(folder.resolve("b"))
-                            .seed("localhost", a.getLocalAddress().getPort()));
+            MumbaiGossipProtocol b =
+                    node("b", 0, fast().stateDir(folder.resolve("b")).seed("localhost", port(a)));
             b.start();
             assertEquals(run, a.getAll("k").size());
             assertNull(a.getClusterData("gone"));
+
             a.setLocalData("gone", 1);
             a.register("service", 1);
             b.setLocalData("k" + run, run);
             int written = run + 1;
             await(() -> a.getAll("k").size() == written && b.getClusterData("gone") != null);
             a.deleteLocalData("gone");
+
             a.stop();
             b.stop();
         }
+
         MumbaiGossipProtocol a = node("a", 0, fast().stateDir(folder.resolve("a")));
         List<KeyChange> changes = new CopyOnWriteArrayList<>();
         a.watchKeys("k0", changes::add);
@@ -313,14 +351,17 @@ class MumbaiGossipProtocolTest {
                 Thread.currentThread().interrupt();
             }
         };
+
         try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class, block)) {
             MumbaiGossipProtocol a = node("a", 0);
             a.watchMembers(change -> block.run());
             a.start();
             MumbaiGossipProtocol b = started("b");
             blocked.await();
+
             b.setLocalData("k", 1);
             await(() -> a.getClusterData("k") != null);
+
             started("c");
             await(() -> stateAt(a, "c") == NodeState.ALIVE && stateAt(b, "a") == NodeState.ALIVE);
             assertFalse(log.contains("member c"));
@@ -336,17 +377,20 @@ class MumbaiGossipProtocolTest {
         List<MemberChange> members = new CopyOnWriteArrayList<>();
         MumbaiGossipProtocol.Subscription subscription = a.watchKeys("load/", keys::add);
         a.watchMembers(members::add);
+
         a.setLocalData("load/a", 1);
         a.setLocalData("other", 1);
         a.setLocalData("load/a", List.of(2));
         a.deleteLocalData("load/a");
-        await(() -> keys.equals(List.of(
+        List<KeyChange> expected = List.of(
                 new KeyChange("load/a", null, 1, false),
                 new KeyChange("load/a", 1, List.of(2), false),
-                new KeyChange("load/a", List.of(2), null, true))));
+                new KeyChange("load/a", List.of(2), null, true));
+        await(() -> keys.equals(expected));
+
         subscription.close();
         a.setLocalData("load/a", 3);
-        String b = "127.0.0.1:" + started("b").getLocalAddress().getPort();
+        String b = "127.0.0.1:" + port(started("b"));
         await(() -> members.contains(new MemberChange("b", b, null, NodeState.ALIVE)));
         assertEquals(3, keys.size());
     }
@@ -359,11 +403,12 @@ class MumbaiGossipProtocolTest {
         for (int i = 0; i < 65_536; i++) {
             a.setLocalData("key-" + i, i);
         }
-        int seed = a.getLocalAddress().getPort();
-        MumbaiGossipProtocol b = node("b", 0, GossipConfig.builder().seed("localhost", seed));
+
+        MumbaiGossipProtocol b = node("b", 0, GossipConfig.builder().seed("localhost", port(a)));
         b.start();
         await(b::isSynchronized);
         assertEquals(65_536, b.getAll("").size());
+
         IllegalArgumentException full =
                 assertThrows(IllegalArgumentException.class, () -> b.setLocalData("one more", 1));
         assertTrue(full.getMessage().contains("the store is full"));
@@ -377,9 +422,10 @@ class MumbaiGossipProtocolTest {
         }
         MumbaiGossipProtocol first = nodes.get(0);
         await(() -> first.getAll("").keySet().equals(keys));
+
         // The others have one `gossipInterval` to answer, which is too short here for a busy machine.
         MumbaiGossipProtocol newcomer = node("newcomer", 0, GossipConfig.builder());
-        newcomer.addNode("first", "localhost", first.getLocalAddress().getPort());
+        newcomer.addNode("first", "localhost", port(first));
         newcomer.start();
         assertTrue(newcomer.awaitLoaded(Duration.ofSeconds(DEADLINE_SECONDS)));
         assertEquals(keys, newcomer.getAll("").keySet());
@@ -396,8 +442,8 @@ class MumbaiGossipProtocolTest {
     @Test
     void theLogNamesTheOtherNodeWithTheSameId() throws Exception {
         try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class)) {
-            String first = "127.0.0.1:" + started("a").getLocalAddress().getPort();
-            String second = "127.0.0.1:" + started("a").getLocalAddress().getPort();
+            String first = "127.0.0.1:" + port(started("a"));
+            String second = "127.0.0.1:" + port(started("a"));
             await(() -> log.contains("the node at " + first + " has the same id")
                     && log.contains("the node at " + second + " has the same id"));
         }
@@ -410,11 +456,11 @@ class MumbaiGossipProtocolTest {
             MumbaiGossipProtocol a = started("a");
             a.addNode("silent", "localhost", silent.getLocalPort());
             MumbaiGossipProtocol b = started("b");
-            await(() -> log.contains(
-                    "a: member b at 127.0.0.1:" + b.getLocalAddress().getPort() + " is ALIVE"));
+
+            await(() -> log.contains("a: member b at 127.0.0.1:" + port(b) + " is ALIVE"));
             await(() -> log.contains("no answer from 127.0.0.1:" + silent.getLocalPort()));
-            assertFalse(log.contains(
-                    "no answer from 127.0.0.1:" + a.getLocalAddress().getPort()));
+            assertFalse(log.contains("no answer from 127.0.0.1:" + port(a)));
+
             assertTrue(a.pingNode("b"));
             assertFalse(a.pingNode("c"));
         }
@@ -424,39 +470,36 @@ class MumbaiGossipProtocolTest {
     void nodesWithAKeyFileFollowItsChanges(@TempDir Path folder) throws Exception {
         Path file = folder.resolve("keys");
         Files.writeString(file, Keyring.generate());
-        GossipConfig config = GossipConfig.builder().keyFile(file).build();
         for (String id : List.of("a", "b")) {
-            MumbaiGossipProtocol node = new MumbaiGossipProtocol(id, "localhost", 0, config);
-            nodes.add(node);
-            node.addNode(
-                    "first",
-                    "localhost",
-                    Math.max(1, nodes.get(0).getLocalAddress().getPort()));
+            MumbaiGossipProtocol node = node(id, 0, GossipConfig.builder().keyFile(file));
+            // The first node has no port yet, and 0 is invalid for a seed.
+            node.addNode("first", "localhost", Math.max(1, port(nodes.get(0))));
             node.start();
         }
         await(() -> stateAt(nodes.get(0), "b") == NodeState.ALIVE);
+
         String added = Keyring.generate();
         Files.writeString(file, added + "\n" + Files.readString(file));
-        await(() -> nodes.stream().allMatch(node -> node.statistics().accepted().containsKey(added.substring(67))));
+        String addedId = added.substring(KEY_ID_OFFSET);
+        await(() -> nodes.stream().allMatch(node -> node.statistics().accepted().containsKey(addedId)));
         assertEquals(2, nodes.get(0).statistics().accepted().size());
     }
 
     @Test
     void aReplayFromAnAliveMembersAddressCausesNoClockSkewWarning(@TempDir Path folder) throws Exception {
         String key = Keyring.generate();
-        GossipConfig config = GossipConfig.builder()
-                .keyFile(Files.writeString(folder.resolve("keys"), key))
-                .build();
-        MumbaiGossipProtocol a = new MumbaiGossipProtocol("a", "localhost", 0, config);
-        MumbaiGossipProtocol b = new MumbaiGossipProtocol("b", "localhost", 0, config);
-        nodes.addAll(List.of(a, b));
+        Path file = Files.writeString(folder.resolve("keys"), key);
+        MumbaiGossipProtocol a = node("a", 0, GossipConfig.builder().keyFile(file));
+        MumbaiGossipProtocol b = node("b", 0, GossipConfig.builder().keyFile(file));
         a.start();
-        b.addNode("a", "localhost", a.getLocalAddress().getPort());
+        b.addNode("a", "localhost", port(a));
         b.start();
         await(() -> stateAt(a, "b") == NodeState.ALIVE);
+
         InetSocketAddress member = b.getLocalAddress();
         b.kill();
-        byte[] old = new Keyring(key, Plain.REFUSE).seal(new byte[] {'{', '}'}, System.currentTimeMillis() - 400_000);
+        byte[] old = sealed400SecondsAgo(key);
+
         try (RecordedLog log = new RecordedLog(UdpNode.class);
                 DatagramSocket forger = new DatagramSocket(member);
                 DatagramSocket outside = new DatagramSocket()) {
@@ -467,15 +510,18 @@ class MumbaiGossipProtocolTest {
         }
     }
 
+    private static byte[] sealed400SecondsAgo(String key) {
+        return new Keyring(key, Plain.REFUSE).seal(new byte[] {'{', '}'}, System.currentTimeMillis() - 400_000);
+    }
+
     @Test
     void theLogNamesThePeerWhoseClockIsTooFarOff(@TempDir Path folder) throws Exception {
         String key = Keyring.generate();
         Path file = Files.writeString(folder.resolve("keys"), key);
-        MumbaiGossipProtocol node = new MumbaiGossipProtocol(
-                "a", "localhost", 0, GossipConfig.builder().keyFile(file).build());
-        nodes.add(node);
+        MumbaiGossipProtocol node = node("a", 0, GossipConfig.builder().keyFile(file));
         node.start();
-        byte[] old = new Keyring(key, Plain.REFUSE).seal(new byte[] {'{', '}'}, System.currentTimeMillis() - 400_000);
+
+        byte[] old = sealed400SecondsAgo(key);
         try (RecordedLog log = new RecordedLog(UdpNode.class);
                 DatagramSocket socket = new DatagramSocket()) {
             await(() -> {
@@ -488,7 +534,7 @@ class MumbaiGossipProtocolTest {
     @Test
     void aTakenPortIsAnErrorAndNotASilentNode() throws IOException {
         MumbaiGossipProtocol a = started("a");
-        MumbaiGossipProtocol b = node("b", a.getLocalAddress().getPort());
+        MumbaiGossipProtocol b = node("b", port(a));
         assertThrows(IOException.class, b::start);
         assertFalse(b.isRunning());
     }
@@ -498,17 +544,17 @@ class MumbaiGossipProtocolTest {
         MumbaiGossipProtocol a = started("a");
         InetSocketAddress to = a.getLocalAddress();
         byte[] duplicate = "{\"a\":1,\"a\":2}".getBytes(StandardCharsets.US_ASCII);
+        List<String> reasons = List.of("size.empty", "frame.unknown", "json.duplicate");
+
         try (DatagramSocket socket = new DatagramSocket()) {
             await(() -> {
                 for (byte[] invalid : List.of(new byte[0], new byte[65_507], duplicate)) {
                     assertDoesNotThrow(() -> socket.send(new DatagramPacket(invalid, invalid.length, to)));
                 }
-                return a.statistics()
-                        .refused()
-                        .keySet()
-                        .containsAll(List.of("size.empty", "frame.unknown", "json.duplicate"));
+                return a.statistics().refused().keySet().containsAll(reasons);
             });
         }
+
         started("b");
         await(() -> a.getMembers().containsKey("b"));
     }
@@ -520,8 +566,10 @@ class MumbaiGossipProtocolTest {
         assertThrows(IllegalArgumentException.class, () -> a.setLocalData("k", Double.NaN));
         JsonNode raw = JsonNodeFactory.instance.rawValueNode(new RawValue("1,\"other\":2"));
         assertThrows(IllegalArgumentException.class, () -> a.setLocalData("k", raw));
+
         a.setLocalData("k", "early");
         assertEquals("early", a.getClusterData("k"));
+
         a.start();
         assertEquals("early", a.getClusterEntry("k").value);
         assertEquals(16, a.getClusterEntry("k").version.length());
@@ -541,6 +589,7 @@ class MumbaiGossipProtocolTest {
         MumbaiGossipProtocol a = started("a");
         MumbaiGossipProtocol b = started("b");
         await(() -> stateAt(a, "b") == NodeState.ALIVE);
+
         Thread.currentThread().interrupt();
         a.setLocalData("k", 1);
         assertTrue(Thread.interrupted());
@@ -553,9 +602,11 @@ class MumbaiGossipProtocolTest {
                 "{\"address\":\"127.0.0.1:9100\",\"data\":{\"pingId\":\"q\"},\"protocolVersion\":1,\"senderId\":\"a\","
                         + "\"timestamp\":5,\"type\":\"PING\",\"updated\":4}";
         GossipMessage message = GossipMessage.fromDatagram(text.getBytes(StandardCharsets.US_ASCII));
+
         assertEquals(GossipMessage.MessageType.PING, message.type);
         assertEquals(Map.of("pingId", "q"), message.data);
         assertEquals(text, new String(message.toDatagram(), StandardCharsets.US_ASCII));
+
         assertThrows(IOException.class, () -> GossipMessage.fromDatagram(new byte[] {1}));
     }
 

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 
 import java.lang.reflect.AnnotatedParameterizedType;
 import java.lang.reflect.AnnotatedType;
+import java.lang.reflect.Field;
 import java.lang.reflect.Method;
 import java.util.List;
 import java.util.Set;
@@ -28,9 +29,11 @@ class NullnessTest {
             .toList();
 
     private static boolean isAnnotated(AnnotatedType type) {
-        return type.getAnnotations().length > 0
-                || type instanceof AnnotatedParameterizedType generic
-                        && Stream.of(generic.getAnnotatedActualTypeArguments()).anyMatch(NullnessTest::isAnnotated);
+        if (type.getAnnotations().length > 0) {
+            return true;
+        }
+        return type instanceof AnnotatedParameterizedType generic
+                && Stream.of(generic.getAnnotatedActualTypeArguments()).anyMatch(NullnessTest::isAnnotated);
     }
 
     private static boolean isMarked(Method method) {
@@ -45,12 +48,17 @@ class NullnessTest {
         for (Class<?> type : RELEASED_UNMARKED) {
             assertFalse(type.isAnnotationPresent(NullMarked.class), type::getName);
             assertFalse(type.getPackage().isAnnotationPresent(NullMarked.class), type::getPackageName);
-            Stream.of(type.getFields())
-                    .forEach(field -> assertFalse(isAnnotated(field.getAnnotatedType()), field::toString));
-            Stream.of(type.getMethods())
-                    .filter(NullnessTest::isMarked)
-                    .forEach(method -> marked.add(method.getName() + "/" + method.getParameterCount()));
+            for (Field field : type.getFields()) {
+                assertFalse(isAnnotated(field.getAnnotatedType()), field::toString);
+            }
+
+            for (Method method : type.getMethods()) {
+                if (isMarked(method)) {
+                    marked.add(method.getName() + "/" + method.getParameterCount());
+                }
+            }
         }
+
         assertEquals(
                 "daemon/1 executor/1 get/2 getAll/2 getAllReadable/2 lease/1 objectMapper/1 stop/1 unreadable/1 watchKeys/3",
                 String.join(" ", marked));

@@ -18,6 +18,7 @@ class ReadmeTest {
         Path source = Files.writeString(folder.resolve("Example.java"), firstBlock("java"));
         Path output = folder.resolve("output");
         Path errors = folder.resolve("errors");
+
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         Process process = new ProcessBuilder(
                         java,
@@ -28,6 +29,7 @@ class ReadmeTest {
                 .redirectOutput(output.toFile())
                 .redirectError(errors.toFile())
                 .start();
+
         try {
             assertTrue(process.waitFor(3, TimeUnit.MINUTES), "the example did not exit");
             assertEquals(0, process.exitValue(), Files.readString(errors));

@@ -28,14 +28,17 @@ class StopResultTest {
             node.addNode("peer", "127.0.0.1", peer.getLocalAddress().getPort());
             node.start();
             assertTrue(node.awaitLoaded(PATIENCE));
+
             node.setLocalData("early", 1);
             assertFalse(node.isStopConfirmed());
+
             node.stop(PATIENCE);
             assertTrue(node.isStopConfirmed());
             assertEquals(1, peer.getClusterData("early"));
 
             node.setLocalData("late", 2);
             assertFalse(node.isStopConfirmed());
+
             peer.kill();
             assertFalse(peer.isStopConfirmed());
         }
@@ -57,15 +60,15 @@ class StopResultTest {
                 .redirectErrorStream(true)
                 .redirectOutput(output.toFile())
                 .start();
+
         try {
             assertTrue(process.waitFor(PATIENCE.toSeconds(), TimeUnit.SECONDS), "the application did not exit");
+
             String text = Files.readString(output);
-            assertEquals(
-                    warnings,
-                    text.lines()
-                            .filter(line -> line.contains("recent writes may be lost"))
-                            .count(),
-                    text);
+            long logged = text.lines()
+                    .filter(line -> line.contains("recent writes may be lost"))
+                    .count();
+            assertEquals(warnings, logged, text);
             assertTrue(text.contains("confirmed: false"), text);
         } finally {
             process.destroyForcibly();
@@ -85,8 +88,10 @@ class StopResultTest {
             node.addNode("peer", "127.0.0.1", peer.getLocalAddress().getPort());
             peer.kill();
             node.start();
+
             LIBRARY.setLevel(Level.parse(arguments[0]));
             node.setLocalData("order", "paid");
+
             Runtime.getRuntime().addShutdownHook(new Thread(() -> {
                 while (Logger.getLogger("").getHandlers().length > 0 || LIBRARY.getLevel() != null) {
                     LockSupport.parkNanos(1_000_000);

@@ -58,6 +58,7 @@ class ValuesTest {
     }
 
     private static String string(Random random) {
+        // The ends of the control characters, of ASCII, of the code points below the surrogates, and of Unicode.
         int[] limits = {0x20, 0x80, 0xD800, 0x110000};
         StringBuilder text = new StringBuilder();
         for (int i = random.nextInt(10); i > 0; i--) {
@@ -70,11 +71,15 @@ class ValuesTest {
     private static Sample sample(Random random) {
         double ratio = Double.longBitsToDouble(random.nextLong());
         float weight = Float.intBitsToFloat(random.nextInt());
+        // At most 53 bits, which a JSON number holds exactly.
+        long id = random.nextLong() >> (11 + random.nextInt(53));
+        BigDecimal price = BigDecimal.valueOf(10L * random.nextInt() + 1, random.nextInt(6));
+
         return new Sample(
-                random.nextLong() >> (11 + random.nextInt(53)),
+                id,
                 Double.isFinite(ratio) ? ratio : 1,
                 Float.isFinite(weight) ? weight : 1,
-                BigDecimal.valueOf(10L * random.nextInt() + 1, random.nextInt(6)),
+                price,
                 string(random),
                 List.of(random.nextBoolean()),
                 Map.of(random.nextInt(), string(random)));
@@ -86,11 +91,13 @@ class ValuesTest {
         Map<String, Sample> written = new TreeMap<>();
         BlockingQueue<ValueChange<Sample>> changes = new LinkedBlockingQueue<>();
         node.watchKeys("", Sample.class, changes::add);
+
         for (int i = 0; i < 400; i++) {
             if (i == 200) {
                 assertEquals(written, node.getAll("", Sample.class));
                 node.start();
             }
+
             String key = i + "/" + string(random);
             Sample value = sample(random);
             written.put(key, value);
@@ -101,6 +108,7 @@ class ValuesTest {
             }
             assertEquals(value, node.get(key, Sample.class));
         }
+
         assertEquals(written, node.getAll("", Sample.class));
         for (int i = 0; i < written.size(); i++) {
             ValueChange<Sample> change = changes.take();
@@ -117,6 +125,7 @@ class ValuesTest {
         }
         written.forEach(node::setLocalData);
         node.start();
+
         try (MumbaiGossipProtocol peer = new MumbaiGossipProtocol("b", "127.0.0.1", 0)) {
             peer.addNode("a", "127.0.0.1", node.getLocalAddress().getPort());
             peer.start();
@@ -131,25 +140,30 @@ class ValuesTest {
         Random random = new Random(3);
         int stored = 0;
         for (int i = 0; i < 1_000; i++) {
+            boolean asLong = i % 2 == 0;
             long digits = random.nextLong() >> random.nextInt(24);
-            BigDecimal exact = BigDecimal.valueOf(digits, i % 2 == 0 ? 0 : random.nextInt(12) - 4);
+            BigDecimal exact = BigDecimal.valueOf(digits, asLong ? 0 : random.nextInt(12) - 4);
             try {
-                node.setLocalData("k", i % 2 == 0 ? (Object) digits : exact);
+                node.setLocalData("k", asLong ? (Object) digits : exact);
                 assertEquals(0, exact.compareTo(node.get("k", BigDecimal.class)), exact::toString);
                 stored++;
             } catch (RefusedWriteException e) {
                 assertTrue(exact.precision() > 15, e::getMessage);
             }
         }
-        assertTrue(stored > 100 && stored < 900, "both outcomes occur");
+
+        assertTrue(stored > 100, "both outcomes occur");
+        assertTrue(stored < 900, "both outcomes occur");
     }
 
     @Test
     void floatsAndBytesAreStoredAsJacksonWritesThem() {
         node.setLocalData("k", List.of(0.1f, new byte[] {1, 2}));
         assertEquals(List.of(0.1, "AQI="), node.getClusterData("k"));
+
         node.setLocalData("k", new byte[] {1, 2});
         assertArrayEquals(new byte[] {1, 2}, node.get("k", byte[].class));
+
         UUID id = new UUID(1, 2);
         node.setLocalData("k", id);
         assertEquals(id.toString(), node.getClusterData("k"));
@@ -163,6 +177,7 @@ class ValuesTest {
     void aDiscriminatorThatIsAlsoAPropertyIsStoredOnce() {
         node.setLocalData("k", new Endpoint("http", 80));
         assertEquals(new Endpoint("http", 80), node.get("k", Endpoint.class));
+
         node.setLocalData("k", Map.of("all", new Endpoint[] {new Endpoint("HTTP", 80)}));
         assertEquals(Map.of("all", List.of(Map.of("type", "HTTP", "port", 80))), node.getClusterData("k"));
     }
@@ -170,7 +185,8 @@ class ValuesTest {
     private void assertRefused(Object value, String why) {
         String message = assertThrows(RefusedWriteException.class, () -> node.setLocalData("flag/y", value))
                 .getMessage();
-        assertTrue(message.startsWith("cannot store 'flag/y': ") && message.contains(why), message);
+        assertTrue(message.startsWith("cannot store 'flag/y': "), message);
+        assertTrue(message.contains(why), message);
         assertNull(node.getClusterEntry("flag/y"));
     }
 
@@ -181,9 +197,11 @@ class ValuesTest {
         assertRefused(Map.of("at", Instant.EPOCH), "java.time.Instant is not JSON serializable");
         assertRefused(Double.NaN, "Double NaN");
         assertRefused(Map.of(1, "a", "1", "b"), "Duplicate field");
+
         List<Object> cycle = new ArrayList<>();
         cycle.add(cycle);
         assertRefused(cycle, "ArrayList");
+
         assertRefused("x".repeat(577), "the entry is 586 bytes, but the limit is 585; store a reference instead");
         node.setLocalData("flag/y", "x".repeat(576));
     }
@@ -193,8 +211,10 @@ class ValuesTest {
         ObjectNode service = JsonNodeFactory.instance.objectNode();
         node.register("web", service.put("port", 80));
         node.register("db", service.put("port", 5432));
+
         GossipConfig.Builder config = GossipConfig.builder().metadata(Map.of("service", service));
         service.put("port", "x".repeat(600));
+
         node.start();
         assertEquals(Map.of("web", Map.of("port", 80), "db", Map.of("port", 5432)), node.getAll(""));
         assertDoesNotThrow(() -> new MumbaiGossipProtocol("b", "127.0.0.1", 0, config.build()));
@@ -221,13 +241,17 @@ class ValuesTest {
         assertUnreadable(List.of(1e39), new TypeReference<List<Float>>() {});
         assertUnreadable(List.of(1, 1e39), new TypeReference<float[]>() {});
         assertUnreadable(Map.of(200, 1), new TypeReference<Map<Byte, Integer>>() {});
+
         node.setLocalData("k", new Pixel(Byte.MIN_VALUE, Float.MAX_VALUE));
         assertEquals(new Pixel(Byte.MIN_VALUE, Float.MAX_VALUE), node.get("k", Pixel.class));
+
         node.setLocalData("k", "-Infinity");
         assertEquals(Float.NEGATIVE_INFINITY, node.get("k", Float.class));
+
         node.setLocalData("k", List.of(1, 200));
         assertArrayEquals(new byte[] {1, (byte) 200}, node.get("k", byte[].class));
         assertArrayEquals(new float[] {1, 200}, node.get("k", float[].class));
+
         List<BigInteger> large = List.of(BigInteger.TWO.pow(70).negate(), BigInteger.TEN.pow(21));
         node.setLocalData("k", large);
         assertEquals(large, node.get("k", new TypeReference<List<BigInteger>>() {}));
@@ -249,13 +273,17 @@ class ValuesTest {
         ObjectMapper mapper = new ObjectMapper();
         MumbaiGossipProtocol custom = new MumbaiGossipProtocol(
                 "a", "127.0.0.1", 0, GossipConfig.builder().objectMapper(mapper).build());
+
         custom.setLocalData("k", Map.of("flagName", "x", "rollout", 1, "addedLater", true));
         assertThrows(ValueTypeException.class, () -> custom.get("k", Flag.class));
+
         mapper.disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES);
         assertEquals(new Flag("x", 1), custom.get("k", Flag.class));
+
         mapper.registerSubtypes(Circle.class);
         custom.setLocalData("k", new Circle(1));
         assertEquals(new Circle(1), custom.get("k", Shape.class));
+
         custom.setLocalData("k", new BigDecimal("1e23"));
         assertEquals(BigInteger.TEN.pow(23), custom.get("k", BigInteger.class));
     }
@@ -266,8 +294,10 @@ class ValuesTest {
         count.add(1L << 53);
         node.setLocalData("k", count);
         assertEquals(1L << 53, node.getClusterData("k"));
+
         count.increment();
         assertRefused(Map.of("count", count), "9007199254740993 has more digits");
+
         for (double number : List.of(0.1 + 0.2, 2e23, -0.5)) {
             DoubleAdder sum = new DoubleAdder();
             sum.add(number);
@@ -281,16 +311,16 @@ class ValuesTest {
         node.setLocalData("rollout", 1.0);
         node.setLocalData("ids", List.of(5L));
         node.setLocalData("flag", Map.of("flagName", "x", "rollout", 1, "addedLater", true));
+
         assertEquals(1.0, node.get("rollout", Double.class));
         assertEquals(List.of(5L), node.get("ids", new TypeReference<List<Long>>() {}));
         assertEquals(Map.of("ids", List.of(5L)), node.getAll("ids", new TypeReference<List<Long>>() {}));
         assertEquals(new Flag("x", 1), node.get("flag", Flag.class));
         assertNull(node.get("missing", Flag.class));
+
         node.setLocalData("rollout", 0.5);
-        assertEquals(
-                "rollout",
-                assertThrows(ValueTypeException.class, () -> node.get("rollout", Integer.class))
-                        .key());
+        ValueTypeException thrown = assertThrows(ValueTypeException.class, () -> node.get("rollout", Integer.class));
+        assertEquals("rollout", thrown.key());
     }
 
     @Test
@@ -301,11 +331,13 @@ class ValuesTest {
         node.setLocalData("k", "half");
         node.setLocalData("k", 1);
         node.deleteLocalData("k");
+
         assertEquals(
                 "ValueChange[key=k, oldValue=null, newValue=1.0, writer=a]",
                 changes.take().toString());
         ValueChange<Double> deletion = changes.take();
-        assertEquals(List.of(1.0, true), List.of(deletion.oldValue(), deletion.deleted()));
+        assertEquals(1.0, deletion.oldValue());
+        assertTrue(deletion.deleted());
     }
 
     @Test
@@ -324,14 +356,16 @@ class ValuesTest {
                 calls.add("unreadable " + reason.key());
             }
         });
+
         node.start();
         node.setLocalData("other", "text");
         node.register("api/1", new Endpoint("http", 1));
         node.setLocalData("api/1", "maintenance");
         node.register("api/2", new Endpoint("http", 2));
-        assertEquals(
-                List.of("changed api/1", "unreadable api/1", "changed api/2"),
-                List.of(calls.take(), calls.take(), calls.take()));
+        assertEquals("changed api/1", calls.take());
+        assertEquals("unreadable api/1", calls.take());
+        assertEquals("changed api/2", calls.take());
+
         node.setLocalData("api/3", null);
         Map<String, Endpoint> readable = Map.of("api/2", new Endpoint("http", 2));
         assertEquals(readable, node.getAllReadable("api/", Endpoint.class));
@@ -347,6 +381,7 @@ class ValuesTest {
                 .build();
         MumbaiGossipProtocol custom = new MumbaiGossipProtocol(
                 "a", "127.0.0.1", 0, GossipConfig.builder().objectMapper(mapper).build());
+
         custom.setLocalData("k", new Flag("x", 0.5));
         assertEquals(Map.of("flag_name", "x", "rollout", 0.5), custom.getClusterData("k"));
         assertEquals(new Flag("x", 0.5), custom.get("k", Flag.class));

@@ -31,10 +31,20 @@ import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 class CommandLineTest {
+    /** A line of {@code keygen} has the key's digits, then {@code " # "}, and then the key's id. */
+    private static final int KEY_DIGITS = 64;
+
+    private static final int KEY_ID_OFFSET = KEY_DIGITS + " # ".length();
+
     private final ByteArrayOutputStream out = new ByteArrayOutputStream();
     private final ByteArrayOutputStream err = new ByteArrayOutputStream();
 
-    private int run(String input, String... arguments) {
+    /** Runs a command without input, and returns its exit status. */
+    private int run(String... arguments) {
+        return runWithInput("", arguments);
+    }
+
+    private int runWithInput(String input, String... arguments) {
         return CommandLine.run(
                 List.of(arguments),
                 new ByteArrayInputStream(input.getBytes(StandardCharsets.UTF_8)),
@@ -42,85 +52,108 @@ class CommandLineTest {
                 new PrintStream(err, true, StandardCharsets.UTF_8));
     }
 
+    private String output() {
+        return out.toString(StandardCharsets.UTF_8);
+    }
+
     private List<String> answers() {
-        return out.toString(StandardCharsets.UTF_8).lines().toList();
+        return output().lines().toList();
+    }
+
+    private String error() {
+        return err.toString(StandardCharsets.UTF_8);
+    }
+
+    private void assertErrorContains(String text) {
+        assertTrue(error().contains(text), this::error);
+    }
+
+    private void assertErrorStartsWith(String text) {
+        assertTrue(error().startsWith(text), this::error);
+    }
+
+    private void assertErrorIsOneLine() {
+        assertEquals(1, error().lines().count(), this::error);
+    }
+
+    private static Options parseFile(Path file) throws IOException, UsageException {
+        return Options.parse(List.of("--config", file.toString()), Map.of());
     }
 
     @ParameterizedTest
     @ValueSource(
             strings = {
+                // Commands
                 "",
                 "fly",
+                "decode me",
+                "decode --legacy me",
+                // Flags
                 "run",
                 "run --id",
-                "run --id a --port x",
-                "run --id a --port 65536",
                 "run --id a --colour red",
                 "run --id a stray",
+                // Values
+                "run --id a --port x",
+                "run --id a --port 65536",
+                "run --id a --port 4294967296",
                 "run --id b@d",
                 "run --id a --fanout 0",
-                "run --id a --seed nowhere",
                 "run --id a --metadata x",
-                "run --id a --config /nonexistent.toml",
-                "decode me",
                 "run --id a --suspect-timeout-ms 5",
                 "run --id a --log loud",
                 "run --id a --legacy maybe",
+                // Files and encryption
+                "run --id a --config /nonexistent.toml",
                 "run --id a --key-file /nonexistent",
                 "run --id a --plain accept",
                 "run --id a --key-file /dev/null --plain maybe",
-                "decode --legacy me",
-                "run --id a --port 4294967296",
+                // Seeds
+                "run --id a --seed nowhere",
                 "run --id a --seed a:1,b:2",
                 "run --id a --seed http://h:1",
                 "run --id a --seed a:1:2"
             })
     void wrongUsageIsOneLineAndStatus2(String line) {
-        assertEquals(2, run("", line.isEmpty() ? new String[0] : line.split(" ")));
-        String text = err.toString(StandardCharsets.UTF_8);
-        assertTrue(text.startsWith("mumbai-gossip: ") && text.lines().count() == 1, text);
+        assertEquals(2, run(line.isEmpty() ? new String[0] : line.split(" ")));
+        assertErrorStartsWith("mumbai-gossip: ");
+        assertErrorIsOneLine();
     }
 
     @Test
     void aTakenPortIsStatus1() throws IOException {
         try (DatagramSocket taken = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
-            assertEquals(
-                    1, run("", "run", "--id", "a", "--log", "OFF", "--port", Integer.toString(taken.getLocalPort())));
-            String expected =
-                    "mumbai-gossip: cannot listen on 127.0.0.1:" + taken.getLocalPort() + ": Address already in use";
-            assertTrue(err.toString(StandardCharsets.UTF_8).startsWith(expected), err.toString(StandardCharsets.UTF_8));
+            String port = Integer.toString(taken.getLocalPort());
+            assertEquals(1, run("run", "--id", "a", "--log", "OFF", "--port", port));
+            assertErrorStartsWith("mumbai-gossip: cannot listen on 127.0.0.1:" + port + ": Address already in use");
         }
     }
 
     @Test
     void aStateFileThatCannotBeWrittenIsStatus1(@TempDir Path folder) throws IOException {
         Files.createDirectory(folder.resolve("state.json.new"));
-        assertEquals(1, run("", "run", "--id", "a", "--log", "off", "--state-dir", folder.toString()));
-        assertTrue(err.toString(StandardCharsets.UTF_8).contains("cannot write"), err.toString(StandardCharsets.UTF_8));
+        assertEquals(1, run("run", "--id", "a", "--log", "off", "--state-dir", folder.toString()));
+        assertErrorContains("cannot write");
     }
 
     /** Otherwise a supervisor would start the node again for ever. */
     @Test
     void theStateOfALaterVersionIsStatus2(@TempDir Path folder) throws IOException {
         Files.writeString(folder.resolve("state.json"), "{\"version\":2}");
-        assertEquals(2, run("", "run", "--id", "a", "--log", "off", "--state-dir", folder.toString()));
-        assertTrue(
-                err.toString(StandardCharsets.UTF_8).contains("upgrade the node"),
-                err.toString(StandardCharsets.UTF_8));
+        assertEquals(2, run("run", "--id", "a", "--log", "off", "--state-dir", folder.toString()));
+        assertErrorContains("upgrade the node");
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"--host", "--advertise"})
     void aNameWithoutAnAddressIsStatus1(String flag) {
-        assertEquals(1, run("", "run", "--id", "a", "--log", "off", flag, "unknown.invalid"));
-        assertEquals(
-                "mumbai-gossip: unknown host unknown.invalid",
-                err.toString(StandardCharsets.UTF_8).strip());
+        assertEquals(1, run("run", "--id", "a", "--log", "off", flag, "unknown.invalid"));
+        assertEquals("mumbai-gossip: unknown host unknown.invalid", error().strip());
     }
 
     @Test
     void decodeAnswersEveryLineInOrder() {
-        assertEquals(0, run("7b7d\nxyz\r\n\n1f8b", "decode"));
+        assertEquals(0, runWithInput("7b7d\nxyz\r\n\n1f8b", "decode"));
         assertEquals(
                 List.of(
                         "{\"reason\":\"version.unsupported\",\"verdict\":\"rejected\"}",
@@ -132,29 +165,29 @@ class CommandLineTest {
 
     @Test
     void decodeReadsVersion0WithLegacy() {
-        assertEquals(0, run("7b7d", "decode", "--legacy"));
+        assertEquals(0, runWithInput("7b7d", "decode", "--legacy"));
         assertEquals(List.of("{\"reason\":\"legacy.invalid\",\"verdict\":\"rejected\"}"), answers());
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"-h", "run -h", "run --id a -h"})
     void theShortFlagPrintsHelp(String line) {
-        assertEquals(0, run("", line.split(" ")));
-        assertTrue(out.toString(StandardCharsets.UTF_8).contains("--seed"));
+        assertEquals(0, run(line.split(" ")));
+        assertTrue(output().contains("--seed"));
     }
 
     @Test
     void aSeedWithPort0IsNotAUsageError() throws IOException {
         try (DatagramSocket taken = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
-            assertEquals(1, run("", "run", "--id", "a", "--seed", "127.0.0.1:0", "--port=" + taken.getLocalPort()));
-            assertTrue(err.toString(StandardCharsets.UTF_8).contains("cannot listen"));
+            assertEquals(1, run("run", "--id", "a", "--seed", "127.0.0.1:0", "--port=" + taken.getLocalPort()));
+            assertErrorContains("cannot listen");
         }
     }
 
     @Test
     void libraryErrorsNameFlagsOnTheCommandLine() {
-        assertEquals(2, run("", "run", "--id=a", "--max-entries=1", "--set=a=1", "--set=b=2"));
-        assertTrue(err.toString(StandardCharsets.UTF_8).contains("raise --max-entries on all nodes"));
+        assertEquals(2, run("run", "--id=a", "--max-entries=1", "--set=a=1", "--set=b=2"));
+        assertErrorContains("raise --max-entries on all nodes");
     }
 
     @Test
@@ -167,9 +200,9 @@ class CommandLineTest {
 
     @Test
     void helpNamesEveryParameter() {
-        assertEquals(0, run("", "--help"));
+        assertEquals(0, run("--help"));
         for (Parameter parameter : Parameter.values()) {
-            assertTrue(out.toString(StandardCharsets.UTF_8).contains("--" + parameter.flag() + " N"), parameter.flag());
+            assertTrue(output().contains("--" + parameter.flag() + " N"), parameter.flag());
         }
     }
 
@@ -180,28 +213,34 @@ class CommandLineTest {
         "--fanout, 0, --fanout must be at least 1"
     })
     void anErrorNamesTheFlag(String flag, String value, String fault) {
-        assertEquals(2, run("", "run", "--id", "a", "--log", "off", flag, value));
-        assertEquals(
-                "mumbai-gossip: " + fault + ", not " + value,
-                err.toString(StandardCharsets.UTF_8).strip());
+        assertEquals(2, run("run", "--id", "a", "--log", "off", flag, value));
+        assertEquals("mumbai-gossip: " + fault + ", not " + value, error().strip());
     }
 
     @ParameterizedTest
     @CsvSource({"--seeds, ; did you mean --seed?", "--regist, ; did you mean --register?", "--colour, ''"})
     void aMisspeltFlagIsExplained(String flag, String advice) {
-        assertEquals(2, run("", "run", flag, "x"));
-        assertEquals(
-                "mumbai-gossip: unknown flag " + flag + advice + "; see --help",
-                err.toString(StandardCharsets.UTF_8).strip());
+        assertEquals(2, run("run", flag, "x"));
+        assertEquals("mumbai-gossip: unknown flag " + flag + advice + "; see --help", error().strip());
     }
 
     @Test
     void aFileSaysWhatFlagsSayAndFlagsWin(@TempDir Path folder) throws Exception {
         Path file = folder.resolve("node.toml");
-        Files.writeString(
-                file, "id = 'a'\nfanout = 5\nseed = ['127.0.0.1:9100']\n[metadata]\nzone = '7'\n[set]\nk = 1\nl = 2\n");
+        Files.writeString(file, """
+                id = 'a'
+                fanout = 5
+                seed = ['127.0.0.1:9100']
+                [metadata]
+                zone = '7'
+                [set]
+                k = 1
+                l = 2
+                """);
+
         Options options =
                 Options.parse(List.of("--set", "k=3", "--seed=[::1]:9100", "--config", file.toString()), Map.of());
+
         assertEquals(5, options.number("fanout", 3));
         assertEquals(List.of("[::1]:9100"), options.all("seed"));
         assertEquals("7", options.pairs("metadata").get("zone").textValue());
@@ -213,12 +252,8 @@ class CommandLineTest {
     @ValueSource(strings = {"UTF-8", "UTF-16LE", "UTF-16BE"})
     void aFileIsReadAsWindowsSavesIt(String encoding, @TempDir Path folder) throws Exception {
         Path file = Files.write(folder.resolve("node.toml"), "\uFEFFset.k = 'caf\u00e9'\r\n".getBytes(encoding));
-        assertEquals(
-                "caf\u00e9",
-                Options.parse(List.of("--config", file.toString()), Map.of())
-                        .pairs("set")
-                        .get("k")
-                        .textValue());
+        Map<String, JsonNode> pairs = parseFile(file).pairs("set");
+        assertEquals("caf\u00e9", pairs.get("k").textValue());
     }
 
     @Test
@@ -234,8 +269,7 @@ class CommandLineTest {
     @Test
     void aFileKeepsKeysAndNumbers(@TempDir Path folder) throws Exception {
         Path file = Files.writeString(folder.resolve("node.toml"), "[set]\n'a=b' = 1766484000000000000\nc = 1234e56");
-        Map<String, JsonNode> pairs =
-                Options.parse(List.of("--config", file.toString()), Map.of()).pairs("set");
+        Map<String, JsonNode> pairs = parseFile(file).pairs("set");
         assertEquals(1766484000000000000L, pairs.get("a=b").longValue());
         assertEquals("1.234e+59", CanonicalJson.text(pairs.get("c")));
     }
@@ -244,6 +278,7 @@ class CommandLineTest {
     void anIntegerThatWouldChangeIsRefused(@TempDir Path folder) throws Exception {
         Path file = Files.writeString(folder.resolve("node.toml"), "set.k = 1234567890123456789");
         MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0);
+
         for (String flag : List.of("--config=" + file, "--set=k={\"id\":1234567890123456789}")) {
             Map<String, JsonNode> pairs = Options.parse(List.of(flag), Map.of()).pairs("set");
             String fault = assertThrows(IllegalArgumentException.class, () -> pairs.forEach(node::setLocalData), flag)
@@ -253,6 +288,7 @@ class CommandLineTest {
                             "1234567890123456789 has more digits than a JSON number can hold; write it as a string"),
                     fault);
         }
+
         assertThrows(
                 IllegalArgumentException.class, () -> node.setLocalData("k", new BigDecimal("1234567890123456789")));
     }
@@ -271,9 +307,11 @@ class CommandLineTest {
     void flagsWinOverTheEnvironmentAndThatOverTheFile(@TempDir Path folder) throws Exception {
         Path file = Files.writeString(folder.resolve("node.toml"), "id = 'file'\nadvertise = '10.0.0.1:1'");
         Map<String, String> environment = Map.of("MUMBAI_GOSSIP_ID", "pod-3", "MUMBAI_GOSSIP_ADVERTISE", "");
+
         Options options = Options.parse(List.of("--config", file.toString()), environment);
         assertEquals("pod-3", options.text("id", null));
         assertEquals("10.0.0.1:1", options.text("advertise", null));
+
         assertEquals("flag", Options.parse(List.of("--id", "flag"), environment).text("id", null));
     }
 
@@ -282,10 +320,8 @@ class CommandLineTest {
     void aFaultInAFileIsNamed(String line, @TempDir Path folder) throws Exception {
         Path file = folder.resolve("node.toml");
         Files.writeString(file, line);
-        assertEquals(2, run("", "run", "--id", "a", "--config", file.toString()));
-        assertTrue(
-                err.toString(StandardCharsets.UTF_8).startsWith("mumbai-gossip: " + file),
-                err.toString(StandardCharsets.UTF_8));
+        assertEquals(2, run("run", "--id", "a", "--config", file.toString()));
+        assertErrorStartsWith("mumbai-gossip: " + file);
     }
 
     @ParameterizedTest
@@ -299,34 +335,39 @@ class CommandLineTest {
     })
     void aFaultInAFileHasALine(String line, String fault, @TempDir Path folder) throws Exception {
         Path file = folder.resolve("node.toml");
-        Files.writeString(file, (line.startsWith("k") ? "[set]" : "fanout = 3") + "\n  " + line);
-        assertEquals(2, run("", "run", "--id", "a", "--config", file.toString()));
-        assertEquals(
-                "mumbai-gossip: " + file + ": line 2: " + fault,
-                err.toString(StandardCharsets.UTF_8).strip());
+        String firstLine = line.startsWith("k") ? "[set]" : "fanout = 3";
+        Files.writeString(file, firstLine + "\n  " + line);
+
+        assertEquals(2, run("run", "--id", "a", "--config", file.toString()));
+        assertEquals("mumbai-gossip: " + file + ": line 2: " + fault, error().strip());
     }
 
     private void assertAdvises(String advice, String flag, Object value) {
         err.reset();
-        assertEquals(2, run("", "run", "--id", "a", "--log", "off", flag, value.toString()));
-        String error = err.toString(StandardCharsets.UTF_8);
-        assertTrue(error.contains(advice) && error.lines().count() == 1, error);
+        assertEquals(2, run("run", "--id", "a", "--log", "off", flag, value.toString()));
+        assertErrorContains(advice);
+        assertErrorIsOneLine();
     }
 
     @Test
     void wrongInputIsStatus2WithAdvice(@TempDir Path folder) throws IOException {
         Path file = folder.resolve("file");
+
         assertAdvises("has a duplicate field", "--set", "k={\"a\":1,\"a\":2}");
         assertAdvises("the entry is 594 bytes, but the limit is 585", "--set", "k=" + "x".repeat(590));
-        assertAdvises("`seed` must be a list such as", "--config", Files.writeString(file, "seed = 'x:1'"));
-        assertAdvises(
-                "in single quotes", "--config", Files.writeString(file, "id = 'a'\nkey_file = \"C:\\Users\\a\"\n"));
-        assertAdvises(
-                "save it as UTF-8", "--config", Files.writeString(file, "# caf\u00e9", StandardCharsets.ISO_8859_1));
-        assertAdvises(
-                "save it as plain UTF-8",
-                "--key-file",
-                Files.writeString(file, Keyring.generate(), StandardCharsets.UTF_16));
+
+        Files.writeString(file, "seed = 'x:1'");
+        assertAdvises("`seed` must be a list such as", "--config", file);
+
+        Files.writeString(file, "id = 'a'\nkey_file = \"C:\\Users\\a\"\n");
+        assertAdvises("in single quotes", "--config", file);
+
+        Files.writeString(file, "# caf\u00e9", StandardCharsets.ISO_8859_1);
+        assertAdvises("save it as UTF-8", "--config", file);
+
+        Files.writeString(file, Keyring.generate(), StandardCharsets.UTF_16);
+        assertAdvises("save it as plain UTF-8", "--key-file", file);
+
         Files.write(file, new byte[2 << 20]);
         assertAdvises("larger than 1 MB", "--config", file);
         assertAdvises("larger than 1 MB", "--key-file", file);
@@ -334,16 +375,19 @@ class CommandLineTest {
 
     private static List<Misplaced> misplaced(Path folder, String text) throws IOException, UsageException {
         Path file = Files.writeString(folder.resolve("config.toml"), text);
-        return Options.parse(List.of("--config", file.toString()), Map.of()).misplaced();
+        return parseFile(file).misplaced();
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"})
     void aSettingBelowASectionIsFoundWithItsLine(String section, @TempDir Path folder) throws Exception {
         String line = folder.resolve("config.toml") + ": line ";
-        assertEquals(
-                List.of(new Misplaced(line + 5, "key_file", false), new Misplaced(line + 6, "fanout", false)),
-                misplaced(folder, "port = 1\n" + section + "\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2"));
+        String text = "port = 1\n" + section + "\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2";
+
+        List<Misplaced> expected = List.of(
+                new Misplaced(line + 5, "key_file", /* isInComment= */ false),
+                new Misplaced(line + 6, "fanout", /* isInComment= */ false));
+        assertEquals(expected, misplaced(folder, text));
     }
 
     @Test
@@ -356,12 +400,19 @@ class CommandLineTest {
     @ParameterizedTest
     @ValueSource(
             strings = {
+                // The fields of a service
                 "[register.'api/1']\nhost = 'h'\nport = 1",
+                // Labels of the node
                 "[metadata]\ncluster = 'c'\nkey_field = 1",
+                // The key file of a certificate
                 "[set.tls]\ncert_file = 'c'\nkeyfile = 'k'",
+                // A setting that only the Rust node has
                 "[register.'api/1']\nhttp = true",
+                // Examples in comments
                 "# Example: key_file = 'k'\n# key_file = 'k'",
+                // A string that looks like a comment
                 "set.a = '''\n# endkey_file = 'k'\n'''",
+                // A setting that is also set at the top
                 "port = 1\n[metadata]\nport = 2"
             })
     void aCorrectFileHasNoMisplacedSetting(String text, @TempDir Path folder) throws Exception {
@@ -371,13 +422,15 @@ class CommandLineTest {
     @ParameterizedTest
     @ValueSource(strings = {"keyfile", "Key-File", "key_flie", "keys_file", "key_fil"})
     void aMisspelledKeyFileIsRecognized(String key, @TempDir Path folder) throws Exception {
-        assertTrue(misplaced(folder, "[metadata]\n" + key + " = 'k'").get(0).disablesEncryption(false));
+        Misplaced found = misplaced(folder, "[metadata]\n" + key + " = 'k'").get(0);
+        assertTrue(found.disablesEncryption(/* isEncrypted= */ false));
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"port = 1 # endkey_file = 'k'\nfanout = 2", "# end key_file='k'\n"})
     void aKeyFileThatWasAppendedToACommentIsFound(String text, @TempDir Path folder) throws Exception {
-        assertTrue(misplaced(folder, text).get(0).describe(false).contains("line 1: `key_file` is part of a comment"));
+        String description = misplaced(folder, text).get(0).describe(/* isEncrypted= */ false);
+        assertTrue(description.contains("line 1: `key_file` is part of a comment"));
     }
 
     @Test
@@ -385,9 +438,11 @@ class CommandLineTest {
         Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nkey_file = 'k'");
         try (RecordedLog log = new RecordedLog(RunCommand.class)) {
             // The invalid port ends the command after its warnings.
-            run("", "run", "--id", "a", "--port", "65536", "--config", file.toString(), "--key-file", "k");
-            assertTrue(log.contains("line 2: `key_file`") && !log.contains("unencrypted"));
-            run("", "run", "--id", "a", "--port", "65536", "--config", file.toString());
+            run("run", "--id", "a", "--port", "65536", "--config", file.toString(), "--key-file", "k");
+            assertTrue(log.contains("line 2: `key_file`"));
+            assertFalse(log.contains("unencrypted"));
+
+            run("run", "--id", "a", "--port", "65536", "--config", file.toString());
             assertTrue(log.contains("this node is unencrypted"));
         }
     }
@@ -395,8 +450,8 @@ class CommandLineTest {
     @Test
     void anIdBelowASectionIsNamedInsteadOfReportedMissing(@TempDir Path folder) throws IOException {
         Path file = Files.writeString(folder.resolve("config.toml"), "[set]\nid = 'a'");
-        assertEquals(2, run("", "run", "--config", file.toString()));
-        assertTrue(err.toString(StandardCharsets.UTF_8).contains("line 2: `id` is below a [section]"));
+        assertEquals(2, run("run", "--config", file.toString()));
+        assertErrorContains("line 2: `id` is below a [section]");
     }
 
     @Test
@@ -410,8 +465,9 @@ class CommandLineTest {
         Path state = folder.resolve("state");
         try (DatagramSocket taken = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
             String port = "--port=" + taken.getLocalPort();
-            assertEquals(0, run("", "validate", "--id=a", port, "--set=k=secret", "--state-dir=" + state));
+            assertEquals(0, run("validate", "--id=a", port, "--set=k=secret", "--state-dir=" + state));
         }
+
         assertTrue(answers().contains("  \"set\" : [ \"k\" ],"), answers()::toString);
         assertFalse(Files.exists(state));
     }
@@ -419,6 +475,7 @@ class CommandLineTest {
     @Test
     void validateRefusesWhatRunRefuses(@TempDir Path folder) throws IOException {
         Files.writeString(folder.resolve("state.json"), "{\"version\":2}");
+
         for (String flag : List.of(
                 "--host=0.0.0.0",
                 "--fanout=0",
@@ -426,7 +483,7 @@ class CommandLineTest {
                 "--key-file=~/none",
                 "--plain=send",
                 "--state-dir=" + folder)) {
-            assertEquals(2, run("", "validate", "--id=a", flag), flag);
+            assertEquals(2, run("validate", "--id=a", flag), flag);
         }
         assertEquals(List.of(), answers());
     }
@@ -438,16 +495,19 @@ class CommandLineTest {
                 "entries":{"bad":5,"k":{"sourceNode":"a","timestamp":5,"value":1}}}""";
         Files.writeString(folder.resolve("state.json"), state);
         Files.createSymbolicLink(folder.resolve("dangling"), Path.of("nowhere"));
+
         for (String directory : List.of("dangling", "state.json/below", ".")) {
             String flag = "--state-dir=" + folder.resolve(directory);
             err.reset();
-            int checked = run("", "validate", "--id=a", "--max-entries=1", "--set=new=1", flag);
-            String error = err.toString(StandardCharsets.UTF_8);
+            int validateStatus = run("validate", "--id=a", "--max-entries=1", "--set=new=1", flag);
+            String validateError = error();
             assertEquals(state, Files.readString(folder.resolve("state.json")));
             assertFalse(Files.exists(folder.resolve("lock")));
+
             err.reset();
-            assertEquals(run("", "run", "--id=a", "--max-entries=1", "--set=new=1", flag), checked, directory);
-            assertEquals(err.toString(StandardCharsets.UTF_8), error);
+            int runStatus = run("run", "--id=a", "--max-entries=1", "--set=new=1", flag);
+            assertEquals(runStatus, validateStatus, directory);
+            assertEquals(error(), validateError);
         }
     }
 
@@ -460,29 +520,30 @@ class CommandLineTest {
         "--http-token=SECRET, passphrase"
     })
     void anErrorDoesNotRepeatASecretInTheWrongPlace(String argument, String secret) {
-        assertEquals(2, run("", "validate", "--id=a", argument.replace("SECRET", secret)));
-        assertFalse(err.toString(StandardCharsets.UTF_8).contains(secret), err::toString);
+        assertEquals(2, run("validate", "--id=a", argument.replace("SECRET", secret)));
+        assertFalse(error().contains(secret), this::error);
     }
 
     @ParameterizedTest
     @CsvSource({"passphrase", "passphrase run", "keygen passphrase", "decode --key=passphrase"})
     void noCommandRepeatsAStrayArgument(String arguments) {
-        assertEquals(2, run("", arguments.split(" ")));
-        assertFalse(err.toString(StandardCharsets.UTF_8).contains("passphrase"), err::toString);
+        assertEquals(2, run(arguments.split(" ")));
+        assertFalse(error().contains("passphrase"), this::error);
     }
 
     @Test
     void anErrorNamesAMissingFile() {
         String name = "ProductionCluster2026.toml";
-        assertEquals(2, run("", "validate", "--id=a", "--config=conf/" + name));
-        assertTrue(err.toString(StandardCharsets.UTF_8).contains(name), err::toString);
+        assertEquals(2, run("validate", "--id=a", "--config=conf/" + name));
+        assertErrorContains(name);
     }
 
     @Test
     void keygenPrintsALineForAKeyFile() {
-        assertEquals(0, run("", "keygen"));
-        String line = out.toString(StandardCharsets.UTF_8);
-        assertEquals(List.of(line.substring(67).strip()), new Keyring(line, Plain.REFUSE).ids());
+        assertEquals(0, run("keygen"));
+        String line = output();
+        String id = line.substring(KEY_ID_OFFSET).strip();
+        assertEquals(List.of(id), new Keyring(line, Plain.REFUSE).ids());
     }
 
     @ParameterizedTest
@@ -494,15 +555,13 @@ class CommandLineTest {
         "gKEY, line 1 has 65 characters"
     })
     void anInvalidKeyFileIsOneLineWithoutTheKey(String text, String fault, @TempDir Path folder) throws IOException {
-        String key = Keyring.generate().substring(0, 64);
+        String key = Keyring.generate().substring(0, KEY_DIGITS);
         Path file = folder.resolve("keys");
         Files.writeString(file, text.replace("\\n", "\n").replace("KEY", key));
-        assertEquals(2, run("", "run", "--id", "a", "--log", "off", "--key-file", file.toString()));
-        String error = err.toString(StandardCharsets.UTF_8);
-        assertTrue(
-                error.startsWith("mumbai-gossip: " + file + ": " + fault)
-                        && error.lines().count() == 1,
-                error);
-        assertFalse(error.contains(key.substring(0, 8)), error);
+
+        assertEquals(2, run("run", "--id", "a", "--log", "off", "--key-file", file.toString()));
+        assertErrorStartsWith("mumbai-gossip: " + file + ": " + fault);
+        assertErrorIsOneLine();
+        assertFalse(error().contains(key.substring(0, 8)), this::error);
     }
 }

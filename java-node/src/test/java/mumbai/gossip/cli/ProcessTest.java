@@ -1,6 +1,7 @@
 package mumbai.gossip.cli;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeFalse;
 
@@ -66,19 +67,20 @@ class ProcessTest {
     }
 
     private Process run(List<String> jvm, String id, String... flags) throws IOException {
-        List<String> command = new ArrayList<>(
-                List.of(Path.of(System.getProperty("java.home"), "bin", "java").toString()));
+        String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
+        List<String> command = new ArrayList<>(List.of(java));
         command.addAll(jvm);
         command.addAll(List.of("-cp", System.getProperty("java.class.path"), "mumbai.gossip.Main", "run", "--id", id));
         command.addAll(List.of(flags));
+
         Process process =
                 new ProcessBuilder(command).redirectError(log().toFile()).start();
         processes.add(process);
+
         BufferedReader out = process.inputReader();
         String line = out.readLine();
-        assertTrue(
-                line != null && line.startsWith("mumbai-gossip " + id + " listening on 127.0.0.1:"),
-                () -> line + logged());
+        assertNotNull(line, this::logText);
+        assertTrue(line.startsWith("mumbai-gossip " + id + " listening on 127.0.0.1:"), () -> line + logged());
         return process;
     }
 
@@ -92,6 +94,14 @@ class ProcessTest {
         } catch (IOException e) {
             throw new IllegalStateException(e);
         }
+    }
+
+    private String logText() {
+        return logged().toString();
+    }
+
+    private void assertLogged(String text) {
+        assertTrue(logText().contains(text), this::logText);
     }
 
     private String address() {
@@ -113,7 +123,8 @@ class ProcessTest {
         Path status = Path.of("/proc/self/status");
         String ignored =
                 Files.exists(status) ? Files.readString(status).replaceAll("(?s).*SigIgn:\\s*(\\w+).*", "$1") : "0";
-        return (Long.parseUnsignedLong(ignored, 16) >> signal - 1 & 1) != 0;
+        long mask = Long.parseUnsignedLong(ignored, 16);
+        return (mask & (1L << (signal - 1))) != 0;
     }
 
     @ParameterizedTest
@@ -124,16 +135,15 @@ class ProcessTest {
                 run("there", "--seed", address(), "--register", "service=up", "--metadata", "n=5", "--metadata", "t=x");
         await(() -> here.getClusterData("service") != null);
         assertEquals(Map.of("n", 5, "t", "x"), here.getMembers().get("there").metadata);
-        assertEquals(
-                0,
-                new ProcessBuilder("kill", "-" + signal, Long.toString(there.pid()))
-                        .start()
-                        .waitFor());
+
+        Process kill = new ProcessBuilder("kill", "-" + signal, Long.toString(there.pid())).start();
+        assertEquals(0, kill.waitFor());
         assertEquals(0, there.waitFor());
-        assertTrue(logged().toString().contains("gossip is not encrypted"), () -> logged().toString());
-        assertTrue(logged().toString().contains("received SIG" + signal), () -> logged().toString());
+
+        assertLogged("gossip is not encrypted");
+        assertLogged("received SIG" + signal);
         await(() -> sees("there", NodeState.DEAD));
-        assertTrue(logged().stream().anyMatch(line -> line.endsWith("there: stopped")), () -> logged().toString());
+        assertTrue(logged().stream().anyMatch(line -> line.endsWith("there: stopped")), this::logText);
     }
 
     @ParameterizedTest
@@ -142,19 +152,17 @@ class ProcessTest {
         for (int i = 0; i < 15_000; i++) {
             here.setLocalData("x" + i, "-".repeat(500));
         }
+
         // The entries do not fit. The other flags end the collection of garbage soon.
         List<String> small = List.of("-Xmx12m", "-XX:+UseParallelGC", "-XX:GCTimeLimit=10", "-XX:GCHeapFreeLimit=40");
-        Process there = hasStateFile
-                ? run(
-                        small,
-                        "there",
-                        "--seed",
-                        address(),
-                        "--state-dir",
-                        folder.resolve("state").toString())
-                : run(small, "there", "--seed", address());
-        assertEquals(1, there.waitFor(), () -> logged().toString());
-        assertTrue(logged().stream().anyMatch(line -> line.contains("OutOfMemoryError")), () -> logged().toString());
+        List<String> flags = new ArrayList<>(List.of("--seed", address()));
+        if (hasStateFile) {
+            flags.addAll(List.of("--state-dir", folder.resolve("state").toString()));
+        }
+        Process there = run(small, "there", flags.toArray(String[]::new));
+
+        assertEquals(1, there.waitFor(), this::logText);
+        assertLogged("OutOfMemoryError");
     }
 
     @Test
@@ -165,20 +173,26 @@ class ProcessTest {
         for (int i = 0; i < entries; i++) {
             here.setLocalData("x" + i, "-".repeat(500));
         }
+
         int interrupted = 0;
         for (int run = 0; run < 2; run++) {
             String[] flags = {"--state-dir", directory.toString(), "--set", "k" + run + "=" + run, "--seed", address()};
             Process there = run("there", flags);
-            int count = run + 1;
-            await(() -> here.getAll("k").size() == count
+            int ownKeys = run + 1;
+            await(() -> here.getAll("k").size() == ownKeys
                     && count(stateFile(), "\"x") == entries
-                    && count(stateFile(), "\"k") == count);
+                    && count(stateFile(), "\"k") == ownKeys);
+
+            // A change makes the process write its state again.
             here.setLocalData("x0", run);
             await(() -> Files.exists(incomplete));
             there.destroyForcibly().waitFor();
-            interrupted += Files.exists(incomplete) ? 1 : 0;
+            if (Files.exists(incomplete)) {
+                interrupted++;
+            }
         }
         assertTrue(interrupted > 0, "it was writing");
+
         // Without the other node, all comes from the file.
         here.kill();
         GossipConfig config = GossipConfig.builder().stateDir(directory).build();
@@ -208,15 +222,19 @@ class ProcessTest {
             here.setLocalData("color", "red");
             run("there", "--log", "debug", "--log-format", "json", "--seed", address(), "--seed", seed);
             await(() -> logged().stream().anyMatch(line -> line.contains(seed)));
+
             List<String> messages = new ArrayList<>();
             for (String line : logged()) {
                 JsonNode message = Json.value(line, Json.MAX_DEPTH);
                 assertEquals("there", message.get("node").textValue());
-                assertTrue(Instant.parse(message.get("time").textValue())
-                        .isBefore(Instant.now().plusSeconds(1)));
-                messages.add(message.get("level").textValue() + " "
-                        + message.get("message").textValue());
+
+                Instant time = Instant.parse(message.get("time").textValue());
+                assertTrue(time.isBefore(Instant.now().plusSeconds(1)));
+
+                String level = message.get("level").textValue();
+                messages.add(level + " " + message.get("message").textValue());
             }
+
             assertTrue(messages.contains("info member here at " + address() + " is ALIVE"), messages::toString);
             assertTrue(messages.contains("debug entry \"color\" was changed"), messages::toString);
             assertTrue(
@@ -229,7 +247,7 @@ class ProcessTest {
     void aMisplacedKeyFileIsReportedEvenIfTheLogIsOff() throws IOException {
         Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nkey_file = 'k'");
         run("there", "--log", "off", "--config", file.toString());
-        assertEquals(1, logged().size(), () -> logged().toString());
+        assertEquals(1, logged().size(), this::logText);
         assertTrue(logged().get(0).contains("this node is unencrypted"));
     }
 }

@@ -2,6 +2,7 @@ package mumbai.gossip.protocol;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.ArrayList;
@@ -22,6 +23,7 @@ import org.junit.jupiter.params.provider.CsvSource;
 
 /** A clean stop (chapter 16), in virtual time. */
 class CleanStopTest {
+    private static final long TWO_DAYS = 48 * 3_600_000L;
 
     private final Simulation network = new Simulation();
 
@@ -37,6 +39,7 @@ class CleanStopTest {
         nodes.get(0).stop();
         nodes.get(1).stop();
         network.run(50);
+
         nodes.get(2).write("k", 1);
         assertEquals(0, nodes.get(2).stop());
     }
@@ -47,6 +50,7 @@ class CleanStopTest {
         network.run(200);
         nodes.get(0).stop();
         network.run(50);
+
         nodes.get(1).write("k", 1);
         assertEquals(0, nodes.get(1).stop());
     }
@@ -58,22 +62,21 @@ class CleanStopTest {
         network.run(50);
         Node returned = network.start("n1", Simulation.address(1), Simulation.address(0));
         network.run(3_000);
+
         network.cut = (from, to) -> to.equals(returned.address);
         nodes.get(0).write("k", 1);
         assertEquals(5_000, nodes.get(0).stop());
     }
 
-    private static List<Event> warningsDuring(Runnable action, Node node) {
+    private static List<String> warningsDuring(Runnable action, Node node) {
         node.events.clear();
         action.run();
-        return node.events.stream()
-                .filter(Event.NetworkWarning.class::isInstance)
-                .toList();
+        return node.warnings();
     }
 
     private static void assertWarnsAtStop(Node node) {
         String text = "recent writes may be lost: no peer acknowledged them before shutdown";
-        assertEquals(List.of(new Event.NetworkWarning(text)), warningsDuring(node::stop, node));
+        assertEquals(List.of(text), warningsDuring(node::stop, node));
     }
 
     @Test
@@ -82,6 +85,7 @@ class CleanStopTest {
         Node node = joined(2).get(1);
         network.loss = 1;
         network.run(10_000);
+
         node.write("k", 1);
         assertWarnsAtStop(node);
     }
@@ -113,6 +117,7 @@ class CleanStopTest {
         Node last = joined(2).get(1);
         last.write("k", 1);
         network.run(2_000);
+
         network.loss = 1;
         network.run(7_000);
         assertEquals(List.of(), warningsDuring(last::stop, last));
@@ -124,21 +129,34 @@ class CleanStopTest {
         Node last = nodes.get(1);
         last.register("service", 1);
         network.run(2_000);
+
         nodes.get(0).stop();
         network.run(50);
         assertEquals(List.of(), warningsDuring(last::stop, last));
     }
 
     /** Whether a stop warned, and how many of the node's entries no peer holds. */
-    private record Outcome(boolean warns, int lost) {}
+    private record Outcome(boolean warns, int lost) {
+        static final Outcome CLEAN = new Outcome(/* warns= */ false, /* lost= */ 0);
+    }
 
+    /** Stops the first node, and compares its keys with those of the other nodes. */
     private Outcome stopFirst(List<Node> nodes) {
-        boolean warns = !warningsDuring(nodes.get(0)::stop, nodes.get(0)).isEmpty();
+        Node first = nodes.get(0);
+        boolean warns = !warningsDuring(first::stop, first).isEmpty();
         network.run(50);
-        Set<String> lost = new HashSet<>(nodes.get(0).machine.visibleEntries().keySet());
-        nodes.subList(1, nodes.size())
-                .forEach(peer -> lost.removeAll(peer.machine.visibleEntries().keySet()));
+
+        Set<String> lost = new HashSet<>(first.machine.visibleEntries().keySet());
+        for (Node peer : nodes.subList(1, nodes.size())) {
+            lost.removeAll(peer.machine.visibleEntries().keySet());
+        }
         return new Outcome(warns, lost.size());
+    }
+
+    private static void assertStopsQuietlyInLessThan(long limit, Node node) {
+        long waited = node.stop();
+        assertTrue(waited < limit, () -> "the stop took " + waited + " ms");
+        assertFalse(hasWarned(node));
     }
 
     /** Writes keys whose values have {@code size} random bytes in hex. */
@@ -161,10 +179,13 @@ class CleanStopTest {
         network.loss = 1;
         network.omits = message -> message.body().pingId() != null;
         write(node, 800, 250);
+
         List<Effects.Outbound> sent = new ArrayList<>();
         network.observer = sent::add;
+        // There are five broadcasts in 50 ms.
         network.run(50);
         assertEquals(5 * 16, sent.size());
+
         node.beginStop(timeout);
         network.run(50);
         assertEquals(5 * (16 + pace), sent.size());
@@ -176,8 +197,10 @@ class CleanStopTest {
         network.loss = 1;
         network.omits = message -> message.body().pingId() != null;
         write(node, 800, 250);
+
         node.beginStop(1_500);
         network.run(800);
+
         List<Effects.Outbound> sent = new ArrayList<>();
         network.observer = sent::add;
         network.run(50);
@@ -193,6 +216,7 @@ class CleanStopTest {
         // The peer gets only the few entries that each probe carries.
         network.omits = message -> message.body().pingId() == null;
         write(node, 100, 250);
+
         node.beginStop(60_000);
         for (int i = 0; i < 60; i++) {
             if (hasWriter) {
@@ -203,6 +227,7 @@ class CleanStopTest {
             }
             network.run(100);
         }
+
         assertEquals(hasWriter, node.machine.hasLeft());
         node.stop(60_000);
         assertEquals(hasWriter, node.events.contains(StopEvents.UNCONFIRMED));
@@ -237,6 +262,7 @@ class CleanStopTest {
         pace.choose(1_600, new Mono(0), 5_000);
         assertEquals(4, pace.burst(1_000, new Mono(1_510)));
         assertEquals(16, pace.burst(1_000, new Mono(1_520)));
+
         pace.onDrained();
         assertEquals(4, pace.burst(1_000, new Mono(4_000)));
     }
@@ -247,7 +273,11 @@ class CleanStopTest {
         stop.trackProgress(new Mono(0), 2);
         stop.trackProgress(new Mono(4_000), 1);
         stop.trackProgress(new Mono(9_000), 1);
-        assertTrue(!stop.hasGivenUp(new Mono(18_999)) && stop.hasGivenUp(new Mono(19_000)));
+
+        // The last progress was at 4 s, and the node waits 15 s for more.
+        assertFalse(stop.hasGivenUp(new Mono(18_999)));
+        assertTrue(stop.hasGivenUp(new Mono(19_000)));
+
         stop.trackProgress(new Mono(9_000), 0);
         assertTrue(stop.isOver(new Mono(9_000), Stop.Awaiting.HANDOFF));
     }
@@ -276,11 +306,13 @@ class CleanStopTest {
                 // During packet loss, the next stop waits until its node knows of the departures so far.
                 List<Node> earlier = order.subList(0, order.indexOf(node));
                 if (network.loss > 0) {
-                    network.until(() -> earlier.stream().allMatch(it -> node.state(it.address) == State.DEAD), 20_000);
+                    network.until(
+                            () -> earlier.stream().allMatch(gone -> node.state(gone.address) == State.DEAD), 20_000);
                 }
                 node.beginStop(5_000);
                 network.run(gap);
             }
+
             order.forEach(Node::stop);
             assertEquals(writes, survivor.machine.visibleEntries().size(), context);
             assertTrue(order.stream().noneMatch(CleanStopTest::hasWarned), context);
@@ -292,7 +324,7 @@ class CleanStopTest {
     }
 
     private static boolean hasWarned(Node node) {
-        return node.events.stream().anyMatch(Event.NetworkWarning.class::isInstance);
+        return !node.warnings().isEmpty();
     }
 
     @Test
@@ -302,8 +334,9 @@ class CleanStopTest {
         write(nodes.get(0), 100, 250);
         nodes.get(0).stop();
         network.run(50);
+
         network.cut = (from, to) -> false;
-        assertEquals(new Outcome(false, 0), stopFirst(nodes.subList(1, 3)));
+        assertEquals(Outcome.CLEAN, stopFirst(nodes.subList(1, 3)));
     }
 
     @Test
@@ -311,9 +344,14 @@ class CleanStopTest {
         List<Node> nodes = joined(5);
         write(nodes.get(0), 30, 100);
         network.run(200);
+
         nodes.forEach(node -> node.beginStop(5_000));
         network.run(1_000);
-        assertTrue(nodes.stream().allMatch(node -> node.machine.hasLeft() && !hasWarned(node)));
+
+        for (Node node : nodes) {
+            assertTrue(node.machine.hasLeft(), node.address);
+            assertFalse(hasWarned(node), node.address);
+        }
     }
 
     @Test
@@ -324,7 +362,7 @@ class CleanStopTest {
                 network.loss = loss;
                 write(nodes.get(0), 3_000, 10);
                 network.run(500);
-                assertEquals(new Outcome(false, 0), stopFirst(nodes), size + " nodes, loss " + loss);
+                assertEquals(Outcome.CLEAN, stopFirst(nodes), size + " nodes, loss " + loss);
             }
         }
     }
@@ -344,17 +382,35 @@ class CleanStopTest {
         network.omits = null;
         network.nodes.values().forEach(Node::kill);
         network.run(3_000);
+
         List<Node> nodes = replaced(size);
         write(nodes.get(0), "old", 60, 5);
         network.run(1_000);
+
+        disturbSync();
+        network.run(network.random.nextInt(1_500, 3_500));
+        // A batch with the prefix "old" rewrites keys.
+        write(nodes.get(0), anyOf(List.of("old", "new")), anyOf(List.of(2, 20, 60)), 250);
+        maybeCrashOne(nodes);
+
+        boolean warns = stopFirst(nodes).warns();
+        Set<Entry> lost = new HashSet<>(nodes.get(0).machine.visibleEntries().values());
+        for (Node peer : nodes.subList(1, size)) {
+            lost.removeAll(peer.machine.visibleEntries().values());
+        }
+        return new Outcome(warns, lost.size());
+    }
+
+    /** Delays and duplicates all SYNC messages or only the requests, and usually drops the transfers of node 0. */
+    private void disturbSync() {
         network.straggles = network.random.nextInt(3) == 0
                 ? message -> message.type() == Message.Type.SYNC
                 : message -> message.body().digests() != null;
         network.omits = network.random.nextInt(5) > 0 ? CleanStopTest::isTransfer : null;
-        network.run(network.random.nextInt(1_500, 3_500));
-        // A batch with the prefix "old" rewrites keys.
-        write(nodes.get(0), anyOf(List.of("old", "new")), anyOf(List.of(2, 20, 60)), 250);
-        // One of the first two nodes may crash, and restart from its saved state.
+    }
+
+    /** One of the first two nodes may crash, and restart from its saved state. */
+    private void maybeCrashOne(List<Node> nodes) {
         int crashing = network.random.nextInt(8);
         if (crashing < 2) {
             Node crashed = nodes.get(crashing);
@@ -362,11 +418,6 @@ class CleanStopTest {
             nodes.set(crashing, network.restart("n" + crashing, crashed.address, crashed.machine.snapshot()));
             network.run(1_500);
         }
-        boolean warns = stopFirst(nodes).warns();
-        Set<Entry> lost = new HashSet<>(nodes.get(0).machine.visibleEntries().values());
-        nodes.subList(1, size)
-                .forEach(peer -> lost.removeAll(peer.machine.visibleEntries().values()));
-        return new Outcome(warns, lost.size());
     }
 
     @Test
@@ -377,18 +428,26 @@ class CleanStopTest {
         for (int i = 0; i < 40; i++) {
             Outcome outcome = stopAmongStragglers(i % 4 == 0 ? 3 : 2);
             assertTrue(outcome.warns() || outcome.lost() == 0, "stop " + i + ": " + outcome);
-            quiet += outcome.warns() ? 0 : 1;
-            losses += Math.min(1, outcome.lost());
+            if (!outcome.warns()) {
+                quiet++;
+            }
+            if (outcome.lost() > 0) {
+                losses++;
+            }
         }
+
         // The schedules must be neither harmless nor hopeless.
-        assertTrue(quiet > 4 && losses > 4, quiet + " quiet stops, " + losses + " with losses");
+        String summary = quiet + " quiet stops, " + losses + " with losses";
+        assertTrue(quiet > 4, summary);
+        assertTrue(losses > 4, summary);
     }
 
     @Test
     void theAnswerOfAPeerThatSkipsADeletionAsExpiredDoesNotConfirmIt() throws RefusedException {
         Node node = network.start("n0", Simulation.address(0));
-        Node fast = network.start("n1", Simulation.address(1), 48 * 3_600_000L, node.address);
+        Node fast = network.start("n1", Simulation.address(1), TWO_DAYS, node.address);
         network.run(4_000);
+
         node.write("k", 1);
         network.run(100);
         node.delete("k");
@@ -401,14 +460,16 @@ class CleanStopTest {
         network.parameters.put(Parameter.SYNC_INTERVAL, 600_000L);
         network.legacy = true;
         List<Node> nodes = joined(2);
+
         network.loss = 1;
         String gossip = """
                 {"type":"GOSSIP","senderId":"old","timestamp":1,
                  "data":{"localData":{"k":{"value":1,"timestamp":1}}}}""";
         nodes.get(0).receive(Simulation.address(9), gossip.getBytes(UTF_8));
         network.run(100);
+
         network.loss = 0;
-        assertEquals(new Outcome(false, 0), stopFirst(nodes));
+        assertEquals(Outcome.CLEAN, stopFirst(nodes));
         assertEquals(1, nodes.get(1).read("k"));
     }
 
@@ -419,10 +480,14 @@ class CleanStopTest {
             List<Node> nodes = replaced(2);
             network.loss = List.of(0.3, 0.5, 0.7).get(i % 3);
             write(nodes.get(0), List.of(1, 8, 30, 200).get(i % 4), 250);
+
             Outcome outcome = stopFirst(nodes);
             assertTrue(outcome.warns() || outcome.lost() == 0, "stop " + i + ": " + outcome);
-            losses += Math.min(1, outcome.lost());
+            if (outcome.lost() > 0) {
+                losses++;
+            }
         }
+
         assertTrue(losses > 5, "only " + losses + " stops lost a write");
     }
 
@@ -433,13 +498,16 @@ class CleanStopTest {
             Node writer = nodes.get(0);
             write(writer, "old", 150, 100);
             network.run(1_500);
+
             network.loss = 1;
             write(writer, "new", 40, 250);
             network.run(3_500);
+
             nodes.get(1).kill();
             Node restarted = network.start("n1", Simulation.address(1), Simulation.address(0));
             network.loss = 0.2;
             network.run(50);
+
             boolean warns = stopFirst(List.of(writer, restarted)).warns();
             long held = restarted.machine.visibleEntries().keySet().stream()
                     .filter(key -> key.startsWith("new"))
@@ -454,8 +522,9 @@ class CleanStopTest {
         network.loss = 1;
         write(nodes.get(0), 3_000, 10);
         network.run(2_000);
+
         network.loss = 0;
-        assertEquals(new Outcome(false, 0), stopFirst(nodes));
+        assertEquals(Outcome.CLEAN, stopFirst(nodes));
     }
 
     @Test
@@ -465,14 +534,16 @@ class CleanStopTest {
         write(nodes.get(0), 2_000, 10);
         network.run(4_000);
         network.loss = 0;
+
         // A write is always in flight, so the two stores are never equal.
         for (int i = 0; i < 4_000; i++) {
             int value = i;
             network.at(network.now() + 5L * i, () -> nodes.get(1).write("counter", value));
         }
         network.run(20_000);
+
         network.loss = 1;
-        assertEquals(new Outcome(false, 0), stopFirst(nodes));
+        assertEquals(Outcome.CLEAN, stopFirst(nodes));
     }
 
     @Test
@@ -482,6 +553,7 @@ class CleanStopTest {
         nodes.get(1).write("k", 1);
         nodes.get(1).stop();
         network.run(50);
+
         Runnable stop = () -> assertEquals(5, nodes.get(0).stop(60_000) / 1_000);
         assertEquals(1, warningsDuring(stop, nodes.get(0)).size());
     }
@@ -493,8 +565,9 @@ class CleanStopTest {
         network.cut = (from, to) -> from.equals(nodes.get(1).address);
         nodes.get(0).write("k", 1);
         network.run(3_500);
+
         network.cut = (from, to) -> false;
-        assertTrue(nodes.get(0).stop() < 1_600 && !hasWarned(nodes.get(0)));
+        assertStopsQuietlyInLessThan(1_600, nodes.get(0));
     }
 
     @Test
@@ -505,12 +578,14 @@ class CleanStopTest {
         Node peer = nodes.get(1);
         write(writer, "old", 150, 200);
         network.run(5_000);
+
         peer.kill();
         network.restart("n1", peer.address, peer.machine.snapshot());
         network.run(3_000);
+
         write(writer, "new", 100, 10);
         network.run(1_000);
-        assertTrue(writer.stop() < 1_200 && !hasWarned(writer));
+        assertStopsQuietlyInLessThan(1_200, writer);
     }
 
     @Test
@@ -519,11 +594,13 @@ class CleanStopTest {
         Node first = joined(2).get(0);
         write(first, 1_000, 10);
         network.run(5_000);
+
         first.kill();
         Node restarted = network.restart("n0", first.address, first.machine.snapshot());
         network.run(3_000);
+
         network.bytes = 0;
-        assertTrue(restarted.stop() < 1_200 && !hasWarned(restarted));
+        assertStopsQuietlyInLessThan(1_200, restarted);
         assertTrue(network.bytes < 10_000, network.bytes + " bytes");
     }
 
@@ -536,13 +613,15 @@ class CleanStopTest {
         Node first = nodes.get(0);
         write(first, 500, 10);
         network.run(6_000);
+
         first.kill();
         Node restarted = network.restart("n0", first.address, first.machine.snapshot());
         network.start("n2", Simulation.address(2), first.address);
         network.run(4_000);
+
         // The empty peer answers first.
         nodes.get(1).pause(50);
-        assertTrue(restarted.stop() < 400 && !hasWarned(restarted));
+        assertStopsQuietlyInLessThan(400, restarted);
     }
 
     @Test
@@ -550,26 +629,29 @@ class CleanStopTest {
         List<Node> nodes = joined(2);
         write(nodes.get(1), 300, 50);
         nodes.get(1).stop();
+
         Node newcomer = network.start("n2", Simulation.address(2), Simulation.address(0));
         network.run(50);
-        assertEquals(new Outcome(false, 0), stopFirst(List.of(nodes.get(0), newcomer)));
+        assertEquals(Outcome.CLEAN, stopFirst(List.of(nodes.get(0), newcomer)));
     }
 
     @Test
     void theAnswerOfAPeerThatSkipsAWriteAsFutureDatedDoesNotConfirmIt() {
         Node writer = joined(1).get(0);
-        Node slow = network.start("n1", Simulation.address(1), -48 * 3_600_000L, writer.address);
+        Node slow = network.start("n1", Simulation.address(1), -TWO_DAYS, writer.address);
         network.run(4_000);
+
         writer.write("k", 1);
-        assertEquals(new Outcome(true, 1), stopFirst(List.of(writer, slow)));
+        assertEquals(new Outcome(/* warns= */ true, /* lost= */ 1), stopFirst(List.of(writer, slow)));
     }
 
     @Test
     void aWriteAfterLeavingIsKeptLocallyWithAWarning() {
         Node node = joined(2).get(1);
         node.stop();
+
         String text = "a write will not be sent because this node has already left the cluster";
-        assertEquals(List.of(new Event.NetworkWarning(text)), warningsDuring(() -> node.write("k", 1), node));
+        assertEquals(List.of(text), warningsDuring(() -> node.write("k", 1), node));
         assertEquals(1, node.read("k"));
     }
 

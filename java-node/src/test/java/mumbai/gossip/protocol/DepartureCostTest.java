@@ -27,14 +27,17 @@ class DepartureCostTest {
         Node writer = nodes.get(0);
         Node node = nodes.get(1);
         network.run(4_000);
+
         // Each peer becomes the witness of some entry.
         nodes.forEach(peer -> peer.write(peer.address, 1));
         network.run(4_000);
+
         network.cut = (from, to) -> !to.equals(node.address);
         for (int key = 0; key < KEYS; key++) {
             writer.write("k" + key, key);
         }
         network.run(1_000);
+
         writer.leave();
         network.run(50);
         assertEquals(KEYS + members, node.machine.visibleEntries().size());

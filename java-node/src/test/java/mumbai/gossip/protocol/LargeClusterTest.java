@@ -17,22 +17,28 @@ import org.junit.jupiter.api.Test;
 
 /** One node among many scripted peers that have empty stores, answer at once and name no members. */
 class LargeClusterTest {
-
     private static final long WALL = 1_760_000_000_000L;
     private static final long LONG_AGO = WALL - 60_000;
     private static final String SEED = Simulation.address(1);
 
     private final ObjectNode metadata = JsonNodeFactory.instance.objectNode();
+    /** When each peer started, by its address. */
     private final Map<String, Long> started = new HashMap<>(Map.of(SEED, LONG_AGO));
-    private final Machine node = new Machine(
-            new Config("me", Simulation.address(0), "", metadata, List.of(SEED), false, null, 1, Map.of()),
-            new Now(WALL, 0));
+
+    private final Config config =
+            new ConfigBuilder("me", Simulation.address(0)).seeds(List.of(SEED)).build();
+    private final Machine node = new Machine(config, new Now(WALL, 0));
     private long mono;
+    /** The number of probes that the node has sent. */
     private int probes;
+
+    private Now now() {
+        return new Now(WALL + mono, mono);
+    }
 
     private void send(String peer, Type type, Body body) {
         Message message = new Message(null, "", type, peer, peer, started.get(peer), WALL + mono, body);
-        node.receive(new Now(WALL + mono, mono), peer, Codec.encode(message, 1_400, 1_400));
+        node.receive(now(), peer, Codec.encode(message, /* compressionThreshold= */ 1_400, /* maxSize= */ 1_400));
     }
 
     /** Makes more peers probe the node. */
@@ -49,34 +55,41 @@ class LargeClusterTest {
         respond();
         while (node.wake() <= end) {
             mono = node.wake();
-            node.tick(new Now(WALL + mono, mono));
+            node.tick(now());
             respond();
         }
         mono = end;
     }
 
+    /** Lets the peers respond until the node sends nothing more. */
     private void respond() throws RefusedException {
         List<Effects.Outbound> sent = node.takeEffects().sent();
-        for (Effects.Outbound outbound : sent) {
-            Message message = new Codec("", false)
-                    .decode(outbound.datagram(), Simulation.address(0))
-                    .message();
-            if (message.type() == Type.SYNC) {
-                send(outbound.to(), Type.SYNC, Body.syncResponse(message.body().prefix(), List.of(), ""));
-            } else if (message.type() != Type.PONG && message.body().pingId() != null) {
-                probes++;
-                Map<String, Long> heartbeats = message.type() == Type.GOSSIP ? Map.of() : null;
-                send(outbound.to(), Type.PONG, Body.pong(message.body().pingId(), metadata, heartbeats, null));
+        while (!sent.isEmpty()) {
+            for (Effects.Outbound outbound : sent) {
+                respondTo(outbound);
             }
+            sent = node.takeEffects().sent();
         }
-        if (!sent.isEmpty()) {
-            respond();
+    }
+
+    private void respondTo(Effects.Outbound outbound) throws RefusedException {
+        Codec codec = new Codec("", /* legacy= */ false);
+        Message message =
+                codec.decode(outbound.datagram(), Simulation.address(0)).message();
+
+        if (message.type() == Type.SYNC) {
+            send(outbound.to(), Type.SYNC, Body.syncResponse(message.body().prefix(), List.of(), ""));
+        } else if (message.type() != Type.PONG && message.body().pingId() != null) {
+            probes++;
+            Map<String, Long> heartbeats = message.type() == Type.GOSSIP ? Map.of() : null;
+            send(outbound.to(), Type.PONG, Body.pong(message.body().pingId(), metadata, heartbeats, null));
         }
     }
 
     private int probesJustBeforeMembersBecomeSilent(int members) throws RefusedException {
         introduce(members - 1, LONG_AGO);
         run(1_999);
+
         probes = 0;
         run(900);
         return probes;
@@ -102,13 +115,16 @@ class LargeClusterTest {
     @Test
     void aNodeIsNotReadyWhileItKeepsFindingMembers() throws RefusedException {
         synchronize(40);
+
         for (int i = 0; i < 8; i++) {
             introduce(3, LONG_AGO);
             run(1_500);
             assertFalse(node.isLoaded());
         }
+
         run(1_800);
         assertTrue(node.isLoaded());
+
         introduce(3, LONG_AGO);
         run(300);
         assertTrue(node.isLoaded());
@@ -121,6 +137,7 @@ class LargeClusterTest {
             introduce(1, WALL + mono);
             run(600);
         }
+
         assertTrue(node.isLoaded());
     }
 
@@ -131,6 +148,7 @@ class LargeClusterTest {
             introduce(1, LONG_AGO);
             run(900);
         }
+
         assertTrue(node.isLoaded());
     }
 

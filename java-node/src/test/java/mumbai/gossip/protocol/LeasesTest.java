@@ -4,14 +4,17 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
 
+import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Simulation.Node;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
 /** Leases (chapter 18): an observer, and an agent that has registered two services. */
 class LeasesTest {
-
+    private static final long FAILURE_TIMEOUT = Parameter.FAILURE_TIMEOUT.defaultValue();
+    private static final long VERIFY_TIMEOUT = Parameter.VERIFY_TIMEOUT.defaultValue();
     private static final long LEASE = 15_000;
+    /** The number of the agent's first address. */
     private static final int AGENT = 5;
 
     private final Simulation network = new Simulation();
@@ -32,19 +35,20 @@ class LeasesTest {
     }
 
     private void assertHiddenAfter(long milliseconds, Node reader, String key) {
-        assertEquals(milliseconds, network.until(() -> reader.read(key) == null, 60_000), 1_000);
+        long took = network.until(() -> reader.read(key) == null, 60_000);
+        assertEquals(milliseconds, took, /* delta= */ 1_000);
     }
 
     @Test
     void registrationsOutliveACrashByTheFailureTimeoutAndTheLease() {
         agent.kill();
-        assertHiddenAfter(6_000 + LEASE, observer, "web");
+        assertHiddenAfter(FAILURE_TIMEOUT + LEASE, observer, "web");
     }
 
     @Test
     void aCleanStopDoesNotDeleteLeasedRegistrations() {
         agent.stop();
-        assertHiddenAfter(2_000 + LEASE, observer, "web");
+        assertHiddenAfter(VERIFY_TIMEOUT + LEASE, observer, "web");
     }
 
     @Test
@@ -52,6 +56,7 @@ class LeasesTest {
         agent.kill();
         startAgent(AGENT);
         network.run(5_000);
+
         agent.register("web", 1);
         assertHiddenAfter(LEASE - 5_000, observer, "db");
         assertNotNull(observer.read("web"));
@@ -61,6 +66,7 @@ class LeasesTest {
     void anAgentThatReturnsAfterItsLeaseDoesNotReviveItsRegistrations() {
         agent.kill();
         network.run(30_000);
+
         startAgent(AGENT);
         assertEquals(-1, network.until(() -> observer.read("db") != null, 2_000));
         assertNull(agent.read("db"));
@@ -71,6 +77,7 @@ class LeasesTest {
         agent.kill();
         startAgent(AGENT);
         network.run(2_000);
+
         Node newcomer = network.start("newcomer", Simulation.address(9), agent.address);
         network.cut = (from, to) -> from.equals(newcomer.address) && to.equals(observer.address);
         network.run(2_000);
@@ -96,6 +103,7 @@ class LeasesTest {
         agent.kill();
         startAgent(AGENT + 1);
         network.run(1_000);
+
         Node newcomer = network.start("newcomer", Simulation.address(9), observer.address);
         network.run(1_000);
         assertHiddenAfter(LEASE - 2_000, newcomer, "web");

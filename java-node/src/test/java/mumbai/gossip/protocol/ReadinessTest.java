@@ -14,13 +14,13 @@ import org.junit.jupiter.api.Test;
 
 /** What a node holds when it becomes ready while its peers restart. */
 class ReadinessTest {
-
     private static final String OLDEST = Simulation.address(0);
     private static final String SECOND = Simulation.address(1);
     private static final String EMPTY_SEED = Simulation.address(2);
     private static final String READER = Simulation.address(3);
 
     private Simulation network = new Simulation();
+    /** The nodes whose SYNC responses get lost. */
     private final Set<String> ignoresSync = new HashSet<>();
 
     /** The two oldest nodes hold a key. The empty seed never finishes loading. */
@@ -36,6 +36,7 @@ class ReadinessTest {
         network.run(2_500);
     }
 
+    /** Only the reader's SYNC requests arrive, so no other node loads anything. */
     private boolean isDropped(Message message) {
         if (message.body().digests() != null) {
             return !message.address().equals(READER);
@@ -94,6 +95,7 @@ class ReadinessTest {
         network = new Simulation();
         network.start("oldest", OLDEST).write("key", 1);
         network.run(5_000);
+
         network.omits = this::isDropped;
         for (int number : List.of(10, 11, 12, 13)) {
             network.start("empty-" + number, Simulation.address(number), OLDEST);

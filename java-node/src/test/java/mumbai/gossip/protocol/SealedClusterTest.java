@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Set;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.protocol.Simulation.Node;
 import mumbai.gossip.wire.Keyring;
@@ -23,9 +24,11 @@ class SealedClusterTest {
 
     private List<Node> sealedCluster() {
         network.keyring = () -> {
-            keyrings.add(new Keyring(OLD, Plain.REFUSE));
-            return keyrings.get(keyrings.size() - 1);
+            Keyring keyring = new Keyring(OLD, Plain.REFUSE);
+            keyrings.add(keyring);
+            return keyring;
         };
+
         List<Node> nodes = network.cluster(NODES);
         assertJoined("at the start");
         network.run(3_000);
@@ -49,21 +52,24 @@ class SealedClusterTest {
         return node.machine.status().counters().getOrDefault(reason, 0L);
     }
 
+    private static List<Long> otherKeyCounts(List<Node> nodes) {
+        return nodes.stream().map(node -> count(node, "seal.other-key")).toList();
+    }
+
     @Test
     void aKeyIsReplacedWithoutASuspectMemberOrALostDatagram() {
         List<Node> nodes = sealedCluster();
         nodes.forEach(node -> node.events.clear());
+
         replaceKeys(OLD + NEW);
         nodes.get(1).write("k", 1);
         replaceKeys(NEW + OLD);
-        assertTrue(nodes.stream().allMatch(node -> count(node, "seal.other-key") > 0));
-        List<Long> counted =
-                nodes.stream().map(node -> count(node, "seal.other-key")).toList();
+        List<Long> counted = otherKeyCounts(nodes);
+        assertTrue(counted.stream().allMatch(count -> count > 0));
+
         network.run(MINUTE);
-        assertEquals(
-                counted,
-                nodes.stream().map(node -> count(node, "seal.other-key")).toList(),
-                "counts when all use the new key");
+        assertEquals(counted, otherKeyCounts(nodes), "counts when all use the new key");
+
         replaceKeys(NEW);
         network.run(MINUTE);
         for (Node node : nodes) {
@@ -72,8 +78,7 @@ class SealedClusterTest {
                     node.events.stream().noneMatch(Event.MemberChanged.class::isInstance),
                     () -> "reports " + node.events);
             assertEquals(
-                    List.of("seal.other-key"),
-                    List.copyOf(node.machine.status().counters().keySet()));
+                    Set.of("seal.other-key"), node.machine.status().counters().keySet());
         }
     }
 
@@ -82,6 +87,7 @@ class SealedClusterTest {
         List<Node> nodes = new ArrayList<>(network.cluster(NODES));
         assertJoined("without keys");
         nodes.get(1).write("k", 1);
+
         for (Plain plain : Plain.values()) {
             network.keyring = () -> new Keyring(OLD, plain);
             for (int i = 0; i < NODES; i++) {
@@ -92,13 +98,13 @@ class SealedClusterTest {
                 assertEquals(1, nodes.get(i).read("k"));
             }
         }
+
         network.run(MINUTE);
+        String keyId = OLD.substring(OLD.indexOf('#') + 1).strip();
         for (Node node : nodes) {
-            assertTrue(
-                    node.machine.status().counters().keySet().stream().noneMatch(reason -> reason.startsWith("seal.")));
-            assertEquals(
-                    List.of(OLD.substring(67, 75)),
-                    List.copyOf(node.machine.status().acceptedByKey().keySet()));
+            Status status = node.machine.status();
+            assertTrue(status.counters().keySet().stream().noneMatch(reason -> reason.startsWith("seal.")));
+            assertEquals(Set.of(keyId), status.acceptedByKey().keySet());
         }
     }
 
@@ -110,18 +116,24 @@ class SealedClusterTest {
         network.observer = sent::add;
         network.run(10_000);
         List<byte[]> old = sent.stream()
-                .filter(it -> it.to().equals(node.address))
+                .filter(outbound -> outbound.to().equals(node.address))
                 .map(Effects.Outbound::datagram)
                 .toList();
+
         node.write("k", 1);
         network.run(200);
+
+        // The first replay finds out which datagrams are probes.
         int answered = 0;
         for (byte[] datagram : old) {
             sent.clear();
             node.receive(Simulation.address(1), datagram);
-            answered += sent.isEmpty() ? 0 : 1;
+            if (!sent.isEmpty()) {
+                answered++;
+            }
         }
         assertTrue(answered > 0);
+
         sent.clear();
         for (int i = 0; i < 10; i++) {
             old.forEach(datagram -> node.receive(Simulation.address(1), datagram));
@@ -133,9 +145,11 @@ class SealedClusterTest {
     void aHostWithoutTheKeyNeitherJoinsNorReads() {
         List<Node> nodes = sealedCluster();
         nodes.get(1).write("k", 1);
+
         network.keyring = () -> null;
         Node outsider = network.start("outsider", Simulation.address(40), Simulation.address(0));
         network.run(MINUTE);
+
         assertNull(nodes.get(0).state(outsider.address));
         assertTrue(count(nodes.get(0), "seal.missing") > 0);
         assertNull(outsider.read("k"));

@@ -1,7 +1,6 @@
 package mumbai.gossip.protocol;
 
 import com.fasterxml.jackson.databind.node.IntNode;
-import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.TextNode;
 import java.util.ArrayList;
 import java.util.Comparator;
@@ -10,6 +9,7 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.PriorityQueue;
+import java.util.Set;
 import java.util.SplittableRandom;
 import java.util.function.BiPredicate;
 import java.util.function.BooleanSupplier;
@@ -26,10 +26,18 @@ import mumbai.gossip.wire.RefusedException;
 
 /**
  * Machines in virtual time on a network that delays and loses datagrams. The same seed gives the
- * same run.
+ * same run. All times are milliseconds.
+ *
+ * <p>Time passes only in {@link #run}, {@link #until} and {@link Node#stop}, which execute the scheduled deliveries and
+ * ticks in order. A test changes the network at any time by assigning to the fields.
  */
 final class Simulation {
     private static final long WALL = 1_760_000_000_000L;
+    /** How often {@link #until} checks its condition. */
+    private static final long CHECK_INTERVAL = 50;
+
+    private static final int MAX_DELAY = 10;
+    private static final int MAX_STRAGGLER_DELAY = 3_000;
 
     final Map<String, Node> nodes = new LinkedHashMap<>();
     final Map<Parameter, Long> parameters = new EnumMap<>(Parameter.class);
@@ -40,6 +48,7 @@ final class Simulation {
     /** Whether the next node accepts version 0 messages. */
     boolean legacy;
 
+    /** The probability that a datagram gets lost. */
     double loss;
     /** Whether a datagram from one address to another gets lost. */
     BiPredicate<String, String> cut = (from, to) -> false;
@@ -50,12 +59,15 @@ final class Simulation {
     /** Gets each datagram when a node sends it. */
     Consumer<Effects.Outbound> observer = outbound -> {};
 
+    /** The bytes that all nodes have sent, including the lost ones. */
     long bytes;
+
     private final PriorityQueue<Action> actions =
             new PriorityQueue<>(Comparator.comparingLong(Action::at).thenComparingLong(Action::number));
     private long now;
-    private long number;
+    private long nextNumber;
 
+    /** {@code number} keeps actions with the same time in the order in which they were scheduled. */
     private record Action(long at, long number, Runnable run) {}
 
     /** A machine with its clock. */
@@ -63,29 +75,28 @@ final class Simulation {
         final String address;
         final Machine machine;
         final List<Event> events = new ArrayList<>();
+
         private final long start = now;
+        /** How far this node's wall clock is ahead. */
         private final long clock;
+
         private boolean up = true;
         private long pausedUntil;
+        /** The time of the tick that is scheduled. An earlier tick replaces it. */
         private long wake = Long.MAX_VALUE;
 
         private Node(String id, String address, long clock, Snapshot earlier, String... seeds) {
             this.address = address;
             this.clock = clock;
-            this.machine = new Machine(
-                    new Config(
-                            id,
-                            address,
-                            "",
-                            JsonNodeFactory.instance.objectNode(),
-                            seeds == null ? null : List.of(seeds),
-                            legacy,
-                            keyring.get(),
-                            random.nextLong(),
-                            parameters),
-                    time(),
-                    earlier,
-                    Map.of());
+
+            Config config = new ConfigBuilder(id, address)
+                    .seeds(seeds == null ? null : List.of(seeds))
+                    .legacy(legacy)
+                    .keyring(keyring.get())
+                    .randomSeed(random.nextLong())
+                    .parameters(parameters)
+                    .build();
+            this.machine = new Machine(config, time(), earlier, Map.of());
             finish();
         }
 
@@ -94,16 +105,16 @@ final class Simulation {
         }
 
         void write(String key, int value) {
-            write(key, value, false);
+            write(key, value, /* registered= */ false);
         }
 
         void write(String key, String value) throws RefusedException {
-            machine.write(time(), key, new TextNode(value), false);
+            machine.write(time(), key, new TextNode(value), /* registered= */ false);
             finish();
         }
 
         void register(String key, int value) {
-            write(key, value, true);
+            write(key, value, /* registered= */ true);
         }
 
         private void write(String key, int value, boolean registered) {
@@ -117,7 +128,7 @@ final class Simulation {
         }
 
         void setSeeds(List<String> seeds) {
-            machine.setSeeds(time(), seeds, true);
+            machine.setSeeds(time(), seeds, /* isComplete= */ true);
             finish();
         }
 
@@ -172,29 +183,35 @@ final class Simulation {
             up = false;
         }
 
+        /** Carries out the effects of the last call, and schedules the next tick. */
         private void finish() {
             Effects effects = machine.takeEffects();
             events.addAll(effects.events());
-            for (Effects.Outbound outbound : effects.sent()) {
-                if (omits != null && omits.test(decoded(outbound.datagram(), address))) {
-                    continue;
-                }
-                observer.accept(outbound);
-                bytes += outbound.datagram().length;
-                if (random.nextDouble() < loss || cut.test(address, outbound.to())) {
-                    continue;
-                }
-                if (straggles != null && straggles.test(decoded(outbound.datagram(), address))) {
-                    deliverWithin(3_000, outbound);
-                    deliverWithin(3_000, outbound);
-                } else {
-                    deliverWithin(10, outbound);
-                }
-            }
+            effects.sent().forEach(this::send);
+
             long due = start + machine.wake();
             if (due < wake) {
                 wake = due;
                 at(due, () -> tick(due));
+            }
+        }
+
+        private void send(Effects.Outbound outbound) {
+            if (omits != null && omits.test(decoded(outbound.datagram(), address))) {
+                return;
+            }
+
+            observer.accept(outbound);
+            bytes += outbound.datagram().length;
+            if (random.nextDouble() < loss || cut.test(address, outbound.to())) {
+                return;
+            }
+
+            if (straggles != null && straggles.test(decoded(outbound.datagram(), address))) {
+                deliverWithin(MAX_STRAGGLER_DELAY, outbound);
+                deliverWithin(MAX_STRAGGLER_DELAY, outbound);
+            } else {
+                deliverWithin(MAX_DELAY, outbound);
             }
         }
 
@@ -215,6 +232,14 @@ final class Simulation {
                 machine.tick(time());
                 finish();
             }
+        }
+
+        /** Returns the texts of the warnings among {@link #events}. */
+        List<String> warnings() {
+            return events.stream()
+                    .filter(Event.NetworkWarning.class::isInstance)
+                    .map(event -> ((Event.NetworkWarning) event).text())
+                    .toList();
         }
 
         /** The state of the member at an address, or null. */
@@ -247,6 +272,7 @@ final class Simulation {
         return start(id, address, 0, seeds);
     }
 
+    /** Starts a node whose wall clock is ahead by {@code clock}. */
     Node start(String id, String address, long clock, String... seeds) {
         Node node = new Node(id, address, clock, null, seeds);
         nodes.put(address, node);
@@ -269,22 +295,23 @@ final class Simulation {
     }
 
     void at(long time, Runnable action) {
-        actions.add(new Action(Math.max(time, now), number++, action));
+        actions.add(new Action(Math.max(time, now), nextNumber++, action));
     }
 
     void run(long milliseconds) {
         until(() -> false, milliseconds);
     }
 
-    /** Runs until the condition holds; answers after how long, or -1 at the limit. */
+    /** Runs until the condition holds, and returns how long that took, or -1 if it took more than the limit. */
     long until(BooleanSupplier condition, long limit) {
         long start = now;
-        for (long next = now; next <= start + limit; next += 50) {
+        for (long next = now; next <= start + limit; next += CHECK_INTERVAL) {
             while (!actions.isEmpty() && actions.peek().at() <= next) {
                 Action action = actions.poll();
                 now = action.at();
                 action.run().run();
             }
+
             now = next;
             if (condition.getAsBoolean()) {
                 return now - start;
@@ -295,26 +322,30 @@ final class Simulation {
 
     /** Pairs of running nodes of which the first does not consider the second ALIVE. */
     int notAlive() {
-        return count(false);
+        return countPairsOutside(Set.of(State.ALIVE));
     }
 
     /** Pairs of running nodes of which the first considers the second DEAD or unknown. */
     int dead() {
-        return count(true);
+        return countPairsOutside(Set.of(State.ALIVE, State.SUSPECT));
     }
 
-    private int count(boolean onlyDead) {
+    private int countPairsOutside(Set<State> accepted) {
         List<Node> running = nodes.values().stream()
                 .filter(node -> node.up && node.pausedUntil <= now)
                 .toList();
+
         int wrong = 0;
         for (Node node : running) {
             Map<String, State> states = new LinkedHashMap<>();
             node.machine.status().members().forEach(member -> states.put(member.address(), member.state()));
+
             for (Node other : running) {
                 State state = states.get(other.address);
-                boolean fine = state == State.ALIVE || onlyDead && state == State.SUSPECT;
-                wrong += node == other || fine ? 0 : 1;
+                boolean isAccepted = state != null && accepted.contains(state);
+                if (node != other && !isAccepted) {
+                    wrong++;
+                }
             }
         }
         return wrong;

@@ -4,7 +4,6 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import java.util.List;
 import java.util.Map;
 import mumbai.gossip.config.Plain;
@@ -19,29 +18,27 @@ import org.junit.jupiter.api.Test;
 
 /** The choice of sync partners, and what counts against an exchange. */
 class SyncTest {
-
     private static final String A = Simulation.address(1);
     private static final String B = Simulation.address(2);
 
-    private final Config config = new Config(
-            "me",
-            Simulation.address(0),
-            "",
-            JsonNodeFactory.instance.objectNode(),
-            List.of(),
-            false,
-            null,
-            1,
-            Map.of());
-    private final NodeState node =
-            new NodeState(config, new Clocks(Wall.EPOCH, new Mono(0)), Wall.EPOCH, false, Map.of());
+    private final Config config = new ConfigBuilder("me", Simulation.address(0)).build();
+    private final NodeState node = startNode(config);
+
+    private static NodeState startNode(Config config) {
+        Clocks start = new Clocks(Wall.EPOCH, new Mono(0));
+        return new NodeState(config, start, Wall.EPOCH, /* remembersMembers= */ false, Map.of());
+    }
+
+    private static void addMember(NodeState node, String address) {
+        Body pong = Body.pong("p", node.config.metadata(), null, null);
+        node.members.answered(message(address, Type.PONG, pong), node.now(), node.now());
+    }
 
     @BeforeEach
     void startAnExchangeWithA() {
-        for (String address : List.of(A, B)) {
-            Body pong = Body.pong("p", config.metadata(), null, null);
-            node.members.answered(message(address, Type.PONG, pong), node.now(), node.now());
-        }
+        addMember(node, A);
+        addMember(node, B);
+
         node.sync.prefer(A, new Mono(0));
         assertEquals(A, tick(0));
     }
@@ -57,47 +54,58 @@ class SyncTest {
         return node.outbox.take().stream().map(Effects.Outbound::to).findFirst().orElse(null);
     }
 
-    private Progress respond(String from, String more, boolean skippedFuture, long now) {
+    /** Handles a last response without entries. */
+    private Progress respond(String from, long now) {
+        Message response = message(from, Type.SYNC, Body.syncResponse("", List.of(), ""));
+        return node.sync.receive(response, /* hasChanges= */ false, /* skippedFuture= */ false, new Mono(now));
+    }
+
+    /** Handles a response whose entries were skipped as future-dated, and that leaves the digits {@code more} open. */
+    private Progress respondWithSkippedEntries(String from, String more, long now) {
         Message response = message(from, Type.SYNC, Body.syncResponse("", List.of(), more));
-        return node.sync.receive(response, false, skippedFuture, new Mono(now));
+        return node.sync.receive(response, /* hasChanges= */ false, /* skippedFuture= */ true, new Mono(now));
     }
 
     @Test
     void aPreferredMemberThatWasSilentKeepsItsPlaceInTheQueue() {
         node.sync.prefer(A, new Mono(3_600));
         assertEquals(B, tick(3_750));
-        respond(B, "", false, 3_760);
+
+        respond(B, 3_760);
         assertEquals(A, tick(4_250));
     }
 
     @Test
     void aQueuedMemberCanMoveToTheFrontOfTheQueue() {
-        respond(A, "", false, 10);
+        respond(A, 10);
         node.sync.prefer(A, new Mono(10));
         node.sync.prefer(B, new Mono(10));
+
         node.sync.moveToFront(B);
         assertEquals(B, tick(750));
     }
 
     @Test
     void anExchangeThatBringsEntriesIsAwaitedForTenMoreSyncIntervals() {
-        Bootstrap.Discovering discovering = new Bootstrap.Discovering(new Mono(0), new Mono(0), null, false);
+        Mono start = new Mono(0);
+        Bootstrap.Discovering discovering =
+                new Bootstrap.Discovering(start, start, /* oldestDonor= */ null, /* needsExchange= */ false);
+
+        // Discovery takes up to 30 gossip intervals of 1 s, and a sync interval is 10 s.
         assertTrue(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(129_999)));
         assertFalse(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(130_000)));
     }
 
     /** Counts the requests that a node repeats when many prefixes are waiting. */
     private int openRequests(Keyring keyring) {
-        Config keyed =
-                new Config("me", config.address(), "", config.metadata(), List.of(), false, keyring, 1, Map.of());
-        NodeState loader = new NodeState(keyed, node.now(), Wall.EPOCH, false, Map.of());
-        Body pong = Body.pong("p", config.metadata(), null, null);
-        loader.members.answered(message(A, Type.PONG, pong), node.now(), node.now());
+        NodeState loader = startNode(
+                new ConfigBuilder("me", config.address()).keyring(keyring).build());
+        addMember(loader, A);
 
         loader.sync.tick(Partner.OLDEST, new Mono(0));
         for (String prefix : List.of("", "0", "1", "2", "3", "4")) {
-            Body response = Body.syncResponse(prefix, List.of(), "0123456789abcdef");
-            loader.sync.receive(message(A, Type.SYNC, response), false, false, new Mono(0));
+            Message response = message(A, Type.SYNC, Body.syncResponse(prefix, List.of(), "0123456789abcdef"));
+            loader.sync.receive(response, /* hasChanges= */ false, /* skippedFuture= */ false, new Mono(0));
         }
 
         loader.outbox.take();
@@ -113,19 +121,19 @@ class SyncTest {
 
     @Test
     void skippedEntriesCountAgainstTheirOwnExchange() {
-        assertEquals(new Progress.Done(true), respond(A, "", true, 10));
+        assertEquals(new Progress.Done(/* skippedFuture= */ true), respondWithSkippedEntries(A, "", 10));
     }
 
     @Test
     void skippedEntriesOfAnAbandonedExchangeDoNotCountAgainstTheNext() {
-        assertEquals(new Progress.Running(), respond(A, "1", true, 10));
+        assertEquals(new Progress.Running(), respondWithSkippedEntries(A, "1", 10));
         assertEquals(B, tick(4_000));
-        assertEquals(new Progress.Done(false), respond(B, "", false, 4_010));
+        assertEquals(new Progress.Done(/* skippedFuture= */ false), respond(B, 4_010));
     }
 
     @Test
     void skippedEntriesOfAnUnrequestedResponseDoNotCount() {
-        assertEquals(new Progress.Ignored(), respond(B, "", true, 10));
-        assertEquals(new Progress.Done(false), respond(A, "", false, 20));
+        assertEquals(new Progress.Ignored(), respondWithSkippedEntries(B, "", 10));
+        assertEquals(new Progress.Done(/* skippedFuture= */ false), respond(A, 20));
     }
 }

@@ -12,6 +12,7 @@ import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import java.util.Queue;
 import mumbai.gossip.runtime.Inbox.Priority;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -37,11 +38,13 @@ class InboxTest implements Inbox.Triage {
     @Override
     public Priority priority(Datagram datagram) {
         now += SECOND / 1_000;
-        return assertDoesNotThrow(() -> Priority.of(datagram.payload(), verifiedRun, false));
+        return assertDoesNotThrow(() -> Priority.of(datagram.payload(), verifiedRun, /* isLoaded= */ false));
     }
 
     private void add(String source, byte[] payload, int count) throws IOException {
-        inbox.fill(new ArrayDeque<>(Collections.nCopies(count, new Datagram(payload, source, now, false)))::poll);
+        Datagram datagram = new Datagram(payload, source, now, /* isForOther= */ false);
+        Queue<Datagram> socket = new ArrayDeque<>(Collections.nCopies(count, datagram));
+        inbox.fill(socket::poll);
     }
 
     private Datagram handle() {
@@ -74,14 +77,17 @@ class InboxTest implements Inbox.Triage {
     private void assertKeepsUpWithProbes(String prober, int perRound) throws IOException {
         add("busy", ENTRIES, 1);
         now += 2 * SECOND;
+
         for (int round = 0; round < 60; round++) {
             add(prober, PROBE, 1);
             add("busy", ENTRIES, perRound);
             assertSame(PROBE, handle().payload());
+
             add("busy", ENTRIES, perRound);
             assertSame(ENTRIES, handle().payload());
         }
         assertTrue(inbox.takeDropped() > 0);
+
         now += 11 * SECOND;
         assertNull(inbox.take());
         assertTrue(inbox.isEmpty());
@@ -92,7 +98,9 @@ class InboxTest implements Inbox.Triage {
         add("busy", ENTRIES, 20);
         add("quiet", ENTRIES, 1);
         now += 2 * SECOND;
-        assertEquals(List.of("busy", "quiet"), List.of(handle().source(), handle().source()));
+
+        assertEquals("busy", handle().source());
+        assertEquals("quiet", handle().source());
     }
 
     @ParameterizedTest
@@ -104,8 +112,10 @@ class InboxTest implements Inbox.Triage {
             writes.add(ENTRIES.clone());
             add(writer, writes.get(number), 1);
         }
+
         now += 2 * SECOND;
         assertSame(writes.remove(0), handle().payload());
+
         members.add("newcomer");
         add(writer, LEAVE, 1);
         for (byte[] write : writes) {
@@ -121,6 +131,7 @@ class InboxTest implements Inbox.Triage {
         for (byte[] payload : List.of(ENTRIES, PROBE, older, newer, LEAVE)) {
             add("busy", payload, 1);
         }
+
         now += 2 * SECOND;
         for (byte[] payload : List.of(PROBE, newer, ENTRIES, older, LEAVE)) {
             assertSame(payload, handle().payload());
@@ -135,6 +146,7 @@ class InboxTest implements Inbox.Triage {
         for (byte[] payload : List.of(ENTRIES, changed, restarted)) {
             add("busy", payload, 1);
         }
+
         now += 2 * SECOND;
         for (byte[] payload : List.of(changed, ENTRIES, restarted)) {
             assertSame(payload, handle().payload());
@@ -146,6 +158,7 @@ class InboxTest implements Inbox.Triage {
         add("busy", "{\"type\":\"SYNC\"}".getBytes(UTF_8), 3);
         now += 2 * SECOND;
         handle();
+
         now += 10 * SECOND;
         assertNull(inbox.take());
         assertTrue(inbox.isEmpty());
@@ -158,6 +171,7 @@ class InboxTest implements Inbox.Triage {
         for (int port = 0; port < 10_000; port++) {
             add(Integer.toString(port), PROBE, 1);
         }
+
         assertTrue(List.of(handle().source(), handle().source()).contains("quiet"));
         assertTrue(inbox.takeDropped() > 0);
     }

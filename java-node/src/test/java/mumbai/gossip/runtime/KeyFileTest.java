@@ -13,6 +13,7 @@ import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.List;
 import java.util.Map;
+import java.util.stream.Stream;
 import mumbai.gossip.RecordedLog;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.wire.Keyring;
@@ -21,6 +22,7 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 class KeyFileTest {
+    private static final int KEY_DIGITS = 64;
     private static final String OLD = Keyring.generate() + "\n";
     private static final String NEW = Keyring.generate() + "\n";
 
@@ -43,9 +45,8 @@ class KeyFileTest {
 
     private void assertKeysAfterCheck(String... lines) {
         file.check();
-        assertEquals(
-                List.of(lines).stream().map(KeyFileTest::id).toList(),
-                file.keyring().ids());
+        List<String> ids = Stream.of(lines).map(KeyFileTest::id).toList();
+        assertEquals(ids, file.keyring().ids());
     }
 
     @Test
@@ -57,18 +58,20 @@ class KeyFileTest {
 
     @Test
     void aKeyThatWasAppendedToACommentIsAWarning() throws IOException {
-        for (String end : List.of(NEW.strip(), "# keys", "# 1", "#" + OLD.substring(0, 64))) {
+        for (String end : List.of(NEW.strip(), "# keys", "# 1", "#" + OLD.substring(0, KEY_DIGITS))) {
             Files.writeString(path, OLD + end + NEW);
             try (RecordedLog log = new RecordedLog(KeyFile.class)) {
                 file.check();
                 file.check();
                 assertTrue(log.contains("line 2 has a key in its comment"), end);
-                assertFalse(log.contains(NEW.substring(0, 64)));
+                assertFalse(log.contains(NEW.substring(0, KEY_DIGITS)));
             }
         }
+
         try (RecordedLog log = new RecordedLog(KeyFile.class)) {
             new KeyFile(Files.writeString(path, NEW + "# " + OLD), Plain.REFUSE);
             assertFalse(log.contains("has a key in its comment"));
+
             new KeyFile(Files.writeString(path, OLD.strip() + NEW), Plain.REFUSE);
             assertTrue(log.contains("line 1 has a key in its comment"));
         }
@@ -78,8 +81,10 @@ class KeyFileTest {
     void aHalfWrittenFileIsNeverUsedEvenIfItIsValid() throws IOException {
         Files.writeString(path, NEW);
         assertKeysAfterCheck(OLD);
+
         Files.writeString(path, NEW + OLD.substring(0, 30));
         assertKeysAfterCheck(OLD);
+
         Files.writeString(path, NEW + OLD);
         assertKeysAfterCheck(OLD);
         assertKeysAfterCheck(NEW, OLD);
@@ -92,8 +97,10 @@ class KeyFileTest {
             assertKeysAfterCheck(OLD);
             assertKeysAfterCheck(OLD);
         }
+
         Files.delete(path);
         assertKeysAfterCheck(OLD);
+
         Files.writeString(path, NEW);
         assertKeysAfterCheck(OLD);
         assertKeysAfterCheck(NEW);
@@ -101,7 +108,7 @@ class KeyFileTest {
 
     @Test
     void aNameThatIsAKeyIsNotRepeated() {
-        String key = OLD.substring(0, 64);
+        String key = OLD.substring(0, KEY_DIGITS);
         Exception error = assertThrows(IllegalArgumentException.class, () -> new KeyFile(Path.of(key), Plain.REFUSE));
         assertTrue(error.getMessage().startsWith("the key file's path looks like a key"));
         assertNull(error.getCause());
@@ -111,9 +118,9 @@ class KeyFileTest {
     void aPipeIsRefusedByName() throws Exception {
         Path pipe = folder.resolve("pipe");
         assumeTrue(Files.isExecutable(Path.of("/usr/bin/mkfifo")));
-        assertEquals(
-                0,
-                new ProcessBuilder("/usr/bin/mkfifo", pipe.toString()).start().waitFor());
+        Process mkfifo = new ProcessBuilder("/usr/bin/mkfifo", pipe.toString()).start();
+        assertEquals(0, mkfifo.waitFor());
+
         Exception error = assertThrows(IllegalArgumentException.class, () -> new KeyFile(pipe, Plain.REFUSE));
         assertTrue(error.getMessage().startsWith(pipe + " is not a regular file"));
     }
@@ -123,11 +130,13 @@ class KeyFileTest {
         assumeTrue(path.getFileSystem().supportedFileAttributeViews().contains("posix"));
         Files.setPosixFilePermissions(path, PosixFilePermissions.fromString("rw-------"));
         file.check();
+
         Files.setPosixFilePermissions(path, PosixFilePermissions.fromString("rw-r--r--"));
         try (RecordedLog log = new RecordedLog(KeyFile.class)) {
             file.check();
             assertTrue(log.contains("every user"));
         }
+
         try (RecordedLog log = new RecordedLog(KeyFile.class)) {
             file.check();
             assertFalse(log.contains("every user"));
@@ -138,11 +147,13 @@ class KeyFileTest {
     void datagramsUnderTheOldKeyAreNotReportedForTheMinuteOfTheChange() throws IOException {
         try (RecordedLog log = new RecordedLog(KeyFile.class)) {
             file.reportOtherSeals(Map.of(id(OLD), 5L));
+
             Files.writeString(path, NEW + OLD);
             file.check();
             file.check();
             file.reportOtherSeals(Map.of(id(OLD), 9L));
             assertFalse(log.contains("accepted"));
+
             file.reportOtherSeals(Map.of(id(OLD), 12L));
             assertTrue(log.contains(": 3 with key "));
         }
@@ -153,6 +164,7 @@ class KeyFileTest {
         try (RecordedLog log = new RecordedLog(KeyFile.class)) {
             file.reportOtherSeals(Map.of(id(OLD), 9L));
             assertFalse(log.contains("accepted"));
+
             file.reportOtherSeals(Map.of(Keyring.PLAIN, 7L));
             file.reportOtherSeals(Map.of(Keyring.PLAIN, 12L));
             assertTrue(log.contains("accepted 5 plaintext datagrams"));

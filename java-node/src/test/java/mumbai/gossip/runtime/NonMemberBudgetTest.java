@@ -17,6 +17,7 @@ class NonMemberBudgetTest {
                 spent++;
             }
         }
+
         assertEquals(3_500, spent, 5, "a quarter of 10 s, and what was kept for the start");
     }
 }

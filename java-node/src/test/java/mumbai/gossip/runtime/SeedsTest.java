@@ -23,6 +23,7 @@ class SeedsTest {
         if (!names.containsKey(host)) {
             throw new UnknownHostException(host);
         }
+
         InetAddress[] found = new InetAddress[names.get(host).size()];
         for (int i = 0; i < found.length; i++) {
             found[i] = InetAddress.getByName(names.get(host).get(i));
@@ -54,8 +55,10 @@ class SeedsTest {
     void allAddressesOfANameAreUsedAndFollowItsChanges() {
         names.put("gossip.example", List.of("10.0.0.1", "10.0.0.2", "::1"));
         assertEquals(List.of("10.0.0.1:9100", "10.0.0.2:9100"), resolve());
+
         names.put("gossip.example", List.of("10.0.0.3"));
         assertEquals(List.of("10.0.0.3:9100"), resolve());
+
         names.clear();
         assertEquals(List.of("10.0.0.3:9100"), resolve(), "an unknown name keeps its addresses");
     }
@@ -63,13 +66,15 @@ class SeedsTest {
     @Test
     void aNodeThatListensOnAllIpv6AddressesAlsoReachesIpv4() throws UnknownHostException {
         names.put("gossip.example", List.of("10.0.0.1", "fd00::1"));
-        for (String local : List.of("::", "fd00::2")) {
-            Seeds both = new Seeds(InetAddress.getByName(local), this::lookUp);
-            both.add(InetSocketAddress.createUnresolved("gossip.example", 9100));
-            assertEquals(
-                    local.equals("::") ? List.of("10.0.0.1:9100", "[fd00::1]:9100") : List.of("[fd00::1]:9100"),
-                    resolve(both));
-        }
+
+        assertEquals(List.of("10.0.0.1:9100", "[fd00::1]:9100"), resolveListeningOn("::"));
+        assertEquals(List.of("[fd00::1]:9100"), resolveListeningOn("fd00::2"));
+    }
+
+    private List<String> resolveListeningOn(String local) throws UnknownHostException {
+        Seeds own = new Seeds(InetAddress.getByName(local), this::lookUp);
+        own.add(InetSocketAddress.createUnresolved("gossip.example", 9100));
+        return resolve(own);
     }
 
     @Test
@@ -80,6 +85,7 @@ class SeedsTest {
             assertTrue(log.contains("cannot resolve seed gossip.example"));
             assertTrue(log.contains("cannot resolve seed other.example"));
         }
+
         try (RecordedLog log = new RecordedLog(Seeds.class)) {
             resolve();
             assertFalse(log.contains("example"), "once per minute");

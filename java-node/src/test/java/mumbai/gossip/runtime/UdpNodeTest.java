@@ -41,8 +41,15 @@ import org.junit.jupiter.api.io.TempDir;
 class UdpNodeTest {
     private static final InetAddress LOOPBACK = InetAddress.getLoopbackAddress();
 
-    private static UdpNode start(int wanted, Consumer<Event> events) throws IOException {
-        return start(wanted, events, new Seeds(LOOPBACK, host -> null));
+    private static final int ANY_PORT = 0;
+
+    /** Starts a node without seeds. */
+    private static UdpNode start() throws IOException {
+        return start(noSeeds());
+    }
+
+    private static UdpNode start(Seeds seeds) throws IOException {
+        return start(ANY_PORT, event -> {}, seeds);
     }
 
     private static UdpNode start(int wanted, Consumer<Event> events, Seeds seeds) throws IOException {
@@ -50,29 +57,48 @@ class UdpNodeTest {
                 new InetSocketAddress(LOOPBACK, wanted),
                 (port, now) -> new Machine(config(port, seeds), now),
                 seeds,
-                null,
-                null,
+                /* keyFile= */ null,
+                /* stateFile= */ null,
                 events::accept,
-                false);
+                /* daemon= */ false);
+    }
+
+    private static Seeds noSeeds() {
+        return new Seeds(LOOPBACK, host -> null);
+    }
+
+    /** Returns a seed with a host name, and the port of a node. */
+    private static InetSocketAddress seedNamed(String host, UdpNode node) {
+        return InetSocketAddress.createUnresolved(host, node.localAddress().getPort());
+    }
+
+    private static void awaitMembers(UdpNode node, int count) throws InterruptedException {
+        while (node.status().members().size() < count) {
+            Thread.sleep(5);
+        }
+    }
+
+    private static void kill(UdpNode node) {
+        node.stop(/* leave= */ false);
     }
 
     private static Config config(int port, Seeds seeds) {
         return new Config(
                 "a",
                 "127.0.0.1:" + port,
-                "",
+                /* cluster= */ "",
                 JsonNodeFactory.instance.objectNode(),
                 seeds.isEmpty() ? List.of() : null,
-                false,
-                null,
-                1,
-                Map.of());
+                /* legacy= */ false,
+                /* keyring= */ null,
+                /* randomSeed= */ 1,
+                /* parameters= */ Map.of());
     }
 
     private static Thread threadOf(UdpNode node) {
+        String name = "mumbai-gossip-" + node.localAddress().getPort();
         return Thread.getAllStackTraces().keySet().stream()
-                .filter(thread -> thread.getName()
-                        .equals("mumbai-gossip-" + node.localAddress().getPort()))
+                .filter(thread -> thread.getName().equals(name))
                 .findFirst()
                 .orElseThrow();
     }
@@ -80,60 +106,66 @@ class UdpNodeTest {
     @Test
     void anErrorOfTheJvmEndsTheNodeAndNobodyWaitsForIt() throws Exception {
         CountDownLatch started = new CountDownLatch(1);
-        UdpNode node = start(0, event -> {
+        Consumer<Event> failing = event -> {
             try {
                 started.await();
             } catch (InterruptedException e) {
                 Thread.currentThread().interrupt();
             }
             throw new OutOfMemoryError("thrown by a test");
-        });
+        };
+        UdpNode node = start(ANY_PORT, failing, noSeeds());
         assertTrue(node.isRunning());
+
         Thread thread = threadOf(node);
         started.countDown();
         thread.join();
-        assertEquals(false, node.isRunning());
-        node.stop(true);
-        start(node.localAddress().getPort(), event -> {}).stop(false);
+        assertFalse(node.isRunning());
+
+        // The stop returns, and the port is free.
+        node.stop(/* leave= */ true);
+        kill(start(node.localAddress().getPort(), event -> {}, noSeeds()));
     }
 
     private static void write(UdpNode node, String key) throws RefusedException {
         node.call((machine, now) -> {
-            machine.write(now, key, new IntNode(1), false);
+            machine.write(now, key, new IntNode(1), /* registered= */ false);
             return null;
         });
     }
 
     @Test
     void theStateIsSavedAfterErrorsOfTheJvmAndAtTheEnd(@TempDir Path folder) throws Exception {
-        Seeds none = new Seeds(LOOPBACK, host -> null);
+        Seeds none = noSeeds();
         FailingValue value = new FailingValue();
-        Snapshot earlier = new Snapshot(1, List.of(), List.of(Entry.of("earlier", value, 1, "a", false, false)));
+        Entry entry = Entry.of("earlier", value, 1, "a", /* deleted= */ false, /* registered= */ false);
+        Snapshot earlier = new Snapshot(1, List.of(), List.of(entry));
         UdpNode node = new UdpNode(
                 new InetSocketAddress(LOOPBACK, 0),
                 (port, now) -> new Machine(config(port, none), now, earlier, Map.of()),
                 none,
-                null,
+                /* keyFile= */ null,
                 new StateFile(folder, ""),
                 event -> {},
-                false);
+                /* daemon= */ false);
+
         value.failNext(2);
         write(node, "next");
         while (!Files.readString(folder.resolve("state.json")).contains("next")) {
             Thread.sleep(5);
         }
+
         write(node, "last");
-        node.stop(false);
+        kill(node);
         try (StateFile free = new StateFile(folder, "")) {
-            assertEquals(
-                    Set.of("earlier", "next", "last"),
-                    free.read().entries().stream().map(Entry::key).collect(Collectors.toSet()));
+            Set<String> keys = free.read().entries().stream().map(Entry::key).collect(Collectors.toSet());
+            assertEquals(Set.of("earlier", "next", "last"), keys);
         }
     }
 
     @Test
     void seedsAreLookedUpAfterAnErrorOfTheJvm() throws Exception {
-        UdpNode first = start(0, event -> {});
+        UdpNode first = start();
         CountDownLatch errors = new CountDownLatch(1);
         Seeds seeds = new Seeds(LOOPBACK, host -> {
             if (errors.getCount() > 0) {
@@ -142,21 +174,20 @@ class UdpNodeTest {
             }
             return new InetAddress[] {LOOPBACK};
         });
-        seeds.add(InetSocketAddress.createUnresolved(
-                "a.example", first.localAddress().getPort()));
-        UdpNode second = start(0, event -> {}, seeds);
+        seeds.add(seedNamed("a.example", first));
+        UdpNode second = start(seeds);
+
         errors.await();
         second.resolveSeeds();
-        while (second.status().members().isEmpty()) {
-            Thread.sleep(5);
-        }
-        second.stop(false);
-        first.stop(false);
+        awaitMembers(second, 1);
+
+        kill(second);
+        kill(first);
     }
 
     @Test
     void anInterruptDoesNotHarmTheNode() throws Exception {
-        UdpNode node = start(0, event -> {});
+        UdpNode node = start();
         try (DatagramSocket socket = new DatagramSocket()) {
             threadOf(node).interrupt();
             while (node.status().counters().isEmpty()) {
@@ -164,12 +195,12 @@ class UdpNodeTest {
                 Thread.sleep(5);
             }
         }
-        node.stop(false);
+        kill(node);
     }
 
     @Test
     void aNodeJoinsWhenTheNameOfItsSeedGetsAnAddress() throws Exception {
-        UdpNode first = start(0, event -> {});
+        UdpNode first = start();
         AtomicBoolean isKnown = new AtomicBoolean();
         Seeds seeds = new Seeds(LOOPBACK, host -> {
             if (!isKnown.getAndSet(true)) {
@@ -177,46 +208,44 @@ class UdpNodeTest {
             }
             return new InetAddress[] {LOOPBACK};
         });
-        seeds.add(InetSocketAddress.createUnresolved(
-                "late.example", first.localAddress().getPort()));
-        UdpNode second = start(0, event -> {}, seeds);
+        seeds.add(seedNamed("late.example", first));
+
+        UdpNode second = start(seeds);
         assertFalse(second.status().isSynchronized());
-        while (second.status().members().isEmpty()) {
-            Thread.sleep(5);
-        }
-        second.stop(false);
-        first.stop(false);
+        awaitMembers(second, 1);
+
+        kill(second);
+        kill(first);
     }
 
     private static Seeds seedAt(UdpNode node, Seeds.Resolver resolver) {
         Seeds seeds = new Seeds(LOOPBACK, resolver);
-        seeds.add(InetSocketAddress.createUnresolved(
-                "seed.example", node.localAddress().getPort()));
+        seeds.add(seedNamed("seed.example", node));
         return seeds;
     }
 
     @Test
     void aNodeWithOtherMembersSoonLooksUpADeadSeedAgain() throws Exception {
-        UdpNode seed = start(0, event -> {});
+        UdpNode seed = start();
         Semaphore lookUps = new Semaphore(0);
-        UdpNode node = start(0, event -> {}, seedAt(seed, host -> {
+        UdpNode node = start(seedAt(seed, host -> {
             lookUps.release();
             return new InetAddress[] {LOOPBACK};
         }));
-        UdpNode other = start(0, event -> {}, seedAt(node, host -> new InetAddress[] {LOOPBACK}));
-        while (node.status().members().size() < 2) {
-            Thread.sleep(5);
-        }
+        UdpNode other = start(seedAt(node, host -> new InetAddress[] {LOOPBACK}));
+        awaitMembers(node, 2);
+
         lookUps.drainPermits();
-        seed.stop(true);
+        seed.stop(/* leave= */ true);
         assertTrue(lookUps.tryAcquire(30, TimeUnit.SECONDS));
-        other.stop(false);
-        node.stop(false);
+
+        kill(other);
+        kill(node);
     }
 
     @Test
     void aSlowNameServiceHoldsUpNeitherTheStartNorOtherSeeds() throws Exception {
-        UdpNode first = start(0, event -> {});
+        UdpNode first = start();
         CountDownLatch answer = new CountDownLatch(1);
         Seeds seeds = new Seeds(LOOPBACK, host -> {
             if (host.endsWith(".example")) {
@@ -225,37 +254,38 @@ class UdpNodeTest {
             return new InetAddress[] {LOOPBACK};
         });
         for (String host : List.of("a.example", "b.example", "c.example", "d.example", "e.example", "127.0.0.1")) {
-            seeds.add(InetSocketAddress.createUnresolved(
-                    host, first.localAddress().getPort()));
+            seeds.add(seedNamed(host, first));
         }
-        UdpNode second = start(0, event -> {}, seeds);
-        while (second.status().members().isEmpty()) {
-            Thread.sleep(5);
-        }
-        second.stop(false);
+
+        UdpNode second = start(seeds);
+        awaitMembers(second, 1);
+
+        kill(second);
         answer.countDown();
-        first.stop(false);
+        kill(first);
     }
 
     @Test
     void readersDoNotWaitForTheProtocol() throws Exception {
-        UdpNode node = start(0, event -> {});
+        UdpNode node = start();
         CountDownLatch isBusy = new CountDownLatch(1);
         CountDownLatch hasRead = new CountDownLatch(1);
         CompletableFuture<Boolean> call = CompletableFuture.supplyAsync(() -> node.call((machine, now) -> {
             try {
-                machine.write(now, "k", new IntNode(1), false);
+                machine.write(now, "k", new IntNode(1), /* registered= */ false);
                 isBusy.countDown();
                 return hasRead.await(30, TimeUnit.SECONDS);
             } catch (Exception e) {
                 throw new IllegalStateException(e);
             }
         }));
+
         isBusy.await();
         assertNotNull(node.visibleEntries().get("k"));
         assertTrue(node.status().isSynchronized());
+
         hasRead.countDown();
         assertTrue(call.get(), "the reads waited for the call");
-        node.stop(false);
+        kill(node);
     }
 }

@@ -20,11 +20,13 @@ class CodecTest {
     private static byte[] gossip(int threshold) throws RefusedException {
         List<Entry> entries = new ArrayList<>();
         for (int i = 0; i < 5; i++) {
-            entries.add(Entry.of("é" + i, TextNode.valueOf("value \uD83D\uDE00" + i), TIME, "p1", false, false));
+            TextNode value = TextNode.valueOf("value \uD83D\uDE00" + i);
+            entries.add(Entry.of("é" + i, value, TIME, "p1", /* deleted= */ false, /* registered= */ false));
         }
+
         Body body = Body.gossip("q", Map.of("127.0.0.1:9001", 3L, "[2001:db8::1]:9001", 4L), entries);
-        return Codec.encode(
-                new Message(null, "", Type.GOSSIP, "p1", "127.0.0.1:9001", TIME, TIME, body), threshold, 1_400);
+        Message message = new Message(null, "", Type.GOSSIP, "p1", "127.0.0.1:9001", TIME, TIME, body);
+        return Codec.encode(message, threshold, /* maxSize= */ 1_400);
     }
 
     /** Unlike the golden vectors, this test also runs on the oldest supported Jackson. */
@@ -36,20 +38,28 @@ class CodecTest {
     @Test
     void damagedDatagramsAreAcceptedOrRefusedAndNothingElse() throws RefusedException {
         SplittableRandom random = new SplittableRandom(42);
-        Codec codec = new Codec(null, true);
-        byte[][] datagrams = {gossip(2_000), gossip(0)};
+        Codec codec = new Codec(null, /* legacy= */ true);
+        byte[] uncompressed = gossip(2_000);
+        byte[] compressed = gossip(0);
+
         int rejected = 0;
         for (int i = 0; i < 20_000; i++) {
-            byte[] damaged = datagrams[i % 2].clone();
+            byte[] damaged = (i % 2 == 0 ? uncompressed : compressed).clone();
             for (int n = 0; n <= random.nextInt(3); n++) {
                 damaged[random.nextInt(damaged.length)] = (byte) random.nextInt(256);
             }
+
             ObjectNode answer = codec.answer(damaged);
-            rejected += answer.has("reason") ? 1 : 0;
-            assertEquals(
-                    answer.has("reason") ? "rejected" : "accepted",
-                    answer.get("verdict").textValue());
+            String verdict = answer.get("verdict").textValue();
+            if (answer.has("reason")) {
+                assertEquals("rejected", verdict);
+                rejected++;
+            } else {
+                assertEquals("accepted", verdict);
+            }
         }
-        assertTrue(rejected > 1_000 && rejected < 20_000, "rejected " + rejected);
+
+        assertTrue(rejected > 1_000, "rejected " + rejected);
+        assertTrue(rejected < 20_000, "rejected " + rejected);
     }
 }

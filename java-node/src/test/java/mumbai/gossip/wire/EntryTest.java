@@ -25,15 +25,19 @@ class EntryTest {
     @Test
     void anyOtherItemIsReadAsIfNothingWereHeld() throws RefusedException {
         Entry held = read(HELD, null);
-        for (String item : List.of(
+
+        List<String> differentInOneField = List.of(
                 HELD.replace("'a'", "'b'"),
                 HELD.replace(":1", ":2"),
                 HELD.replace("null", "'null'"),
                 HELD.replace("null", "null,'deleted':true"),
-                HELD.replace("null", "null,'registered':true"))) {
+                HELD.replace("null", "null,'registered':true"));
+        for (String item : differentInOneField) {
             assertEquals(read(item, null), read(item, held), item);
         }
-        for (String item : List.of(HELD.replace(":1", ":1.0"), HELD.replace("null", "null,'deleted':0"))) {
+
+        List<String> invalid = List.of(HELD.replace(":1", ":1.0"), HELD.replace("null", "null,'deleted':0"));
+        for (String item : invalid) {
             assertThrows(RefusedException.class, () -> read(item, held), item);
         }
     }
@@ -42,6 +46,7 @@ class EntryTest {
     void theLowerBoundNeverExceedsTheSize() throws RefusedException {
         Entry shortest = read(HELD, null);
         assertEquals(shortest.size(), shortest.minSize());
+
         Entry other = read("{'sourceNode':'a','timestamp':1000,'registered':true,'value':'é'}", null);
         assertTrue(other.minSize() < other.size());
     }

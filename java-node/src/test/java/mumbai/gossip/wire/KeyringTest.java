@@ -7,22 +7,26 @@ import mumbai.gossip.config.Plain;
 import org.junit.jupiter.api.Test;
 
 class KeyringTest {
+    private static final long WALL = 1;
+    private static final long WINDOW = 0;
+
     private final Keyring keyring = new Keyring(Keyring.generate(), Plain.REFUSE);
     private final byte[] frame = {'{', '}'};
 
     @Test
     void aFrameCanBeSealedTwiceInOneMillisecond() {
-        byte[] first = keyring.seal(frame, 1);
-        assertArrayEquals(first, keyring.seal(frame, 1));
+        byte[] first = keyring.seal(frame, WALL);
+        assertArrayEquals(first, keyring.seal(frame, WALL));
     }
 
     @Test
     void aDamagedDatagramDoesNotAffectTheNextOne() throws RefusedException {
-        byte[] sealed = keyring.seal(frame, 1);
+        byte[] sealed = keyring.seal(frame, WALL);
         byte[] damaged = sealed.clone();
         damaged[damaged.length - 1] ^= 1;
-        assertThrows(RefusedException.class, () -> keyring.open(damaged, 1, 0));
-        assertArrayEquals(frame, keyring.open(sealed, 1, 0).frame());
-        assertArrayEquals(sealed, keyring.seal(frame, 1));
+        assertThrows(RefusedException.class, () -> keyring.open(damaged, WALL, WINDOW));
+
+        assertArrayEquals(frame, keyring.open(sealed, WALL, WINDOW).frame());
+        assertArrayEquals(sealed, keyring.seal(frame, WALL));
     }
 }
