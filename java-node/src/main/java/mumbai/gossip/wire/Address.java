@@ -11,12 +11,18 @@ import java.net.UnknownHostException;
  */
 public final class Address {
     private static final int MAX_PORT = 65_535;
+    private static final int MAX_PORT_DIGITS = 5;
+
+    /** The number of bytes in an IPv4 address. */
+    private static final int OCTETS = 4;
     /** The number of 16-bit groups in an IPv6 address. */
     private static final int GROUPS = 8;
+    /** The length of the longest IPv6 address: eight groups of four digits, and seven colons. */
+    private static final int MAX_V6_LENGTH = 39;
 
     private Address() {}
 
-    /** Whether a text is an address that a node can have. */
+    /** Returns whether a string is the canonical form of a unicast address with a port. */
     public static boolean isValid(String text) {
         int colon = text == null ? -1 : text.lastIndexOf(':');
         if (colon < 1) {
@@ -35,12 +41,12 @@ public final class Address {
         return isV4(text, colon);
     }
 
-    /** The text of a resolved socket address. */
+    /** Formats a resolved socket address. */
     public static String of(InetSocketAddress socket) {
         return of(socket.getAddress(), socket.getPort());
     }
 
-    /** The text of an IP address and a port. */
+    /** Formats an IP address and a port. */
     public static String of(InetAddress ip, int port) {
         if (ip instanceof Inet4Address) {
             return ip.getHostAddress() + ":" + port;
@@ -54,17 +60,17 @@ public final class Address {
         return "[" + formatV6(groups) + "]:" + port;
     }
 
-    /** The host of a valid address: its text up to the port. */
+    /** Returns the host of a valid address, including the brackets of an IPv6 address. */
     public static String host(String address) {
         return address.substring(0, address.lastIndexOf(':'));
     }
 
-    /** The port of a valid address. */
+    /** Returns the port of a valid address. */
     public static int port(String address) {
         return decimal(address, address.lastIndexOf(':') + 1, address.length());
     }
 
-    /** The socket address of a valid address. Uses no name service. */
+    /** Converts a valid address to a socket address, without a DNS lookup. */
     public static InetSocketAddress socket(String address) {
         try {
             return new InetSocketAddress(InetAddress.getByName(host(address)), port(address));
@@ -73,10 +79,11 @@ public final class Address {
         }
     }
 
-    /** The number of up to 5 digits without leading zeros, or -1. */
+    /** Parses a port or an octet. Returns -1 unless the range has one to five digits without a leading zero. */
     private static int decimal(String text, int from, int to) {
         int length = to - from;
-        if (length < 1 || length > 5 || (length > 1 && text.charAt(from) == '0')) {
+        boolean hasLeadingZero = length > 1 && text.charAt(from) == '0';
+        if (length < 1 || length > MAX_PORT_DIGITS || hasLeadingZero) {
             return -1;
         }
 
@@ -91,17 +98,19 @@ public final class Address {
         return value;
     }
 
-    /** Whether the text before {@code end} is an IPv4 address that a node can have. */
+    /** Returns whether the text before {@code end} is an IPv4 address that a node can have. */
     private static boolean isV4(String text, int end) {
         long bits = 0;
         int from = 0;
-        for (int i = 0; i < 4; i++) {
-            int to = i < 3 ? text.indexOf('.', from) : end;
-            int part = to < 0 ? -1 : decimal(text, from, to);
-            if (part < 0 || part > 255) {
+        for (int i = 0; i < OCTETS; i++) {
+            boolean isLast = i == OCTETS - 1;
+            int to = isLast ? end : text.indexOf('.', from);
+            int octet = to < 0 ? -1 : decimal(text, from, to);
+            if (octet < 0 || octet > 255) {
                 return false;
             }
-            bits = bits << 8 | part;
+
+            bits = (bits << 8) | octet;
             from = to + 1;
         }
 
@@ -111,7 +120,7 @@ public final class Address {
         return !isUnspecified && !isBroadcast && !isMulticast;
     }
 
-    /** Whether a text is the one that RFC 5952 gives its address, which a node can have. */
+    /** Returns whether a string is an IPv6 address that a node can have, in the form of RFC 5952. */
     private static boolean isV6(String text) {
         int[] groups = parseV6(text);
         if (groups == null || !formatV6(groups).equals(text)) {
@@ -158,26 +167,27 @@ public final class Address {
         return text.isEmpty() ? new String[0] : text.split(":", -1);
     }
 
-    /** The text of RFC 5952: the first of the longest runs of zeros becomes {@code ::}. */
+    /** Formats an address as RFC 5952 requires: the first of the longest runs of zeros becomes {@code ::}. */
     private static String formatV6(int[] groups) {
-        int start = -1;
-        int longest = 1;
+        int gapStart = -1;
+        // A single zero is never shortened, so a gap must be longer than this.
+        int gapLength = 1;
         for (int i = 0; i < GROUPS; i++) {
             int end = i;
             while (end < GROUPS && groups[end] == 0) {
                 end++;
             }
-            if (end - i > longest) {
-                start = i;
-                longest = end - i;
+            if (end - i > gapLength) {
+                gapStart = i;
+                gapLength = end - i;
             }
         }
 
-        StringBuilder text = new StringBuilder(39);
+        StringBuilder text = new StringBuilder(MAX_V6_LENGTH);
         for (int i = 0; i < GROUPS; i++) {
-            if (i == start) {
+            if (i == gapStart) {
                 text.append("::");
-                i += longest - 1;
+                i += gapLength - 1;
             } else {
                 if (i > 0 && text.charAt(text.length() - 1) != ':') {
                     text.append(':');

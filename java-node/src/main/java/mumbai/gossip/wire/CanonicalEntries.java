@@ -99,7 +99,7 @@ final class CanonicalEntries {
         expect(",\"value\":");
         Entry old = held.apply(key);
         if (old != null && old.hasFields(timestamp, sourceNode, deleted, registered)) {
-            boolean hasSameValue = skipLast(old.valueText());
+            boolean hasSameValue = skipValueAndBrace(old.valueText());
             if (hasSameValue) {
                 return old;
             }
@@ -151,7 +151,7 @@ final class CanonicalEntries {
     }
 
     /** Moves past a value and the closing brace if both come next. */
-    private boolean skipLast(String value) {
+    private boolean skipValueAndBrace(String value) {
         return text.startsWith("}", at + value.length()) && skip(value) && skip("}");
     }
 

@@ -18,8 +18,10 @@ public enum Dialect {
     JAVA("v0-java", "type", "senderId", "localData", "pingId", "messageId"),
     PYTHON("v0-python", "message_type", "sender_id", "local_state", "ping_id", "message_id");
 
+    /** Stands for the writer of every version 0 entry. */
     private static final String SOURCE_NODE = "v0";
-    private static final double MILLISECONDS = 1_000;
+
+    private static final double MILLIS_PER_SECOND = 1_000;
 
     private final String code;
 
@@ -39,7 +41,7 @@ public enum Dialect {
         this.messageId = messageId;
     }
 
-    /** The name of chapter 9. */
+    /** Returns the dialect's name in chapter 9. */
     public String code() {
         return code;
     }
@@ -50,7 +52,7 @@ public enum Dialect {
         return dialect.message(json, source);
     }
 
-    /** The answer to a PING (MGP1-LEG-005) as datagram; {@code newId} is any new token. */
+    /** Encodes the answer to a PING (MGP1-LEG-005). {@code newId} is any new token. */
     public byte[] pong(String sender, String answeredId, long timestamp, String newId) {
         ObjectNode json =
                 JsonNodeFactory.instance.objectNode().put(senderId, sender).put(messageId, newId);
@@ -61,7 +63,7 @@ public enum Dialect {
             return CanonicalJson.bytes(json);
         }
 
-        json.put(type, "pong").put("timestamp", timestamp / MILLISECONDS);
+        json.put(type, "pong").put("timestamp", timestamp / MILLIS_PER_SECOND);
         return Frame.deflate(CanonicalJson.bytes(json));
     }
 
@@ -70,8 +72,9 @@ public enum Dialect {
         String sender = json.path(senderId).textValue();
         long timestamp = time(json.get("timestamp"));
         JsonNode data = json.get("data");
-        boolean valid = named != null && Names.isNodeId(sender) && timestamp >= 0 && data instanceof ObjectNode;
-        Codec.check(valid, Reason.LEGACY_INVALID);
+
+        boolean isValid = named != null && Names.isNodeId(sender) && timestamp >= 0 && data instanceof ObjectNode;
+        Codec.check(isValid, Reason.LEGACY_INVALID);
 
         List<Skip> skipped = new ArrayList<>();
         Body body =
@@ -80,7 +83,10 @@ public enum Dialect {
                     case GOSSIP -> gossip(data, skipped);
                     default -> Body.EMPTY;
                 };
-        return new Decoded(new Message(this, "", named, sender, source, 0, timestamp, body), skipped);
+
+        Message message =
+                new Message(this, /* cluster= */ "", named, sender, source, /* updated= */ 0, timestamp, body);
+        return new Decoded(message, skipped);
     }
 
     /** Returns the type of that name, or null. The Python dialect ignores the case of ASCII letters. */
@@ -109,14 +115,14 @@ public enum Dialect {
         return Entry.of(key, value, timestamp, SOURCE_NODE, /* deleted= */ false, /* registered= */ false);
     }
 
-    /** The time in milliseconds, or -1. */
+    /** Returns a timestamp in milliseconds, or -1 if it is invalid. */
     private long time(JsonNode json) {
         if (this == JAVA || json == null || !json.isNumber()) {
             return Codec.integer(json);
         }
 
         // The Python dialect has seconds.
-        double milliseconds = Math.rint(json.doubleValue() * MILLISECONDS);
+        double milliseconds = Math.rint(json.doubleValue() * MILLIS_PER_SECOND);
         return milliseconds >= 0 && milliseconds <= Json.MAX_INTEGER ? (long) milliseconds : -1;
     }
 }

@@ -12,12 +12,12 @@ final class Frame {
     /** The longest text that is sent or inflated, in bytes (MGP1-FRM-002, MGP1-FRM-010). */
     static final int MAX_TEXT = 16_384;
 
-    /** Not a ThreadLocal, which would pin the class loader to every thread that has written a key. */
+    /** The pool of instances. A ThreadLocal would pin the class loader to every thread that has written a key. */
     private static final Queue<Frame> IDLE = new ArrayBlockingQueue<>(8);
 
     private final Inflater inflater = new Inflater();
     private final Deflater deflater = new Deflater();
-    /** One byte longer than allowed, to tell a text of the greatest length from a longer one. */
+    /** One byte longer than the limit, so that a text at the limit can be told from a longer text. */
     private final byte[] buffer = new byte[MAX_TEXT + 1];
 
     private Frame() {}
@@ -54,7 +54,7 @@ final class Frame {
         }
     }
 
-    /** A text as datagram: compressed where it is longer than the threshold and gets smaller. */
+    /** Returns the datagram for a text, which is compressed if it exceeds the threshold and gets smaller. */
     static byte[] datagram(byte[] text, long compressionThreshold) {
         if (text.length <= compressionThreshold) {
             return text;
@@ -64,7 +64,7 @@ final class Frame {
         return stream.length < text.length ? stream : text;
     }
 
-    /** A text as zlib stream. */
+    /** Compresses a text into a zlib stream. */
     static byte[] deflate(byte[] text) {
         Frame frame = borrow();
         Deflater deflater = frame.deflater;

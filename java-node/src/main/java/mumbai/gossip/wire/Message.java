@@ -27,7 +27,7 @@ public record Message(
         String run,
         long lease,
         Map<String, Lease> leases) {
-    /** A message without fields of later profiles. */
+    /** Creates a message without the extensions of chapters 17 and 18. */
     public Message(
             Dialect dialect,
             String cluster,
@@ -68,11 +68,14 @@ public record Message(
     }
 
     /**
-     * The member {@code data} of a message. Members that are absent or that the type does not
-     * define are null.
+     * The {@code data} field of a message. A component is null if it is absent, or if the message's
+     * type does not define it.
      *
-     * @param heartbeats address to tenths of a second since the last sign of life
-     * @param digests digit to digest; only in a SYNC request
+     * @param heartbeats tenths of a second since the last sign of life, by address
+     * @param localData the entries
+     * @param prefix the part of the store that a SYNC compares
+     * @param digests in a SYNC request, the sender's digest for each digit that follows the prefix
+     * @param more in a SYNC response, the differing digits whose entries did not fit
      */
     public record Body(
             String pingId,

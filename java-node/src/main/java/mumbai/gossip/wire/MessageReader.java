@@ -186,7 +186,7 @@ final class MessageReader {
         return heartbeats;
     }
 
-    /** The entries of a message, or null; invalid ones come first among the skipped items. */
+    /** Returns the valid entries, or null if there is no such section. Invalid entries go first in {@code skipped}. */
     private List<Entry> entries(JsonNode data, List<Skip> skipped) throws RefusedException {
         JsonNode section = optional(data, "localData");
         if (section == null) {
@@ -209,6 +209,7 @@ final class MessageReader {
         Entry read(String key, JsonNode json) throws RefusedException;
     }
 
+    /** Reads the entries in a section. Adds the invalid entries to {@code skipped}, and sorts that list by name. */
     static List<Entry> entries(JsonNode section, EntryReader reader, List<Skip> skipped) {
         List<Entry> entries = new ArrayList<>();
         for (Map.Entry<String, JsonNode> item : section.properties()) {

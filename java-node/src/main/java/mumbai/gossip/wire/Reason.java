@@ -2,6 +2,7 @@ package mumbai.gossip.wire;
 
 /** The reasons to reject a datagram, skip a part of it, or refuse a local write (chapter 10). */
 public enum Reason {
+    // The datagram is empty, or its encryption is wrong.
     SIZE_EMPTY("size.empty"),
     SEAL_MISSING("seal.missing"),
     SEAL_SHORT("seal.short"),
@@ -11,6 +12,8 @@ public enum Reason {
     SEAL_TIME("seal.time"),
     /** Only counts accepted datagrams. */
     SEAL_OTHER_KEY("seal.other-key"),
+
+    // The frame does not hold a valid JSON object.
     FRAME_UNKNOWN("frame.unknown"),
     INFLATE_TOO_BIG("inflate.too-big"),
     INFLATE_INVALID("inflate.invalid"),
@@ -21,6 +24,8 @@ public enum Reason {
     JSON_DEPTH("json.depth"),
     JSON_SURROGATE("json.surrogate"),
     JSON_NUMBER("json.number"),
+
+    // The fields around the body are invalid.
     VERSION_UNSUPPORTED("version.unsupported"),
     LEGACY_INVALID("legacy.invalid"),
     CLUSTER_MISMATCH("cluster.mismatch"),
@@ -30,6 +35,8 @@ public enum Reason {
     ENVELOPE_UPDATED("envelope.updated"),
     ENVELOPE_TIMESTAMP("envelope.timestamp"),
     ENVELOPE_DATA("envelope.data"),
+
+    // The body is invalid.
     BODY_PING_ID("body.pingId"),
     BODY_METADATA("body.metadata"),
     BODY_HEARTBEATS("body.heartbeats"),
@@ -37,9 +44,13 @@ public enum Reason {
     BODY_PREFIX("body.prefix"),
     BODY_DIGESTS("body.digests"),
     BODY_MORE("body.more"),
+
+    // The message is valid, but does not fit the receiver's state.
     SENDER_SELF("sender.self"),
     PONG_UNSOLICITED("pong.unsolicited"),
     SENDER_UNKNOWN("sender.unknown"),
+
+    // One item is skipped, or a local write is refused.
     HEARTBEAT_INVALID("heartbeat.invalid"),
     ENTRY_KEY("entry.key"),
     ENTRY_SHAPE("entry.shape"),
@@ -49,6 +60,7 @@ public enum Reason {
     ENTRY_EXPIRED("entry.expired"),
     ENTRY_CAPACITY("entry.capacity"),
     ENTRY_UNKNOWN("entry.unknown"),
+
     /** Only for {@link Codec#encode}: the message does not fit into a datagram. */
     SIZE_PACKET("size.packet");
 
