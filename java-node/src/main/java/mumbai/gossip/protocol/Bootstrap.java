@@ -66,7 +66,8 @@ sealed interface Bootstrap {
         /** Returns the oldest donor, if even that donor may have been in its first exchange. Otherwise null. */
         @Nullable
         Donor youngDonor(Config config) {
-            return oldestDonor != null && oldestDonor.headStart() < Sync.longestExchange(config) ? oldestDonor : null;
+            boolean isYoung = oldestDonor != null && oldestDonor.headStart() < Sync.longestExchange(config);
+            return isYoung ? oldestDonor : null;
         }
 
         /** Returns whether there is an exchange to wait for, and time to do so. */

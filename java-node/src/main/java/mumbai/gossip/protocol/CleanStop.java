@@ -73,7 +73,9 @@ final class CleanStop {
         if (hasUnsentEntries()) {
             return Awaiting.HANDOFF;
         }
-        return mayLoseWrites() && node.members.hasStayingLiveMember() ? Awaiting.CONFIRMATION : Awaiting.NOTHING;
+
+        boolean mayBeConfirmed = mayLoseWrites() && node.members.hasStayingLiveMember();
+        return mayBeConfirmed ? Awaiting.CONFIRMATION : Awaiting.NOTHING;
     }
 
     /** Begins the handoff (MGP1-REC-010). */
@@ -122,6 +124,7 @@ final class CleanStop {
      */
     private Set<Entry> entriesToRepeat(Handoff handoff) {
         List<Entry> last = handoff.isRunning() ? node.pendingWrites.entries() : List.of();
+
         Set<Entry> entries = new LinkedHashSet<>();
         last.stream().filter(node.witnesses::isUnconfirmed).forEach(entries::add);
         node.witnesses.unconfirmed(Doubt.WRITTEN, Doubt.MISSING, Doubt.SKIPPED).forEach(entries::add);

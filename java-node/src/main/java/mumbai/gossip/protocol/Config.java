@@ -21,13 +21,13 @@ import org.jspecify.annotations.Nullable;
 /**
  * The configuration of a node.
  *
- * @param address the address at which others reach the node
- * @param seeds addresses of nodes to join by, which may include that of the node itself; null while
- *     they are not known
- * @param legacy whether messages of version 0 are received
- * @param keyring seals and opens datagrams; its keys can change. Null for a node without keys
- * @param randomSeed source of all randomness; secret in production
- * @param parameters those that differ from their default
+ * @param address the address at which peers reach the node
+ * @param seeds the addresses of the seed nodes, which may include the node's own address, or null
+ *     until they are known
+ * @param legacy whether version 0 messages are accepted
+ * @param keyring seals and opens datagrams, or null for a node without encryption. Its keys can change
+ * @param randomSeed the source of all randomness, which must be secret in production
+ * @param parameters the parameters that differ from their defaults
  */
 public record Config(
         String nodeId,
@@ -39,7 +39,7 @@ public record Config(
         @Nullable Keyring keyring,
         long randomSeed,
         Map<Parameter, Long> parameters) {
-    /** Fits with its headers into 1,280 bytes, the least that an IPv6 network carries. */
+    /** With its headers, a datagram of this size fits into 1,280 bytes, which every IPv6 network carries. */
     private static final long SAFE_SIZE = 1_232;
 
     /** Objects around metadata: message and data. */
@@ -93,9 +93,9 @@ public record Config(
     }
 
     /**
-     * All parameters, with the defaults for those that are not given.
+     * Returns all parameters, with the defaults for the parameters that are not given.
      *
-     * @throws IllegalArgumentException when one is out of its range
+     * @throws IllegalArgumentException if a parameter is out of its range
      */
     public static Map<Parameter, Long> checkParameters(Map<Parameter, Long> given) {
         Map<Parameter, Long> all = new EnumMap<>(Parameter.class);
@@ -124,15 +124,15 @@ public record Config(
         return lease;
     }
 
-    /** The value of a parameter. */
+    /** Returns the value of a parameter. */
     public long get(Parameter parameter) {
         return requireNonNull(parameters.get(parameter));
     }
 
-    /** The largest datagram: the default is more than all networks carry (MGP1-NET-005). */
+    /** Returns the largest datagram size. The default is lowered, because some networks drop it (MGP1-NET-005). */
     long packetSize() {
-        long most = get(Parameter.MAX_PACKET_SIZE);
-        return most == Parameter.MAX_PACKET_SIZE.defaultValue() ? SAFE_SIZE : most;
+        long configured = get(Parameter.MAX_PACKET_SIZE);
+        return configured == Parameter.MAX_PACKET_SIZE.defaultValue() ? SAFE_SIZE : configured;
     }
 
     /** Half a gossip interval, the minimum time between two probes of an address, rounded up. */

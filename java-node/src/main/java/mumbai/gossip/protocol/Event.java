@@ -12,28 +12,28 @@ public sealed interface Event {
             @Nullable State from,
             @Nullable State to) implements Event {}
 
-    /** A member answered that had restarted or changed its metadata. */
+    /** A member's answer shows that it has restarted or changed its metadata. */
     record Restarted(String id, String address) implements Event {}
 
     /** A received message changed or deleted an entry. */
     record EntryChanged(String key, boolean deleted) implements Event {}
 
-    /** A reader sees another value of a key than before; null stands for none. */
+    /** Readers see a new value for a key. An entry is null if the key was or is not visible. */
     record KeyChanged(
             String key, @Nullable Entry before, @Nullable Entry after) implements Event {}
 
     /** A member at another address has the id of this node. */
     record IdConflict(String address) implements Event {}
 
-    /** The clock of a member differs: its time minus ours, in milliseconds. */
+    /** A member's clock is off. The difference is its time minus this node's, in milliseconds. */
     record ClockSkew(String id, String address, long difference) implements Event {}
 
-    /** A seed has not answered since the node knows it; repeated every minute. */
+    /** A seed has never answered. This is repeated every minute. */
     record SeedSilent(String address) implements Event {}
 
-    /** What an operator should know about the network of this node. */
+    /** A problem that the operator should know about. */
     record NetworkWarning(String text) implements Event {}
 
-    /** The store was compared with that of another member and holds everything. */
+    /** The node has finished its initial sync, or is the first node of its cluster. */
     record Synchronized() implements Event {}
 }

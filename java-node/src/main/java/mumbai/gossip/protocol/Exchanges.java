@@ -38,7 +38,7 @@ final class Exchanges {
     /** Schedules an exchange when the store turns out to hold future-dated entries. */
     private void updateClockRepair(Mono now) {
         if (node.clockRepair == ClockRepair.IDLE && node.store.mayBeAhead(node.wall())) {
-            // The entry may be long gone, and then this node has found nothing.
+            // The future-dated entry may have been replaced, so check before starting a repair.
             node.store.findLatest();
         }
 

@@ -6,6 +6,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.function.Predicate;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import mumbai.gossip.config.Parameter;
@@ -50,7 +51,7 @@ final class Leases {
         }
 
         Writer dead() {
-            return new Writer(id, updated, lease, visibleFrom, false);
+            return new Writer(id, updated, lease, visibleFrom, /* isLive= */ false);
         }
 
         Writer alsoVisibleFrom(Wall time) {
@@ -242,9 +243,10 @@ final class Leases {
         }
 
         visibleFrom = null;
-        if (liveWriters().anyMatch(writer -> writer.id().equals(id))) {
-            writers.replaceAll((address, writer) ->
-                    writer.isLive() && writer.id().equals(id) ? writer.alsoVisibleFrom(from) : writer);
+        Predicate<Writer> isLiveWriter =
+                writer -> writer.isLive() && writer.id().equals(id);
+        if (writers.values().stream().anyMatch(isLiveWriter)) {
+            writers.replaceAll((address, writer) -> isLiveWriter.test(writer) ? writer.alsoVisibleFrom(from) : writer);
         } else if (hasRoom()) {
             remainders.putIfAbsent(id, remainder(lease.remaining(), from, now));
         }
@@ -255,6 +257,7 @@ final class Leases {
      * before its writer's start (MGP1-LEA-003).
      */
     Wall registrationTime(Wall now) {
-        return run.updated().isAfter(config.horizon(now)) ? now : now.max(run.updated());
+        boolean isStartFutureDated = run.updated().isAfter(config.horizon(now));
+        return isStartFutureDated ? now : now.max(run.updated());
     }
 }

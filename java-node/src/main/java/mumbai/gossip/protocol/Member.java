@@ -132,7 +132,10 @@ final class Member {
 
     /** Records an authentic leave message, unless it is from a previous run of the member. */
     void markDeparted(Message leave) {
-        hasDeparted |= !legacy && !updated.isAfter(Wall.updated(leave));
+        boolean isFromPreviousRun = updated.isAfter(Wall.updated(leave));
+        if (!legacy && !isFromPreviousRun) {
+            hasDeparted = true;
+        }
     }
 
     boolean hasDeparted() {

@@ -8,25 +8,34 @@ import java.util.Optional;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Entry;
 
-/** STATE of chapter 1, plus the state of the later chapters. The parts of a {@link Machine} share it. */
+/**
+ * STATE of chapter 1, plus the state of the later chapters. The parts of a {@link Machine} share it.
+ *
+ * <p>This class also moves the node through the states of {@link Bootstrap}, because that depends on the members, the
+ * probes and the exchanges together. A <em>donor</em> is the partner of a completed exchange.
+ */
 final class NodeState {
     final Config config;
     final Run run;
     final Randomness random;
+
     final Counters counters = new Counters();
     final List<Event> events = new ArrayList<>();
     final Warnings warnings = new Warnings(events::add);
+
     final Outbox outbox;
     final Leases leases;
     final Members members;
     final Probes probes;
     final Reachability reachability;
+
     final VisibleEntries visible;
     final Store store;
     final Registrations registrations = new Registrations();
     final Broadcast broadcast;
     final PendingWrites pendingWrites = new PendingWrites();
     final Witnesses witnesses;
+
     final Sync sync;
     final Sender sender;
 

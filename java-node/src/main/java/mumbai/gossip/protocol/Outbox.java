@@ -23,10 +23,14 @@ final class Outbox {
     private final Config config;
     private final Wall updated;
     private final String run;
+    /** Gives the lease that this node announces in its answers. */
     private final LongSupplier lease;
+    /** Gives the {@code leases} field for a message with these entries. */
     private final Function<List<Entry>, Map<String, Message.Lease>> leases;
+
     private final DatagramFill heartbeatsFit = new DatagramFill();
     private final DatagramFill entriesFit = new DatagramFill();
+
     private List<Outbound> waiting = new ArrayList<>();
     private Wall wall = Wall.EPOCH;
 
@@ -49,7 +53,7 @@ final class Outbox {
         wall = now;
     }
 
-    /** The datagram of a message, or null when it is too long. */
+    /** Encodes a message, or returns null if it does not fit into a datagram. */
     byte @Nullable [] encode(Message.Type type, Body body) {
         return encode(type, body, Map.of(), config.packetSize());
     }
@@ -65,9 +69,10 @@ final class Outbox {
         return datagram == null && body.localData().size() == 1 ? encode(Message.Type.SYNC, body) : datagram;
     }
 
-    private byte @Nullable [] encode(Message.Type type, Body body, Map<String, Message.Lease> named, long maxSize) {
+    private byte @Nullable [] encode(
+            Message.Type type, Body body, Map<String, Message.Lease> writerLeases, long maxSize) {
         Message message = new Message(
-                null,
+                /* dialect= */ null,
                 config.cluster(),
                 type,
                 config.nodeId(),
@@ -77,7 +82,7 @@ final class Outbox {
                 body,
                 run,
                 type == Message.Type.PONG ? lease.getAsLong() : 0,
-                named);
+                writerLeases);
 
         long threshold = config.get(Parameter.COMPRESSION_THRESHOLD);
         return config.keyring() == null
@@ -96,20 +101,20 @@ final class Outbox {
     record Filled(byte[] datagram, List<Entry> entries) {}
 
     /**
-     * The datagram of a message with as many heartbeats and entries as fit: the freshest
-     * heartbeats, which leave a third of the room to entries, and the first entries.
+     * Encodes a message with as many heartbeats and entries as fit. The freshest heartbeats come first,
+     * but leave a third of the datagram to the entries, which are taken in order.
      */
     Filled fill(Message.Type type, List<Member> heartbeats, List<Entry> entries, Mono now, BodyFactory body) {
         long size = config.packetSize();
         long forHeartbeats = entries.isEmpty() ? size : size * 2 / 3;
 
         List<Member> freshest = new ArrayList<>(heartbeats);
-        DatagramFill.Result withHeartbeats = heartbeatsFit.largest(freshest.size(), most -> {
+        DatagramFill.Result withHeartbeats = heartbeatsFit.largest(freshest.size(), count -> {
             // The order matters only if some heartbeats are left out.
-            if (most < freshest.size()) {
+            if (count < freshest.size()) {
                 freshest.sort(Comparator.comparingLong(member -> member.silence(now)));
             }
-            Map<String, Long> firstAges = ages(freshest.subList(0, most), now);
+            Map<String, Long> firstAges = ages(freshest.subList(0, count), now);
             return encode(type, body.of(firstAges, List.of()), Map.of(), forHeartbeats);
         });
         Map<String, Long> ages = ages(freshest.subList(0, withHeartbeats.count()), now);
@@ -130,8 +135,8 @@ final class Outbox {
     private @Nullable Filled addEntries(
             Message.Type type, Map<String, Long> ages, List<Entry> entries, BodyFactory body) {
         long size = config.packetSize();
-        DatagramFill.Result withEntries = entriesFit.largest(entries.size(), most -> {
-            List<Entry> first = entries.subList(0, most);
+        DatagramFill.Result withEntries = entriesFit.largest(entries.size(), count -> {
+            List<Entry> first = entries.subList(0, count);
             return encode(type, body.of(ages, first), leases.apply(first), size);
         });
         byte[] datagram = withEntries.datagram();

@@ -45,7 +45,10 @@ final class PendingWrites {
 
     /** Returns how many rounds of a handoff members must answer. */
     int roundsNeeded() {
-        return entries.size() > WRITES_PER_PROBE ? 2 : Math.min(1, entries.size());
+        if (entries.isEmpty()) {
+            return 0;
+        }
+        return entries.size() > WRITES_PER_PROBE ? 2 : 1;
     }
 
     List<Entry> entries() {

@@ -21,7 +21,7 @@ import org.jspecify.annotations.Nullable;
  * interval, which holds back further probes of that address (MGP1-DIS-005).
  */
 final class Probes {
-    /** Above this, the oldest probes are forgotten: a flood must not fill the memory. */
+    /** The limit for open probes, and for pauses. The oldest are forgotten, so that a flood cannot fill the memory. */
     private static final int MAX_REMEMBERED = 65_536;
 
     private static final int CANDIDATES_AT_ONCE = 32;
@@ -61,7 +61,7 @@ final class Probes {
         this.events = events;
     }
 
-    /** Replaces the addresses of nodes to join by, and probes the new ones. */
+    /** Replaces the addresses of the seeds, and probes the new ones. */
     void setSeeds(List<String> addresses, Clocks now) {
         seeds.keySet().retainAll(addresses);
         Mono answerDue = now.mono().plus(config.get(Parameter.FAILURE_TIMEOUT));
@@ -73,7 +73,7 @@ final class Probes {
         }
     }
 
-    /** Whether a seed is not a live member. */
+    /** Returns whether any seed is not a live member. */
     boolean isSeedMissing() {
         return seeds.keySet().stream().anyMatch(seed -> !members.isLive(seed));
     }
@@ -84,20 +84,23 @@ final class Probes {
         }
     }
 
-    /** Whether an address was probed with this ping id. */
+    /** Returns whether an address was probed with this ping id. */
     boolean isOpen(String pingId, String address) {
         Probe probe = unanswered.get(pingId);
         return probe != null && probe.address().equals(address);
     }
 
-    /** The probe that a PONG answers, or null; each has one answer (MGP1-LIV-004). */
+    /** Closes and returns the probe that a PONG answers, or null. A probe has only one answer (MGP1-LIV-004). */
     @Nullable
     Probe take(String pingId, String source, Mono now) {
         Probe probe = unanswered.remove(pingId);
-        return probe != null && probe.address().equals(source) && !isExpired(probe, now) ? probe : null;
+        if (probe == null || !probe.address().equals(source) || isExpired(probe, now)) {
+            return null;
+        }
+        return probe;
     }
 
-    /** Notes that an address answered. */
+    /** Records an answer. Its sender is no longer a candidate, and is never reported as a silent seed. */
     void answered(Message answer, Mono now) {
         candidates.remove(answer.address());
         seeds.replace(answer.address(), Mono.NEVER);
@@ -111,8 +114,10 @@ final class Probes {
      * accepted the node. Its next GOSSIP then repeats the entries.
      */
     boolean isJoining(Mono now) {
-        return !(join instanceof Join.Accepted accepted)
-                || now.since(accepted.since()) < 2 * config.get(Parameter.GOSSIP_INTERVAL);
+        if (join instanceof Join.Accepted accepted) {
+            return now.since(accepted.since()) < 2 * config.get(Parameter.GOSSIP_INTERVAL);
+        }
+        return true;
     }
 
     /** Probes silent and unverified members (MGP1-LIV-012), seeds (MGP1-LIV-014) and candidates. */
@@ -147,7 +152,7 @@ final class Probes {
         return join instanceof Join.Accepted;
     }
 
-    /** Whether a candidate has not answered yet. */
+    /** Returns whether any candidate has yet to answer. */
     boolean hasCandidates() {
         return !candidates.isEmpty();
     }

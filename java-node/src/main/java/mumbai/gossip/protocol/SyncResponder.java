@@ -32,8 +32,9 @@ final class SyncResponder {
         String prefix = request.prefix();
         List<Group> differing = differingGroups(request);
 
-        byte[] response = fit.largest(differing.size(), count -> encode(prefix, differing, differing.subList(0, count)))
-                .datagram();
+        DatagramFill.Result smallestGroups =
+                fit.largest(differing.size(), count -> encode(prefix, differing, differing.subList(0, count)));
+        byte[] response = smallestGroups.datagram();
 
         // More entries can need fewer bytes, so each of the digits may be the one that fits.
         for (int i = 1; i < differing.size() && response == null; i++) {

@@ -92,6 +92,7 @@ final class VisibleEntries {
 
     /** Applies the result of {@link Leases#visibleFrom}, and reports what appears or disappears. */
     void setVisibleFrom(Map<String, Wall> visibleFrom) {
+        // The leases return the same object until something changes.
         if (visibleFrom == writers) {
             return;
         }

@@ -30,22 +30,23 @@ import mumbai.gossip.wire.Sha256;
  * </ul>
  *
  * <p>A response does not name its request, and can be late or a duplicate. So it confirms only entries that
- * every request has covered, which are those that this node held at its first request to that address.
+ * every request has covered, which are those that this node held at its first request to that address. To tell
+ * which those are, each first request to an address ends an <em>epoch</em>, and each entry keeps its arrival's epoch.
  */
 final class Witnesses {
     /** The number of unconfirmed entries that a probe tries to carry. */
     private static final int SAMPLE = 32;
     /** The number of witnesses that are kept for an entry. With several, a departure rarely leaves none. */
-    private static final int MAX_HOLDERS = 4;
+    private static final int MAX_WITNESSES = 4;
     /** The number of addresses whose first request is remembered. All further addresses share the last one's epoch. */
-    private static final int MAX_ASKED = 4_096;
+    private static final int MAX_FIRST_REQUESTS = 4_096;
 
     private final Store store;
     private final Map<Peer, Witness> peers = new LinkedHashMap<>();
     /** The epoch that the first request to each address ended. It outlasts the member, as a delayed request can. */
-    private final Map<String, Integer> asked = new HashMap<>();
+    private final Map<String, Integer> firstRequests = new HashMap<>();
 
-    private final Map<String, Known> known = new HashMap<>();
+    private final Map<String, Tracked> trackedByKey = new HashMap<>();
     private final Map<String, Unconfirmed> unconfirmed = new LinkedHashMap<>();
     /** The entries in the probes of the handoff, by ping id. */
     private final Map<String, List<Entry>> carried = new HashMap<>();
@@ -99,12 +100,12 @@ final class Witnesses {
      * What is known about an entry.
      *
      * @param epoch the number of addresses that had got a SYNC request when the entry arrived
-     * @param holders the last few witnesses
+     * @param witnesses the last few witnesses
      */
     @SuppressWarnings("ArrayRecordComponent") // These records are never compared.
-    private record Known(int epoch, Witness[] holders) {
+    private record Tracked(int epoch, Witness[] witnesses) {
         boolean has(Witness peer) {
-            return Arrays.asList(holders).contains(peer);
+            return Arrays.asList(witnesses).contains(peer);
         }
     }
 
@@ -115,14 +116,15 @@ final class Witnesses {
     /** Marks an entry as unconfirmed, unless the store has dropped it. */
     void doubt(Entry entry, Doubt doubt) {
         if (isHeld(entry)) {
-            known(entry.key());
+            // This records the epoch of an entry that has just arrived.
+            track(entry.key());
             unconfirmed.put(entry.key(), new Unconfirmed(entry, Sha256.of(entry.key()), doubt));
         }
     }
 
     /** Forgets an entry that the store has replaced or dropped. */
     void forget(String key) {
-        known.remove(key);
+        trackedByKey.remove(key);
         unconfirmed.remove(key);
     }
 
@@ -138,7 +140,7 @@ final class Witnesses {
     Stream<Entry> unconfirmed(Doubt... doubts) {
         List<Doubt> wanted = List.of(doubts);
         return unconfirmed.values().stream()
-                .filter(open -> wanted.contains(open.doubt()))
+                .filter(pending -> wanted.contains(pending.doubt()))
                 .map(Unconfirmed::entry);
     }
 
@@ -153,15 +155,15 @@ final class Witnesses {
      */
     List<Entry> sample() {
         List<Unconfirmed> awaited = unconfirmed.values().stream()
-                .filter(open -> open.doubt() != Doubt.SKIPPED)
+                .filter(pending -> pending.doubt() != Doubt.SKIPPED)
                 .toList();
 
         Set<Entry> chosen = new LinkedHashSet<>();
         for (int length = 1; chosen.size() < Math.min(SAMPLE, awaited.size()); length++) {
             Set<String> prefixes = new HashSet<>();
-            for (Unconfirmed open : awaited) {
-                if (chosen.size() < SAMPLE && prefixes.add(open.digits(length))) {
-                    chosen.add(open.entry());
+            for (Unconfirmed pending : awaited) {
+                if (chosen.size() < SAMPLE && prefixes.add(pending.digits(length))) {
+                    chosen.add(pending.entry());
                 }
             }
         }
@@ -184,18 +186,18 @@ final class Witnesses {
 
         store.forEach((path, entry) -> {
             Witness witness = byDigit.get(Store.digit(path, 0));
-            Known about = known.get(entry.key());
-            boolean isOrphaned = about != null && areGone(about.holders(), staying);
+            Tracked tracked = trackedByKey.get(entry.key());
+            boolean isOrphaned = tracked != null && areGone(tracked.witnesses(), staying);
             if (witness != null && (isOrphaned || isUnconfirmed(entry))) {
-                addHolder(entry.key(), witness);
+                addWitness(entry.key(), witness);
             } else if (isOrphaned) {
                 unconfirmed.putIfAbsent(entry.key(), new Unconfirmed(entry, path, Doubt.ORPHANED));
             }
         });
     }
 
-    private static boolean areGone(Witness[] holders, Set<Witness> staying) {
-        for (Witness peer : holders) {
+    private static boolean areGone(Witness[] witnesses, Set<Witness> staying) {
+        for (Witness peer : witnesses) {
             if (peer != null && staying.contains(peer)) {
                 return false;
             }
@@ -205,8 +207,8 @@ final class Witnesses {
 
     /** Records that this node sends a SYNC request. */
     void onRequest(String address) {
-        if (asked.size() < MAX_ASKED) {
-            asked.putIfAbsent(address, asked.size());
+        if (firstRequests.size() < MAX_FIRST_REQUESTS) {
+            firstRequests.putIfAbsent(address, firstRequests.size());
         }
     }
 
@@ -254,8 +256,8 @@ final class Witnesses {
     void beginComparison(Message answer) {
         Witness peer = sender(answer);
         Set<String> keys = new HashSet<>();
-        known.forEach((key, about) -> {
-            if (about.has(peer)) {
+        trackedByKey.forEach((key, tracked) -> {
+            if (tracked.has(peer)) {
                 keys.add(key);
             }
         });
@@ -304,33 +306,33 @@ final class Witnesses {
 
     /** Returns the last epoch whose entries every request to an address has covered, or -1 if there is none. */
     private int coveredEpoch(String address) {
-        int otherwise = asked.size() == MAX_ASKED ? MAX_ASKED - 1 : -1;
-        return asked.getOrDefault(address, otherwise);
+        int otherwise = firstRequests.size() == MAX_FIRST_REQUESTS ? MAX_FIRST_REQUESTS - 1 : -1;
+        return firstRequests.getOrDefault(address, otherwise);
     }
 
     /** Returns the digits that a response names, or for which it has entries. A digit can occur several times. */
     private static String differingDigits(Body response) {
         StringBuilder digits = new StringBuilder(response.more());
+        int position = response.prefix().length();
         if (response.localData() != null) {
             for (Entry entry : response.localData()) {
-                digits.append(
-                        Store.digit(Sha256.of(entry.key()), response.prefix().length()));
+                digits.append(Store.digit(Sha256.of(entry.key()), position));
             }
         }
         return digits.toString();
     }
 
     private void markMissing(Entry entry) {
-        Unconfirmed open = unconfirmed.get(entry.key());
-        if (open != null && open.doubt() == Doubt.ORPHANED) {
-            unconfirmed.put(entry.key(), new Unconfirmed(entry, open.path(), Doubt.MISSING));
+        Unconfirmed pending = unconfirmed.get(entry.key());
+        if (pending != null && pending.doubt() == Doubt.ORPHANED) {
+            unconfirmed.put(entry.key(), new Unconfirmed(entry, pending.path(), Doubt.MISSING));
         }
     }
 
     private void confirmCovered(List<Entry> entries, int coveredEpoch, Witness peer) {
         for (Entry entry : entries) {
-            if (isUnconfirmed(entry) && known(entry.key()).epoch() <= coveredEpoch) {
-                addHolder(entry.key(), peer);
+            if (isUnconfirmed(entry) && track(entry.key()).epoch() <= coveredEpoch) {
+                addWitness(entry.key(), peer);
             }
         }
     }
@@ -356,9 +358,9 @@ final class Witnesses {
             return;
         }
 
-        for (Unconfirmed open : unconfirmedBelow(prefix)) {
-            if (equal.contains(Store.digit(open.path(), prefix.length()))) {
-                addHolder(open.entry().key(), peer);
+        for (Unconfirmed pending : unconfirmedBelow(prefix)) {
+            if (equal.contains(Store.digit(pending.path(), prefix.length()))) {
+                addWitness(pending.entry().key(), peer);
             }
         }
     }
@@ -371,9 +373,9 @@ final class Witnesses {
 
         List<Unconfirmed> below = new ArrayList<>();
         for (Entry entry : store.entriesBelow(prefix)) {
-            Unconfirmed open = unconfirmed.get(entry.key());
-            if (open != null) {
-                below.add(open);
+            Unconfirmed pending = unconfirmed.get(entry.key());
+            if (pending != null) {
+                below.add(pending);
             }
         }
         return below;
@@ -382,23 +384,24 @@ final class Witnesses {
     /** Records a witness of an entry, if the store holds that version. */
     private void confirm(Entry entry, Witness peer) {
         if (isHeld(entry)) {
-            addHolder(entry.key(), peer);
+            addWitness(entry.key(), peer);
         }
     }
 
-    private void addHolder(String key, Witness peer) {
-        Known about = known(key);
-        if (!about.has(peer)) {
+    private void addWitness(String key, Witness peer) {
+        Tracked tracked = track(key);
+        if (!tracked.has(peer)) {
             // The new witness goes first, and displaces the oldest.
-            System.arraycopy(about.holders(), 0, about.holders(), 1, MAX_HOLDERS - 1);
-            about.holders()[0] = peer;
+            System.arraycopy(tracked.witnesses(), 0, tracked.witnesses(), 1, MAX_WITNESSES - 1);
+            tracked.witnesses()[0] = peer;
         }
         unconfirmed.remove(key);
     }
 
     /** Returns what is known about the entry of a key. The first call dates its arrival. */
-    private Known known(String key) {
-        return known.computeIfAbsent(key, absent -> new Known(asked.size(), new Witness[MAX_HOLDERS]));
+    private Tracked track(String key) {
+        return trackedByKey.computeIfAbsent(
+                key, absent -> new Tracked(firstRequests.size(), new Witness[MAX_WITNESSES]));
     }
 
     /** Returns the sender of a message, and records the message's timestamp. */
