@@ -27,11 +27,11 @@ import mumbai.gossip.wire.RefusedException;
  */
 final class Inbox {
     /** The wait after which the node is behind. Ordinary bursts take less, and keep their order. */
-    private static final long BEHIND = TimeUnit.SECONDS.toNanos(1);
+    private static final long BEHIND_AFTER_NANOS = TimeUnit.SECONDS.toNanos(1);
     /** The wait after which a datagram is dropped. */
-    private static final long EXPIRY = TimeUnit.SECONDS.toNanos(10);
+    private static final long EXPIRY_NANOS = TimeUnit.SECONDS.toNanos(10);
     /** How long one search for a probe or an answer may hold up timers and entries. */
-    private static final long SEARCH = TimeUnit.MILLISECONDS.toNanos(200);
+    private static final long MAX_SEARCH_NANOS = TimeUnit.MILLISECONDS.toNanos(200);
     /** In bytes. It exceeds the socket's buffer, so that any burst that fits there also fits here. */
     private static final int CAPACITY = 4 << 20;
     /** The bytes to read from the socket in a row, so that a flood leaves time to handle some of them. */
@@ -190,7 +190,7 @@ final class Inbox {
     private boolean isBehind(long now) {
         boolean hasBacklog = !unexamined.isEmpty() || !initialSync.isEmpty() || !deferred.isEmpty();
         boolean hasWaitedTooLong =
-                !inOrder.isEmpty() && now - inOrder.getFirst().arrived() > BEHIND;
+                !inOrder.isEmpty() && now - inOrder.getFirst().arrived() > BEHIND_AFTER_NANOS;
         return hasBacklog || size > CAPACITY || hasWaitedTooLong;
     }
 
@@ -219,7 +219,7 @@ final class Inbox {
     private int expire(Turns turns, long now) {
         int expired = 0;
         for (List<Queued> queue : turns.queues.values()) {
-            while (!queue.isEmpty() && now - queue.get(0).datagram().arrived() > EXPIRY) {
+            while (!queue.isEmpty() && now - queue.get(0).datagram().arrived() > EXPIRY_NANOS) {
                 size -= sizeOf(queue.remove(0).datagram());
                 expired++;
             }
@@ -250,7 +250,7 @@ final class Inbox {
             }
             Turns turns = priority == Priority.INITIAL_SYNC ? initialSync : deferred;
             turns.add(queued);
-            if (nanoTime.getAsLong() - begin > SEARCH) {
+            if (nanoTime.getAsLong() - begin > MAX_SEARCH_NANOS) {
                 break;
             }
         }

@@ -55,10 +55,11 @@ final class Intake implements Inbox.Triage {
 
         try {
             byte[] payload = datagram.payload();
-            // The machine checks the sender's clock later.
+            // This window accepts any time, because the machine checks the sender's clock later.
             byte[] frame = keyring == null
                     ? payload
-                    : keyring.open(payload, 0, Long.MAX_VALUE).frame();
+                    : keyring.open(payload, /* wall= */ 0, /* window= */ Long.MAX_VALUE)
+                            .frame();
             return Priority.of(frame, machine.verifiedRun(datagram.source()), machine.isLoaded());
         } catch (RefusedException e) {
             return Priority.DEFERRED;

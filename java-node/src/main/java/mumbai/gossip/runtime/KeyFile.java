@@ -16,7 +16,9 @@ import mumbai.gossip.wire.Keyring;
 /** The file with the keys of a node, which can change while the node runs (chapter 15). */
 public final class KeyFile {
     private static final System.Logger LOGGER = new ShutdownSafeLogger(KeyFile.class);
-    private static final Pattern KEY = Pattern.compile("[0-9a-fA-F]{32}");
+    /** Half a key is enough to suspect that a key was passed in place of its file's path. */
+    private static final Pattern HALF_KEY = Pattern.compile("[0-9a-fA-F]{32}");
+
     private static final Pattern WHOLE_KEY = Pattern.compile("[0-9a-fA-F]{64}");
     /** The key with which a line starts. A key that directly follows {@code #} was commented out on purpose. */
     private static final Pattern LEADING_KEY = Pattern.compile("^[# \t]*[0-9a-fA-F]{64}(?![0-9a-fA-F])");
@@ -24,15 +26,17 @@ public final class KeyFile {
     private static final Set<PosixFilePermission> OF_OTHERS =
             EnumSet.of(PosixFilePermission.OTHERS_READ, PosixFilePermission.OTHERS_WRITE);
 
-    private final RateLimitedLog warnings = new RateLimitedLog(LOGGER, 10);
+    private final RateLimitedLog warnings = new RateLimitedLog(LOGGER, /* pauseSeconds= */ 10);
     private final Path path;
     private final Keyring keyring;
+
     /** Whether every user could read or write the file at the last check. */
     private boolean openToAll;
     /** The text that the keyring holds. */
-    private String used;
+    private String usedText;
     /** The text of the last read. */
-    private String last;
+    private String lastText;
+
     /** The id of the first key at the last report, or null before the first report. */
     private String reportedFirst;
     /** The accepted datagrams by key id at the last report. */
@@ -47,16 +51,16 @@ public final class KeyFile {
      */
     public KeyFile(Path path, Plain plain) throws IOException {
         this.path = path;
-        if (KEY.matcher(path.toString()).find() && !Files.exists(path)) {
+        if (HALF_KEY.matcher(path.toString()).find() && !Files.exists(path)) {
             // The message must not show the key.
             throw new IllegalArgumentException(
                     "the key file's path looks like a key; save the key in a file, and pass that file's path");
         }
 
         try {
-            last = read();
-            used = last;
-            keyring = new Keyring(used, plain);
+            lastText = read();
+            usedText = lastText;
+            keyring = new Keyring(usedText, plain);
             checkAccess();
             checkComments();
         } catch (IOException | IllegalArgumentException e) {
@@ -67,25 +71,25 @@ public final class KeyFile {
         }
     }
 
-    /** The keys, which follow the file when {@link #check} is called. */
+    /** Returns the keys, which {@link #check} keeps up to date. */
     public Keyring keyring() {
         return keyring;
     }
 
     /**
-     * Reads the file again; calls must be at least a second apart. Only a text that two calls in a
-     * row found is used, because the file could be half written (MGP1-SEA-013).
+     * Reads the file again. Calls must be at least a second apart. A new text is used only once two
+     * calls in a row have found it, because the file could be half written (MGP1-SEA-013).
      */
     void check() {
-        String before = last;
+        String before = lastText;
         try {
-            last = read();
+            lastText = read();
             checkAccess();
 
-            boolean isStable = last.equals(before);
-            if (isStable && !last.equals(used)) {
-                keyring.replace(last);
-                used = last;
+            boolean isStable = lastText.equals(before);
+            if (isStable && !lastText.equals(usedText)) {
+                keyring.replace(lastText);
+                usedText = lastText;
                 LOGGER.log(System.Logger.Level.INFO, "loaded encryption keys from " + path + ": " + keyring);
                 checkComments();
             }
@@ -101,25 +105,32 @@ public final class KeyFile {
     void reportOtherSeals(Map<String, Long> accepted) {
         String first = keyring.ids().get(0);
         // Before the first key changed, the other nodes were right to use the old one.
-        boolean isNew = reportedFirst != null && !reportedFirst.equals(first);
+        boolean hasFirstChanged = reportedFirst != null && !reportedFirst.equals(first);
         reportedFirst = first;
 
-        accepted.forEach((key, count) -> {
-            long more = count - reported.getOrDefault(key, 0L);
-            if (more > 0 && key.equals(Keyring.PLAIN)) {
-                LOGGER.log(
-                        System.Logger.Level.WARNING,
-                        "accepted " + more
-                                + " plaintext datagrams in the last minute; "
-                                + "the cluster is not protected until all nodes run with Plain.REFUSE");
-            } else if (more > 0 && !key.equals(first) && !isNew) {
-                LOGGER.log(
-                        System.Logger.Level.INFO,
-                        "accepted datagrams that are not encrypted with key " + first + ": " + more + " with key " + key
-                                + " in the last minute");
+        accepted.forEach((keyId, total) -> {
+            long count = total - reported.getOrDefault(keyId, 0L);
+            if (count > 0 && keyId.equals(Keyring.PLAIN)) {
+                reportPlaintext(count);
+            } else if (count > 0 && !keyId.equals(first) && !hasFirstChanged) {
+                reportOtherKey(count, keyId, first);
             }
         });
         reported = accepted;
+    }
+
+    private static void reportPlaintext(long count) {
+        LOGGER.log(
+                System.Logger.Level.WARNING,
+                "accepted " + count + " plaintext datagrams in the last minute; "
+                        + "the cluster is not protected until all nodes run with Plain.REFUSE");
+    }
+
+    private static void reportOtherKey(long count, String keyId, String first) {
+        LOGGER.log(
+                System.Logger.Level.INFO,
+                "accepted datagrams that are not encrypted with key " + first + ": " + count + " with key " + keyId
+                        + " in the last minute");
     }
 
     private String read() throws IOException {
@@ -144,9 +155,9 @@ public final class KeyFile {
         return path + ": " + e.getMessage();
     }
 
-    /** Warns about a key after other text, as appending to a file without a final line feed leaves it. */
+    /** Warns about a key in a comment. Appending a key to a file without a final line feed can put it there. */
     private void checkComments() {
-        String[] lines = used.split("\n", -1);
+        String[] lines = usedText.split("\n", -1);
         for (int i = 0; i < lines.length; i++) {
             String rest = LEADING_KEY.matcher(lines[i]).replaceFirst("");
             if (WHOLE_KEY.matcher(rest).find()) {
@@ -159,7 +170,7 @@ public final class KeyFile {
         }
     }
 
-    /** Warns, but continues: secrets in containers often have such a mode. */
+    /** Warns if every user can access the file. Secrets in containers often have this mode, so it is allowed. */
     private void checkAccess() throws IOException {
         boolean isPosix = path.getFileSystem().supportedFileAttributeViews().contains("posix");
         boolean wasOpen = openToAll;

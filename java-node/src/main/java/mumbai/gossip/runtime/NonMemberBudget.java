@@ -1,23 +1,27 @@
 package mumbai.gossip.runtime;
 
-/** Limits datagrams from addresses that are not members to a quarter of the processing time. */
+/**
+ * Limits datagrams from addresses that are not members to a quarter of the processing time. It is a token bucket whose
+ * tokens are nanoseconds.
+ */
 final class NonMemberBudget {
+    /** The budget grows by one nanosecond for this many that pass. */
     private static final int SHARE = 4;
-    /** Unused time that is kept, in nanoseconds: a whole cluster may answer at once. */
+    /** The unused time that is kept, in nanoseconds, because a whole cluster may answer at once. */
     private static final long CAPACITY = 1_000_000_000;
 
     private long left = CAPACITY;
-    private long last;
+    private long lastRefill;
 
-    /** Starts at a monotonic time in nanoseconds, as all times here are. */
+    /** Starts with a full budget. All times are nanoseconds of the monotonic clock. */
     NonMemberBudget(long now) {
-        this.last = now;
+        this.lastRefill = now;
     }
 
-    /** Whether there is time for one more datagram. */
+    /** Refills the budget, and returns whether there is time for one more datagram. */
     boolean isLeft(long now) {
-        left = Math.min(CAPACITY, left + (now - last) / SHARE);
-        last = now;
+        left = Math.min(CAPACITY, left + (now - lastRefill) / SHARE);
+        lastRefill = now;
         return left > 0;
     }
 

@@ -18,7 +18,9 @@ final class OwnAddress {
     /** A router's full table would take too long to read. */
     private static final int MAX_ROUTES = 4_096;
 
+    /** The flag of a route to an address of this host. */
     private static final long RTF_LOCAL = 0x8000_0000L;
+
     private static final int IPV6_BITS = 128;
 
     private OwnAddress() {}

@@ -6,15 +6,15 @@ import java.util.function.Supplier;
 /** Logs warnings that any host can cause: one per pause, with the number of those omitted. */
 public final class RateLimitedLog {
     private final System.Logger logger;
-    private final long pause;
-    private long last;
+    private final long pauseNanos;
+    private long lastLogged;
     private long omitted;
 
     /** Creates a log that writes at most one warning every {@code pauseSeconds}. */
     public RateLimitedLog(System.Logger logger, int pauseSeconds) {
         this.logger = logger;
-        this.pause = TimeUnit.SECONDS.toNanos(pauseSeconds);
-        this.last = System.nanoTime() - pause;
+        this.pauseNanos = TimeUnit.SECONDS.toNanos(pauseSeconds);
+        this.lastLogged = System.nanoTime() - pauseNanos;
     }
 
     /** Logs a warning unless the last warning was too recent. */
@@ -23,14 +23,14 @@ public final class RateLimitedLog {
     }
 
     synchronized void warn(Supplier<String> message, Throwable cause) {
-        if (System.nanoTime() - last < pause) {
+        if (System.nanoTime() - lastLogged < pauseNanos) {
             omitted++;
             return;
         }
 
         String more = omitted == 0 ? "" : " (" + omitted + " similar warnings were omitted)";
         logger.log(System.Logger.Level.WARNING, message.get() + more, cause);
-        last = System.nanoTime();
+        lastLogged = System.nanoTime();
         omitted = 0;
     }
 }

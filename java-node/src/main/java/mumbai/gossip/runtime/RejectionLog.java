@@ -10,8 +10,8 @@ final class RejectionLog {
     private final RateLimitedLog clocks;
 
     RejectionLog(System.Logger logger) {
-        rejections = new RateLimitedLog(logger, 10);
-        clocks = new RateLimitedLog(logger, 60);
+        rejections = new RateLimitedLog(logger, /* pauseSeconds= */ 10);
+        clocks = new RateLimitedLog(logger, /* pauseSeconds= */ 60);
     }
 
     void warn(Reason reason, byte[] datagram, String source, boolean isSourceAlive) {

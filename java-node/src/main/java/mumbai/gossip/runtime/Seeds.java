@@ -77,7 +77,7 @@ public final class Seeds {
         resolve((found, isComplete) -> {});
     }
 
-    /** Whether an address is that of a seed. */
+    /** Returns whether an address belongs to a seed. */
     boolean contains(String address) {
         return addresses.values().stream().anyMatch(found -> found.contains(address));
     }
@@ -88,7 +88,7 @@ public final class Seeds {
         return isV6 || endsWithDigit;
     }
 
-    /** The socket sends to its own family; one that listens on {@code ::} also sends to IPv4. */
+    /** A socket sends only to its own IP version, but a socket that listens on {@code ::} also sends to IPv4. */
     private boolean reaches(InetAddress ip) {
         boolean isDualStack = local instanceof Inet6Address && local.isAnyLocalAddress();
         return ip.getClass() == local.getClass() || isDualStack;
@@ -116,7 +116,7 @@ public final class Seeds {
     }
 
     private void warnUnresolved(InetSocketAddress seed, String reason) {
-        RateLimitedLog log = warnings.computeIfAbsent(seed, any -> new RateLimitedLog(LOGGER, 60));
+        RateLimitedLog log = warnings.computeIfAbsent(seed, any -> new RateLimitedLog(LOGGER, /* pauseSeconds= */ 60));
         log.warn(() ->
                 "cannot resolve seed " + seed.getHostString() + ":" + seed.getPort() + ": " + reason + "; retrying");
     }

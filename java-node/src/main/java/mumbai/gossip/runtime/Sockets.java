@@ -15,8 +15,8 @@ import java.nio.channels.Selector;
 import mumbai.gossip.wire.Address;
 
 /**
- * The UDP sockets of a node. One that listens on all addresses has a second socket on the address
- * that it advertises, because the system could choose any other as source (MGP1-ENV-002).
+ * The UDP sockets of a node. A node that listens on all addresses has a second socket on its advertised
+ * address, because the system could otherwise choose any address as the source (MGP1-ENV-002).
  */
 final class Sockets implements Closeable {
     private static final int MAX_DATAGRAM = 65_507;
@@ -39,8 +39,8 @@ final class Sockets implements Closeable {
     private boolean hasSource;
 
     private long nextCheck = System.nanoTime();
-    /** The source of the last datagram, if it was sent to another address of this host. */
-    private String other;
+    /** The sender of the current datagram, if it wrote to another address of this host. Otherwise null. */
+    private String replyFromMainTo;
 
     /** Listens on an address. The selector notices datagrams. */
     Sockets(Selector selector, InetSocketAddress listen) throws IOException {
@@ -96,7 +96,6 @@ final class Sockets implements Closeable {
         DatagramChannel second = null;
         try {
             second = open(source);
-            // On Windows, this option would let other processes share the port permanently.
             share(main, true);
             share(second, true);
             second.bind(new InetSocketAddress(source, local.getPort()));
@@ -117,6 +116,7 @@ final class Sockets implements Closeable {
         return source.getClass() == to.getClass() && (to.isLoopbackAddress() || !source.isLoopbackAddress());
     }
 
+    /** Does nothing on Windows, where this option would let other processes share the port permanently. */
     private static void share(DatagramChannel channel, boolean isShared) throws IOException {
         if (!IS_WINDOWS) {
             channel.setOption(StandardSocketOptions.SO_REUSEADDR, isShared);
@@ -126,7 +126,7 @@ final class Sockets implements Closeable {
     /** Reads a datagram, or returns null if there is none. */
     Datagram receive() throws IOException {
         if (advertised == null) {
-            // Only a second socket tells which datagrams were sent to the advertised address.
+            // Without a second socket, the node cannot tell to which address a datagram was sent.
             return receive(main, /* isForOther= */ false);
         }
 
@@ -147,21 +147,21 @@ final class Sockets implements Closeable {
 
     /** Makes replies leave from the socket that received this datagram, until {@link #answered}. */
     void answering(Datagram datagram) {
-        other = datagram.isForOther() ? datagram.source() : null;
+        replyFromMainTo = datagram.isForOther() ? datagram.source() : null;
     }
 
     /** Forgets the source of the last datagram, so that later datagrams to it leave from the advertised address. */
     void answered() {
-        other = null;
+        replyFromMainTo = null;
     }
 
-    /** Sends a datagram; returns the number of its bytes, or 0 if there was no room. */
+    /** Sends a datagram. Returns its size, or 0 if the socket's buffer had no room. */
     int send(byte[] datagram, String address) throws IOException {
         InetSocketAddress to = Address.socket(address);
         checkSource();
 
         boolean canUseAdvertised = advertised != null && hasSource && canReach(source, to.getAddress());
-        if (canUseAdvertised && !address.equals(other)) {
+        if (canUseAdvertised && !address.equals(replyFromMainTo)) {
             try {
                 return advertised.send(ByteBuffer.wrap(datagram), to);
             } catch (IOException e) {

@@ -8,7 +8,7 @@ import java.nio.charset.CharacterCodingException;
 import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
 
-/** Small files as people save them: with or without a byte-order mark. */
+/** Reads small text files, with or without a byte-order mark. */
 public final class TextFile {
     private static final int MAX_BYTES = 1 << 20;
 
@@ -30,7 +30,7 @@ public final class TextFile {
         }
     }
 
-    /** Whether a text begins with a byte-order mark. */
+    /** Returns whether a file's content begins with a byte-order mark. */
     public static boolean hasMark(byte[] text) {
         return encoding(text) != StandardCharsets.UTF_8
                 || new String(text, StandardCharsets.UTF_8).startsWith("\uFEFF");
@@ -45,7 +45,7 @@ public final class TextFile {
         };
     }
 
-    /** The text in UTF-8, or in UTF-16 with a mark. */
+    /** Decodes UTF-8, or UTF-16 that has a byte-order mark, and removes the mark. */
     public static String decode(byte[] text) throws CharacterCodingException {
         String decoded =
                 encoding(text).newDecoder().decode(ByteBuffer.wrap(text)).toString();

@@ -19,18 +19,19 @@ import mumbai.gossip.wire.Keyring;
  */
 final class Workers {
     /** Seconds between two look-ups while the node has no live member, or a seed is DEAD. */
-    private static final int RESOLVE_SOON = 5;
+    private static final int URGENT_LOOKUP_SECONDS = 5;
     /** Seconds between two look-ups while nothing suggests that a name has changed. */
-    private static final int RESOLVE = 60;
+    private static final int LOOKUP_SECONDS = 60;
 
-    private static final long SECOND = 1_000;
+    /** The shortest pause between two saves, in milliseconds. */
+    private static final long SHORTEST_STATE_PAUSE = 1_000;
     /** The longest pause between two saves, in milliseconds. A state that is slow to write is saved less often. */
     private static final long LONGEST_STATE_PAUSE = 10_000;
 
     /** The pause after a save is this many times as long as the save took, within the limits above. */
-    private static final int STATE_SHARE = 20;
+    private static final int STATE_PAUSE_FACTOR = 20;
     /** Seconds between two reports of the datagrams that the first key did not seal. */
-    private static final int REPORT_SEALS = 60;
+    private static final int SEAL_REPORT_SECONDS = 60;
     /** How long a stop waits for a DNS lookup or a read of the key file that is in progress. */
     private static final long WORKER_GRACE_MILLIS = 200;
 
@@ -41,7 +42,7 @@ final class Workers {
     /** Has a permit when there is a seed that was not looked up. */
     private final Semaphore newSeeds = new Semaphore(1);
     /** The pause before the state is saved again, in milliseconds. */
-    private long statePause = SECOND;
+    private long statePause = SHORTEST_STATE_PAUSE;
     /** Writes the last state when the node has stopped; null without a state file. */
     private NodeThread stateThread;
 
@@ -112,8 +113,8 @@ final class Workers {
      * @param last runs once afterwards
      */
     private NodeThread startThread(String name, Work work, Work last) {
-        RateLimitedLog failures = new RateLimitedLog(logger, 60);
-        RateLimitedLog lastFailure = new RateLimitedLog(logger, 60);
+        RateLimitedLog failures = new RateLimitedLog(logger, /* pauseSeconds= */ 60);
+        RateLimitedLog lastFailure = new RateLimitedLog(logger, /* pauseSeconds= */ 60);
         Runnable untilEnded = () -> {
             while (ended.getCount() > 0) {
                 attempt(work, name, failures, "; retrying");
@@ -151,7 +152,7 @@ final class Workers {
     /** Resolves the seeds periodically. It waits first, so that a persistent error does not cause a busy loop. */
     private void followSeeds(Seeds seeds, Supplier<Status> status, Seeds.User resolved) throws InterruptedException {
         for (int second = 1; ended.getCount() > 0; second++) {
-            int interval = isUrgent(seeds, status.get().members()) ? RESOLVE_SOON : RESOLVE;
+            int interval = isUrgent(seeds, status.get().members()) ? URGENT_LOOKUP_SECONDS : LOOKUP_SECONDS;
             boolean hasNewSeed = newSeeds.tryAcquire(1, TimeUnit.SECONDS);
             boolean isDue = hasNewSeed || second % interval == 0;
             if (isDue && ended.getCount() > 0) {
@@ -176,7 +177,7 @@ final class Workers {
             Map<String, Long> accepted = status.get().acceptedByKey();
             // The operator learns of the first plaintext datagram at once.
             boolean isFirstPlaintext = accepted.containsKey(Keyring.PLAIN) && !reported.containsKey(Keyring.PLAIN);
-            if (seconds == REPORT_SEALS || isFirstPlaintext) {
+            if (seconds == SEAL_REPORT_SECONDS || isFirstPlaintext) {
                 keyFile.reportOtherSeals(accepted);
                 reported = accepted;
                 seconds = 0;
@@ -195,8 +196,8 @@ final class Workers {
         try {
             stateFile.write(current);
         } finally {
-            long pause = STATE_SHARE * (System.nanoTime() - begin) / 1_000_000;
-            statePause = Math.min(LONGEST_STATE_PAUSE, Math.max(SECOND, pause));
+            long pause = STATE_PAUSE_FACTOR * (System.nanoTime() - begin) / 1_000_000;
+            statePause = Math.min(LONGEST_STATE_PAUSE, Math.max(SHORTEST_STATE_PAUSE, pause));
         }
     }
 }
