@@ -75,7 +75,7 @@ final class ConfigFile {
     }
 
     private void parse() throws UsageException, JsonProcessingException {
-        // Not a constant: few nodes need it, and it loads slowly. It keeps dates apart from texts.
+        // The mapper loads slowly, so only a node with a file creates it. PARSE_JAVA_TIME tells dates from strings.
         TomlMapper toml =
                 TomlMapper.builder().enable(TomlReadFeature.PARSE_JAVA_TIME).build();
         JsonNode settings = toml.readTree(text);
@@ -93,8 +93,9 @@ final class ConfigFile {
             throw new UsageException(place(key) + unknown(name, value));
         }
 
-        boolean hasRightKind = PAIRS.contains(name) == value.isObject() && name.equals("seed") == value.isArray();
-        if (!hasRightKind) {
+        boolean needsTable = PAIRS.contains(name);
+        boolean needsList = name.equals("seed");
+        if (value.isObject() != needsTable || value.isArray() != needsList) {
             throw new UsageException(place(key) + " must be " + kind(name));
         }
 
@@ -122,7 +123,7 @@ final class ConfigFile {
     }
 
     private void addValue(String name, JsonNode value) throws UsageException {
-        // Such as the cluster 1.10, which would become 1.1.
+        // An unquoted name could change, as the cluster 1.10 would become 1.1.
         if (value.isFloatingPointNumber() && !Options.takesNumber(name)) {
             throw new UsageException(places.get(name) + " must be a quoted string");
         }

@@ -30,11 +30,11 @@ record Misplaced(String place, String key, boolean isInComment) {
 
     /** A setting below a section. */
     Misplaced(String place, String key) {
-        this(place, key, false);
+        this(place, key, /* isInComment= */ false);
     }
 
     /**
-     * The keys in sections that look like a setting which is unset. A key counts only if it starts
+     * Finds the keys in sections that look like a setting which is unset. A key counts only if it starts
      * its line, because appending a line cannot put a key into an inline table. The parser reports no
      * positions, so each candidate is renamed after its line and then looked up in the parsed tables.
      */
@@ -114,7 +114,7 @@ record Misplaced(String place, String key, boolean isInComment) {
         return section.name().equals(List.of("metadata")) && key.equals("cluster");
     }
 
-    /** The setting that a key stands for. {@code key_file} may have a typo, because its loss opens the node. */
+    /** Returns the setting that a key stands for. It allows a typo in {@code key_file}, which encryption depends on. */
     private static String settingName(String key) {
         String letters = key.toLowerCase(Locale.ROOT).replaceAll("[_-]", "");
         boolean isSimilar = letters.length() <= "keyfile".length() + 1
@@ -122,7 +122,7 @@ record Misplaced(String place, String key, boolean isInComment) {
         return isSimilar ? "key_file" : key.replace('-', '_');
     }
 
-    /** The word with up to one letter left out. Two words share one of these if they differ by a typo. */
+    /** Returns the word and its variants with one letter left out. Words that differ by a typo share a variant. */
     private static List<String> shortenings(String word) {
         return IntStream.rangeClosed(0, word.length())
                 .mapToObj(at -> new StringBuilder(word).delete(at, at + 1).toString())

@@ -25,8 +25,8 @@ final class Options {
     private static final List<String> FROM_ENVIRONMENT = List.of("id", "advertise");
     private static final Map<String, Option> TABLE = new LinkedHashMap<>();
 
-    /** {@code value} is the placeholder that the help shows after the flag. */
-    private record Option(String value, String help) {}
+    /** {@code placeholder} stands for the value in the help. */
+    private record Option(String placeholder, String help) {}
 
     static {
         TABLE.put("id", new Option("ID", "node id of 1 to 64 characters, or @hostname [$MUMBAI_GOSSIP_ID]"));
@@ -67,7 +67,7 @@ final class Options {
     static String help() {
         StringBuilder help = new StringBuilder();
         TABLE.forEach((name, option) ->
-                help.append(String.format("  --%-34s %s%n", name + " " + option.value(), option.help())));
+                help.append(String.format("  --%-34s %s%n", name + " " + option.placeholder(), option.help())));
         return help.toString();
     }
 
@@ -82,10 +82,10 @@ final class Options {
     }
 
     static boolean takesNumber(String name) {
-        return TABLE.get(name).value().equals("N") || name.equals("port");
+        return TABLE.get(name).placeholder().equals("N") || name.equals("port");
     }
 
-    /** Reads flags, environment and file; the first of these that has an option wins. */
+    /** Reads the settings. A flag overrides the environment, which overrides the file. */
     static Options parse(List<String> arguments, Map<String, String> environment) throws UsageException, IOException {
         checkEncoding(arguments);
         Options flags = parseFlags(arguments);
@@ -108,7 +108,7 @@ final class Options {
     }
 
     private static void checkEncoding(List<String> arguments) throws UsageException {
-        // The JVM has replaced what it could not read.
+        // The JVM has replaced the characters that it could not decode with U+FFFD.
         boolean isUtf8 = System.getProperty("native.encoding", "UTF-8").equals("UTF-8");
         if (!isUtf8 && arguments.stream().anyMatch(argument -> argument.indexOf('\uFFFD') >= 0)) {
             throw new UsageException(
@@ -123,7 +123,7 @@ final class Options {
             int equals = argument.indexOf('=');
             String flag = equals < 0 ? argument : argument.substring(0, equals);
             if (!flag.startsWith("--") || !TABLE.containsKey(flag.substring(2))) {
-                throw unexpected(flag, meant(flag));
+                throw unexpected(flag, suggestFlag(flag));
             }
 
             String name = flag.substring(2);
@@ -159,8 +159,8 @@ final class Options {
                 "unexpected argument <hidden>; give each flag one value, and quote spaces; see --help");
     }
 
-    /** Advice for a flag that is cut off or too long, such as `--seeds`. */
-    private static String meant(String flag) {
+    /** Returns advice for a flag that is cut off or too long, such as {@code --seeds}, or an empty string. */
+    private static String suggestFlag(String flag) {
         for (String name : TABLE.keySet()) {
             String known = "--" + name;
             if (flag.length() > 4 && (flag.startsWith(known) || known.startsWith(flag))) {
@@ -183,12 +183,12 @@ final class Options {
         return values.containsKey(name);
     }
 
-    /** All values of a flag. */
+    /** Returns all values of a setting. */
     List<String> all(String name) {
         return values.getOrDefault(name, List.of());
     }
 
-    /** The last value of a flag. */
+    /** Returns the last value of a setting. */
     String text(String name, String otherwise) {
         List<String> given = all(name);
         return given.isEmpty() ? otherwise : given.get(given.size() - 1);
@@ -211,7 +211,7 @@ final class Options {
         return text.equals("true");
     }
 
-    /** A table of the file, and the values {@code KEY=VALUE} of its flag as JSON or else text. */
+    /** Returns a table of the file, with the {@code KEY=VALUE} pairs of its flag added. */
     Map<String, JsonNode> pairs(String name) throws UsageException {
         if (!parsedPairs.containsKey(name)) {
             parsedPairs.put(name, parsePairs(name));
@@ -230,7 +230,7 @@ final class Options {
             String key = pair.substring(0, equals);
             String value = pair.substring(equals + 1);
             if (key.endsWith(" ")) {
-                // As in a configuration file.
+                // Accept spaces around the equals sign, as a configuration file does.
                 key = key.strip();
                 value = value.strip();
             }
@@ -244,11 +244,11 @@ final class Options {
         try {
             JsonNode json = Json.value(value, Json.MAX_DEPTH);
             if (json.isNumber() && !CanonicalJson.text(json).equals(value.strip())) {
-                // Such as the version 1.10, which would change as a number.
+                // Keep a value that would change as a number, such as the version 1.10.
                 return new TextNode(value);
             }
             if (json.isContainerNode() && value.matches("(?s).*\\d{16}.*")) {
-                // Keeps all digits, so that the node can refuse them. It loads slowly.
+                // Jackson's mapper loads slowly, but keeps long integers exact, so that the node can refuse them.
                 return new ObjectMapper().readTree(value);
             }
             return json;
@@ -264,7 +264,7 @@ final class Options {
     private static JsonNode asString(String value) {
         JsonNode json = new TextNode(value);
         if (value.startsWith("{") || value.startsWith("[")) {
-            // Some shells take its quotes out. The log starts after this class loads.
+            // Some shells remove the quotes in JSON. The logger is no constant, because the log starts later.
             String warning = CanonicalJson.printable(json) + " is not JSON, so it is stored as a string";
             System.getLogger(Options.class.getName()).log(System.Logger.Level.WARNING, warning);
         }

@@ -39,7 +39,7 @@ final class Secrets {
         return scheme + HIDDEN + word.substring(at);
     }
 
-    /** A path stays, because it may contain the id of a container. */
+    /** Paths are not hidden, because a container's id in a path looks like a key. */
     private static boolean hasSecret(String word) {
         return !word.contains("/") && DIGITS.matcher(word).find();
     }
