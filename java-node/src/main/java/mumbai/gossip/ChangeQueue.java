@@ -24,7 +24,7 @@ final class ChangeQueue<T> {
     static final int CAPACITY = 10_000;
     private static final System.Logger LOGGER = new ShutdownSafeLogger(ChangeQueue.class);
 
-    private final RateLimitedLog rejections = new RateLimitedLog(LOGGER, 10);
+    private final RateLimitedLog rejections = new RateLimitedLog(LOGGER, /* pauseSeconds= */ 10);
     private final Executor threads;
     private final Executor executor;
     private final ChangeListener<? super T> listener;
@@ -54,7 +54,7 @@ final class ChangeQueue<T> {
         this.listener = listener;
     }
 
-    /** Adds a change, which is made in the thread of the listener. */
+    /** Adds a change. The supplier converts its values later, on the listener's thread. */
     synchronized void add(Supplier<T> change) {
         if (waiting.size() == CAPACITY) {
             waiting.remove();
@@ -67,6 +67,7 @@ final class ChangeQueue<T> {
 
     /** Allows that many more changes to be delivered. */
     synchronized void request(long changes) {
+        // The sum saturates, because Long.MAX_VALUE stands for an unlimited demand.
         requested = changes > Long.MAX_VALUE - requested ? Long.MAX_VALUE : requested + changes;
         deliverIfDue();
     }
@@ -141,6 +142,7 @@ final class ChangeQueue<T> {
         }
 
         if (!hasRequestedChange()) {
+            // Only the failure is left to report.
             cancel();
             IllegalStateException reason = requireNonNull(failure);
             return () -> listener.failed(reason);

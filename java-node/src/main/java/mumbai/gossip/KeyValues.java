@@ -24,7 +24,7 @@ import org.jspecify.annotations.Nullable;
 final class KeyValues {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
 
-    private final RateLimitedLog lateWrites = new RateLimitedLog(LOGGER, 10);
+    private final RateLimitedLog lateWrites = new RateLimitedLog(LOGGER, /* pauseSeconds= */ 10);
     private final String nodeId;
     private final GossipConfig config;
     private final NodeLifecycle lifecycle;
@@ -81,7 +81,7 @@ final class KeyValues {
             return false;
         }
 
-        Entry tombstone = new Entry(key, "null", 0, nodeId, true, false, 0);
+        Entry tombstone = new Entry(key, "null", 0, nodeId, /* deleted= */ true, /* registered= */ false, 0);
         enqueue(tombstone, /* wasVisible= */ true);
         return true;
     }

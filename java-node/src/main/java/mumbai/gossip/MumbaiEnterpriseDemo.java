@@ -7,6 +7,7 @@ import java.io.PrintStream;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.BooleanSupplier;
+import java.util.function.Predicate;
 import java.util.logging.Level;
 import java.util.logging.Logger;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
@@ -74,7 +75,7 @@ final class MumbaiEnterpriseDemo {
     }
 
     private boolean allSee(int expected, NodeState state) {
-        return nodes.stream().filter(MumbaiGossipProtocol::isRunning).allMatch(node -> count(node, state) == expected);
+        return allRunning(node -> count(node, state) == expected);
     }
 
     private boolean allShare() {
@@ -89,16 +90,18 @@ final class MumbaiEnterpriseDemo {
     }
 
     private boolean allSeeFailingAs(NodeState... states) {
-        return nodes.stream().filter(MumbaiGossipProtocol::isRunning).allMatch(node -> {
+        return allRunning(node -> {
             NodeState state = requireNonNull(node.getMembers().get(OFFICES[FAILING])).state;
             return List.of(states).contains(state);
         });
     }
 
     private boolean registrationIsGone() {
-        return nodes.stream()
-                .filter(MumbaiGossipProtocol::isRunning)
-                .allMatch(node -> node.getClusterData("office_location/" + OFFICES[FAILING]) == null);
+        return allRunning(node -> node.getClusterData("office_location/" + OFFICES[FAILING]) == null);
+    }
+
+    private boolean allRunning(Predicate<MumbaiGossipProtocol> condition) {
+        return nodes.stream().filter(MumbaiGossipProtocol::isRunning).allMatch(condition);
     }
 
     private void await(String what, BooleanSupplier condition) throws IOException, InterruptedException {

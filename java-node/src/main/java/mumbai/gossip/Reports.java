@@ -24,7 +24,7 @@ final class Reports {
 
     static Statistics statistics(@Nullable UdpNode current, int entries) {
         if (current == null) {
-            return new Statistics(0, 0, 0, entries, 0, false, 0, 0, 0, 0, 0, Map.of(), Map.of());
+            return beforeFirstStart(entries);
         }
 
         Status status = current.status();
@@ -45,6 +45,24 @@ final class Reports {
                 status.acceptedByKey());
     }
 
+    /** Before the first start, a node has nothing to count but its queued entries. */
+    private static Statistics beforeFirstStart(int entries) {
+        return new Statistics(
+                /* alive= */ 0,
+                /* suspect= */ 0,
+                /* dead= */ 0,
+                entries,
+                /* freeEntries= */ 0,
+                /* isSynchronized= */ false,
+                /* sentDatagrams= */ 0,
+                /* sentBytes= */ 0,
+                /* failedSends= */ 0,
+                /* receivedDatagrams= */ 0,
+                /* receivedBytes= */ 0,
+                /* refused= */ Map.of(),
+                /* accepted= */ Map.of());
+    }
+
     static NodeState state(State state) {
         return NodeState.valueOf(state.name());
     }
@@ -61,10 +79,9 @@ final class Reports {
 
     /** If members share an id, prefers a member that is not DEAD, and then the oldest. */
     static Map<String, MumbaiNode> membersById(List<MemberStatus> listed) {
-        Comparator<MemberStatus> preferredFirst = Comparator.comparing(
-                        (MemberStatus member) -> member.state() == State.DEAD)
-                .thenComparing(MemberStatus::updated)
-                .thenComparing(MemberStatus::address);
+        Comparator<MemberStatus> deadLast = Comparator.comparing(member -> member.state() == State.DEAD);
+        Comparator<MemberStatus> preferredFirst =
+                deadLast.thenComparing(MemberStatus::updated).thenComparing(MemberStatus::address);
 
         Map<String, MumbaiNode> members = new TreeMap<>();
         for (MemberStatus member : listed.stream().sorted(preferredFirst).toList()) {

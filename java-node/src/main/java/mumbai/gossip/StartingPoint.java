@@ -78,13 +78,18 @@ final class StartingPoint {
     /** Queued writes that cancel out cause no event by themselves, but the application may have read the first. */
     private void reportCancelled(Entry write, @Nullable Entry superseded) {
         Entry before = seen.get(write.key());
-        if (superseded == null || !Objects.equals(QueuedWrites.valueOf(before), QueuedWrites.valueOf(write))) {
+        boolean isUnchanged = Objects.equals(QueuedWrites.valueOf(before), QueuedWrites.valueOf(write));
+        if (superseded == null || !isUnchanged) {
             return;
         }
 
         Entry after = superseded.deleted() ? null : superseded;
         events.add(new Event.KeyChanged(write.key(), before, after));
-        seen.compute(write.key(), (key, old) -> after);
+        if (after == null) {
+            seen.remove(write.key());
+        } else {
+            seen.put(write.key(), after);
+        }
     }
 
     /**
@@ -95,14 +100,17 @@ final class StartingPoint {
         String key = write.key();
         Entry replaced = registrations.getOrDefault(key, entries.get(key));
         boolean hasNothingToDelete = write.deleted() && QueuedWrites.valueOf(replaced) == null;
-        if (!hasNothingToDelete && !registrations.containsKey(key)) {
+        boolean replacesRegistration = registrations.containsKey(key);
+        if (!hasNothingToDelete && !replacesRegistration) {
             return;
         }
 
         // The value is one that listeners know already, or get anyway.
         String value = seen.getOrDefault(key, write).valueText();
         long timestamp = replaced == null ? 0 : replaced.timestamp();
-        Entry standIn = new Entry(key, value, timestamp, write.sourceNode(), false, false, 0);
+        Entry standIn =
+                new Entry(key, value, timestamp, write.sourceNode(), /* deleted= */ false, /* registered= */ false, 0);
+
         entries.put(key, standIn);
         if (write.deleted() || seen.containsKey(key)) {
             seen.put(key, standIn);

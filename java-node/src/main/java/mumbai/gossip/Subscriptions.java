@@ -90,13 +90,14 @@ final class Subscriptions {
     }
 
     static Selection<KeyChange> keys(String prefix) {
-        return below(
-                prefix,
-                change -> new KeyChange(
-                        change.key(),
-                        ValueMapper.untyped(change.before()),
-                        ValueMapper.untyped(change.after()),
-                        change.after() == null));
+        return below(prefix, Subscriptions::keyChange);
+    }
+
+    private static KeyChange keyChange(Event.KeyChanged change) {
+        Object oldValue = ValueMapper.untyped(change.before());
+        Object newValue = ValueMapper.untyped(change.after());
+        boolean deleted = change.after() == null;
+        return new KeyChange(change.key(), oldValue, newValue, deleted);
     }
 
     /** A new value of another type throws, which makes the queue call {@link ChangeListener#unreadable}. */

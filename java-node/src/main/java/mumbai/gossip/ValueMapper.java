@@ -32,7 +32,13 @@ import mumbai.gossip.wire.RefusedException;
 import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
-/** Converts between the application's values and JSON. */
+/**
+ * Converts between the application's values and JSON.
+ *
+ * <p>A write must store its value exactly, or be refused. So Jackson first serializes the value into tokens that keep
+ * every digit, and {@link #copy} then checks each number of the resulting tree. Typed reads use the application's
+ * mapper if there is one, whereas untyped reads always use the default mapper.
+ */
 @NullMarked
 final class ValueMapper {
     /** Prices and ids have at most this many digits, while the expansion of a double is longer. */
