@@ -183,9 +183,7 @@ class ProcessTest {
                     && count(stateFile(), "\"x") == entries
                     && count(stateFile(), "\"k") == ownKeys);
 
-            // A change makes the process write its state again.
-            here.setLocalData("x0", run);
-            await(() -> Files.exists(incomplete));
+            changeEntryUntilFileExists(incomplete);
             there.destroyForcibly().waitFor();
             if (Files.exists(incomplete)) {
                 interrupted++;
@@ -200,6 +198,14 @@ class ProcessTest {
             again.start();
             assertEquals(Map.of("k0", 0, "k1", 1), again.getAll("k"));
             assertEquals(entries, again.getAll("x").size());
+        }
+    }
+
+    /** A save can begin and end between two looks, so one change is not enough. */
+    private void changeEntryUntilFileExists(Path file) throws InterruptedException {
+        for (int value = 0; !Files.exists(file); value++) {
+            here.setLocalData("x0", value);
+            Thread.sleep(5);
         }
     }
 
