@@ -37,7 +37,7 @@ final class Witnesses {
     /** The number of unconfirmed entries that a probe tries to carry. */
     private static final int SAMPLE = 32;
     /** The number of witnesses that are kept for an entry. With several, a departure rarely leaves none. */
-    private static final int MAX_WITNESSES = 4;
+    private static final int MAX_HOLDERS = 4;
     /** The number of addresses whose first request is remembered. All further addresses share the last one's epoch. */
     private static final int MAX_FIRST_REQUESTS = 4_096;
 
@@ -100,12 +100,12 @@ final class Witnesses {
      * What is known about an entry.
      *
      * @param epoch the number of addresses that had got a SYNC request when the entry arrived
-     * @param witnesses the last few witnesses
+     * @param holders the last few witnesses
      */
     @SuppressWarnings("ArrayRecordComponent") // These records are never compared.
-    private record Tracked(int epoch, Witness[] witnesses) {
+    private record Tracked(int epoch, Witness[] holders) {
         boolean has(Witness peer) {
-            return Arrays.asList(witnesses).contains(peer);
+            return Arrays.asList(holders).contains(peer);
         }
     }
 
@@ -187,17 +187,17 @@ final class Witnesses {
         store.forEach((path, entry) -> {
             Witness witness = byDigit.get(Store.digit(path, 0));
             Tracked tracked = trackedByKey.get(entry.key());
-            boolean isOrphaned = tracked != null && areGone(tracked.witnesses(), staying);
+            boolean isOrphaned = tracked != null && areGone(tracked.holders(), staying);
             if (witness != null && (isOrphaned || isUnconfirmed(entry))) {
-                addWitness(entry.key(), witness);
+                addHolder(entry.key(), witness);
             } else if (isOrphaned) {
                 unconfirmed.putIfAbsent(entry.key(), new Unconfirmed(entry, path, Doubt.ORPHANED));
             }
         });
     }
 
-    private static boolean areGone(Witness[] witnesses, Set<Witness> staying) {
-        for (Witness peer : witnesses) {
+    private static boolean areGone(Witness[] holders, Set<Witness> staying) {
+        for (Witness peer : holders) {
             if (peer != null && staying.contains(peer)) {
                 return false;
             }
@@ -332,7 +332,7 @@ final class Witnesses {
     private void confirmCovered(List<Entry> entries, int coveredEpoch, Witness peer) {
         for (Entry entry : entries) {
             if (isUnconfirmed(entry) && track(entry.key()).epoch() <= coveredEpoch) {
-                addWitness(entry.key(), peer);
+                addHolder(entry.key(), peer);
             }
         }
     }
@@ -360,7 +360,7 @@ final class Witnesses {
 
         for (Unconfirmed pending : unconfirmedBelow(prefix)) {
             if (equal.contains(Store.digit(pending.path(), prefix.length()))) {
-                addWitness(pending.entry().key(), peer);
+                addHolder(pending.entry().key(), peer);
             }
         }
     }
@@ -384,24 +384,23 @@ final class Witnesses {
     /** Records a witness of an entry, if the store holds that version. */
     private void confirm(Entry entry, Witness peer) {
         if (isHeld(entry)) {
-            addWitness(entry.key(), peer);
+            addHolder(entry.key(), peer);
         }
     }
 
-    private void addWitness(String key, Witness peer) {
+    private void addHolder(String key, Witness peer) {
         Tracked tracked = track(key);
         if (!tracked.has(peer)) {
             // The new witness goes first, and displaces the oldest.
-            System.arraycopy(tracked.witnesses(), 0, tracked.witnesses(), 1, MAX_WITNESSES - 1);
-            tracked.witnesses()[0] = peer;
+            System.arraycopy(tracked.holders(), 0, tracked.holders(), 1, MAX_HOLDERS - 1);
+            tracked.holders()[0] = peer;
         }
         unconfirmed.remove(key);
     }
 
     /** Returns what is known about the entry of a key. The first call dates its arrival. */
     private Tracked track(String key) {
-        return trackedByKey.computeIfAbsent(
-                key, absent -> new Tracked(firstRequests.size(), new Witness[MAX_WITNESSES]));
+        return trackedByKey.computeIfAbsent(key, absent -> new Tracked(firstRequests.size(), new Witness[MAX_HOLDERS]));
     }
 
     /** Returns the sender of a message, and records the message's timestamp. */
