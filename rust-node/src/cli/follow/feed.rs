@@ -2,7 +2,7 @@
 //!
 //! A `state` event has all entries, and a `key` event has one change. An agent that has restarted
 //! may lack services that are still running, so the view drops missing keys only when it *settles*,
-//! at most `RENEWAL` after the first complete state on a connection.
+//! once services have had `RENEWAL` to register again.
 
 use std::convert::Infallible;
 use std::time::Duration;
