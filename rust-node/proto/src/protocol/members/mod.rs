@@ -1,7 +1,9 @@
 //! The member list, failure detection, and the addresses of removed members (chapter 5).
 //!
 //! ```text
-//! ALIVE <-> SUSPECT --> DEAD --> removed, with its address remembered
+//! ALIVE <--> SUSPECT ---> DEAD ---> removed, with its address remembered
+//!   ^                      ^
+//!   +----------------------+
 //! ```
 //!
 //! - An *answer* to a probe adds a member, or makes a listed member ALIVE.
@@ -14,15 +16,19 @@
 //! A member is *live* if it is not DEAD and uses version 1. A version 0 member cannot answer, so
 //! each of its messages lists it again.
 
+mod reports;
+mod targets;
+
 use alloc::collections::BTreeMap;
-use core::cmp::Ordering;
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::seq::{IndexedRandom, IteratorRandom, SliceRandom, index};
+use rand::seq::{IndexedRandom, IteratorRandom};
 
+use self::reports::Reports;
+use self::targets::Targets;
 use super::parameters::{Parameters, count};
 use super::probes::Link;
 use super::time::{ClockOffset, Clocks, Millis, Mono, Wall};
@@ -30,15 +36,11 @@ use super::{Config, Event};
 use crate::prelude::*;
 use crate::wire::{CanonicalJson, Heartbeats, Message, Type};
 
-/// The minimum time between two reports of one kind about one member (chapter 5).
-const REPORT_INTERVAL: Millis = Millis::from_secs(60);
 /// The number of live members from which a node probes early. Smaller clusters rarely need it,
 /// because all their heartbeats fit into one message.
 const EARLY_PROBE_MEMBERS: usize = 64;
 /// About as many IPv4 heartbeats as fit into one message.
 const HEARTBEATS_PER_MESSAGE: usize = 400;
-/// The members next to this node that get every broadcast: two on each side.
-const NEIGHBORS: usize = 4;
 /// The unit in which heartbeats count their age.
 pub(super) const HEARTBEAT_UNIT: Millis = Millis(100);
 
@@ -104,6 +106,7 @@ impl Throttle {
         self.0.is_none_or(|last| now.since(last) >= interval)
     }
 
+    /// Returns whether the interval has passed, and starts the next interval if so.
     fn admit(&mut self, interval: Millis, now: Mono) -> bool {
         let is_due = self.is_due(interval, now);
         if is_due {
@@ -111,13 +114,6 @@ impl Throttle {
         }
         is_due
     }
-}
-
-/// A problem with a member that is reported at most once per [`REPORT_INTERVAL`] and address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Report {
-    IdConflict,
-    ClockSkew,
 }
 
 /// What a member said about itself in its last answer.
@@ -223,14 +219,10 @@ pub(super) struct Members {
     members: BTreeMap<SocketAddr, Member>,
     /// The version 1 members that are not DEAD.
     live: Vec<SocketAddr>,
-    /// Whether `live` is sorted by (id, address). Only broadcasts need this order.
-    is_sorted: bool,
-    /// The members that [`next_in_turn`](Self::next_in_turn) has yet to return, in random order.
-    unvisited: Vec<SocketAddr>,
+    targets: Targets,
     /// The addresses of removed members, and when each was removed.
     remembered: BTreeMap<SocketAddr, Mono>,
-    /// The recent reports. They are kept apart from the members, which can be removed sooner.
-    reports: BTreeMap<(SocketAddr, Report), Throttle>,
+    reports: Reports,
 }
 
 impl Members {
@@ -241,10 +233,9 @@ impl Members {
             parameters: config.parameters.clone(),
             members: BTreeMap::new(),
             live: Vec::new(),
-            is_sorted: true,
-            unvisited: Vec::new(),
+            targets: Targets::default(),
             remembered: BTreeMap::new(),
-            reports: BTreeMap::new(),
+            reports: Reports::default(),
         }
     }
 
@@ -422,33 +413,19 @@ impl Members {
         events: &mut Vec<Event>,
     ) -> bool {
         let address = message.address;
-        let timestamp = Wall(message.timestamp);
         let identity = Identity {
             id: message.sender_id.clone(),
             updated: Wall(message.updated),
             run,
             metadata: message.data.metadata.clone().unwrap_or_else(CanonicalJson::empty_object),
-            clock: ClockOffset::between(sent.mono, timestamp),
+            clock: ClockOffset::between(sent.mono, Wall(message.timestamp)),
         };
-        if !self.list(address, Member::new(identity, now.mono), now.mono, events) {
-            return false;
-        }
 
-        let mut is_due = |report| {
-            self.reports.entry((address, report)).or_default().admit(REPORT_INTERVAL, now.mono)
-        };
-        // Another node uses this node's id (MGP1-LIV-021).
-        if message.sender_id == self.id && is_due(Report::IdConflict) {
-            events.push(Event::IdConflict { address });
+        let is_listed = self.list(address, Member::new(identity, now.mono), now.mono, events);
+        if is_listed {
+            self.report_problems(message, sent, now, events);
         }
-
-        // Without clock skew, the answer was written between the probe and now (MGP1-LIV-023).
-        let plausible = timestamp.clamp(sent.wall.min(now.wall), sent.wall.max(now.wall));
-        let difference = timestamp.signed_difference(plausible);
-        if difference.unsigned_abs() > self.parameters.clock_warning && is_due(Report::ClockSkew) {
-            events.push(Event::ClockSkew { id: message.sender_id.clone(), address, difference });
-        }
-        true
+        is_listed
     }
 
     /// Lists the sender of a version 0 message, which cannot answer probes (MGP1-LEG-004). Returns
@@ -477,8 +454,12 @@ impl Members {
         events: &mut Vec<Event>,
     ) -> bool {
         let old = self.members.remove(&address);
-        if old.is_none() && !self.make_room(now, events) {
-            return false;
+        if old.is_none() && self.is_full() {
+            // A DEAD member gives up its place (MGP1-LIV-007).
+            let Some(longest_dead) = self.longest_dead() else {
+                return false;
+            };
+            self.remove(longest_dead, now, events);
         }
 
         let was_live = old.as_ref().is_some_and(Member::is_live);
@@ -486,7 +467,9 @@ impl Members {
         if !member.legacy && !was_live {
             self.live.push(address);
         }
-        self.is_sorted &= was_live && has_same_id;
+        if !was_live || !has_same_id {
+            self.targets.invalidate_ring();
+        }
 
         report_listing(address, old.as_ref(), &member, events);
         if let Some(old) = old {
@@ -514,7 +497,7 @@ impl Members {
     }
 
     /// Whether recent entries may follow an answer to this member now. They may do so once per
-    /// half `gossipInterval`.
+    /// half `gossipInterval`, so a call that returns true uses up that turn.
     pub(super) fn admit_entries(&mut self, address: SocketAddr, now: Mono) -> bool {
         let interval = self.parameters.half_interval();
         let Some(member) = self.members.get_mut(&address) else {
@@ -592,7 +575,7 @@ impl Members {
 
         let retention = self.parameters.remembered_retention();
         self.remembered.retain(|_, since| now.since(*since) < retention);
-        self.reports.retain(|_, throttle| !throttle.is_due(REPORT_INTERVAL, now));
+        self.reports.expire(now);
         to_probe
     }
 
@@ -626,53 +609,6 @@ impl Members {
         let targets = self.members.iter().filter(|(_, member)| is_target(member));
         let targets: Vec<_> = targets.map(|(address, _)| *address).collect();
         targets.choose(random).copied()
-    }
-
-    /// The next member to gossip with. All live members take turns, in random order
-    /// (MGP1-DIS-001).
-    pub(super) fn next_in_turn(&mut self, random: &mut StdRng) -> Option<SocketAddr> {
-        loop {
-            match self.unvisited.pop() {
-                Some(address) if self.is_live(address) => return Some(address),
-                Some(_) => {}
-                None if self.live.is_empty() => return None,
-                None => {
-                    self.unvisited.clone_from(&self.live);
-                    self.unvisited.shuffle(random);
-                }
-            }
-        }
-    }
-
-    /// The receivers of a broadcast: `fanout` random members, and the two on each side of this node
-    /// in the order of (id, address) (MGP1-DIS-003).
-    pub(super) fn broadcast_targets(&mut self, random: &mut StdRng) -> Vec<SocketAddr> {
-        self.sort_live();
-        let own = (self.id.as_str(), self.address);
-        let is_before =
-            |address: &SocketAddr| compare_places(place(&self.members, *address), own).is_lt();
-        let successor = self.live.partition_point(is_before);
-
-        // The live members form a ring. Each target is some steps ahead of this node's successor.
-        let fanout = count(self.parameters.fanout);
-        let ring_size = self.live.len();
-        let steps: Vec<_> = if ring_size <= fanout + NEIGHBORS {
-            (0..ring_size).collect()
-        } else {
-            let neighbors = [0, 1, ring_size - 2, ring_size - 1];
-            let sample = index::sample(random, ring_size - NEIGHBORS, fanout);
-            let others = sample.into_iter().map(|step| step + NEIGHBORS / 2);
-            neighbors.into_iter().chain(others).collect()
-        };
-        steps.into_iter().map(|step| self.live[(successor + step) % ring_size]).collect()
-    }
-
-    fn sort_live(&mut self) {
-        if !self.is_sorted {
-            let members = &self.members;
-            self.live.sort_by(|a, b| compare_places(place(members, *a), place(members, *b)));
-            self.is_sorted = true;
-        }
     }
 
     /// The addresses of the DEAD version 1 members.
@@ -738,17 +674,14 @@ impl Members {
         self.remembered.insert(address, now);
     }
 
-    /// Removes the longest-DEAD member if the list is full (MGP1-LIV-007). Returns whether there
-    /// is room for a new member.
-    fn make_room(&mut self, now: Mono, events: &mut Vec<Event>) -> bool {
-        if self.members.len() >= count(self.parameters.max_members) {
-            let dead = self.members.iter().filter(|(_, member)| member.state == State::Dead);
-            let Some((&address, _)) = dead.min_by_key(|(_, member)| member.died) else {
-                return false;
-            };
-            self.remove(address, now, events);
-        }
-        true
+    fn is_full(&self) -> bool {
+        self.members.len() >= count(self.parameters.max_members)
+    }
+
+    /// The member that has been DEAD for the longest time.
+    fn longest_dead(&self) -> Option<SocketAddr> {
+        let dead = self.members.iter().filter(|(_, member)| member.state == State::Dead);
+        dead.min_by_key(|(_, member)| member.died).map(|(address, _)| *address)
     }
 }
 
@@ -775,18 +708,6 @@ fn report_listing(
     if old.is_some_and(|old| old.identity.updated != new.identity.updated) {
         events.push(Event::Restarted { id: id.clone(), address });
     }
-}
-
-/// A node's id and address, which decide its place in the ring of a broadcast.
-type Place<'a> = (&'a str, SocketAddr);
-
-fn place(members: &BTreeMap<SocketAddr, Member>, address: SocketAddr) -> Place<'_> {
-    (&members[&address].identity.id, address)
-}
-
-/// Orders by id, and then by the text of the address.
-fn compare_places((a_id, a_address): Place<'_>, (b_id, b_address): Place<'_>) -> Ordering {
-    a_id.cmp(b_id).then_with(|| a_address.to_string().cmp(&b_address.to_string()))
 }
 
 #[cfg(test)]
