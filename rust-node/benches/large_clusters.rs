@@ -11,12 +11,12 @@ use mumbai_gossip::protocol::{Event, MemberChange, State};
 
 use network::{Network, host};
 
-/// The time between two looks at the cluster, in milliseconds.
-const STEP: u64 = 50;
-/// The benchmark fails if something takes longer than this.
-const LIMIT: u64 = 60_000;
+/// The virtual time between two checks of the cluster.
+const STEP_MS: u64 = 50;
+/// The benchmark fails if the start, the write or the recovery takes longer than this.
+const TIMEOUT_MS: u64 = 60_000;
 /// How long the idle traffic is measured.
-const IDLE: u64 = 5_000;
+const IDLE_MS: u64 = 5_000;
 /// The host that crashes, and the hosts that restart at the same moment.
 const CRASHED: usize = 1;
 const RESTARTED: [usize; 5] = [5, 10, 15, 20, 25];
@@ -48,10 +48,14 @@ fn measure(nodes: usize) {
     cluster.run(4_000);
     cluster.net.bytes = 0;
     let start = Instant::now();
-    cluster.run(IDLE);
-    // Microseconds per millisecond are milliseconds per second, and bytes per millisecond are kB/s.
-    let cpu = start.elapsed().as_secs_f64() * 1e6 / nodes as f64 / IDLE as f64;
-    let idle = cluster.net.bytes as f64 / nodes as f64 / IDLE as f64;
+    cluster.run(IDLE_MS);
+    let cpu_ms = start.elapsed().as_secs_f64() * 1_000.0;
+    let kilobytes = cluster.net.bytes as f64 / 1_000.0;
+
+    // Both results are per node and per second of virtual time.
+    let node_seconds = nodes as f64 * IDLE_MS as f64 / 1_000.0;
+    let cpu = cpu_ms / node_seconds;
+    let traffic = kilobytes / node_seconds;
 
     let write = cluster.write();
 
@@ -61,7 +65,7 @@ fn measure(nodes: usize) {
     let [detected, complete, ready] = [detected, complete, ready].map(seconds);
 
     println!(
-        "| {nodes} | {cold_start} | {idle:.1} kB/s | {cpu:.2} ms/s | {write} ms | {detected} \
+        "| {nodes} | {cold_start} | {traffic:.1} kB/s | {cpu:.2} ms/s | {write} ms | {detected} \
          | {complete} | {ready} | {missing} | {} |",
         cluster.false_deaths
     );
@@ -119,8 +123,8 @@ impl Cluster {
             cluster.net.machine(host(n)).member_count(State::Alive) < cluster.nodes - 1
         };
         while (0..self.nodes).any(|n| lacks_members(self, n)) {
-            assert!(self.net.now < LIMIT, "the member lists did not fill up");
-            self.run(STEP);
+            assert!(self.net.now < TIMEOUT_MS, "the member lists did not fill up");
+            self.run(STEP_MS);
         }
         self.net.now
     }
@@ -130,7 +134,7 @@ impl Cluster {
         let start = self.net.now;
         self.net.set(host(0), "key", 1);
         while (0..self.nodes).any(|n| self.net.machine(host(n)).get("key").is_none()) {
-            assert!(self.net.now - start < LIMIT, "the write did not reach all nodes");
+            assert!(self.net.now - start < TIMEOUT_MS, "the write did not reach all nodes");
             self.run(1);
         }
         self.net.now - start
@@ -148,15 +152,17 @@ impl Cluster {
         let running = self.net.addresses();
         let mut recovery = Recovery::default();
         loop {
-            // Whatever is unfinished now takes at least until the next look.
-            let next = self.net.now - start + STEP;
-            assert!(next < LIMIT, "the cluster did not recover");
+            // Whatever is unfinished now takes at least until the next check.
+            let next = self.net.now - start + STEP_MS;
+            assert!(next < TIMEOUT_MS, "the cluster did not recover");
+            let mut has_recovered = true;
 
             let is_undetected = |at: &_| {
                 self.net.state(*at, host(CRASHED)).is_some_and(|state| state != State::Dead)
             };
             if running.iter().any(is_undetected) {
                 recovery.detected = next;
+                has_recovered = false;
             }
 
             for node in RESTARTED.map(|n| self.net.machine(host(n))) {
@@ -164,20 +170,20 @@ impl Cluster {
                 let missing = running.len() - 1 - listed.count();
                 if missing > 0 {
                     recovery.complete = next;
+                    has_recovered = false;
                 }
                 if node.is_loaded() {
                     recovery.missing = recovery.missing.max(missing);
                 } else {
                     recovery.ready = next;
+                    has_recovered = false;
                 }
             }
 
-            let is_unfinished =
-                [recovery.detected, recovery.complete, recovery.ready].contains(&next);
-            if !is_unfinished {
+            if has_recovered {
                 return recovery;
             }
-            self.run(STEP);
+            self.run(STEP_MS);
         }
     }
 }

@@ -12,12 +12,42 @@ use std::fmt::Display;
 
 use super::flaws::{self, ALSO_ACCEPT, Flaw, Remark};
 
-/// The tokens in a text, each with its flaw if it has one.
+/// The tokens in a text.
 #[derive(Debug, PartialEq)]
 pub(super) struct Contents<'a> {
-    /// The token that clients send, and then the values of `also-accept=`.
-    tokens: Vec<(&'a str, Option<Flaw>)>,
+    /// The primary token, and then the further tokens.
+    tokens: Vec<Token<'a>>,
     has_ignored_words: bool,
+}
+
+#[derive(Debug, PartialEq)]
+struct Token<'a> {
+    text: &'a str,
+    role: Role,
+    flaw: Option<Flaw>,
+}
+
+#[derive(Debug, PartialEq)]
+enum Role {
+    /// The token that clients send.
+    Primary,
+    /// A value of `also-accept=`.
+    Further,
+}
+
+impl<'a> Token<'a> {
+    /// Checks a token, given the words that follow it in the text.
+    fn new(text: &'a str, role: Role, following: &[&str]) -> Self {
+        Self { text, role, flaw: flaws::flaw(text, following) }
+    }
+
+    /// Describes a problem so that the reader can tell which token has it.
+    fn describe(&self, problem: impl Display) -> String {
+        match self.role {
+            Role::Primary => problem.to_string(),
+            Role::Further => format!("after `{ALSO_ACCEPT}`, {problem}"),
+        }
+    }
 }
 
 /// The secrets to use, and the warnings about them.
@@ -27,23 +57,25 @@ pub(super) struct Loaded {
     pub(super) warnings: Vec<String>,
 }
 
-/// The first token is the first word that is not in a comment.
+/// The primary token is the first word that is not in a comment.
 pub(super) fn parse(text: &str) -> Result<Contents<'_>, Flaw> {
     let mut words: Vec<_> = text.lines().flat_map(words).collect();
     if words.is_empty() {
         words.push(lone_comment(text).ok_or(Flaw::Missing)?);
     }
 
-    let token_at = |at: usize| {
-        let token = if at == 0 { words[at] } else { words[at].strip_prefix(ALSO_ACCEPT)? };
-        Some((token, flaws::flaw(token, &words[at + 1..])))
-    };
-    let tokens: Vec<_> = (0..words.len()).filter_map(token_at).collect();
-
-    match tokens.first() {
-        Some(&(_, Some(flaw @ (Flaw::Malformed | Flaw::OnlyFurtherToken)))) => Err(flaw),
-        _ => Ok(Contents { has_ignored_words: words.len() > tokens.len(), tokens }),
+    let primary = Token::new(words[0], Role::Primary, &words[1..]);
+    if let Some(flaw @ (Flaw::Malformed | Flaw::OnlyFurtherToken)) = primary.flaw {
+        return Err(flaw);
     }
+
+    let mut tokens = vec![primary];
+    for (at, word) in words.iter().enumerate().skip(1) {
+        if let Some(further) = word.strip_prefix(ALSO_ACCEPT) {
+            tokens.push(Token::new(further, Role::Further, &words[at + 1..]));
+        }
+    }
+    Ok(Contents { has_ignored_words: words.len() > tokens.len(), tokens })
 }
 
 /// The words of a line up to its comment.
@@ -51,37 +83,47 @@ fn words(line: &str) -> impl Iterator<Item = &str> {
     line.trim_start_matches('\u{feff}').split_whitespace().take_while(|word| !word.starts_with('#'))
 }
 
-/// A token may start with `#` if nothing follows it but a `# comment` on the same line.
+/// Finds a token that starts with `#`, in a text that seems to have only comments. The text must be
+/// one line, on which nothing but a `# comment` follows the token.
+///
+/// ```text
+/// #0123456789abcdef           a token
+/// #0123456789abcdef # ours    a token and a comment
+/// #managed-by-ansible today   only a comment
+/// ################# # ours    only a comment, because its first word has no letter or digit
+/// ```
 fn lone_comment(text: &str) -> Option<&str> {
     let text = text.trim_start_matches('\u{feff}').trim();
+    if text.lines().count() != 1 {
+        return None;
+    }
+
     let mut words = text.split_whitespace();
     let first = words.next()?;
     let is_banner = !first.contains(char::is_alphanumeric);
-    let is_alone = words.next().is_none_or(|next| next.starts_with('#') && !is_banner);
-    (is_alone && text.lines().count() == 1).then_some(first)
-}
-
-/// Says which token of the text a problem concerns.
-fn about(position: usize, problem: impl Display) -> String {
-    if position == 0 { problem.to_string() } else { format!("after `{ALSO_ACCEPT}`, {problem}") }
+    match words.next() {
+        None => Some(first),
+        Some(second) if second.starts_with('#') && !is_banner => Some(first),
+        Some(_) => None,
+    }
 }
 
 impl Contents<'_> {
-    /// A process that starts has no old token to keep, so it uses even a flawed first token.
+    /// A process that starts has no old token to keep, so it uses even a flawed primary token.
     pub(super) fn at_startup(&self) -> Loaded {
         let mut loaded = Loaded::default();
-        for (position, &(token, flaw)) in self.tokens.iter().enumerate() {
-            if let Some(flaw) = flaw {
-                let why = about(position, flaw);
-                if position > 0 {
+        for token in &self.tokens {
+            if let Some(flaw) = token.flaw {
+                let why = token.describe(flaw);
+                if token.role == Role::Further {
                     loaded.warnings.push(format!("{why}; not accepting that token"));
                     continue;
                 }
                 loaded.warnings.push(why);
-            } else if let Some(remark) = flaws::remark(token) {
-                loaded.warnings.push(about(position, remark));
+            } else if let Some(remark) = flaws::remark(token.text) {
+                loaded.warnings.push(token.describe(remark));
             }
-            loaded.secrets.push(token.to_owned());
+            loaded.secrets.push(token.text.to_owned());
         }
 
         if self.has_ignored_words {
@@ -94,21 +136,21 @@ impl Contents<'_> {
     /// has lost its secret must not open the API to whoever knows the template.
     pub(super) fn at_reload(&self, current: &[String]) -> Result<Loaded, String> {
         let mut loaded = Loaded::default();
-        for (position, &(token, flaw)) in self.tokens.iter().enumerate() {
-            let is_new = current.iter().all(|old| old != token);
+        for token in &self.tokens {
+            let is_new = current.iter().all(|old| old != token.text);
 
             // The shell's `>>` joins its text to a token without a final line feed. Both stay
             // valid, because running clients send the old token, and new ones the joined text.
-            if let Some(old) = self.extended_by(token, current) {
-                let why = about(position, Remark::Appended);
+            if let Some(old) = self.extended_by(token.text, current) {
+                let why = token.describe(Remark::Appended);
                 loaded.secrets.push(old.clone());
                 loaded.warnings.push(why + "; the old token is valid until a restart");
-            } else if is_new && let Some(flaw) = flaw {
-                return Err(about(position, flaw));
-            } else if let Some(remark) = flaws::remark(token) {
-                loaded.warnings.push(about(position, remark));
+            } else if is_new && let Some(flaw) = token.flaw {
+                return Err(token.describe(flaw));
+            } else if let Some(remark) = flaws::remark(token.text) {
+                loaded.warnings.push(token.describe(remark));
             }
-            loaded.secrets.push(token.to_owned());
+            loaded.secrets.push(token.text.to_owned());
         }
 
         if self.has_ignored_words {
@@ -126,7 +168,7 @@ impl Contents<'_> {
                 || suffix.starts_with(ALSO_ACCEPT)
                 || flaws::is_generated(suffix)
         };
-        let is_in_text = |secret: &str| self.tokens.iter().any(|(listed, _)| *listed == secret);
+        let is_in_text = |secret: &str| self.tokens.iter().any(|listed| listed.text == secret);
         let mut missing = current.iter().filter(|old| !is_in_text(old));
         missing.find(|old| token.strip_prefix(*old).is_some_and(is_appended))
     }

@@ -44,8 +44,10 @@ fn a_log_that_nobody_reads_does_not_stop_a_node() {
 pub fn ignores_hangup(process: &str) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+
     // The mask is in hexadecimal, and its lowest bit is SIGHUP.
-    ignored.is_some_and(|signals| signals.ends_with(['1', '3', '5', '7', '9', 'b', 'd', 'f']))
+    let lowest_digit = ignored.and_then(|mask| mask.chars().last()?.to_digit(16));
+    lowest_digit.is_some_and(|bits| bits & 1 != 0)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
