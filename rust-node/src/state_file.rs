@@ -161,9 +161,8 @@ impl StateFile {
 
     /// Records in the lock file's modification time that the node is still running.
     fn touch(&self) {
-        if let Some(lock) = &self.lock
-            && let Err(why) = lock.set_modified(SystemTime::now())
-        {
+        let Some(lock) = &self.lock else { return };
+        if let Err(why) = lock.set_modified(SystemTime::now()) {
             tracing::debug!(%why, "cannot set the time of the lock file");
         }
     }
@@ -368,9 +367,12 @@ pub(crate) fn follow(
         if touches.begin() {
             file.touch();
         }
-        if let Some(snapshot) = snapshot
-            && let Err(why) = file.write(snapshot)
-        {
+
+        let saved = match snapshot {
+            Some(snapshot) => file.write(snapshot),
+            None => Ok(()),
+        };
+        if let Err(why) = saved {
             seen = None;
             failures.fetch_add(1, Ordering::Relaxed);
             if is_last {

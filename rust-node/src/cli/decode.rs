@@ -28,7 +28,8 @@ mod tests {
     #[test]
     fn every_line_gets_one_answer() {
         let mut out = Vec::new();
-        super::run(&b"\nxyz\r\n7B\n20"[..], &mut out, false).unwrap();
+        let legacy = false;
+        super::run(&b"\nxyz\r\n7B\n20"[..], &mut out, legacy).unwrap();
 
         let out = String::from_utf8(out).unwrap();
         let lines: Vec<_> = out.lines().collect();

@@ -122,7 +122,8 @@ mod tests {
 
     async fn on_port_80(method: Method, status: u16, body: &'static str) -> Option<Refusal> {
         let response = Response::builder().status(status).body(Body::from(body)).unwrap();
-        Refusal::in_response(&mark(response, &method, "/keys/k", true).await)
+        let is_port_80 = true;
+        Refusal::in_response(&mark(response, &method, "/keys/k", is_port_80).await)
     }
 
     #[tokio::test]

@@ -244,6 +244,13 @@ impl Query {
     }
 }
 
+/// A domain name as a query encodes it.
+struct RawName<'a> {
+    labels: Vec<&'a [u8]>,
+    /// Whether the labels are followed by a compression pointer to the rest of the name.
+    is_compressed: bool,
+}
+
 /// The bytes of a query that have not been read yet.
 struct Reader<'a>(&'a [u8]);
 
@@ -258,17 +265,16 @@ impl<'a> Reader<'a> {
         Some(std::array::from_fn(|at| u16::from_be_bytes(pairs[at])))
     }
 
-    /// Reads a name. Returns its labels, and whether it ends with a compression pointer.
-    fn name(&mut self) -> Option<(Vec<&'a [u8]>, bool)> {
+    fn name(&mut self) -> Option<RawName<'a>> {
         let mut labels = Vec::new();
         loop {
             // The first byte is the length of a label, or else the first half of a pointer.
             match self.take(1)?[0] {
-                0 => return Some((labels, false)),
+                0 => return Some(RawName { labels, is_compressed: false }),
                 length @ 1..64 => labels.push(self.take(length.into())?),
                 0xc0.. => {
                     self.take(1)?;
-                    return Some((labels, true));
+                    return Some(RawName { labels, is_compressed: true });
                 }
                 _ => return None,
             }
@@ -277,7 +283,7 @@ impl<'a> Reader<'a> {
 
     fn question(&mut self) -> Option<Question> {
         let start = self.0;
-        let (labels, is_compressed) = self.name()?;
+        let RawName { labels, is_compressed } = self.name()?;
         // No name precedes the question, so a pointer in it has nothing to point at.
         if is_compressed || start.len() - self.0.len() > MAX_NAME_SIZE {
             return None;

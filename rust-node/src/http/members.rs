@@ -21,14 +21,14 @@ pub(super) struct Member {
 }
 
 impl Member {
-    fn new(address: SocketAddr, status: MemberStatus, is_self: bool) -> Self {
+    fn peer(address: SocketAddr, status: MemberStatus) -> Self {
         Self {
             id: status.id,
             address,
             state: status.state.name(),
             silence: status.silence.as_secs_f64(),
             metadata: status.metadata.to_value(),
-            is_self,
+            is_self: false,
         }
     }
 
@@ -39,14 +39,14 @@ impl Member {
     /// The node itself.
     pub(super) async fn own(node: &Node) -> Result<Self, NodeError> {
         let status = node.status().await?;
-        Ok(Self::new(status.address, status.own, true))
+        Ok(Self { is_self: true, ..Self::peer(status.address, status.own) })
     }
 }
 
 /// All members, ordered by address.
 pub(super) async fn list(node: &Node, own: &Member) -> Result<Vec<Member>, NodeError> {
     let others = node.members().await?.into_iter();
-    let others = others.map(|(address, status)| Member::new(address, status, false));
+    let others = others.map(|(address, status)| Member::peer(address, status));
     let mut members: Vec<_> = others.chain([own.clone()]).collect();
     members.sort_by_key(|member| member.address);
     Ok(members)

@@ -311,7 +311,8 @@ mod tests {
 
         fn priority(&mut self, datagram: &Datagram) -> Priority {
             self.now += Duration::from_millis(1);
-            Priority::of(&datagram.payload, self.verified_run, false)
+            let is_loaded = false;
+            Priority::of(&datagram.payload, self.verified_run, is_loaded)
         }
     }
 

@@ -205,7 +205,8 @@ mod tests {
             Ok(vec![address(3), unreachable, address(2)])
         };
         let name = ("gossip".to_owned(), 9100);
-        let mut seeds = Seeds::new(vec![address(1)], [name.clone()], resolver, false);
+        let ipv6 = false;
+        let mut seeds = Seeds::new(vec![address(1)], [name.clone()], resolver, ipv6);
         assert_eq!(seeds.known(), (vec![address(1)], true));
 
         seeds.look_up(&name);

@@ -8,6 +8,7 @@ use super::instance::names;
 use super::notes::{self, Note};
 use super::remains::Questions;
 use mumbai_gossip::wire::Entry;
+use mumbai_gossip_proto::internal::StoreChange;
 
 #[derive(Debug, Default)]
 pub(super) struct NoteIndex {
@@ -32,7 +33,9 @@ pub(super) struct NoteIndex {
 impl NoteIndex {
     /// Records that the store has gained or dropped a tombstone, which may be a note. Returns the
     /// key of the instance that the note is about.
-    pub(super) fn apply<'a>(&mut self, note: &'a Arc<Entry>, is_stored: bool) -> Option<&'a str> {
+    pub(super) fn apply<'a>(&mut self, change: &'a StoreChange) -> Option<&'a str> {
+        let note = &change.entry;
+        let is_stored = change.is_stored;
         let time = is_stored.then_some(note.timestamp);
         match Note::parse(note)? {
             Note::Failed { key, .. } => {
@@ -154,7 +157,7 @@ mod tests {
                 deleted: true,
                 registered: false,
             };
-            index.apply(&Arc::new(entry), true);
+            index.apply(&StoreChange { entry: Arc::new(entry), is_stored: true });
         }
         index
     }

@@ -227,8 +227,8 @@ mod tests {
             let failure = Failure { cause: Cause::Exit, address };
             let has_room = index.has_room("loop/1");
             record_failure(&mut machine, "a", at(2_000), "loop/1", failure, has_room);
-            for (entry, is_stored) in machine.take_journal() {
-                index.apply(&entry, is_stored);
+            for change in machine.take_journal() {
+                index.apply(&change);
             }
         }
 
@@ -276,12 +276,13 @@ mod tests {
             let mut machine = new_machine();
             machine.register(at(registered_at), "api/1", &"a:1".into()).unwrap();
             let failure = Failure { cause: Cause::Exit, address: Address::parse("a:1").unwrap() };
-            record_failure(&mut machine, "a", at(2_000), "api/1", failure, true);
+            let has_room = true;
+            record_failure(&mut machine, "a", at(2_000), "api/1", failure, has_room);
 
             let mut index = NoteIndex::default();
             let mut failures = |machine: &mut Machine| {
-                for (entry, is_stored) in machine.take_journal() {
-                    index.apply(&entry, is_stored);
+                for change in machine.take_journal() {
+                    index.apply(&change);
                 }
                 Remains::read(machine, index.questions(["api/1".to_owned()].into())).failures.len()
             };

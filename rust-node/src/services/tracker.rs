@@ -18,8 +18,8 @@ use super::remains::Remains;
 use super::retirement::Returns;
 use crate::terminal::one_line;
 use mumbai_gossip::protocol::Machine;
-use mumbai_gossip::wire::Entry;
 use mumbai_gossip::{Diagnostics, Event, Missed, Node, NodeError, State, Subscription};
+use mumbai_gossip_proto::internal::StoreChange;
 
 /// The longest time between two surveys. Timeouts and changes to hidden keys cause no event.
 const SURVEY: Duration = Duration::from_secs(1);
@@ -148,12 +148,12 @@ impl Tracker {
         self.notes.has_room(key)
     }
 
-    fn apply_journal(&mut self, journal: Vec<(Arc<Entry>, bool)>) {
+    fn apply_journal(&mut self, journal: Vec<StoreChange>) {
         let before = self.notes.failure_count;
-        for (entry, is_stored) in journal {
-            match self.notes.apply(&entry, is_stored) {
+        for change in journal {
+            match self.notes.apply(&change) {
                 Some(key) => self.catalog.question(key),
-                None => self.catalog.notice(&entry),
+                None => self.catalog.notice(&change.entry),
             }
         }
 
@@ -264,7 +264,12 @@ impl Tracker {
         let runs = live.map(|peer| (&peer.id, peer.started));
         for (host, started) in runs.chain([(&self.id, own_start)]) {
             // A starting agent may still lack the note that cancels a retirement.
-            if self.is_loaded && self.notes.record_replacement(host, started) {
+            if !self.is_loaded {
+                continue;
+            }
+
+            let is_news = self.notes.record_replacement(host, started);
+            if is_news {
                 let host = host.clone();
                 let write = move |machine: &mut Machine, now| {
                     Note::Replaced { host: &host, started }.write(machine, now);

@@ -59,18 +59,19 @@ impl Candidates {
     pub(super) fn expire(&mut self, now: Mono) {
         self.since.retain(|_, since| now.since(*since) <= self.failure_timeout);
 
-        self.probed.retain(|address, probed_at| {
-            let is_recent = now.since(*probed_at) < self.probe_interval;
-            if !is_recent && self.since.contains_key(address) {
+        let is_recent = |probed_at: Mono| now.since(probed_at) < self.probe_interval;
+        for (address, probed_at) in &self.probed {
+            if !is_recent(*probed_at) && self.since.contains_key(address) {
                 self.waiting.push_back(*address);
             }
-            is_recent
-        });
+        }
+        self.probed.retain(|_, probed_at| is_recent(*probed_at));
 
         self.waiting.retain(|address| self.since.contains_key(address));
     }
 
-    /// Takes the candidates to probe now. Call [`probed`](Self::probed) for each.
+    /// Takes the candidates to probe now. Call [`probed`](Self::probed) or
+    /// [`requeue`](Self::requeue) for each.
     pub(super) fn take_due(&mut self) -> Vec<SocketAddr> {
         let free = MAX_PROBED.saturating_sub(self.probed.len());
         let mut due = Vec::new();
@@ -85,13 +86,14 @@ impl Candidates {
         due
     }
 
-    /// Records whether a candidate could be probed; otherwise it waits for its next turn.
-    pub(super) fn probed(&mut self, address: SocketAddr, sent: bool, now: Mono) {
-        if sent {
-            self.probed.insert(address, now);
-        } else {
-            self.waiting.push_back(address);
-        }
+    /// Records that a probe was sent to a candidate.
+    pub(super) fn probed(&mut self, address: SocketAddr, now: Mono) {
+        self.probed.insert(address, now);
+    }
+
+    /// Makes a candidate that could not be probed wait for its next turn.
+    pub(super) fn requeue(&mut self, address: SocketAddr) {
+        self.waiting.push_back(address);
     }
 }
 
@@ -104,7 +106,7 @@ mod tests {
         candidates.expire(Mono(now));
         let due = candidates.take_due();
         for address in &due {
-            candidates.probed(*address, true, Mono(now));
+            candidates.probed(*address, Mono(now));
         }
         due
     }

@@ -311,7 +311,9 @@ mod tests {
 
     /// The `remaining` and `visible_from` of this writer's item in the `leases` field.
     fn described(leases: &Leases, id: &str, now: u64) -> Option<(u64, u64)> {
-        let lease = leases.describe(&BTreeSet::from([id]), true, Mono(now)).remove(id)?;
+        let is_synchronized = true;
+        let lease =
+            leases.describe(&BTreeSet::from([id]), is_synchronized, Mono(now)).remove(id)?;
         Some((lease.remaining, lease.visible_from))
     }
 

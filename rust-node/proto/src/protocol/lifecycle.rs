@@ -81,6 +81,15 @@ pub(super) struct Donor {
     pub(super) head_start: i64,
 }
 
+/// Whom a node can ask for the entries of its cluster when it starts.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Contacts {
+    Nobody,
+    OnlySeeds,
+    /// The members of the node's previous run, and its seeds if it has any.
+    RememberedMembers,
+}
+
 /// How far this node is with loading the entries and the member list of its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bootstrap {
@@ -109,16 +118,12 @@ pub(super) enum Bootstrap {
 }
 
 impl Bootstrap {
-    pub(super) fn new(
-        parameters: &Parameters,
-        has_seeds: bool,
-        remembers_members: bool,
-        now: Mono,
-    ) -> Self {
-        if !has_seeds && !remembers_members {
-            return Self::Ready { synchronized: now };
-        }
-        let patience = if remembers_members { parameters.failure_timeout() } else { Millis::ZERO };
+    pub(super) fn new(parameters: &Parameters, contacts: Contacts, now: Mono) -> Self {
+        let patience = match contacts {
+            Contacts::Nobody => return Self::Ready { synchronized: now },
+            Contacts::OnlySeeds => Millis::ZERO,
+            Contacts::RememberedMembers => parameters.failure_timeout(),
+        };
         Self::Loading { seeds_until: now + parameters.half_interval(), alone_after: now + patience }
     }
 
@@ -328,19 +333,21 @@ mod tests {
 
     #[test]
     fn a_node_without_seeds_or_remembered_members_starts_synchronized() {
-        assert!(Bootstrap::new(&Parameters::default(), false, false, Mono(0)).is_synchronized());
+        let bootstrap = Bootstrap::new(&Parameters::default(), Contacts::Nobody, Mono(0));
+        assert!(bootstrap.is_synchronized());
     }
 
     #[test]
     fn a_restarted_node_looks_for_its_members_for_a_failure_timeout() {
-        let bootstrap = Bootstrap::new(&Parameters::default(), false, true, Mono(0));
+        let bootstrap =
+            Bootstrap::new(&Parameters::default(), Contacts::RememberedMembers, Mono(0));
         assert!(!bootstrap.may_start_alone(Mono(5_999)));
         assert!(bootstrap.may_start_alone(Mono(6_000)));
     }
 
     #[test]
     fn the_first_exchange_waits_half_an_interval_for_seeds_and_synchronizes_once() {
-        let mut bootstrap = Bootstrap::new(&Parameters::default(), true, false, Mono(0));
+        let mut bootstrap = Bootstrap::new(&Parameters::default(), Contacts::OnlySeeds, Mono(0));
         assert!(bootstrap.waits_for_seeds(Mono(499)));
         assert!(!bootstrap.waits_for_seeds(Mono(500)));
 
@@ -394,7 +401,7 @@ mod tests {
     #[test]
     fn only_an_exchange_that_brings_entries_is_awaited_for_longer_than_discovery() {
         let parameters = Parameters::default();
-        let mut bootstrap = Bootstrap::new(&parameters, true, false, Mono(0));
+        let mut bootstrap = Bootstrap::new(&parameters, Contacts::OnlySeeds, Mono(0));
         bootstrap.synchronize(Mono(0));
 
         let patience = |activity| {

@@ -4,7 +4,7 @@
 //! A node sends PING only to addresses that it does not consider live (MGP1-DIS-007), and a single
 //! answer ends that. A member that keeps sending PINGs therefore misses our answers.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use core::net::SocketAddr;
 
 use super::time::{Millis, Mono};
@@ -128,7 +128,10 @@ impl OneWayLinks {
     }
 
     /// The members that miss our answers because this node is mute.
-    pub(super) fn unreached(&self) -> impl Iterator<Item = SocketAddr> {
-        self.streaks.keys().copied().filter(|_| self.mute.is_some())
+    pub(super) fn unreached(&self) -> BTreeSet<SocketAddr> {
+        if self.mute.is_none() {
+            return BTreeSet::new();
+        }
+        self.streaks.keys().copied().collect()
     }
 }

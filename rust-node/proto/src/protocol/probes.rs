@@ -34,11 +34,18 @@ pub(super) enum Host {
     Unknown,
 }
 
+/// A probe that has not been answered yet.
+#[derive(Debug, Clone, Copy)]
+struct OpenProbe {
+    address: SocketAddr,
+    sent: Clocks,
+}
+
 /// Probes without an answer, and when each address was last probed.
 #[derive(Debug)]
 pub(super) struct Probes {
-    /// By `pingId`: the address that was probed, and when.
-    open: BTreeMap<String, (SocketAddr, Clocks)>,
+    /// The unanswered probes by `pingId`.
+    open: BTreeMap<String, OpenProbe>,
     /// When an address, or a host with port 0, was last probed.
     last: BTreeMap<SocketAddr, Mono>,
     /// The minimum time between two probes of one address.
@@ -84,7 +91,7 @@ impl Probes {
         }
 
         let ping_id = token(random);
-        self.open.insert(ping_id.clone(), (address, now));
+        self.open.insert(ping_id.clone(), OpenProbe { address, sent: now });
         ping_id
     }
 
@@ -95,7 +102,7 @@ impl Probes {
         source: SocketAddr,
         now: Mono,
     ) -> Option<Clocks> {
-        let (address, sent) = *self.open.get(ping_id)?;
+        let OpenProbe { address, sent } = *self.open.get(ping_id)?;
         if address != source || now.since(sent.mono) > self.failure_timeout {
             return None;
         }
@@ -106,19 +113,19 @@ impl Probes {
 
     /// Whether an address was probed with this `pingId`.
     pub(super) fn is_open(&self, ping_id: &str, address: SocketAddr) -> bool {
-        self.open.get(ping_id).is_some_and(|(probed, _)| *probed == address)
+        self.open.get(ping_id).is_some_and(|probe| probe.address == address)
     }
 
     /// Judges the network by whether any probe has waited for half a `gossipInterval`.
     pub(super) fn link(&self, now: Mono) -> Link {
         let is_unanswered =
-            self.open.values().any(|(_, sent)| now.since(sent.mono) >= self.interval);
+            self.open.values().any(|probe| now.since(probe.sent.mono) >= self.interval);
         if is_unanswered { Link::Lossy } else { Link::Reliable }
     }
 
     /// Forgets probes that have timed out, and rate limits that have passed.
     pub(super) fn expire(&mut self, now: Mono) {
-        self.open.retain(|_, (_, sent)| now.since(sent.mono) <= self.failure_timeout);
+        self.open.retain(|_, probe| now.since(probe.sent.mono) <= self.failure_timeout);
         self.last.retain(|_, at| now.since(*at) < self.interval);
     }
 }

@@ -90,10 +90,11 @@ impl Reachability {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::protocol::lifecycle::Contacts;
     use crate::protocol::testing::config;
 
     fn loading() -> Bootstrap {
-        Bootstrap::new(&config().parameters, true, false, Mono(0))
+        Bootstrap::new(&config().parameters, Contacts::OnlySeeds, Mono(0))
     }
 
     #[test]

@@ -76,6 +76,15 @@ pub(super) enum Merged {
     Evicted,
 }
 
+/// A tombstone or a registration that the store has gained or dropped.
+#[derive(Debug, PartialEq, Eq)]
+pub struct StoreChange {
+    /// The tombstone or the registration.
+    pub entry: Arc<Entry>,
+    /// Whether the store has gained the entry, rather than dropped it.
+    pub is_stored: bool,
+}
+
 /// Entries and tombstones by the paths of their keys.
 #[derive(Debug)]
 pub(super) struct Store {
@@ -93,9 +102,9 @@ pub(super) struct Store {
     /// Tombstones and registrations by timestamp: the oldest go first.
     tombstones: BTreeSet<(Wall, Path)>,
     registrations: BTreeSet<(Wall, Path)>,
-    /// Each tombstone or registration that was added (`true`) or removed (`false`). `None` until
-    /// the first call of [`take_journal`](Self::take_journal).
-    journal: Option<Vec<(Arc<Entry>, bool)>>,
+    /// The changes since the last call of [`take_journal`](Self::take_journal). `None` until the
+    /// first call.
+    journal: Option<Vec<StoreChange>>,
     max_entries: usize,
     max_tombstones: usize,
     max_future_skew: Millis,
@@ -128,10 +137,10 @@ impl Store {
     }
 
     /// Takes the changes of tombstones and registrations. The first call returns all that are held.
-    pub(super) fn take_journal(&mut self) -> Vec<(Arc<Entry>, bool)> {
+    pub(super) fn take_journal(&mut self) -> Vec<StoreChange> {
         self.journal.replace(Vec::new()).unwrap_or_else(|| {
             let held = self.iter().filter(|entry| entry.deleted || entry.registered);
-            held.map(|entry| (Arc::clone(entry), true)).collect()
+            held.map(|entry| StoreChange { entry: Arc::clone(entry), is_stored: true }).collect()
         })
     }
 
@@ -404,7 +413,7 @@ impl Store {
         if let Some(kind) = Expiring::of(&entry) {
             self.by_age(kind).insert((Wall(entry.timestamp), path));
             if let Some(journal) = &mut self.journal {
-                journal.push((Arc::clone(&entry), true));
+                journal.push(StoreChange { entry: Arc::clone(&entry), is_stored: true });
             }
         }
 
@@ -435,7 +444,7 @@ impl Store {
         if let Some(kind) = Expiring::of(&entry) {
             self.by_age(kind).remove(&(Wall(entry.timestamp), path));
             if let Some(journal) = &mut self.journal {
-                journal.push((Arc::clone(&entry), false));
+                journal.push(StoreChange { entry: Arc::clone(&entry), is_stored: false });
             }
         }
 

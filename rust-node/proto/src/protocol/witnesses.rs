@@ -263,7 +263,8 @@ mod tests {
         }
 
         fn receive(mut self, message: Message) -> Self {
-            self.witnesses.on_message(&mut self.store, &message, true);
+            let is_complete = true;
+            self.witnesses.on_message(&mut self.store, &message, is_complete);
             self
         }
 
@@ -326,7 +327,8 @@ mod tests {
     #[test]
     fn a_response_with_a_skipped_item_confirms_no_digit() {
         let mut node = Node::comparing();
-        node.witnesses.on_message(&mut node.store, &peer(30, empty()), false);
+        let is_complete = false;
+        node.witnesses.on_message(&mut node.store, &peer(30, empty()), is_complete);
         assert_eq!(node.unconfirmed(), ["b", "a"]);
     }
 

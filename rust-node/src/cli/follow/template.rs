@@ -327,7 +327,8 @@ mod tests {
 
     /// A template that prints `body` in brackets for each entry.
     fn template(body: &str) -> Result<Template, String> {
-        template_with(body, false)
+        let allows_raw_text = false;
+        template_with(body, allows_raw_text)
     }
 
     fn template_with(body: &str, allows_raw_text: bool) -> Result<Template, String> {

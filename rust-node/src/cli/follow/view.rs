@@ -105,10 +105,13 @@ impl View {
             // After its agent has returned, a running service is failing until it renews.
             let may_return = state == InstanceState::Failing.name() && *age < RENEWAL.as_secs();
 
-            if is_unreachable && self.unconfirmed.remove(key) {
-                self.hide(key, now);
-                has_changed = true;
-            } else if !is_unreachable && !may_return && state != InstanceState::Passing.name() {
+            if is_unreachable {
+                let was_unconfirmed = self.unconfirmed.remove(key);
+                if was_unconfirmed {
+                    self.hide(key, now);
+                    has_changed = true;
+                }
+            } else if !may_return && state != InstanceState::Passing.name() {
                 has_changed |= self.stand_ins.remove(key);
             }
         }

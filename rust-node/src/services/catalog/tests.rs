@@ -72,7 +72,8 @@ impl Agent {
         self.connectivity = mem::take(&mut self.connectivity).next(&peers, now, timeouts);
         self.catalog.set_peers(&peers, self.connectivity.outage(), 1_000 + second);
         self.finds(&hidden);
-        self.catalog.evaluate(1_000 + second, true);
+        let is_loaded = true;
+        self.catalog.evaluate(1_000 + second, is_loaded);
 
         let served = self.catalog.served("");
         served.iter().map(|entry| entry.key.as_str()).collect::<Vec<_>>().join(" ")
@@ -93,7 +94,8 @@ impl Agent {
 
     /// The summary of an instance, 100 seconds after the start.
     fn explains(&mut self, key: &str) -> String {
-        self.catalog.evaluate(1_100, true);
+        let is_loaded = true;
+        self.catalog.evaluate(1_100, is_loaded);
         self.catalog.instance(key, 1_100).unwrap().summary()
     }
 }
@@ -258,7 +260,8 @@ fn deleting_instances_empties_their_hosts_only_once_the_outage_has_no_other_inst
     let [a, b] = ["api/a", "api/b"].map(|key| tombstone(&service(key), 50));
     let mut emptied_with = |store: &[Arc<Entry>]| {
         agent.finds(store);
-        agent.catalog.evaluate(1_010, true);
+        let is_loaded = true;
+        agent.catalog.evaluate(1_010, is_loaded);
         agent.catalog.emptied_hosts().into_iter().collect::<String>()
     };
     assert_eq!(emptied_with(&[Arc::clone(&a), service("api/b")]), "");

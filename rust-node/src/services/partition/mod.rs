@@ -105,13 +105,14 @@ pub(super) struct Outage {
 impl Outage {
     /// Follows the peers' returns. Returns whether most peers are still missing.
     fn update(&mut self, alive: &BTreeSet<&str>, now: Instant, recovery: Duration) -> bool {
-        self.peers.retain(|id, returned| {
+        for (id, returned) in &mut self.peers {
             if !alive.contains(id.as_str()) {
                 *returned = None;
-                return true;
+            } else if returned.is_none() {
+                *returned = Some(now);
             }
-            now < *returned.get_or_insert(now) + recovery
-        });
+        }
+        self.peers.retain(|_, returned| returned.is_none_or(|since| now < since + recovery));
 
         let missing = self.peers.values().filter(|returned| returned.is_none()).count();
         missing > alive.len()

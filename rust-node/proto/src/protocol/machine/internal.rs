@@ -10,6 +10,7 @@ use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
 use crate::protocol::confirmation::Doubt;
+use crate::protocol::store::StoreChange;
 use crate::wire::{CanonicalJson, Entry, Reason};
 
 #[doc(hidden)]
@@ -61,10 +62,10 @@ impl Machine {
         Ok(tombstone)
     }
 
-    /// The tombstones and registrations that the store has gained (`true`) or dropped (`false`)
-    /// since the last call, oldest first. The first call returns all that the store holds, and
-    /// starts the journal, which then grows until the next call.
-    pub fn take_journal(&mut self) -> Vec<(Arc<Entry>, bool)> {
+    /// The tombstones and registrations that the store has gained or dropped since the last call,
+    /// oldest first. The first call returns all that the store holds, and starts the journal, which
+    /// then grows until the next call.
+    pub fn take_journal(&mut self) -> Vec<StoreChange> {
         self.store.take_journal()
     }
 
@@ -86,6 +87,6 @@ impl Machine {
 
     /// The members that send to this node but receive nothing from it, if they are the majority.
     pub fn unreached_members(&self) -> BTreeSet<SocketAddr> {
-        self.one_way_links.unreached().collect()
+        self.one_way_links.unreached()
     }
 }

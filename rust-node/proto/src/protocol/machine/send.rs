@@ -14,16 +14,22 @@ impl Machine {
     /// Probes an address, unless the node there uses version 0 (MGP1-LEG-006). Returns whether a
     /// probe was sent.
     pub(super) fn probe(&mut self, address: SocketAddr) -> bool {
-        !self.members.is_legacy(address) && self.probe_v1(address)
+        if self.members.is_legacy(address) {
+            return false;
+        }
+        self.probe_v1(address)
     }
 
     /// Probes an address that is known to use version 1, within the rate limits of chapter 7.
     pub(super) fn probe_v1(&mut self, address: SocketAddr) -> bool {
+        if address == self.config.address {
+            return false;
+        }
+
         let is_known = self.members.has_host(address.ip()) || self.config.seeds.contains(&address);
         let host = if is_known { Host::Trusted } else { Host::Unknown };
 
-        let allowed =
-            address != self.config.address && self.probes.admit(address, host, self.now.mono);
+        let allowed = self.probes.admit(address, host, self.now.mono);
         if allowed {
             self.send_probe(address);
         }
@@ -72,7 +78,11 @@ impl Machine {
     pub(super) fn probe_candidates(&mut self) {
         for address in self.candidates.take_due() {
             let sent = self.probe(address);
-            self.candidates.probed(address, sent, self.now.mono);
+            if sent {
+                self.candidates.probed(address, self.now.mono);
+            } else {
+                self.candidates.requeue(address);
+            }
         }
     }
 
