@@ -1,4 +1,7 @@
 //! "Gossip protocols are O(log n) convergent but resilient to failures" (L2233).
+//!
+//! This model tests that claim by counting the rounds until a rumor has reached all nodes, for 100
+//! nodes, 1,000 nodes, and so on. L2233 means line 2233 of the text that spec/history.md names.
 
 use clap::{Args, value_parser};
 
@@ -19,10 +22,11 @@ pub struct Growth {
 
 impl Growth {
     pub fn report(&self, runs: &Runs) -> Report {
-        let most = runs.nodes.unwrap_or(10_000).max(1000);
+        let max_size = runs.nodes.unwrap_or(10_000).max(1000);
         let tenfold = |size: &u32| size.checked_mul(10);
-        let sizes: Vec<u32> =
-            std::iter::successors(Some(100), tenfold).take_while(|size| *size <= most).collect();
+        let sizes: Vec<u32> = std::iter::successors(Some(100), tenfold)
+            .take_while(|size| *size <= max_size)
+            .collect();
 
         let mut rows = Vec::new();
         let mut curves = Vec::new();
@@ -32,18 +36,18 @@ impl Growth {
             (Strategy::PushPull, 0.0, "O(log n) (L2233)"),
             (Strategy::PushPull, self.loss, "resilient (L2233)"),
         ] {
-            let name = match loss {
+            let curve_name = match loss {
                 0.0 => strategy.name().to_owned(),
                 _ => format!("{}, {:.0} % lost", strategy.name(), 100.0 * loss),
             };
             let rounds: Vec<Vec<f64>> =
                 sizes.iter().map(|size| self.rounds(strategy, loss, *size, runs)).collect();
 
-            rows.extend(extra_rounds(&name, claim, &sizes, &rounds));
+            rows.extend(extra_rounds(&curve_name, claim, &sizes, &rounds));
 
             let samples = rounds.into_iter().map(Sample::of);
             let points = sizes.iter().map(|size| f64::from(*size)).zip(samples).collect();
-            curves.push(Curve::new(name, points));
+            curves.push(Curve::new(curve_name, points));
         }
 
         Report {
@@ -61,32 +65,37 @@ impl Growth {
     }
 
     /// Returns the number of rounds until all nodes are informed, for each run.
-    fn rounds(&self, strategy: Strategy, loss: f64, people: u32, runs: &Runs) -> Vec<f64> {
+    fn rounds(&self, strategy: Strategy, loss: f64, size: u32, runs: &Runs) -> Vec<f64> {
         let rumor = Rumor {
             strategy,
-            people,
+            people: size,
             sources: 1,
             fanout: self.fanout,
             request: 1.0 - loss,
             answer: 1.0 - loss,
         };
-        let name = format!("growth {people}");
-        runs.of(&name, people, |stream| rumor.spread(stream).len() as f64 - 1.0)
+        let stream_name = format!("growth {size}");
+        runs.of(&stream_name, size, |stream| {
+            // The first count is from before the first round.
+            let informed_counts = rumor.spread(stream);
+            (informed_counts.len() - 1) as f64
+        })
     }
 }
 
 /// Returns one row for each tenfold increase in size. `rounds` has the runs of each of the `sizes`.
-fn extra_rounds(name: &str, claim: &'static str, sizes: &[u32], rounds: &[Vec<f64>]) -> Vec<Row> {
+fn extra_rounds(curve: &str, claim: &'static str, sizes: &[u32], rounds: &[Vec<f64>]) -> Vec<Row> {
     let mut rows = Vec::new();
     for larger in 1..sizes.len() {
         let smaller = larger - 1;
         let pairs = rounds[larger].iter().zip(&rounds[smaller]);
-        let differences = pairs.map(|(more, less)| more - less);
+        let differences = pairs.map(|(in_larger, in_smaller)| in_larger - in_smaller);
 
-        let few = sizes[smaller];
-        let many = sizes[larger];
-        let label = format!("{name}: extra rounds from {few} to {many} nodes");
-        let name = format!("{name}: rounds more for {many} than for {few}");
+        // The JSON output has the name, which must never change. Tables and charts show the label.
+        let from = sizes[smaller];
+        let to = sizes[larger];
+        let name = format!("{curve}: rounds more for {to} than for {from}");
+        let label = format!("{curve}: extra rounds from {from} to {to} nodes");
         rows.push(Row::mean(name, claim, differences).label(label));
     }
     rows
@@ -105,8 +114,8 @@ mod tests {
         // Push needs log2 10 + ln 10 extra rounds. Pull needs log2 10 and push-pull needs log3 10,
         // each plus a term that grows as log log n. These rows compare 1,000 with 10,000 nodes.
         for (row, theory) in [(1, 5.62), (3, 3.74), (5, 2.51)] {
-            let Found::Sample(more) = report.rows[row].found else { panic!("{report:?}") };
-            assert!((more.mean - theory).abs() < 0.6, "{:?}", report.rows[row]);
+            let Found::Sample(extra) = report.rows[row].found else { panic!("{report:?}") };
+            assert!((extra.mean - theory).abs() < 0.6, "{:?}", report.rows[row]);
         }
     }
 }

@@ -163,19 +163,23 @@ fn escape(text: &str) -> String {
 mod tests {
     use super::*;
 
-    fn axis(low: f64, high: f64, logarithmic: bool) -> Axis {
-        Axis { low, high, logarithmic, from: 0.0, to: 90.0 }
+    fn linear(low: f64, high: f64) -> Axis {
+        Axis { low, high, logarithmic: false, from: 0.0, to: 90.0 }
+    }
+
+    fn logarithmic(low: f64, high: f64) -> Axis {
+        Axis { logarithmic: true, ..linear(low, high) }
     }
 
     #[test]
     fn ticks_are_round_numbers() {
-        assert_eq!(axis(0.0, 8.0, false).ticks(), [0.0, 2.0, 4.0, 6.0, 8.0]);
-        assert_eq!(axis(0.1, 100.0, true).ticks().len(), 4);
+        assert_eq!(linear(0.0, 8.0).ticks(), [0.0, 2.0, 4.0, 6.0, 8.0]);
+        assert_eq!(logarithmic(0.1, 100.0).ticks().len(), 4);
     }
 
     #[test]
     fn equal_ratios_are_equally_far_apart_on_a_logarithmic_axis() {
-        let axis = axis(1.0, 1000.0, true);
+        let axis = logarithmic(1.0, 1000.0);
         assert_eq!([1.0, 10.0, 1000.0].map(|value| axis.place(value).round()), [0.0, 30.0, 90.0]);
     }
 }
