@@ -14,6 +14,7 @@ import mumbai.gossip.config.Parameter;
 import mumbai.gossip.runtime.BackgroundLogger;
 import mumbai.gossip.runtime.RateLimitedLog;
 import mumbai.gossip.wire.Entry;
+import mumbai.gossip.wire.LocalWrites;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
 import org.jspecify.annotations.NullMarked;
@@ -64,7 +65,8 @@ final class KeyValues {
     /** Runs the application's serializers, so it must be called without a lock. */
     private Entry checkedEntry(String key, @Nullable Object value, boolean registered) {
         try {
-            return Entry.local(key, config.values.toJson(value), System.currentTimeMillis(), nodeId, registered);
+            return LocalWrites.toEntry(
+                    key, config.values.toJson(value), System.currentTimeMillis(), nodeId, registered);
         } catch (RefusedException e) {
             throw new RefusedWriteException(key, e);
         }
@@ -81,14 +83,27 @@ final class KeyValues {
             return false;
         }
 
-        Entry tombstone = new Entry(key, "null", 0, nodeId, /* deleted= */ true, /* registered= */ false, 0);
+        Entry tombstone = new Entry(
+                key,
+                "null",
+                QueuedWrites.NO_TIMESTAMP,
+                nodeId,
+                /* deleted= */ true,
+                /* registered= */ false,
+                Entry.NO_DIGEST);
         enqueue(tombstone, /* wasVisible= */ true);
         return true;
     }
 
     private void enqueue(Entry entry, boolean wasVisible) {
-        // The node assigns the timestamp and the digest when it starts.
-        Entry undated = new Entry(entry.key(), entry.valueText(), 0, nodeId, entry.deleted(), entry.registered(), 0);
+        Entry undated = new Entry(
+                entry.key(),
+                entry.valueText(),
+                QueuedWrites.NO_TIMESTAMP,
+                nodeId,
+                entry.deleted(),
+                entry.registered(),
+                Entry.NO_DIGEST);
         queued.add(undated, wasVisible);
 
         boolean wasStarted = lifecycle.current() != null;

@@ -17,6 +17,9 @@ import org.jspecify.annotations.Nullable;
 /** The writes and deletions that wait for the next start. Reads take no lock. */
 @NullMarked
 final class QueuedWrites {
+    /** The timestamp of a queued entry. The node assigns the real timestamp and the digest when it starts. */
+    static final long NO_TIMESTAMP = 0;
+
     /** A deletion is queued as a tombstone. */
     private final NavigableMap<String, Entry> entries = new ConcurrentSkipListMap<>();
 
@@ -55,6 +58,11 @@ final class QueuedWrites {
     /** Returns a queued entry or tombstone that readers saw before the key's current one, or null. */
     synchronized @Nullable Entry superseded(String key) {
         return superseded.get(key);
+    }
+
+    /** Returns whether an entry is a queued write, which has neither a timestamp nor a digest yet. */
+    static boolean isQueued(Entry entry) {
+        return entry.timestamp() == NO_TIMESTAMP && entry.digest() == Entry.NO_DIGEST;
     }
 
     /** Returns the JSON that readers get for an entry, or null for a tombstone or no entry. */

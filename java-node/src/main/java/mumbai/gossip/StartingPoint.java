@@ -108,8 +108,14 @@ final class StartingPoint {
         // The value is one that listeners know already, or get anyway.
         String value = seen.getOrDefault(key, write).valueText();
         long timestamp = replaced == null ? 0 : replaced.timestamp();
-        Entry standIn =
-                new Entry(key, value, timestamp, write.sourceNode(), /* deleted= */ false, /* registered= */ false, 0);
+        Entry standIn = new Entry(
+                key,
+                value,
+                timestamp,
+                write.sourceNode(),
+                /* deleted= */ false,
+                /* registered= */ false,
+                Entry.NO_DIGEST);
 
         entries.put(key, standIn);
         if (write.deleted() || seen.containsKey(key)) {

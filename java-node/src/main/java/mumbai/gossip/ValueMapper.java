@@ -27,6 +27,7 @@ import java.util.function.Function;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Json;
+import mumbai.gossip.wire.LocalWrites;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
 import org.jspecify.annotations.NullMarked;
@@ -147,7 +148,7 @@ final class ValueMapper {
     /** Copies a tree, and replaces floats, decimals and bytes with what Jackson would write. */
     private static JsonNode copy(JsonNode value, int depthLeft) throws RefusedException {
         if (depthLeft < 0) {
-            throw Entry.tooDeep();
+            throw LocalWrites.tooDeep();
         }
 
         return switch (value.getNodeType()) {
@@ -188,7 +189,7 @@ final class ValueMapper {
 
         if (number.isBigDecimal()) {
             if (!isExactAsDouble(number.decimalValue())) {
-                throw Entry.tooManyDigits(number);
+                throw LocalWrites.tooManyDigits(number);
             }
             return new DoubleNode(number.doubleValue());
         }

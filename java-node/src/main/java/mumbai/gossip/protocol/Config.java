@@ -11,9 +11,9 @@ import mumbai.gossip.config.Plain;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Codec;
-import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Json;
 import mumbai.gossip.wire.Keyring;
+import mumbai.gossip.wire.LocalWrites;
 import mumbai.gossip.wire.Names;
 import mumbai.gossip.wire.RefusedException;
 import org.jspecify.annotations.Nullable;
@@ -78,7 +78,7 @@ public record Config(
         require(Codec.isMetadata(metadata), "the metadata is longer than " + Codec.MAX_METADATA + " bytes");
         try {
             Json.value(CanonicalJson.text(metadata), Json.MAX_DEPTH - DEPTH_AROUND_METADATA);
-            Entry.checkIntegers(metadata);
+            LocalWrites.checkIntegers(metadata);
         } catch (RefusedException e) {
             throw new IllegalArgumentException("cannot store the metadata: " + e.explanation(), e);
         }
