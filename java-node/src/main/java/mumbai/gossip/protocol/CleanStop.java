@@ -108,7 +108,8 @@ final class CleanStop {
             return;
         }
 
-        if (state.handoff().beginRound(node.mono())) {
+        if (state.handoff().isRoundDue(node.mono())) {
+            state.handoff().beginRound();
             for (Entry entry : entriesToRepeat(state.handoff())) {
                 if (entry.equals(node.store.get(entry.key()))) {
                     node.broadcast.add(entry, Source.GOSSIP, node.mono());
@@ -142,7 +143,8 @@ final class CleanStop {
             return;
         }
 
-        if (state.handoff().endRound(node.mono())) {
+        if (state.handoff().isBroadcasting()) {
+            state.handoff().endRound(node.mono());
             List<Entry> sample = node.witnesses.sample();
             node.members.broadcastTargets().forEach(member -> node.sender.probeWith(member, sample));
         }

@@ -33,23 +33,24 @@ final class Handoff {
         return roundsNeeded > 0;
     }
 
-    /** Returns whether a round begins now. The caller then broadcasts the pending writes. */
-    boolean beginRound(Mono now) {
-        boolean begins = round instanceof Round.Due due && now.hasReached(due.at());
-        if (begins) {
-            round = new Round.Broadcasting();
-        }
-        return begins;
+    boolean isRoundDue(Mono now) {
+        return round instanceof Round.Due due && now.hasReached(due.at());
     }
 
-    /** Returns whether a round ends now, with probes. Call it when the broadcast queue is empty. */
-    boolean endRound(Mono now) {
-        boolean ends = round instanceof Round.Broadcasting;
-        if (ends) {
-            round = new Round.Due(now.plus(pause));
-            probed.add(now);
-        }
-        return ends;
+    /** Begins the round that is due. The caller then broadcasts the pending writes. */
+    void beginRound() {
+        round = new Round.Broadcasting();
+    }
+
+    /** Returns whether a round has begun and not yet ended. */
+    boolean isBroadcasting() {
+        return round instanceof Round.Broadcasting;
+    }
+
+    /** Ends the round once the broadcast queue is empty. The caller then sends the probes. */
+    void endRound(Mono now) {
+        round = new Round.Due(now.plus(pause));
+        probed.add(now);
     }
 
     /** Records the answer to a GOSSIP sent at {@code probeSent}. Returns whether it is a round's first answer. */

@@ -142,16 +142,13 @@ final class Member {
         return hasDeparted;
     }
 
-    /**
-     * Returns whether recent entries may follow an answer to this member. They may do so once per
-     * {@code pause}, so that replaying a probe cannot flood the member.
-     */
-    boolean admitEntries(Mono now, long pause) {
-        boolean isDue = now.hasReached(nextEntries);
-        if (isDue) {
-            nextEntries = now.plus(pause);
-        }
-        return isDue;
+    /** Returns whether it is too early for recent entries to follow another answer to this member. */
+    boolean areEntriesPaused(Mono now) {
+        return !now.hasReached(nextEntries);
+    }
+
+    void pauseEntriesUntil(Mono time) {
+        nextEntries = time;
     }
 
     /** Discounts the time for which this node was paused from the silence (MGP1-LIV-013). */

@@ -198,7 +198,10 @@ final class Probes {
     /** Probes an address, unless its node speaks version 0 (MGP1-LEG-006). */
     boolean probe(String address, Clocks now) {
         Member member = members.get(address);
-        return (member == null || !member.legacy) && probeV1(address, now);
+        if (member != null && member.legacy) {
+            return false;
+        }
+        return probeV1(address, now);
     }
 
     /**

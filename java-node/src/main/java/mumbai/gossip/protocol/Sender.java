@@ -65,7 +65,8 @@ final class Sender {
     /** Sends recent entries, and the heartbeats that are missing or older in {@code received}. */
     private void sendFull(String to, Message.Type type, Map<String, Long> received, BodyFactory body) {
         Mono now = node.mono();
-        List<Entry> recent = node.broadcast.recent(node.store, now);
+        node.broadcast.expire(now);
+        List<Entry> recent = node.broadcast.recent(node.store);
         List<Member> heartbeats = node.members.fresher(received, now);
         if (node.config.keyring() == null || recent.isEmpty()) {
             sendFilled(to, type, heartbeats, recent, body);
@@ -74,12 +75,18 @@ final class Sender {
 
         // With encryption, entries follow in a message of their own (MGP1-SEA-002).
         sendFilled(to, type, heartbeats, List.of(), body);
-        boolean mayFollow = type == Message.Type.GOSSIP
-                || requireNonNull(node.members.get(to)).admitEntries(now, node.gossipInterval() / 2);
-        if (mayFollow) {
-            BodyFactory gossip = (noHeartbeats, entries) -> Body.gossip(null, noHeartbeats, entries);
-            sendFilled(to, Message.Type.GOSSIP, List.of(), recent, gossip);
+
+        if (type == Message.Type.PONG) {
+            // Entries follow at most two answers per interval, so that replaying a probe cannot flood the member.
+            Member member = requireNonNull(node.members.get(to));
+            if (member.areEntriesPaused(now)) {
+                return;
+            }
+            member.pauseEntriesUntil(now.plus(node.gossipInterval() / 2));
         }
+
+        BodyFactory gossip = (noHeartbeats, entries) -> Body.gossip(null, noHeartbeats, entries);
+        sendFilled(to, Message.Type.GOSSIP, List.of(), recent, gossip);
     }
 
     private void sendFilled(
