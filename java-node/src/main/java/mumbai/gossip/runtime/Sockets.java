@@ -42,6 +42,12 @@ final class Sockets implements Closeable {
     /** The sender of the current datagram, if it wrote to another address of this host. Otherwise null. */
     private String replyFromMainTo;
 
+    /** Whether a socket lets another socket bind to its port. */
+    private enum PortUse {
+        SHARED,
+        EXCLUSIVE
+    }
+
     /** Listens on an address. The selector notices datagrams. */
     Sockets(Selector selector, InetSocketAddress listen) throws IOException {
         this.selector = selector;
@@ -96,10 +102,10 @@ final class Sockets implements Closeable {
         DatagramChannel second = null;
         try {
             second = open(source);
-            share(main, true);
-            share(second, true);
+            setPortUse(main, PortUse.SHARED);
+            setPortUse(second, PortUse.SHARED);
             second.bind(new InetSocketAddress(source, local.getPort()));
-            share(second, false);
+            setPortUse(second, PortUse.EXCLUSIVE);
             second.register(selector, SelectionKey.OP_READ);
             advertised = second;
         } catch (IOException | UnsupportedOperationException e) {
@@ -107,7 +113,7 @@ final class Sockets implements Closeable {
                 second.close();
             }
         } finally {
-            share(main, false);
+            setPortUse(main, PortUse.EXCLUSIVE);
         }
     }
 
@@ -117,9 +123,9 @@ final class Sockets implements Closeable {
     }
 
     /** Does nothing on Windows, where this option would let other processes share the port permanently. */
-    private static void share(DatagramChannel channel, boolean isShared) throws IOException {
+    private static void setPortUse(DatagramChannel channel, PortUse use) throws IOException {
         if (!IS_WINDOWS) {
-            channel.setOption(StandardSocketOptions.SO_REUSEADDR, isShared);
+            channel.setOption(StandardSocketOptions.SO_REUSEADDR, use == PortUse.SHARED);
         }
     }
 
