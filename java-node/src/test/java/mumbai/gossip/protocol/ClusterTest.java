@@ -67,9 +67,12 @@ class ClusterTest {
         network.parameters.put(Parameter.MAX_MEMBERS, 3L);
         Node node = network.cluster(5).get(0);
 
-        for (int milliseconds : new int[] {500_000, 600_000}) {
+        // The warning is repeated every ten minutes, so each of these consecutive periods contains it once.
+        long warningPause = 10 * MINUTE;
+        long untilBeforeRepetition = warningPause - 100_000;
+        for (long period : new long[] {untilBeforeRepetition, warningPause}) {
             node.events.clear();
-            network.run(milliseconds);
+            network.run(period);
 
             List<String> warnings = node.warnings();
             assertEquals(1, warnings.size(), warnings::toString);
@@ -297,21 +300,25 @@ class ClusterTest {
         }
         network.run(MINUTE);
 
-        network.parameters.put(Parameter.GOSSIP_INTERVAL, 20L);
+        long gossipInterval = 20;
+        network.parameters.put(Parameter.GOSSIP_INTERVAL, gossipInterval);
         Node added = network.start("new", Simulation.address(1), first.address);
         long took = network.until(added.machine::isLoaded, MINUTE);
-        assertTrue(took > 40 * 20, "the sync must outlast the patience of 30 intervals");
+
+        // A node warns after 30 intervals without progress. Ten more intervals give a wrong warning time to appear.
+        assertTrue(took > (30 + 10) * gossipInterval, "the sync must outlast the patience of 30 intervals");
         assertFalse(reported(added, Event.NetworkWarning.class));
     }
 
     @Test
     void storesThatFillUpAtTheSameTimeBecomeEqualAndQuiet() {
-        network.parameters.put(Parameter.MAX_ENTRIES, 100L);
+        long maxEntries = 100;
+        network.parameters.put(Parameter.MAX_ENTRIES, maxEntries);
         List<Node> nodes = joined(4);
 
         network.cut = (from, to) -> true;
         for (Node node : nodes) {
-            for (int i = 0; i < 100; i++) {
+            for (int i = 0; i < maxEntries; i++) {
                 node.write("from-" + node.address + "-" + i, i);
             }
         }
@@ -319,13 +326,15 @@ class ClusterTest {
 
         network.cut = (from, to) -> false;
         assertWithin(60_000, () -> haveEqualStores(nodes));
-        assertEquals(200, nodes.get(0).machine.allEntries().size());
+        // Local writes stop at the limit, but a store keeps received entries up to twice the limit.
+        assertEquals(2 * maxEntries, nodes.get(0).machine.allEntries().size());
 
         // A node that relayed the entries which it drops on arrival would send them forever.
         network.run(10_000);
         network.bytes = 0;
-        network.run(10_000);
-        long rate = network.bytes / nodes.size() / 10;
+        long seconds = 10;
+        network.run(seconds * 1_000);
+        long rate = network.bytes / nodes.size() / seconds;
         assertTrue(rate < 2_000, () -> rate + " bytes per node and second");
     }
 
