@@ -98,7 +98,8 @@ class Candidates:
         for address in waiting:
             if len(self._probed) >= _CANDIDATES_AT_ONCE:
                 break
-            if probe(address):
+            was_sent = probe(address)
+            if was_sent:
                 self._probed[address] = mono
                 self._since[address] = self._since.pop(address)
 

@@ -14,7 +14,9 @@ from .state import State
 
 def probe(node: State, address: str) -> bool:
     """Probes an address unless it belongs to a version 0 member (MGP1-LEG-006)."""
-    return not node.members.is_legacy(address) and probe_v1(node, address)
+    if node.members.is_legacy(address):
+        return False
+    return probe_v1(node, address)
 
 
 def probe_all(node: State, addresses: Iterable[str]) -> None:
@@ -73,6 +75,7 @@ def send_filled(node: State, to: str, type: str, heartbeats: dict[str, int], **d
 
     if not recent or node.config.keyring is None:
         return
+    # `admit_entries` uses up the rate limit, which applies only to the entries that follow an answer.
     if type == "GOSSIP" or node.members.admit_entries(to, node.now.mono):
         _send_entries(node, to, recent)
 
