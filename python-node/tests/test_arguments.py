@@ -1,4 +1,7 @@
-"""Arguments, parameters and the errors that they cause."""
+"""Arguments, parameters and the errors that they cause.
+
+`Parameters` has its timeouts and intervals in milliseconds, whereas `node.config` has them in seconds.
+"""
 
 from __future__ import annotations
 
@@ -114,18 +117,21 @@ def test_assignments_to_config_take_effect_in_any_order() -> None:
 
 def test_an_assignment_to_config_that_cannot_take_effect_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     node = new_node()
-    node.config["failure_timout"] = 30.0
+    node.config["failure_timout"] = 30.0  # Misspelled on purpose.
     node.config["fanout"] = -1
     with node:
         node.config["fanout"] = 2
 
     assert node.parameters == Parameters()
-    for warning in ("config['failure_timout'] because the only", "must be a number", "because the node is running"):
-        assert caplog.text.count(warning) == 1
+    assert caplog.text.count("ignoring config['failure_timout'] because the only settings are") == 1
+    assert caplog.text.count("ignoring config['fanout'] because it must be a number") == 1
+    assert caplog.text.count("ignoring config['fanout'] because the node is running") == 1
+    assert caplog.text.count("ignoring config[") == 3
 
 
 def test_assignments_that_make_the_parameters_invalid_are_ignored(caplog: pytest.LogCaptureFixture) -> None:
     node = new_node()
+    # An application mistakes the seconds for milliseconds, so the interval exceeds the timeouts.
     node.config["gossip_interval"] *= 1000
 
     with node:
@@ -242,4 +248,4 @@ def test_a_full_store_is_explained_with_the_library_s_option(caplog: pytest.LogC
         node.set_local_data("a", 1)
         with pytest.raises(Refused, match=r"^cannot store 'b': the store is full; .* raise max_entries"):
             node.set_local_data("b", 1)
-    assert "--" not in caplog.text
+    assert "--" not in caplog.text, "the library must not suggest a flag such as --max-entries"
