@@ -11,11 +11,18 @@ const MIN_ALLOWANCE: usize = 2;
 /// The probes and answers of a node whose network may duplicate datagrams in both directions.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Duplicates {
-    /// The destination, `pingId` and `timestamp` of each probe.
-    probes: BTreeSet<(SocketAddr, String, Option<u64>)>,
+    probes: BTreeSet<SentProbe>,
     /// The destination and `pingId` of each answer. A duplicated probe gets two different answers.
     answers: BTreeSet<(SocketAddr, String)>,
     surplus_answers: usize,
+}
+
+/// The fields in which a probe and its copies are equal.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct SentProbe {
+    to: SocketAddr,
+    ping_id: String,
+    timestamp: Option<u64>,
 }
 
 impl Duplicates {
@@ -25,7 +32,10 @@ impl Duplicates {
         if message["type"] == "PONG" {
             return false;
         }
-        !self.probes.insert((to, id.to_owned(), message["timestamp"].as_u64()))
+
+        let timestamp = message["timestamp"].as_u64();
+        let is_new = self.probes.insert(SentProbe { to, ping_id: id.to_owned(), timestamp });
+        !is_new
     }
 
     pub(super) fn note_answer(&mut self, to: SocketAddr, id: &str) {

@@ -13,6 +13,7 @@
 
 mod answers;
 mod application;
+mod broadcast_pacing;
 mod canonical;
 mod datagram;
 mod duplicates;
@@ -21,6 +22,7 @@ mod fields;
 pub mod frame;
 pub mod json;
 mod legacy;
+mod legacy_traffic;
 mod message;
 pub mod model;
 pub mod pattern;

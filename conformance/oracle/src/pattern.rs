@@ -193,8 +193,8 @@ pub fn difference(expected: &Value, actual: &Value, path: &str) -> Option<Mismat
 /// Whether a comparison such as `{"$gt":5}` holds. `None` if the pattern is not a comparison.
 fn comparison(pattern: &Value, actual: Option<&Value>) -> Option<bool> {
     let members = pattern.as_object()?;
-    let (name, bound) = members.iter().next().filter(|_| members.len() == 1)?;
-    if !name.starts_with('$') {
+    let (name, bound) = members.iter().next()?;
+    if members.len() > 1 || !name.starts_with('$') {
         return None;
     }
     if name == "$any" {

@@ -12,12 +12,14 @@ use serde_json::Value;
 
 use super::answers::{Answer, ReceivedProbes};
 use super::application::{Application, OwnActivity};
-use super::datagram::{Judged, Sender, beginning, check_datagram};
+use super::broadcast_pacing::BroadcastPacing;
+use super::datagram::{Judged, Sender, check_datagram};
 use super::duplicates::Duplicates;
+use super::legacy_traffic::LegacyTraffic;
 use super::ping_ids::PingIds;
 use super::probe_times::{ProbeTimes, ports_of_host};
 use super::store::path;
-use super::{Decoded, Extensions, Key, decode, frame, legacy, sealed};
+use super::{Decoded, Extensions, Key, decode, sealed};
 use crate::model::history::History;
 use crate::verdict::Violation;
 
@@ -29,8 +31,7 @@ use crate::verdict::Violation;
 pub struct TrafficChecker {
     sender: Sender,
     seeds: BTreeSet<SocketAddr>,
-    /// Whether the node also accepts version 0.
-    legacy: bool,
+    legacy: LegacyTraffic,
     has_left: bool,
     /// Whether the checker knows every datagram since the node's start. Otherwise it reports only
     /// what no unknown datagram can explain.
@@ -40,12 +41,6 @@ pub struct TrafficChecker {
     /// anymore.
     has_untimely_input: bool,
     received_probes: ReceivedProbes,
-    /// The PINGs of version 0 that the node has not answered, each after its source.
-    legacy_pings: Vec<(SocketAddr, Value)>,
-    /// The sources of invalid version 0 messages.
-    invalid_legacy_sources: BTreeSet<SocketAddr>,
-    /// The sources of messages that the node must reject because of their version.
-    other_version_sources: BTreeSet<SocketAddr>,
     /// The source and `pingId` of each message that the node must reject, with the requirement.
     rejected: BTreeMap<(SocketAddr, String), &'static str>,
     /// The `pingId`s of probes that had a `run` and came from another source than their `address`,
@@ -56,12 +51,8 @@ pub struct TrafficChecker {
     probe_times: ProbeTimes,
     /// Addresses that answered a probe. Only these can be members.
     answered: BTreeSet<SocketAddr>,
-    /// The node's `broadcastInterval`, if that is checked.
-    broadcast_interval: Option<u64>,
-    /// When the node's last broadcast began.
-    last_broadcast: u64,
-    /// When the node first received each entry, by key and `timestamp`.
-    arrivals: BTreeMap<(String, Option<u64>), u64>,
+    /// Present if the interval between broadcasts is checked.
+    broadcast_pacing: Option<BroadcastPacing>,
     /// The prefixes that SYNC responses named in `more`, each after the response's sender.
     named_prefixes: BTreeSet<(SocketAddr, String)>,
     history: Option<History>,
@@ -78,17 +69,23 @@ impl TrafficChecker {
         sender: Sender,
         seeds: impl IntoIterator<Item = SocketAddr>,
         gossip_interval: u64,
-        legacy: bool,
     ) -> Self {
         let seeds = seeds.into_iter().collect();
         let probe_times = ProbeTimes::new(gossip_interval);
-        Self { sender, seeds, probe_times, legacy, is_complete: true, ..Self::default() }
+        Self { sender, seeds, probe_times, is_complete: true, ..Self::default() }
+    }
+
+    /// Sets whether the node also accepts version 0. By default, the node does not.
+    #[must_use]
+    pub fn with_legacy(mut self, is_accepted: bool) -> Self {
+        self.legacy.is_accepted = is_accepted;
+        self
     }
 
     /// Also checks the interval between the node's broadcasts (MGP1-DIS-004).
     #[must_use]
     pub fn with_broadcast_interval(self, interval: u64) -> Self {
-        Self { broadcast_interval: Some(interval), ..self }
+        Self { broadcast_pacing: Some(BroadcastPacing::new(interval)), ..self }
     }
 
     /// Lets [`Self::check_history`] compare each datagram with all earlier ones.
@@ -123,7 +120,7 @@ impl TrafficChecker {
 
     /// A part of the conversation of a running node, in which datagrams can be missing.
     pub fn of_part(sender: Sender, gossip_interval: u64) -> Self {
-        Self { is_complete: false, ..Self::new(sender, [], gossip_interval, false) }
+        Self { is_complete: false, ..Self::new(sender, [], gossip_interval) }
     }
 
     /// Notes that the node leaves. It may still send leave messages.
@@ -166,20 +163,13 @@ impl TrafficChecker {
             return;
         };
 
-        let decoded = if self.legacy { legacy::decode(&frame) } else { decode(&frame) };
-        match decoded {
+        match self.legacy.decode(&frame) {
             Decoded::Accepted { message, .. } => {
                 self.note_contents(&message, wall);
                 self.note_nat(from, &message, &frame);
                 self.received_message(from, &message);
             }
-            Decoded::Rejected { reason: "legacy.invalid" } => {
-                self.invalid_legacy_sources.insert(from);
-            }
-            Decoded::Rejected { reason: "version.unsupported" } => {
-                self.other_version_sources.insert(from);
-            }
-            Decoded::Rejected { .. } => {}
+            Decoded::Rejected { reason } => self.legacy.note_rejection(from, reason),
         }
     }
 
@@ -188,10 +178,8 @@ impl TrafficChecker {
         if let Some(application) = &mut self.application {
             application.received(message);
         }
-        if self.broadcast_interval.is_some() {
-            for entry in entries(message) {
-                self.arrivals.entry(entry).or_insert(wall);
-            }
+        if let Some(pacing) = &mut self.broadcast_pacing {
+            pacing.note_arrivals(message, wall);
         }
     }
 
@@ -236,7 +224,7 @@ impl TrafficChecker {
             (Some("SYNC"), _) => self.note_named_prefixes(from, message),
             _ if self.has_left => {}
             (Some("PING"), Some(_)) if message["protocolVersion"] == 0 => {
-                self.legacy_pings.push((from, message.clone()));
+                self.legacy.note_ping(from, message);
             }
             (Some("PING" | "GOSSIP"), Some(id)) => self.received_probes.add(id, from, message),
             _ => {}
@@ -268,10 +256,10 @@ impl TrafficChecker {
         at: u64,
         wall: Option<RangeInclusive<u64>>,
     ) -> Result<Judged, Violation> {
-        if let Some(judged) = self.legacy_answer(to, datagram)? {
+        if let Some(judged) = self.legacy.check_answer(to, datagram, self.sender.id.as_deref())? {
             return Ok(judged);
         }
-        self.check_version(to, datagram)?;
+        self.legacy.check_version(to, datagram)?;
 
         let judged = check_datagram(datagram, &self.sender, wall)
             .inspect_err(|_| self.note_faulty_probe(to, datagram))?;
@@ -293,24 +281,6 @@ impl TrafficChecker {
         }
         identity?;
         Ok(judged)
-    }
-
-    /// Checks that a datagram that answers no PING of version 0 is not in that version.
-    fn check_version(&self, to: SocketAddr, datagram: &[u8]) -> Result<(), Violation> {
-        if self.legacy && legacy::is_version_0(&sealed::readable(datagram)) {
-            let (rule, expected) = if self.invalid_legacy_sources.contains(&to) {
-                ("MGP1-LEG-002", "no answer to an invalid version 0 message")
-            } else {
-                ("MGP1-LEG-006", "no version 0 message except one PONG for each PING")
-            };
-            return Err(Violation::proven(rule, expected, beginning(datagram)));
-        }
-        if self.other_version_sources.contains(&to) && legacy::is_version_0(datagram) {
-            let expected =
-                "no answer to version 0, because the node is not configured to accept it";
-            return Err(Violation::proven("MGP1-ENV-003", expected, beginning(datagram)));
-        }
-        Ok(())
     }
 
     /// Follows the node's `updated` and metadata.
@@ -359,8 +329,11 @@ impl TrafficChecker {
         self.check_prefix(to, kind, data)?;
 
         let is_broadcast = kind == "GOSSIP" && data["pingId"].is_null();
-        if is_broadcast && self.sender.keyring.is_none() {
-            self.check_broadcast(at, &judged.message)?;
+        if is_broadcast
+            && self.sender.keyring.is_none()
+            && let Some(pacing) = &mut self.broadcast_pacing
+        {
+            pacing.check(at, &judged.message)?;
         }
         match (kind, data["pingId"].as_str()) {
             ("PONG", Some(id)) => self.check_answer(to, id, data)?,
@@ -411,7 +384,7 @@ impl TrafficChecker {
     /// # Errors
     /// The first probe without an answer.
     pub fn settled(&mut self) -> Result<(), Violation> {
-        let legacy_ping = self.legacy_pings.drain(..).next();
+        let legacy_ping = self.legacy.take_unanswered();
         let Some((from, probe)) = self.received_probes.take_unanswered().or(legacy_ping) else {
             return Ok(());
         };
@@ -468,27 +441,6 @@ impl TrafficChecker {
         Err(Violation::proven(requirement, expected, actual))
     }
 
-    /// Checks the pause between broadcasts. One broadcast can take several datagrams and some time,
-    /// so only an entry that arrived after its first datagram shows that the next one has begun.
-    fn check_broadcast(&mut self, at: u64, message: &Value) -> Result<(), Violation> {
-        let Some(interval) = self.broadcast_interval else { return Ok(()) };
-        let newest = entries(message).filter_map(|entry| self.arrivals.get(&entry)).max();
-        // A node can read its clock just before an entry arrives.
-        if newest.is_none_or(|arrival| at.min(*arrival) <= self.last_broadcast) {
-            self.last_broadcast = self.last_broadcast.min(at);
-            return Ok(());
-        }
-
-        let pause = at.saturating_sub(self.last_broadcast);
-        self.last_broadcast = at;
-        // The clocks of a node can differ by a millisecond.
-        if pause + 1 >= interval {
-            return Ok(());
-        }
-        let expected = format!("{interval} ms between two broadcasts");
-        Err(Violation::of_rate("MGP1-DIS-004", expected, format!("{pause} ms")))
-    }
-
     /// Checks a probe's `pingId`, and the rate of probes to its address and its host.
     fn check_probe(
         &mut self,
@@ -510,36 +462,6 @@ impl TrafficChecker {
         }
         Ok(())
     }
-
-    /// Checks the answer to a PING of version 0, if the datagram goes to such a node.
-    fn legacy_answer(
-        &mut self,
-        to: SocketAddr,
-        datagram: &[u8],
-    ) -> Result<Option<Judged>, Violation> {
-        let pings = self.legacy_pings.iter().enumerate().filter(|(_, (from, _))| *from == to);
-        let results = pings.map(|(place, (_, ping))| {
-            (place, legacy::check_answer(datagram, ping, self.sender.id.as_deref()))
-        });
-        // The node may answer the PINGs of one source in any order.
-        let Some((place, result)) = results.min_by_key(|(_, result)| result.is_err()) else {
-            return Ok(None);
-        };
-
-        // A message for a version 1 node at the same address can come before the answer.
-        let (_, ping) = &self.legacy_pings[place];
-        let id = &ping["data"]["pingId"];
-        let decoded = decode(&sealed::readable(datagram));
-        if decoded.message().is_some_and(|message| message["data"]["pingId"] != *id) {
-            return Ok(None);
-        }
-
-        self.legacy_pings.remove(place);
-        let message = result
-            .map_err(|expected| Violation::proven("MGP1-LEG-005", expected, beginning(datagram)))?;
-        let (frame, _) = frame::text_of(datagram).expect("it was decoded");
-        Ok(Some(Judged { frame, message, extensions: Extensions::default(), advice: None }))
-    }
 }
 
 /// Removes a seal whatever its time, because the node can handle the datagram at any later time.
@@ -548,12 +470,6 @@ fn frame_of<'a>(datagram: &'a [u8], node: &Sender) -> Option<Cow<'a, [u8]>> {
         Some(keyring) => keyring.open(datagram, sealed::time(datagram)).ok(),
         None => Some(Cow::Borrowed(datagram)),
     }
-}
-
-/// The entries of a message, by key and `timestamp`.
-fn entries(message: &Value) -> impl Iterator<Item = (String, Option<u64>)> {
-    let entries = message["data"]["localData"].as_object().into_iter().flatten();
-    entries.map(|(key, entry)| (key.clone(), entry["timestamp"].as_u64()))
 }
 
 #[cfg(test)]
@@ -586,7 +502,7 @@ mod tests {
     }
 
     fn node_with_a_member() -> TrafficChecker {
-        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, true);
+        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000).with_legacy(true);
         let data = json!({"pingId": "first-question"});
         assert_eq!(send(&mut checker, MEMBER, &message("PING", NODE, data.clone())), None);
         receive(&mut checker, MEMBER, &message("PONG", MEMBER, data));
@@ -729,7 +645,7 @@ mod tests {
 
     #[test]
     fn an_answer_of_version_0_violates_the_version_check_unless_the_node_is_a_bridge() {
-        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
+        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000);
         assert_eq!(send(&mut checker, STRANGER, &legacy("PONG", "q")), Some("MGP1-ENV-001"));
         receive(&mut checker, STRANGER, &legacy("PING", "q"));
         assert_eq!(send(&mut checker, STRANGER, &legacy("PONG", "q")), Some("MGP1-ENV-003"));
@@ -744,7 +660,7 @@ mod tests {
 
     #[test]
     fn a_probe_that_a_peer_reads_late_causes_no_certain_violation() {
-        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
+        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000);
         let data = json!({"pingId": "first-question"});
         let ping = message("PING", NODE, data.clone()).to_string();
         let late = checker.sent(address(MEMBER), ping.as_bytes(), 1, Some(20_000..=30_000));
@@ -756,7 +672,7 @@ mod tests {
 
     #[test]
     fn a_message_without_a_sender_id_is_a_certain_violation() {
-        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
+        let mut checker = TrafficChecker::new(Sender::default(), [], 1_000);
         let ping = message("PING", NODE, json!({"pingId": "first-question"}));
         let ping = crate::spec::message::without(ping, "senderId").to_string();
 
@@ -768,8 +684,7 @@ mod tests {
     #[test]
     fn an_answer_to_a_probe_that_was_sealed_too_far_ahead_is_no_certain_violation() {
         let keyring = crate::Keyring::read(&sealed::key_line(0));
-        let mut checker =
-            TrafficChecker::new(Sender { keyring, ..Sender::default() }, [], 0, false);
+        let mut checker = TrafficChecker::new(Sender { keyring, ..Sender::default() }, [], 0);
         let seal =
             |message: Value| sealed::own_key(0).seal(message.to_string().as_bytes(), 300_100);
 
@@ -781,8 +696,7 @@ mod tests {
     #[test]
     fn a_sealed_datagram_that_a_peer_reads_late_is_no_certain_violation() {
         let keyring = crate::Keyring::read(&sealed::key_line(0));
-        let mut checker =
-            TrafficChecker::new(Sender { keyring, ..Sender::default() }, [], 0, false);
+        let mut checker = TrafficChecker::new(Sender { keyring, ..Sender::default() }, [], 0);
         let ping = message("PING", NODE, json!({"pingId": "first-question"})).to_string();
         let ping = sealed::own_key(0).seal(ping.as_bytes(), 1);
 

@@ -91,14 +91,18 @@ pub struct Violation {
     pub steps: Vec<String>,
     /// The datagrams that show the violation, the most telling first. Empty if the case names none.
     pub evidence: Vec<LoggedDatagram>,
-    /// Whether the test case says that a broken precondition would have this same result.
+    /// Whether the real cause may be a violation of another requirement that the test case relies
+    /// on. If so, the runner runs that requirement's control cases before it assigns the blame.
     pub may_be_symptom: bool,
-    /// Whether the case could not set a parameter, and the failure may only mean that the node's
-    /// default differs from the specification's. Such a failure is a warning.
+    /// Whether the test case could not set a parameter, so the failure may only mean that the
+    /// node's default differs from the specification's. Such a violation is only a warning.
     pub is_about_default: bool,
-    /// Whether it comes from a check of the model that has not been tried on enough nodes.
+    /// Whether the model found the violation with a check that is not in
+    /// [`VETTED`](crate::model::VETTED). Such a check has not been tried on enough correct nodes to
+    /// rule out false alarms, so its violation is only a warning.
     pub is_unvetted: bool,
-    /// Whether it is a crash that may only be a late refusal of invalid settings. It is a warning.
+    /// Whether a node with invalid settings answered and then aborted. The suite cannot tell such a
+    /// crash from a late refusal of those settings, so the violation is only a warning.
     pub may_be_refusal: bool,
     /// The requirement whose check failed first, if that failure was then traced to `requirement`.
     pub symptom: Option<RequirementId>,

@@ -119,8 +119,8 @@ impl AdapterNode {
         let seeds = config["seeds"].as_array().into_iter().flatten();
         let seeds = seeds.filter_map(|seed| seed.as_str()?.parse().ok());
         let legacy = config["legacy"] == true;
-        let checker =
-            TrafficChecker::new(sender, seeds, parameter(config, "gossipInterval"), legacy);
+        let checker = TrafficChecker::new(sender, seeds, parameter(config, "gossipInterval"))
+            .with_legacy(legacy);
         Self::start(adapter, config, now, Some(checker))
     }
 

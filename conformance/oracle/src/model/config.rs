@@ -128,7 +128,12 @@ impl Config {
 
     /// The number of tombstones, or of other entries, that the node may hold.
     pub fn store_limit(&self, is_tombstone: bool) -> usize {
-        if is_tombstone { self.max_tombstones } else { 2 * self.max_entries }
+        if is_tombstone { self.max_tombstones } else { self.non_tombstone_limit() }
+    }
+
+    /// The number of entries other than tombstones that the node may hold.
+    pub fn non_tombstone_limit(&self) -> usize {
+        2 * self.max_entries
     }
 
     /// The size up to which a message certainly fits (MGP1-NET-005).

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use simulation::time::Micros;
 
 use super::{BROKEN, print};
-use crate::cluster::{Scenario, ScenarioEvent, Write, adapters};
+use crate::cluster::{Datagrams, Scenario, ScenarioEvent, Write, adapters};
 use crate::implementation::command::CommandLine;
 use crate::report::printable;
 use crate::verdict::{CaseError, Violation};
@@ -117,7 +117,8 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
     let mut adapter = adapters(&scenario.mix, command)?;
     let began = Instant::now();
     let mut steps = Vec::new();
-    let result = scenario.run_with(&mut adapter, true, has_steps.then_some(&mut steps));
+    let result =
+        scenario.run_with(&mut adapter, Datagrams::Checked, has_steps.then_some(&mut steps));
     if !steps.is_empty() {
         print(&printable(&format!("{}\n", steps.join("\n"))));
     }

@@ -29,7 +29,7 @@ pub(crate) use forgeries::forgery;
 pub use forgeries::{FORGERIES, send_forgeries};
 pub use invariants::{Coverage, Exemption, FailedCheck, Invariant};
 pub use node::ClusterNode;
-pub use scenario::{ClockStep, Scenario, ScenarioEvent, ScenarioResult, Write};
+pub use scenario::{ClockStep, Datagrams, Scenario, ScenarioEvent, ScenarioResult, Write};
 pub use setup::Setup;
 pub use support::Support;
 

@@ -35,6 +35,7 @@ pub enum Shortage {
 }
 
 impl Shortage {
+    /// Makes this the latest shortage, which [`Self::since`] returns.
     pub(crate) fn record(self) -> Self {
         let mut latest = lock(&LATEST);
         latest.retain(|(_, other)| discriminant(other) != discriminant(&self));

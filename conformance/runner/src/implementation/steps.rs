@@ -15,6 +15,25 @@ pub struct SmokeStep {
     pub result: Result<String, Problem>,
 }
 
+/// What a step yields, or why it failed.
+pub(crate) type StepResult<T = ()> = Result<Success<T>, Problem>;
+
+/// What a successful step yields.
+#[derive(Debug)]
+pub struct Success<T = ()> {
+    /// A description of what the suite saw.
+    pub seen: String,
+    /// A value for later steps.
+    pub value: T,
+}
+
+impl Success {
+    /// A success that has no value for later steps.
+    pub(crate) fn seeing(seen: impl Into<String>) -> Self {
+        Self { seen: seen.into(), value: () }
+    }
+}
+
 /// Why a step failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
@@ -69,15 +88,10 @@ impl<'a> Steps<'a> {
         Self { report }
     }
 
-    /// Reports one step. A successful `result` holds what the suite saw and a value for later steps.
-    /// Returns that value, or the failed step.
-    pub fn step<T>(
-        &mut self,
-        name: &'static str,
-        result: Result<(String, T), Problem>,
-    ) -> Result<T, SmokeStep> {
+    /// Reports one step. Returns its value for later steps, or the failed step.
+    pub fn step<T>(&mut self, name: &'static str, result: StepResult<T>) -> Result<T, SmokeStep> {
         match result {
-            Ok((seen, value)) => {
+            Ok(Success { seen, value }) => {
                 (self.report)(&SmokeStep { name, result: Ok(seen) });
                 Ok(value)
             }

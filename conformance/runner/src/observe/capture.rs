@@ -166,15 +166,14 @@ impl Capture {
         }
 
         let nodes = node_addresses(&self.datagrams);
-        self.datagrams.retain(|datagram| {
-            let lacks_key = !datagram.is_sealed
+        let lacks_key = |datagram: &mut CapturedDatagram| {
+            !datagram.is_sealed
                 && sealed::is_sealed(&datagram.payload)
-                && (nodes.contains(&datagram.from) || nodes.contains(&datagram.to));
-            if lacks_key {
-                self.sealed.add(datagram.number);
-            }
-            !lacks_key
-        });
+                && (nodes.contains(&datagram.from) || nodes.contains(&datagram.to))
+        };
+        for datagram in self.datagrams.extract_if(.., lacks_key) {
+            self.sealed.add(datagram.number);
+        }
     }
 }
 

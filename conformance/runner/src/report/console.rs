@@ -12,7 +12,7 @@ use super::cause::{headlines, second_causes};
 use super::crash::{self, Crash};
 use super::description::{describe, describe_on, heading};
 use super::facts::{self, Depth, Fact, clip};
-use super::standing::{Standing, further_not_run};
+use super::standing::{ProfileRow, Standing, further_not_run};
 use super::{Screen, adapter, common_causes, in_order, matrix, printable, shorten};
 use crate::run::{
     Conformance, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, Retry, StatusCounts,
@@ -52,9 +52,10 @@ pub fn cause(results: &Results) -> Option<String> {
     Some(first + &Screen::default().fill("", &headlines(results).join("\n")))
 }
 
-/// Renders the whole report for a file or a pipe.
-pub fn render(results: &Results, seed: u64, has_colors: bool) -> String {
-    Layout { screen: Screen { width: None, has_colors }, ..Layout::default() }.render(results, seed)
+/// Renders the whole report for a file or a pipe, without colors.
+pub fn render(results: &Results, seed: u64) -> String {
+    let screen = Screen { width: None, has_colors: false };
+    Layout { screen, ..Layout::default() }.render(results, seed)
 }
 
 /// Which test cases the reader is interested in.
@@ -358,7 +359,7 @@ fn verdicts(results: &Results, screen: Screen) -> String {
     for name in names {
         let Standing { summary, profiles, facts } = Standing::of(name, results);
         text += &screen.fill("", summary.unwrap_or(name));
-        for (profile, verdict, explanation) in profiles {
+        for ProfileRow { profile, verdict, explanation } in profiles {
             let style = match verdict {
                 Conformance::Conformant => Style::new().green(),
                 Conformance::Partial | Conformance::NotTested => Style::new().yellow(),

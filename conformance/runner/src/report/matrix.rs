@@ -75,7 +75,10 @@ fn new_table() -> Table {
 pub fn markdown(results: &Results, escape: fn(&str) -> String) -> String {
     let all = Vec::from_iter(&results.outcomes);
     let (table, legend) = match results.mode {
-        Mode::Run => (group_table(results, &all, false, escape), legend(&all).join(" ")),
+        Mode::Run => {
+            let has_colors = false;
+            (group_table(results, &all, has_colors, escape), legend(&all).join(" "))
+        }
         Mode::Interop => {
             let grid = ScenarioGrid::of(results);
             let headings = grid.columns.iter().map(|heading| escape(heading));

@@ -1,18 +1,33 @@
 //! Where one implementation stands, with each thing said once. The terminal and HTML show this.
 
+use serde::{Serialize, Serializer};
+
 use super::facts::{self, Fact};
 use crate::run::{Conformance, NotRun, Part, ProfileVerdict, Results, StatusCounts};
 use crate::text::clauses;
 
 /// The verdicts of one implementation.
-#[derive(serde::Serialize)]
+#[derive(Serialize)]
 pub(super) struct Standing<'a> {
     /// One sentence, if the run has accounted for its test cases.
     pub(super) summary: Option<&'a str>,
-    /// The name, verdict and explanation of each profile.
-    pub(super) profiles: Vec<(&'a str, Conformance, String)>,
+    pub(super) profiles: Vec<ProfileRow<'a>>,
     /// What concerns several profiles.
     pub(super) facts: Vec<Fact>,
+}
+
+/// The verdict of one profile.
+pub(super) struct ProfileRow<'a> {
+    pub(super) profile: &'a str,
+    pub(super) verdict: Conformance,
+    pub(super) explanation: String,
+}
+
+/// The script of the HTML report reads a row as an array.
+impl Serialize for ProfileRow<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.profile, self.verdict, &self.explanation).serialize(serializer)
+    }
 }
 
 impl<'a> Standing<'a> {
@@ -27,7 +42,7 @@ impl<'a> Standing<'a> {
         let row = |profile: &'a ProfileVerdict| {
             let own = profile.obstacle.as_deref().filter(|obstacle| Some(*obstacle) != shared);
             let explanation = clauses(&[&profile.finding, own.unwrap_or_default()]);
-            (profile.profile.as_str(), profile.verdict, explanation)
+            ProfileRow { profile: &profile.profile, verdict: profile.verdict, explanation }
         };
 
         let mut facts = Vec::from_iter(shared.map(|obstacle| ("incomplete", obstacle.to_owned())));

@@ -15,7 +15,7 @@ use simulation::time::Micros;
 
 pub use schedules::{FOCUSES, Features, schedule};
 
-use crate::cluster::{Coverage, Invariant, Scenario, ScenarioResult, Support};
+use crate::cluster::{Coverage, Datagrams, Invariant, Scenario, ScenarioResult, Support};
 use crate::implementation::Adapter;
 use crate::lock;
 use crate::verdict::{CaseError, Violation};
@@ -174,8 +174,12 @@ impl Search {
             let in_schedule = |error| format!("schedule {number}: {error}");
             scenario.check().map_err(in_schedule)?;
 
-            let checks_datagrams = index.is_multiple_of(CHECKED_EVERY);
-            let result = scenario.run_with(adapter, checks_datagrams, None);
+            let datagrams = if index.is_multiple_of(CHECKED_EVERY) {
+                Datagrams::Checked
+            } else {
+                Datagrams::Unchecked
+            };
+            let result = scenario.run_with(adapter, datagrams, None);
             let failure = first_violation(&result).map_err(in_schedule)?;
             let count = lock(total).add(result.ok());
             progress(SearchProgress::Ran(count));

@@ -4,7 +4,8 @@ use serde_json::{Map, Value, json};
 
 use super::edit::Edit;
 use super::sequence::{
-    Body, DigestChoice, EntryKind, Moment, Oddity, Peer, SymbolicEntry, SymbolicMessage,
+    Body, DigestChoice, EntryKind, Heartbeat, LeaseItem, Moment, Oddity, Peer, SymbolicEntry,
+    SymbolicMessage,
 };
 use super::spelling::{Spelling, spell};
 use crate::oracle::model::{MessageType, Model, Sent, Time};
@@ -226,11 +227,13 @@ impl Peers {
         }
 
         if let Some(heartbeats) = &symbolic.heartbeats {
-            message["data"]["heartbeats"] =
-                heartbeats.iter().map(|(peer, age)| (self.address(*peer), *age)).collect();
+            message["data"]["heartbeats"] = heartbeats
+                .iter()
+                .map(|Heartbeat { peer, age }| (self.address(*peer), *age))
+                .collect();
         }
 
-        for (writer, time, cutoff) in &symbolic.leases {
+        for LeaseItem { writer, time, cutoff } in &symbolic.leases {
             message["leases"][writer] = json!([time, self.moment(*cutoff, "", writer, model)]);
         }
     }

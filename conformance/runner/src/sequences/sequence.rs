@@ -230,17 +230,59 @@ pub(super) struct SymbolicMessage {
     pub body: Body,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub entries: Vec<SymbolicEntry>,
-    /// Peers, or the node itself for `None`, with their ages in tenths of a second.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub heartbeats: Option<Vec<(Option<usize>, Time)>>,
-    /// The items of `leases`: a writer, a time and a cutoff.
+    pub heartbeats: Option<Vec<Heartbeat>>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub leases: Vec<(String, Time, Moment)>,
+    pub leases: Vec<LeaseItem>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oddity: Option<Oddity>,
     /// Changes to the finished message, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edits: Vec<Edit>,
+}
+
+/// An item of a message's `heartbeats`. A file stores it as the array `[peer, age]`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(from = "(Option<usize>, Time)", into = "(Option<usize>, Time)")]
+pub(super) struct Heartbeat {
+    /// The peer that the heartbeat is about, or `None` for the node itself.
+    pub peer: Option<usize>,
+    /// In tenths of a second.
+    pub age: Time,
+}
+
+impl From<(Option<usize>, Time)> for Heartbeat {
+    fn from((peer, age): (Option<usize>, Time)) -> Self {
+        Self { peer, age }
+    }
+}
+
+impl From<Heartbeat> for (Option<usize>, Time) {
+    fn from(heartbeat: Heartbeat) -> Self {
+        (heartbeat.peer, heartbeat.age)
+    }
+}
+
+/// An item of a message's `leases`. A file stores it as the array `[writer, time, cutoff]`.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(from = "(String, Time, Moment)", into = "(String, Time, Moment)")]
+pub(super) struct LeaseItem {
+    pub writer: String,
+    /// How much of the writer's lease is left.
+    pub time: Time,
+    pub cutoff: Moment,
+}
+
+impl From<(String, Time, Moment)> for LeaseItem {
+    fn from((writer, time, cutoff): (String, Time, Moment)) -> Self {
+        Self { writer, time, cutoff }
+    }
+}
+
+impl From<LeaseItem> for (String, Time, Moment) {
+    fn from(item: LeaseItem) -> Self {
+        (item.writer, item.time, item.cutoff)
+    }
 }
 
 /// The type of a message, and the fields that depend on the type.

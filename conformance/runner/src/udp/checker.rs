@@ -36,7 +36,8 @@ pub(super) fn of(launcher: &dyn Launcher, settings: &NodeSettings) -> TrafficChe
         written_keys(settings).collect(),
     );
 
-    let checker = TrafficChecker::new(sender, settings.seeds.clone(), interval, settings.legacy)
+    let checker = TrafficChecker::new(sender, settings.seeds.clone(), interval)
+        .with_legacy(settings.legacy)
         .with_broadcast_interval(parameters::default("broadcastInterval"))
         .with_history(has_history.then(|| history(launcher, settings)))
         .with_application(application);

@@ -373,7 +373,7 @@ mod tests {
         };
 
         let checkers = TrafficCheckers::default();
-        checkers.add(node, TrafficChecker::new(Sender::default(), [], 100, false));
+        checkers.add(node, TrafficChecker::new(Sender::default(), [], 100));
         let log = DatagramLog::new(Arc::new(checkers));
 
         let request = log.received(node, peer, &datagram(peer, request));

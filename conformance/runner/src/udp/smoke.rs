@@ -13,7 +13,7 @@ use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, ReceivedDatagram, Timeout, UdpPeer};
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
-use crate::implementation::steps::{Problem, SmokeStep, Steps};
+use crate::implementation::steps::{Problem, SmokeStep, StepResult, Steps, Success};
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched};
 use crate::spec::message;
 use crate::verdict::CaseError;
@@ -27,10 +27,10 @@ const HOUR_MS: u64 = 3_600_000;
 const INTRODUCTIONS: usize = 20;
 
 /// Checks that a timestamp is within an hour of now, which a time in seconds is not.
-fn check_timestamp(sent: u64) -> Result<(String, ()), Problem> {
+fn check_timestamp(sent: u64) -> StepResult {
     let now = message::wall_ms();
     if sent.abs_diff(now) < HOUR_MS {
-        return Ok((format!("{sent}"), ()));
+        return Ok(Success::seeing(format!("{sent}")));
     }
     let expected = format!("about {now}: milliseconds since 1970");
     Err(Problem::new(sent, &expected, "`mumbai-conformance spec MGP1-ENV-001`"))
@@ -62,7 +62,7 @@ fn start_problem(why: String) -> Problem {
 /// datagram, and ends it.
 pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Result<(), SmokeStep> {
     let mut steps = Steps::new(report);
-    let bound = bind_peer().map(|peer| (peer.address().to_string(), peer));
+    let bound = bind_peer().map(|peer| Success { seen: peer.address().to_string(), value: peer });
     let peer = steps.step("the suite has a UDP port", bound)?;
 
     let mut settings = NodeSettings {
@@ -77,7 +77,7 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
         launched = launcher.launch(&settings);
     }
     let started = match launched {
-        Ok(node) => Ok((format!("a PONG from {}", node.address()), node)),
+        Ok(node) => Ok(Success { seen: format!("a PONG from {}", node.address()), value: node }),
         Err(why) => Err(start_problem(why.to_string())),
     };
     let node = steps.step("a node starts and answers a PING", started)?;
@@ -134,7 +134,7 @@ impl NodeSteps<'_, '_> {
 
         let answer = self.step(
             "the PONG has the pingId of the PING",
-            answered.map(|answer| (describe(&answer), answer)),
+            answered.map(|answer| Success { seen: describe(&answer), value: answer }),
         )?;
         self.step("its `timestamp` is the time of this host", check_timestamp(answer.sent_at()))
     }
@@ -209,7 +209,7 @@ impl NodeSteps<'_, '_> {
             let read = format!("the started process has ended, but {address} still answers");
             Err(Problem::new(read, NO_SIGNAL, documented))
         } else {
-            Ok((format!("nothing answers on {address}"), ()))
+            Ok(Success::seeing(format!("nothing answers on {address}")))
         };
 
         self.node.kill();
@@ -236,7 +236,7 @@ impl NodeSteps<'_, '_> {
         let result = match seen {
             Some(datagram) => match problem_of_datagram(&datagram) {
                 Some(problem) => Err(problem),
-                None => Ok((describe(&datagram), ())),
+                None => Ok(Success::seeing(describe(&datagram))),
             },
             None => {
                 let read = format!("{} other datagrams", self.peer.received_count());
@@ -247,11 +247,7 @@ impl NodeSteps<'_, '_> {
     }
 
     /// Reports a step. A failure shows the node's log, and blames the node's exit if there was one.
-    fn step<T>(
-        &mut self,
-        mut name: &'static str,
-        result: Result<(String, T), Problem>,
-    ) -> Result<T, SmokeStep> {
+    fn step<T>(&mut self, mut name: &'static str, result: StepResult<T>) -> Result<T, SmokeStep> {
         let Err(mut problem) = result else { return self.steps.step(name, result) };
         if let Some(exit) = self.node.unexpected_exit() {
             name = "it keeps running";

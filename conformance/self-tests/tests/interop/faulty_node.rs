@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::net::{SocketAddr, UdpSocket};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
@@ -150,6 +151,8 @@ impl FaultyNode {
         let _ = self.socket.send_to(&datagram, to);
     }
 
+    /// Returns whether the member is DEAD and has been silent for more than two gossip rounds. The
+    /// node therefore still answers a DEAD member that contacts it, but never makes contact itself.
     fn has_given_up_on(&self, address: SocketAddr) -> bool {
         let round = Duration::from_millis(self.settings.gossip_interval_ms);
         self.machine.member_state(address) == Some(State::Dead)
@@ -164,6 +167,9 @@ fn keys(settings: &NodeSettings) -> Option<Keyring> {
     if read()? == text { text.parse().ok() } else { None }
 }
 
+/// Where the header of a sealed datagram has the id of its key.
+const KEY_ID: Range<usize> = 1..5;
+
 /// Changes the `data` of the message in a datagram, which may be compressed or encrypted.
 fn edit(datagram: &[u8], change: impl FnOnce(&mut Value)) -> Vec<u8> {
     let text = frame::text_of(&sealed::readable(datagram)).map(|(_, text)| text);
@@ -177,8 +183,9 @@ fn edit(datagram: &[u8], change: impl FnOnce(&mut Value)) -> Vec<u8> {
         return datagram.to_vec();
     }
 
+    // If the datagram was sealed, seal the new text with the same key.
     let text = message.to_string().into_bytes();
-    match sealed::own_keys().iter().find(|key| datagram[1..5] == key.id()) {
+    match sealed::own_keys().iter().find(|key| datagram[KEY_ID] == key.id()) {
         Some(key) => key.seal(&text, sealed::time(datagram)),
         None => text,
     }

@@ -1,6 +1,6 @@
 //! The invariant checker, tried on nodes whose adapter misbehaves on purpose.
 
-use conformance::cluster::{Exemption, Invariant, Scenario, ScenarioResult};
+use conformance::cluster::{Datagrams, Exemption, Invariant, Scenario, ScenarioResult};
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::{Adapter, AdapterError};
 use conformance::oracle;
@@ -23,7 +23,8 @@ fn run(
 ) -> ScenarioResult {
     let scenario: Scenario = toml::from_str(file).unwrap();
     scenario.check().unwrap();
-    scenario.run_with(&mut Tampered(RustInProcess::default(), tamper), false, None).unwrap()
+    let mut adapter = Tampered(RustInProcess::default(), tamper);
+    scenario.run_with(&mut adapter, Datagrams::Unchecked, None).unwrap()
 }
 
 fn violated(result: &ScenarioResult) -> Vec<(Invariant, &'static str)> {

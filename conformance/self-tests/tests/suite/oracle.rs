@@ -180,7 +180,7 @@ fn a_long_text_that_is_not_compressed_is_advised_against() {
 /// the node with the `pingId` `q`.
 fn watched(sends: &[(u64, Value)]) -> Result<(), Violation> {
     let peer = ([127, 0, 0, 1], 9001).into();
-    let mut checker = TrafficChecker::new(Sender::default(), [], 1_000, false);
+    let mut checker = TrafficChecker::new(Sender::default(), [], 1_000);
 
     let first = sent("PING", json!({"pingId": "first-question"})).to_string();
     checker.sent(peer, first.as_bytes(), 0, None)?;

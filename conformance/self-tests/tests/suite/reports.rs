@@ -212,7 +212,7 @@ fn the_steps_of_a_cluster_failure_replace_its_last_datagrams() {
     let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Cluster, Verdict::Fail(violation.into()))];
     let results = Results { outcomes, ..Results::default() };
 
-    let terminal = console::render(&results, 1, false);
+    let terminal = console::render(&results, 1);
     assert!(!terminal.contains("sent to"), "{terminal}");
     for text in [
         terminal,
@@ -268,7 +268,7 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
         let results = Results { outcomes, ..Results::default() };
 
         roxmltree::Document::parse(&junit::report(&results, &about()).unwrap()).unwrap();
-        for text in [console::render(&results, 1, false), summary::markdown(&results)] {
+        for text in [console::render(&results, 1), summary::markdown(&results)] {
             assert!(text.contains("red "));
             assert_eq!(text.contains("\\u{202e}"), portion.contains(&'\u{202e}'));
             assert_eq!(text.find(is_harmful), None);
@@ -279,7 +279,7 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
 #[test]
 fn the_console_begins_with_the_cause_and_shows_what_proves_each_failure() {
     let _snapshots = crate::use_own_snapshots();
-    insta::assert_snapshot!(console::render(&results(), 1, false));
+    insta::assert_snapshot!(console::render(&results(), 1));
 }
 
 const TERMINAL: Screen = Screen { width: Some(100), has_colors: false };
@@ -350,7 +350,7 @@ fn a_matrix_that_is_wider_than_the_terminal_is_left_out() {
     let outcomes = cases::quick(1).iter().map(error).collect();
     let results = Results { outcomes, ..Results::default() };
 
-    assert!(console::render(&results, 1, false).contains("| implementation "));
+    assert!(console::render(&results, 1).contains("| implementation "));
     assert!(!in_terminal(&results).contains("| implementation "));
 }
 
@@ -362,7 +362,7 @@ fn skipped_cases_are_named_and_their_missing_placeholders_share_a_line() {
     };
     let outcomes = ["set", "seed", "set", "host"].into_iter().enumerate().map(skipped).collect();
 
-    let text = console::render(&Results { outcomes, ..Results::default() }, 1, false);
+    let text = console::render(&Results { outcomes, ..Results::default() }, 1);
     let note = "4 skipped: the command has no {host}, {seed} or {set} \
         (MGP1-STO-006/0, MGP1-STO-006/1 and 2 more)\n";
     assert!(text.starts_with(note), "{text}");
@@ -387,7 +387,7 @@ fn the_console_counts_failures_that_hardly_anybody_would_read() {
     let failure = |number| outcome(&format!("MGP1-STO-006/{number}"), Needs::Core, fail());
     let results = Results { outcomes: (0..50).map(failure).collect(), ..Results::default() };
 
-    let text = console::render(&results, 1, false);
+    let text = console::render(&results, 1);
     assert_eq!(text.matches("FAIL ").count(), 10);
     assert!(text.contains("\n40 more: MGP1-STO-006 (40)\n"));
 }
@@ -415,7 +415,7 @@ fn a_common_cause_counts_only_the_failures_that_violate_its_requirement() {
 
 #[test]
 fn the_console_names_and_shows_the_most_common_cause_even_if_its_cases_come_last() {
-    let text = console::render(&failures_with_two_causes(), 1, false);
+    let text = console::render(&failures_with_two_causes(), 1);
 
     assert!(text.contains("broken: start with MGP1-STO-006/first: it violates MGP1-STO-006\n"));
     let most = "then read MGP1-DIS-003/0: it violates MGP1-LIV-002, which 24 of 36 failures share";
@@ -439,7 +439,7 @@ fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
     };
 
     let results = Results { outcomes: (0..10).map(failure).collect(), ..Results::default() };
-    let text = console::render(&results, 1, false);
+    let text = console::render(&results, 1);
 
     assert!(text.lines().count() < 100, "{text}");
     assert!(text.len() < 10_000, "{text}");
@@ -454,7 +454,7 @@ fn a_crash_shows_the_first_datagrams_that_the_node_did_not_answer() {
     crash.transcript.extend(vec![futile; 50]);
 
     let outcomes = vec![Outcome { has_crashed: true, ..crash }];
-    let text = console::render(&Results { outcomes, ..Results::default() }, 1, false);
+    let text = console::render(&Results { outcomes, ..Results::default() }, 1);
     assert!(text.contains(" 5 ms  got from"), "{text}");
 }
 
@@ -481,8 +481,7 @@ fn a_crash_in_many_cases_is_one_message_on_the_last_screen() {
 #[test]
 fn the_matrix_counts_a_failure_under_the_violated_requirement() {
     let failure = outcome("MGP1-LIV-008/a", Needs::Wire, Verdict::fail("MGP1-JSN-009", "x", "y"));
-    let text =
-        console::render(&Results { outcomes: vec![failure], ..Results::default() }, 1, false);
+    let text = console::render(&Results { outcomes: vec![failure], ..Results::default() }, 1);
     assert!(text.contains("| JSN "), "{text}");
     assert!(!text.contains("| LIV "), "{text}");
 }
@@ -549,7 +548,7 @@ fn no_report_contains_a_key() {
         json::report(&results, &about(), &[]).to_string(),
         html::page(&results, &about(), &[]),
         junit::report(&results, &about()).unwrap(),
-        console::render(&results, 1, false),
+        console::render(&results, 1),
     ];
 
     let bundles = bundle::write_all(&folder().join("sealed"), &results, &about()).unwrap();

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use conformance::audit::{self, Copy};
-use conformance::cluster::{Invariant, Scenario, ScenarioResult};
+use conformance::cluster::{Datagrams, Invariant, Scenario, ScenarioResult};
 use conformance::implementation::adapter::in_process::RustInProcess;
 use conformance::implementation::adapter::mixed::Mixed;
 use conformance::implementation::build::checkout;
@@ -169,8 +169,8 @@ fn every_planted_fault_of_the_python_node_is_found_within_3000_schedules() {
         println!("{}: schedule {}: {}", fault.name, found.number, found.violation.actual);
 
         // The fault is the cause only if the same schedule breaks nothing without it.
-        for is_checked in [true, false] {
-            let result = found.scenario.run_with(&mut *correct, is_checked, None);
+        for datagrams in [Datagrams::Checked, Datagrams::Unchecked] {
+            let result = found.scenario.run_with(&mut *correct, datagrams, None);
             assert_eq!(result.expect("a correct node").failed, []);
         }
     }

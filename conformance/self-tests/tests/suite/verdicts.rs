@@ -270,7 +270,7 @@ fn screen_over_udp(retried: usize) -> String {
     let mut node = Implementation::named("node", String::new());
     node.wire_command = CommandLine::parse("node").ok();
     results.coverage = vec![Coverage::of(&node, &Vec::from_iter(&*SUITE), &results)];
-    console::render(&results, 1, false)
+    console::render(&results, 1)
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn every_format_shows_the_same_verdicts_and_marks_a_retry() {
     let results = assessed(results);
     assert_eq!(verdicts(&results)[1..], [Partial, Failed, NotTested]);
 
-    let terminal = console::render(&results, 1, false);
+    let terminal = console::render(&results, 1);
     let report = json::report(&results, &about(), &[]);
     let xml = junit::report(&results, &about()).unwrap();
     let document = roxmltree::Document::parse(&xml).unwrap();

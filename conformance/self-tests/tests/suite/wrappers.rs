@@ -259,7 +259,7 @@ fn a_python_client_that_relays_like_podman_stops_its_node_after_an_attempt_to_pa
         let launcher = project.launcher(&format!("{wrapper} {}", python("slow_client.py 0.2")));
         let mut node = launcher.launch(&NodeSettings::default()).unwrap();
 
-        assert!(!node.stop());
+        assert!(!node.pause());
         drop(node);
         assert_eq!(project.kill_survivors(), 0, "{wrapper}");
     }

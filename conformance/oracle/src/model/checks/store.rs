@@ -126,7 +126,7 @@ pub fn read(ledger: &Ledger, node: &Node, key: &str, entry: &Value) -> Checked {
         Duty::May => {}
     }
 
-    if let Some(held) = held.filter(|_| is_shown) {
+    if is_shown && let Some(held) = held {
         require!(ledger, "JSN-014/read" => json_equal(&entry["value"], &held.value),
             expected "readers of {key:?} to see {holds}", got "{entry}");
     }

@@ -35,8 +35,10 @@ pub struct Deadlines(BTreeMap<(Name, String), Time>);
 
 impl Deadlines {
     fn since(&self, due: &Due, now: Time) -> Time {
-        let earlier = self.0.get(&(due.check, due.what.clone())).filter(|_| !due.restarts);
-        earlier.copied().unwrap_or(now)
+        if due.restarts {
+            return now;
+        }
+        self.0.get(&(due.check, due.what.clone())).copied().unwrap_or(now)
     }
 
     /// For how long the node has left this duty undone.

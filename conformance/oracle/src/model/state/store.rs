@@ -144,7 +144,7 @@ impl Store {
             && entry.deleted
             && handled.contains(entry)
             && kept.filter(|other| is_evicted_before(me, entry, other)).count()
-                >= me.config().store_limit(true)
+                >= me.config().max_tombstones
     }
 
     /// Whether the node treats an entry that changed its store as a new entry (chapter 7).
@@ -216,7 +216,7 @@ impl Store {
         let values =
             self.entries.values().chain(message.entries.values()).filter(|entry| !entry.deleted);
         let may_overflow =
-            message.entries.len() > 1 && values.count() > me.config().store_limit(false);
+            message.entries.len() > 1 && values.count() > me.config().non_tombstone_limit();
 
         for (key, entry) in &message.entries {
             let mut skip = |reason: &str| skipped.push((key.clone(), reason.to_owned()));

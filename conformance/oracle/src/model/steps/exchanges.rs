@@ -19,8 +19,8 @@ fn requests_in(sent: &[Sent]) -> impl Iterator<Item = &Sent> {
 /// Adds the hypotheses in which the node gives up an exchange, and applies a received response.
 pub fn advance(node: &mut Node, ledger: &Ledger, sent: &[Sent], actual: &Entries) {
     let verified = node.handled.received().filter(|received| received.is_verified());
-    let response =
-        verified.map(|received| &received.message).filter(|_| node.handled.is_response());
+    let message = verified.map(|received| &received.message);
+    let response = message.filter(|message| message.kind == MessageType::Response);
     node.exchanges.note_response(response);
 
     let known = node.exchanges.hypotheses();

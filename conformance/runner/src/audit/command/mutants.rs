@@ -10,10 +10,18 @@ use super::{Audit, Report, select, workers};
 use crate::audit::mutants::{self, Measurement, Mutant, Severity, WorstResult};
 use crate::cases::{self, Case};
 use crate::run::in_parallel;
-use crate::spec::message::with;
+use crate::spec::message;
+
+/// The results of the suite for a sample of mutants.
+struct Measurements {
+    /// The node without a mutant, which must pass.
+    baseline: Measurement,
+    /// One measurement for each mutant, in the sample's order.
+    of_mutants: Vec<Measurement>,
+}
 
 /// Measures a sample of mutants. A survivor is not a problem, because many mutants are correct
-/// nodes. The only problem is a node that does not pass without any mutant.
+/// nodes. The only problem is a baseline that does not pass.
 pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Result<Report, String> {
     let mut sample = mutants::sample(repository, count, audit.seed)?;
     select(&mut sample.mutants, &audit.faults, |mutant| [&mutant.name]).map_err(|pattern| {
@@ -21,56 +29,67 @@ pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Resu
     })?;
     let cases = audit.select_cases(cases::quick(cases::seed::DEFAULT))?;
 
-    let (control, measured) = measure_all(repository, &cases, &sample.mutants)?;
-    let unchanged = control.with_model;
+    let Measurements { baseline, of_mutants } = measure_all(repository, &cases, &sample.mutants)?;
+    let baseline = baseline.with_model;
 
     let mut text = format!(
         "{}\n{} of {} mutants, seed {}\nwithout the model: {}\nwith the model: {}\n",
-        table(&sample.mutants, &measured),
-        measured.len(),
+        table(&sample.mutants, &of_mutants),
+        of_mutants.len(),
         sample.population,
         audit.seed,
-        totals(measured.iter().map(|measurement| &measurement.without_model)),
-        totals(measured.iter().map(|measurement| &measurement.with_model)),
+        totals(of_mutants.iter().map(|measurement| &measurement.without_model)),
+        totals(of_mutants.iter().map(|measurement| &measurement.with_model)),
     );
-    if let Some(summary) = &unchanged.summary {
+    if let Some(summary) = &baseline.summary {
         text += &format!(
             "error: these totals are invalid, because the node does not pass without a mutant; \
              fix that first: {}: {summary}\n",
-            cell(&unchanged)
+            cell(&baseline)
         );
     }
 
-    let rows = sample.mutants.iter().zip(&measured);
-    let rows =
-        rows.map(|(mutant, measured)| with(json!(measured), "mutant", json!(mutant))).collect();
-    Ok(Report { text, json: rows, has_problems: unchanged.severity != Severity::Pass })
+    let rows = sample.mutants.iter().zip(&of_mutants);
+    let rows = rows
+        .map(|(mutant, measurement)| message::with(json!(measurement), "mutant", json!(mutant)));
+    Ok(Report { text, json: rows.collect(), has_problems: baseline.severity != Severity::Pass })
 }
 
-/// Measures the node without a mutant and with each mutant, and prints a line of progress for each.
+/// Measures the baseline and each mutant, and prints a line of progress for each.
 fn measure_all(
     repository: &Path,
     cases: &[Case],
     mutants: &[Mutant],
-) -> Result<(Measurement, Vec<Measurement>), String> {
-    let nodes = Vec::from_iter([None].into_iter().chain(mutants.iter().map(Some)));
+) -> Result<Measurements, String> {
+    // The baseline is the first job, so that it runs in parallel with the mutants.
+    let baseline_job = None;
+    let mut jobs = vec![baseline_job];
+    jobs.extend(mutants.iter().map(Some));
+
     let done = AtomicUsize::new(0);
-    let measured = in_parallel(&nodes, workers(), |mutant| {
-        let measured = mutants::measure(repository, cases, *mutant)?;
+    let results = in_parallel(&jobs, workers(), |mutant| {
+        let measurement = mutants::measure(repository, cases, *mutant)?;
 
         let count = done.fetch_add(1, Ordering::Relaxed) + 1;
         let name = mutant.map_or("no mutant", |mutant| &mutant.name);
-        let without = cell(&measured.without_model);
-        let with = cell(&measured.with_model);
-        let model =
-            if with == without { String::new() } else { format!("; with the model, {with}") };
-        eprintln!("{count}/{} {name}: {without}{model}", nodes.len());
-        Ok(measured)
+        eprintln!("{count}/{} {name}: {}", jobs.len(), describe(&measurement));
+        Ok(measurement)
     });
 
-    let mut measured = measured.into_iter().collect::<Result<Vec<Measurement>, String>>()?;
-    let control = measured.remove(0);
-    Ok((control, measured))
+    let mut measurements = results.into_iter().collect::<Result<Vec<Measurement>, String>>()?;
+    let baseline = measurements.remove(0);
+    Ok(Measurements { baseline, of_mutants: measurements })
+}
+
+/// Describes the result without the model, and the result with the model if it differs.
+fn describe(measurement: &Measurement) -> String {
+    let without_model = cell(&measurement.without_model);
+    let with_model = cell(&measurement.with_model);
+    if with_model == without_model {
+        without_model
+    } else {
+        format!("{without_model}; with the model, {with_model}")
+    }
 }
 
 fn cell(finding: &WorstResult) -> String {
@@ -83,11 +102,11 @@ fn cell(finding: &WorstResult) -> String {
     }
 }
 
-fn table(mutants: &[Mutant], measured: &[Measurement]) -> Table {
+fn table(mutants: &[Mutant], measurements: &[Measurement]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::ASCII_MARKDOWN);
     table.set_header(["mutant", "without the model", "with the model"]);
-    for (mutant, Measurement { without_model, with_model }) in mutants.iter().zip(measured) {
+    for (mutant, Measurement { without_model, with_model }) in mutants.iter().zip(measurements) {
         table.add_row([mutant.name.clone(), cell(without_model), cell(with_model)]);
     }
     table

@@ -41,9 +41,12 @@ use crate::cases::seed::Seed;
 /// must tolerate a sudden load, because `cargo test` starts its CPU-bound cases while they run.
 pub(super) fn cases(seed: Seed, busy_steps: u32) -> Vec<Case> {
     [
+        // First, the cases that many other cases rely on.
         series::basic_messages::cases(),
         ch08_sync::digests::cases(),
         ch05_members::probes::cases(),
+        // Then the remaining cases, roughly the slowest first. A `vec!` only groups cases that are
+        // listed one by one.
         vec![
             ch07_dissemination::periodic_gossip::steady_traffic(),
             ch10_errors::send_errors(),
@@ -105,6 +108,7 @@ pub(super) fn cases(seed: Seed, busy_steps: u32) -> Vec<Case> {
         series::operations::cases(seed),
         series::operations::busy::cases(seed, busy_steps),
         vec![ch10_races::stream_of_entries()],
+        // Last, the timelines, which read the state through several other rules.
         series::timelines::cases(),
     ]
     .into_iter()

@@ -5,6 +5,7 @@ mod runner;
 mod validation;
 
 pub use result::ScenarioResult;
+pub use runner::Datagrams;
 
 use std::fmt;
 use std::path::Path;

@@ -18,6 +18,15 @@ use crate::verdict::CaseError;
 /// Seconds after the end of a scenario in which the nodes must converge.
 const CONVERGE_WITHIN: u64 = 120;
 
+/// Whether the oracle checks each datagram of a scenario. The invariants are checked either way.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Datagrams {
+    /// The oracle checks every datagram.
+    Checked,
+    /// The oracle checks no datagram, so the scenario runs about twice as fast.
+    Unchecked,
+}
+
 /// Something that the runner does at a planned time.
 enum PlannedStep<'s> {
     Begin(&'s ScenarioEvent),
@@ -36,17 +45,17 @@ impl Scenario {
     /// A datagram violated a requirement, the adapter failed, or the adapter lacks a capability that
     /// the scenario needs. Violated invariants are part of the result instead.
     pub fn run(&self, adapter: &mut dyn Adapter) -> Result<ScenarioResult, CaseError> {
-        self.run_with(adapter, true, None)
+        self.run_with(adapter, Datagrams::Checked, None)
     }
 
-    /// Runs the scenario, about twice as fast if datagrams are not checked. Whatever the result,
-    /// `steps` receives everything that happened.
+    /// Runs the scenario. Whatever the result, `steps` receives everything that happened.
     pub fn run_with(
         &self,
         adapter: &mut dyn Adapter,
-        checks_datagrams: bool,
+        datagrams: Datagrams,
         mut steps: Option<&mut Vec<String>>,
     ) -> Result<ScenarioResult, CaseError> {
+        let checks_datagrams = datagrams == Datagrams::Checked;
         let mut cluster = Cluster::new(adapter, self.setup(checks_datagrams))?;
         if let [first, .., last] = &mut cluster.nodes[..]
             && self.twins
@@ -69,7 +78,7 @@ impl Scenario {
                 if checks_datagrams
                     && reason_not_to_judge(&violation.requirement, &profiles).is_some() =>
             {
-                self.run_with(adapter, false, steps)
+                self.run_with(adapter, Datagrams::Unchecked, steps)
             }
             Ok(result) if result.holds() => cleanup.map(|()| result),
             // An error during the cleanup must not hide a violation.

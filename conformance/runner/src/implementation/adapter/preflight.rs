@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::fields::without_unknown_fields;
 use super::{Adapter, AdapterError};
-use crate::implementation::steps::{Problem, SmokeStep, Steps};
+use crate::implementation::steps::{Problem, SmokeStep, StepResult, Steps, Success};
 use crate::implementation::{Needs, check_profiles};
 use crate::oracle;
 use crate::spec::message;
@@ -115,9 +115,6 @@ fn first_steps(adapter: &mut dyn Adapter, steps: &mut Steps<'_>) -> Result<Adapt
     Ok(info)
 }
 
-/// The result of a step: a description of what it saw, and a value for later steps.
-type StepResult<T> = Result<(String, T), Problem>;
-
 /// Converts an error of the adapter. `expected` and `documented` are used if the error has none.
 fn problem_of(error: AdapterError, expected: &str, documented: &'static str) -> Problem {
     match error {
@@ -145,7 +142,7 @@ fn problem_of(error: AdapterError, expected: &str, documented: &'static str) -> 
 
 fn hello(adapter: &mut dyn Adapter) -> StepResult<Value> {
     match adapter.request(json!({"op": "hello", "adapter": 1})) {
-        Ok(hello) => Ok(("a valid response".to_owned(), hello)),
+        Ok(hello) => Ok(Success { seen: "a valid response".to_owned(), value: hello }),
         Err(error) => Err(problem_of(
             error,
             r#"{"id":…,"ok":{"adapter":1,"name":…,"language":…,"version":…,"profiles":[…],"capabilities":[…]}}"#,
@@ -154,9 +151,9 @@ fn hello(adapter: &mut dyn Adapter) -> StepResult<Value> {
     }
 }
 
-fn check_version(hello: &Value) -> StepResult<()> {
+fn check_version(hello: &Value) -> StepResult {
     if hello.get("adapter") == Some(&json!(1)) {
-        return Ok(("1".to_owned(), ()));
+        return Ok(Success::seeing("1"));
     }
     Err(Problem::new(
         format!("\"adapter\":{}", hello.get("adapter").unwrap_or(&Value::Null)),
@@ -205,7 +202,7 @@ fn read_claims(hello: &Value) -> StepResult<AdapterInfo> {
         profiles.join(", "),
         capabilities.join(", ")
     );
-    Ok((seen, AdapterInfo { description, profiles, capabilities }))
+    Ok(Success { seen, value: AdapterInfo { description, profiles, capabilities } })
 }
 
 /// Checks that the adapter refuses a request with that code.
@@ -214,14 +211,14 @@ fn expect_refusal(
     request: Value,
     wanted: &str,
     documented: &'static str,
-) -> StepResult<()> {
+) -> StepResult {
     let asked = request.to_string();
     let expected = format!(
         r#"{{"id":…,"error":{{"code":"{wanted}","message":…}}}}, and answers to later requests"#
     );
     match adapter.request(request) {
         Err(AdapterError::Refused { code, .. }) if code == wanted => {
-            Ok((format!("the code is {wanted}"), ()))
+            Ok(Success::seeing(format!("the code is {wanted}")))
         }
         Err(error) => Err(problem_of(error, &expected, documented)),
         Ok(ok) => Err(Problem::new(format!("ok {ok} to {asked}"), &expected, documented)),
@@ -240,7 +237,7 @@ fn decode(adapter: &mut dyn Adapter, datagram: &[u8]) -> Result<Value, Problem> 
         .map_err(|error| problem_of(error, "the answer of chapter 10", CODEC))
 }
 
-fn check_decoding(adapter: &mut dyn Adapter) -> StepResult<()> {
+fn check_decoding(adapter: &mut dyn Adapter) -> StepResult {
     for (datagram, expected) in
         [(ping().to_string().into_bytes(), "accepted"), (b"not a message".to_vec(), "rejected")]
     {
@@ -253,16 +250,16 @@ fn check_decoding(adapter: &mut dyn Adapter) -> StepResult<()> {
             ));
         }
     }
-    Ok(("a PING is accepted, text is rejected".to_owned(), ()))
+    Ok(Success::seeing("a PING is accepted, text is rejected"))
 }
 
-fn check_encoding(adapter: &mut dyn Adapter) -> StepResult<()> {
+fn check_encoding(adapter: &mut dyn Adapter) -> StepResult {
     let wanted = oracle::decode(ping().to_string().as_bytes()).to_value();
     let expected = "`datagram` in lower-case hex, which decodes to the same meaning";
     let answer = match adapter.request(json!({"op": "encode", "message": wanted["message"]})) {
         Ok(answer) => answer,
         Err(error) if error.is_unknown_op() => {
-            return Ok(("not offered, so the cases that need it will be skipped".to_owned(), ()));
+            return Ok(Success::seeing("not offered, so the cases that need it will be skipped"));
         }
         Err(error) => return Err(problem_of(error, expected, CODEC)),
     };
@@ -275,7 +272,7 @@ fn check_encoding(adapter: &mut dyn Adapter) -> StepResult<()> {
 
     let got = oracle::decode(&bytes).to_value();
     if oracle::json_equal(&got["message"], &wanted["message"]) {
-        return Ok((format!("{} bytes", bytes.len()), ()));
+        return Ok(Success::seeing(format!("{} bytes", bytes.len())));
     }
     Err(Problem::new(
         format!("{answer}, which means {got}"),
@@ -285,7 +282,7 @@ fn check_encoding(adapter: &mut dyn Adapter) -> StepResult<()> {
 }
 
 /// Takes one node through its life, and checks only that each response has its fields.
-fn check_node_life(adapter: &mut dyn Adapter) -> StepResult<()> {
+fn check_node_life(adapter: &mut dyn Adapter) -> StepResult {
     let now = |mono: u64| json!({"wall": 1_760_000_000_000_u64 + mono, "mono": mono});
     let config = json!({"nodeId": "smoke", "host": "127.0.0.1", "port": 9000, "randomSeed": 1});
     let effects = "effects: `sent`, `events` and `wake`";
@@ -321,13 +318,13 @@ fn check_node_life(adapter: &mut dyn Adapter) -> StepResult<()> {
 
     let tick = json!({"op": "tick", "node": "smoke", "now": now(2_000)});
     expect_refusal(adapter, tick, "unknown-node", CORE)?;
-    Ok(("the node is gone afterward".to_owned(), ()))
+    Ok(Success::seeing("the node is gone afterward"))
 }
 
 /// Changes right answers and checks that the oracle notices.
-fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> StepResult<()> {
+fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> StepResult {
     if !info.offers(Needs::Codec) {
-        return Ok(("not checked without `codec`".to_owned(), ()));
+        return Ok(Success::seeing("not checked without `codec`"));
     }
 
     let datagram = ping().to_string().into_bytes();
@@ -353,7 +350,7 @@ fn detects_wrong_answers(adapter: &mut dyn Adapter, info: &AdapterInfo) -> StepR
             "an error of the suite; please report it",
             CODEC,
         )),
-        None => Ok((format!("{} of {0} wrong answers", wrong.len()), ())),
+        None => Ok(Success::seeing(format!("{} of {0} wrong answers", wrong.len()))),
     }
 }
 

@@ -156,7 +156,7 @@ impl<'a> Termination<'a> {
         let begin = |target: &'a Target| {
             let is_leaderless = has_leader_exited(target);
             // The port of a command that has exited earlier may have a new owner.
-            let listen = target.subject.listen.filter(|_| !is_leaderless);
+            let listen = if is_leaderless { None } else { target.subject.listen };
             let mut ending = Ending { target, listen, stage: Stage::Unsignaled };
             ending.signal(is_leaderless);
             ending

@@ -245,10 +245,15 @@ impl NodeSettings {
     /// Where the suite reaches the node. If it listens on all addresses, that is its advertised
     /// address, unless a datagram to that address would leave this host.
     pub(crate) fn address(&self) -> SocketAddr {
-        match self.advertise.filter(|_| self.listen.ip().is_unspecified()) {
-            Some(advertised) if advertised.ip().is_loopback() => advertised,
-            Some(_) => (Ipv4Addr::LOCALHOST, self.listen.port()).into(),
-            None => self.listen,
+        match self.advertise {
+            Some(advertised) if self.listen.ip().is_unspecified() => {
+                if advertised.ip().is_loopback() {
+                    advertised
+                } else {
+                    (Ipv4Addr::LOCALHOST, self.listen.port()).into()
+                }
+            }
+            _ => self.listen,
         }
     }
 
@@ -331,15 +336,25 @@ pub trait NodeProcess: Send {
     }
 
     /// Pauses the node with SIGSTOP. Returns false if that is not possible.
-    fn stop(&mut self) -> bool {
+    fn pause(&mut self) -> bool {
         false
     }
 
-    /// Sends SIGSTOP without checking that the node has stopped, which takes time.
+    /// Sends SIGSTOP without checking that the node has paused, which takes time.
     fn suspend(&mut self) {}
 
     /// Resumes the node with SIGCONT.
-    fn go_on(&mut self) {}
+    fn resume(&mut self) {}
+
+    /// The name of [`pause`](Self::pause) in earlier releases. Implement `pause` instead.
+    fn stop(&mut self) -> bool {
+        self.pause()
+    }
+
+    /// The name of [`resume`](Self::resume) in earlier releases. Implement `resume` instead.
+    fn go_on(&mut self) {
+        self.resume();
+    }
 
     /// Returns the node's recent output for a message, or a sentence that says there is none.
     fn log_tail(&self) -> String;

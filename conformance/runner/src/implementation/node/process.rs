@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::exit::Exit;
 use super::key_file::KeyFile;
-use super::launched::{LaunchedProcess, Shared};
+use super::launched::{LaunchedProcess, LauncherState};
 use super::past_starts::PastStarts;
 use super::placeholders::{self, not_offered, values};
 use super::ports::is_taken;
@@ -29,7 +29,8 @@ pub struct ProcessLauncher {
     start_timeout: Duration,
     setup: SetupClock,
     past_starts: PastStarts,
-    shared: Shared,
+    /// How nodes are shut down, how signals reach them, and which of them have exited.
+    state: LauncherState,
 }
 
 impl ProcessLauncher {
@@ -47,18 +48,19 @@ impl ProcessLauncher {
             start_timeout,
             setup,
             past_starts: PastStarts::new(),
-            shared: Shared::new(),
+            state: LauncherState::new(),
         })
     }
 
     /// Sets how nodes are stopped when they are no longer needed.
     #[must_use]
     pub fn with_shutdown(mut self, shutdown: Shutdown) -> Self {
-        self.shared.shutdown = shutdown;
+        self.state.shutdown = shutdown;
         self
     }
 
-    fn start(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
+    /// Spawns the process on a port that is already chosen, and waits until the node answers.
+    fn spawn_and_wait(&self, settings: &NodeSettings) -> Result<Box<dyn NodeProcess>, NotLaunched> {
         let timing = self.timing(settings);
         let words = self
             .command
@@ -67,7 +69,7 @@ impl ProcessLauncher {
 
         let began = Instant::now();
         let mut process =
-            LaunchedProcess::spawn(&self.command, &words, settings, &self.shared, began)
+            LaunchedProcess::spawn(&self.command, &words, settings, &self.state, began)
                 .map_err(NotLaunched::Failed)?;
         if let Err(why) = process.wait_until_ready(self.start_timeout, &self.past_starts) {
             return Err(process.explain_failed_start(&self.command, &words, &why));
@@ -92,12 +94,14 @@ impl Launcher for ProcessLauncher {
         if settings.listen.port() == 0 {
             settings.listen.set_port(free_port(settings.listen).map_err(NotLaunched::Failed)?);
         }
-        // The other process could answer in the node's place.
+        // A process that already has the port could answer in the node's place.
         if is_taken(settings.listen) {
-            return Err(NotLaunched::Failed(Shortage::Port(settings.listen).record().to_string()));
+            let shortage = Shortage::Port(settings.listen);
+            shortage.record();
+            return Err(NotLaunched::Failed(shortage.to_string()));
         }
 
-        self.start(&settings)
+        self.spawn_and_wait(&settings)
     }
 
     fn timing(&self, settings: &NodeSettings) -> Timing {
@@ -113,7 +117,7 @@ impl Launcher for ProcessLauncher {
     }
 
     fn crashes(&self) -> Vec<Arc<Exit>> {
-        self.shared.exits.crashes()
+        self.state.exits.crashes()
     }
 }
 

@@ -15,6 +15,14 @@ const MAX_CANDIDATES: usize = 100;
 /// Added to the denominator of a measured rate, so that a small sample gives a low estimate.
 const CAUTION: u64 = 3;
 
+/// How often one node followed a rule about its answers.
+pub(super) struct AnswerRecord {
+    pub node: SocketAddr,
+    pub rule: Rule,
+    /// The success rate that a correct node would have in this capture.
+    pub expected_rate: f64,
+}
+
 /// Where a datagram is in the capture.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Place {
@@ -127,7 +135,7 @@ impl Requests {
     /// Returns, for each node, how often it answered a probe exactly once, and the rate to expect
     /// of a correct node. That rate is below 1, because the network can duplicate a probe and each
     /// copy gets an answer.
-    pub(super) fn repetitions(&self) -> impl Iterator<Item = (SocketAddr, Rule, f64)> {
+    pub(super) fn repetitions(&self) -> impl Iterator<Item = AnswerRecord> {
         let mut rules: BTreeMap<SocketAddr, Rule> = BTreeMap::new();
         for ((from, node), requests) in &self.sent {
             let rule = rules.entry(*node).or_default();
@@ -141,13 +149,17 @@ impl Requests {
                 });
             }
         }
-        rules.into_iter().map(|(node, rule)| (node, rule, self.captured_share()))
+        rules.into_iter().map(|(node, rule)| AnswerRecord {
+            node,
+            rule,
+            expected_rate: self.captured_share(),
+        })
     }
 
     /// Returns, for each node, how often it answered requests of one type, and the rate at which it
     /// answered other types. A request counts only if its sender got other answers from the node
     /// just before and after it, so that an outage does not count.
-    pub(super) fn silences(&self, kind: &str) -> Vec<(SocketAddr, Rule, f64)> {
+    pub(super) fn silences(&self, kind: &str) -> Vec<AnswerRecord> {
         let mut by_node: BTreeMap<SocketAddr, Silence> = BTreeMap::new();
         for ((from, node), requests) in &self.sent {
             let silence = by_node.entry(*node).or_default();
@@ -180,7 +192,7 @@ impl Requests {
 
         let with_rate = |(node, silence): (SocketAddr, Silence)| {
             let rate = silence.other_answered as f64 / (silence.other_requests + CAUTION) as f64;
-            (node, silence.rule, rate)
+            AnswerRecord { node, rule: silence.rule, expected_rate: rate }
         };
         by_node.into_iter().map(with_rate).collect()
     }

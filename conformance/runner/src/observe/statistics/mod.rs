@@ -223,9 +223,11 @@ impl Statistics {
             self.too_full.into_iter().collect();
 
         let silences = ["GOSSIP", "SYNC"].iter().flat_map(|kind| self.requests.silences(kind));
-        let silences = silences.filter(|(address, ..)| !self.unreadable.contains(address));
-        for (address, rule, rate) in silences.chain(self.requests.repetitions()) {
-            findings.extend(rule.broken(rate, nodes).map(|failure| (address, failure)));
+        let silences = silences.filter(|record| !self.unreadable.contains(&record.node));
+        for record in silences.chain(self.requests.repetitions()) {
+            if let Some(failure) = record.rule.broken(record.expected_rate, nodes) {
+                findings.push((record.node, failure));
+            }
         }
 
         for (address, node) in self.nodes {
@@ -284,7 +286,7 @@ impl NodeHistory {
         // After a recent contact, the limit on probes (MGP1-DIS-005) can forbid another probe.
         let recent = answer.datagram.at.saturating_sub(settings.usual_interval);
         if self.contacts.get(&to).is_some_and(|last| *last >= recent) {
-            self.rules.entry("probes senders").or_default().count(true, || failure);
+            self.rules.entry("probes senders").or_default().count_success();
         } else {
             self.expected_probes.add(failure);
         }

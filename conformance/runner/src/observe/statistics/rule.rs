@@ -23,11 +23,19 @@ impl Rule {
     /// Counts a success or a failure. Only the first failure is kept as a finding.
     pub(super) fn count(&mut self, is_success: bool, failure: impl FnOnce() -> ObservedViolation) {
         if is_success {
-            self.successes += 1;
+            self.count_success();
         } else {
-            self.failures += 1;
-            self.first.get_or_insert_with(failure);
+            self.count_failure(failure);
         }
+    }
+
+    pub(super) fn count_success(&mut self) {
+        self.successes += 1;
+    }
+
+    fn count_failure(&mut self, failure: impl FnOnce() -> ObservedViolation) {
+        self.failures += 1;
+        self.first.get_or_insert_with(failure);
     }
 
     /// Returns the first failure if a correct node would hardly fail so often. `rate` is the
@@ -67,13 +75,17 @@ impl DueDatagrams {
     /// Counts a success for each datagram to this address that has become due since `since`.
     pub(super) fn count_sent(&mut self, to: SocketAddr, since: Duration, rule: &mut Rule) {
         let is_done = |finding: &mut ObservedViolation| finding.to == to && finding.at >= since;
-        self.0.extract_if(.., is_done).for_each(|finding| rule.count(true, || finding));
+        for _ in self.0.extract_if(.., is_done) {
+            rule.count_success();
+        }
     }
 
     /// Counts a failure for each datagram that became due before `before`.
     pub(super) fn count_overdue(&mut self, before: Duration, rule: &mut Rule) {
         let is_late = |finding: &mut ObservedViolation| finding.at < before;
-        self.0.extract_if(.., is_late).for_each(|finding| rule.count(false, || finding));
+        for finding in self.0.extract_if(.., is_late) {
+            rule.count_failure(|| finding);
+        }
     }
 }
 

@@ -76,7 +76,7 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
     let data = json!({
         "about": about.to_json(),
         "seconds": results.took.as_secs_f64(),
-        "java": about.jdk.as_ref().filter(|_| results.uses_jdk),
+        "java": if results.uses_jdk { about.jdk.as_ref() } else { None },
         "exitStatus": results.exit_status(),
         "headline": results.headline(),
         "isConformant": results.is_conformant(),

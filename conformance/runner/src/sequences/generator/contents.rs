@@ -5,28 +5,31 @@ use serde_json::{Map, Value, json};
 
 use super::{ABSENT_WRITER, Generator, STRANGERS, TENTH_OF_A_SECOND, nested};
 use crate::oracle::model::Time;
-use crate::sequences::sequence::{Body, EntryKind, Moment, Oddity, SymbolicEntry};
+use crate::sequences::sequence::{
+    Body, EntryKind, Heartbeat, LeaseItem, Moment, Oddity, SymbolicEntry,
+};
 use crate::spec::limits::{ENTRY, VALUE_DEPTH};
 
 impl Generator {
-    pub(super) fn heartbeats(&mut self) -> Vec<(Option<usize>, Time)> {
+    pub(super) fn heartbeats(&mut self) -> Vec<Heartbeat> {
         let count = self.below(4);
         (0..count).map(|_| self.heartbeat()).collect()
     }
 
-    /// A peer, or the node for `None`, and an age that is often near a timeout.
-    pub(super) fn heartbeat(&mut self) -> (Option<usize>, Time) {
-        let about = self.chance(0.9).then(|| self.below(self.members + STRANGERS));
+    /// Draws a heartbeat, usually about a peer, whose age is often near a timeout.
+    pub(super) fn heartbeat(&mut self) -> Heartbeat {
+        let peer = self.chance(0.9).then(|| self.below(self.members + STRANGERS));
 
         let timeout = pick!(self; self.suspect_timeout, self.suspect_timeout, self.failure_timeout);
         let limit = timeout / TENTH_OF_A_SECOND;
         let age = pick!(self; 1, 1, 2, 5, 15, 80, self.around(limit), self.around(limit));
 
-        (about, if self.chance(self.oddity_rate / 4.0) { 0 } else { age })
+        let is_zero = self.chance(self.oddity_rate / 4.0);
+        Heartbeat { peer, age: if is_zero { 0 } else { age } }
     }
 
     /// The items of `leases`, which most messages lack.
-    pub(super) fn lease_items(&mut self, body: &Body) -> Vec<(String, Time, Moment)> {
+    pub(super) fn lease_items(&mut self, body: &Body) -> Vec<LeaseItem> {
         let may_have_leases =
             matches!(body, Body::Gossip | Body::Probe | Body::Pong { .. } | Body::Response { .. });
         let has_leases = may_have_leases && self.chance(self.lease_rate * 0.3);
@@ -38,7 +41,7 @@ impl Generator {
         (0..count).map(|_| self.lease_item()).collect()
     }
 
-    fn lease_item(&mut self) -> (String, Time, Moment) {
+    fn lease_item(&mut self) -> LeaseItem {
         let writer =
             pick!(self; self.id(), self.id(), ABSENT_WRITER.to_owned(), self.node_id.clone());
         let cutoff = pick!(self;
@@ -50,7 +53,7 @@ impl Generator {
             Moment::AfterRegistration(pick!(self; 0, 1)),
         );
         let time = self.interval * pick!(self; 0, 1, 4, 4, 99, -1);
-        (writer, time, cutoff)
+        LeaseItem { writer, time, cutoff }
     }
 
     pub(super) fn oddity(&mut self) -> Oddity {

@@ -5,7 +5,8 @@ use serde_json::json;
 use super::{ABSENT_WRITER, Generator, STRANGERS, TENTH_OF_A_SECOND, Theme};
 use crate::oracle::model::Time;
 use crate::sequences::sequence::{
-    Action, Body, DigestChoice, EntryKind, Moment, Oddity, SymbolicEntry, SymbolicMessage,
+    Action, Body, DigestChoice, EntryKind, Heartbeat, LeaseItem, Moment, Oddity, SymbolicEntry,
+    SymbolicMessage,
 };
 use crate::spec::limits::{REPORT_PERIOD, WRITES_PER_ROUND};
 
@@ -85,7 +86,15 @@ impl Generator {
         Action::Wait { ms: count * self.interval }
     }
 
-    fn mute_all(&self, is_muted: bool) -> Vec<Action> {
+    fn mute_all(&self) -> Vec<Action> {
+        self.set_all_muted(true)
+    }
+
+    fn unmute_all(&self) -> Vec<Action> {
+        self.set_all_muted(false)
+    }
+
+    fn set_all_muted(&self, is_muted: bool) -> Vec<Action> {
         (0..self.members).map(|peer| Action::Mute { peer, is_muted }).collect()
     }
 
@@ -135,7 +144,7 @@ impl Generator {
         motif.extend(self.loss(peer));
 
         let age = pick!(self; 1, self.around(self.suspect_timeout / TENTH_OF_A_SECOND));
-        let heartbeats = Some(vec![(Some(peer), age), self.heartbeat()]);
+        let heartbeats = Some(vec![Heartbeat { peer: Some(peer), age }, self.heartbeat()]);
         let message =
             pick!(self; bare(witness, Body::Gossip), bare(witness, Body::Probe), answer(witness));
 
@@ -232,14 +241,14 @@ impl Generator {
 
     /// The partner responds at the last moment, or not in time.
     fn silent_partner(&mut self) -> Vec<Action> {
-        let mut motif = self.mute_all(true);
+        let mut motif = self.mute_all();
         let body = Body::Request { prefix: String::new(), digests: DigestChoice::Different };
         motif.extend([Action::Send(bare(self.peer(), body)), self.await_request()]);
 
         let timeout = self.suspect_timeout;
         let ms = pick!(self; self.around(timeout), timeout + self.interval);
         motif.extend([Action::Wait { ms }, self.response()]);
-        motif.extend(self.mute_all(false));
+        motif.extend(self.unmute_all());
         motif
     }
 
@@ -269,7 +278,7 @@ impl Generator {
             |entries| Action::Send(SymbolicMessage { entries, ..bare(peer, Body::Gossip) });
 
         let is_muted = self.chance(0.3);
-        let mut motif = self.mute_all(is_muted);
+        let mut motif = self.set_all_muted(is_muted);
 
         // While the clock is fast.
         motif.extend([Action::Join { peer }, step(ms, with_peers), set(self.value()), self.set()]);
@@ -309,7 +318,7 @@ impl Generator {
         let mut actions = if self.chance(0.15) { self.set_back_at_start() } else { Vec::new() };
         actions.extend(pick!(self;
             Vec::new(), Vec::new(), Vec::new(),
-            self.mute_all(true), self.mute_all(true),
+            self.mute_all(), self.mute_all(),
             self.disturbed_first_exchange(), self.disturbed_first_exchange(),
             self.fast_first_partner(),
             self.future_entry_in_first_exchange(), self.future_entry_in_first_exchange(),
@@ -328,7 +337,7 @@ impl Generator {
     /// Three random actions happen while the node waits for its first SYNC response.
     fn disturbed_first_exchange(&mut self) -> Vec<Action> {
         let peer = 0;
-        let mut actions = self.mute_all(true);
+        let mut actions = self.mute_all();
         if self.chance(0.5) {
             actions.push(self.set());
         }
@@ -353,7 +362,7 @@ impl Generator {
         actions.push(self.leased_registration(peer));
 
         let stays_muted = self.chance(0.3);
-        actions.extend(self.mute_all(stays_muted));
+        actions.extend(self.set_all_muted(stays_muted));
         actions
     }
 
@@ -367,7 +376,8 @@ impl Generator {
             ..self.value_entry(key, ahead)
         };
 
-        let leases = vec![(ABSENT_WRITER.to_owned(), 4 * self.interval, Moment::Now)];
+        let writer = ABSENT_WRITER.to_owned();
+        let leases = vec![LeaseItem { writer, time: 4 * self.interval, cutoff: Moment::Now }];
         Action::Send(SymbolicMessage { entries: vec![entry], leases, ..bare(peer, Body::Gossip) })
     }
 
@@ -390,7 +400,7 @@ impl Generator {
     /// The first exchange has a future-dated entry, and the node has another reason to doubt its
     /// own clock (MGP1-REC-011).
     fn future_entry_in_first_exchange(&mut self) -> Vec<Action> {
-        let mut actions = self.mute_all(true);
+        let mut actions = self.mute_all();
         actions.extend([Action::Join { peer: 0 }, self.await_request()]);
 
         let peer = self.below(2);
@@ -401,7 +411,7 @@ impl Generator {
 
         let key = self.key();
         actions.push(last_response(vec![self.value_entry(key, self.skew + 1)]));
-        actions.extend(self.mute_all(false));
+        actions.extend(self.unmute_all());
         actions
     }
 

@@ -184,9 +184,20 @@ impl Generator {
             has_run: self.chance(0.85),
             is_behind_nat: self.chance(self.oddity_rate / 2.0),
             metadata: self.peer_metadata(),
-            spelling: Spelling::ALL.into_iter().filter(|_| self.chance(0.4)).collect(),
+            spelling: self.spellings(),
             token_length: None,
         }
+    }
+
+    /// Draws for each spelling whether a peer uses it.
+    fn spellings(&mut self) -> Vec<Spelling> {
+        let mut spellings = Vec::new();
+        for spelling in Spelling::ALL {
+            if self.chance(0.4) {
+                spellings.push(spelling);
+            }
+        }
+        spellings
     }
 
     /// How far a peer's clock is ahead. Most clocks are right.

@@ -71,7 +71,9 @@ impl Player<'_, '_> {
             }
             Action::Burst { count } => {
                 for number in 0..*count {
-                    self.set(&format!("n{number}"), json!(number), false)?;
+                    let key = format!("n{number}");
+                    let write = Input::Set { key, value: json!(number), registered: false };
+                    self.call(&write, TOP_LEVEL)?;
                 }
             }
             Action::Delete { key } => self.call(&Input::Delete { key: key.clone() }, TOP_LEVEL)?,

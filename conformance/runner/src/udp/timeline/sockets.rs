@@ -248,7 +248,7 @@ impl Link for Sockets {
         match signal {
             Signal::Terminate => _ = process.terminate(Duration::ZERO),
             Signal::Pause => process.suspend(),
-            Signal::Resume => process.go_on(),
+            Signal::Resume => process.resume(),
         }
     }
 

@@ -160,7 +160,7 @@ impl Link for VirtualLink<'_> {
             // Advance to the next arrival or tick, but not beyond the end of the wait.
             let arrival = self.queue.first_key_value().map_or(u64::MAX, |((time, _), _)| *time);
             let is_running = !matches!(self.process, ProcessState::Paused | ProcessState::Exited);
-            let wake = self.node.wake.filter(|_| is_running).unwrap_or(u64::MAX);
+            let wake = if is_running { self.node.wake.unwrap_or(u64::MAX) } else { u64::MAX };
             let end = self.mono.max(until.saturating_sub(START));
             self.mono = self.mono.max(arrival.min(wake).min(end));
 

@@ -143,7 +143,7 @@ impl NodeProcess for NullThread {
     }
 
     /// A thread cannot be paused, but a null node behaves the same after a pause.
-    fn stop(&mut self) -> bool {
+    fn pause(&mut self) -> bool {
         true
     }
 

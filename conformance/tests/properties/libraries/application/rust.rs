@@ -265,7 +265,8 @@ fn state(state: State) -> Value {
 /// Prints a number without an exponent. Below 10^21, a float prints the digits of its JSON text.
 fn digits(value: &Value) -> Option<String> {
     let number = value.as_number()?;
-    Some(match number.as_f64().filter(|_| number.is_f64()) {
+    let float = if number.is_f64() { number.as_f64() } else { None };
+    Some(match float {
         Some(float) if float.abs() >= 1e21 => format!("{float:.0}"),
         Some(float) => float.to_string(),
         None => number.to_string(),

@@ -120,8 +120,11 @@ fn replay(
     let tested = RequirementId::new(case.split('/').next().unwrap_or(case));
 
     if let Some(mut violation) = result.violation() {
-        if violation.requirement == "MGP1-REC-002" && !tested.requirement().keyword.is_absolute() {
-            // The checker blames MGP1-REC-002 for any write that a stopping node takes with it.
+        // The checker blames MGP1-REC-002 for any write that a stopping node takes with it. A case
+        // about a SHOULD, such as MGP1-REC-010, reports that loss under its own requirement.
+        let is_lost_at_stop = violation.requirement == "MGP1-REC-002";
+        let tests_a_must = tested.requirement().keyword.is_absolute();
+        if is_lost_at_stop && !tests_a_must {
             violation.requirement = tested;
             violation.may_be_symptom = true;
         }

@@ -337,7 +337,7 @@ fn paused_process() -> Case {
         // This member has some of its `verifyTimeout` left when the node is paused.
         let unverified = join_and_leave(harness, &node)?;
 
-        if !node.process().stop() {
+        if !node.process().pause() {
             let reason = if cfg!(unix) {
                 "SIGSTOP does not reach the node behind a client such as `docker run`"
             } else {
@@ -350,7 +350,7 @@ fn paused_process() -> Case {
         let seen_by_one = one.received_count();
         let seen_by_other = other.received_count();
         let seen_by_unverified = unverified.received_count();
-        node.process().go_on();
+        node.process().resume();
 
         let is_ping = |probe: &ReceivedDatagram| probe.kind() == "PING";
         let resumed = Instant::now();

@@ -8,8 +8,8 @@
 //!
 //! | Method | Signal | Next stage |
 //! |---|---|---|
-//! | `stop`, `suspend` | SIGSTOP, which only pauses the node | unchanged |
-//! | `go_on` | SIGCONT | unchanged |
+//! | `pause`, `suspend` | SIGSTOP | unchanged |
+//! | `resume` | SIGCONT | unchanged |
 //! | `terminate` | SIGTERM | `Stopping` |
 //! | `interrupt` | SIGINT | `Interrupting` |
 //! | `kill` | SIGKILL, or first SIGTERM if the [`Reach`] requires it | `BeingKilled` |
@@ -43,7 +43,7 @@ pub(super) struct LaunchedProcess {
     output: Output,
     /// Waits for the node's first answer, and keeps what arrived meanwhile.
     probe: ReadinessProbe,
-    shared: Shared,
+    shared: LauncherState,
     stage: Stage,
     resources: Resources,
     /// Set when the suite first sees that the process has exited.
@@ -53,7 +53,7 @@ pub(super) struct LaunchedProcess {
 /// What all processes of one launcher have in common.
 #[derive(Clone)]
 #[cfg_attr(not(unix), allow(dead_code))]
-pub(super) struct Shared {
+pub(super) struct LauncherState {
     /// How signals reach the nodes.
     reach: SharedReach,
     pub(super) shutdown: Shutdown,
@@ -62,7 +62,7 @@ pub(super) struct Shared {
     pub(super) exits: Arc<ExitList>,
 }
 
-impl Shared {
+impl LauncherState {
     pub(super) fn new() -> Self {
         Self {
             reach: SharedReach::default(),
@@ -187,10 +187,10 @@ impl NodeProcess for LaunchedProcess {
 
     /// Pauses the node, and resumes the group if the node keeps answering.
     #[cfg(unix)]
-    fn stop(&mut self) -> bool {
+    fn pause(&mut self) -> bool {
         let is_paused = self.pause_and_confirm();
         if !is_paused {
-            self.go_on();
+            self.resume();
         }
         is_paused
     }
@@ -202,7 +202,7 @@ impl NodeProcess for LaunchedProcess {
     }
 
     #[cfg(unix)]
-    fn go_on(&mut self) {
+    fn resume(&mut self) {
         self.child.resume();
     }
 
@@ -236,7 +236,7 @@ impl NodeProcess for LaunchedProcess {
     fn can_be_killed(&mut self) -> bool {
         let reach = self.find_reach();
         // `find_reach` can leave the group paused.
-        self.go_on();
+        self.resume();
         reach != Reach::Relayed
     }
 

@@ -4,7 +4,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use super::output::Output;
-use super::{LaunchedProcess, Resources, Shared};
+use super::{LaunchedProcess, LauncherState, Resources};
 use crate::implementation::command::subject::Subject;
 use crate::implementation::command::{CommandLine, show};
 use crate::implementation::node::exit::Stage;
@@ -23,7 +23,7 @@ impl LaunchedProcess {
         command: &CommandLine,
         words: &[String],
         settings: &NodeSettings,
-        shared: &Shared,
+        shared: &LauncherState,
         began: Instant,
     ) -> Result<Self, String> {
         let resources = Resources { size: 0, last_seen: began, memory_kills: memory::kills() };

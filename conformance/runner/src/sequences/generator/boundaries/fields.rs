@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use super::{INTERVAL, absent_writer, empty_sequence, registration, request};
 use crate::sequences::edit::Edit;
 use crate::sequences::generator::motifs::{answer, bare};
-use crate::sequences::sequence::{Action, Body, Moment, Oddity, Sequence, SymbolicMessage};
+use crate::sequences::sequence::{
+    Action, Body, Heartbeat, Moment, Oddity, Sequence, SymbolicMessage,
+};
 use crate::spec::awkward::{self, addresses, integers, names, texts};
 use crate::spec::limits::{self, Limit};
 
@@ -238,7 +240,7 @@ fn conversation(cell: &Cell) -> Sequence {
         Action::Send(SymbolicMessage { edits, ..message })
     };
 
-    let heartbeats = Some(vec![(Some(1), 1)]);
+    let heartbeats = Some(vec![Heartbeat { peer: Some(1), age: 1 }]);
     // Readers see a registration from before its writer's start only if the writer has no lease.
     let entries = vec![registration("p0", (-1, Moment::Now))];
 

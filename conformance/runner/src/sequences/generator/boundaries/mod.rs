@@ -17,7 +17,8 @@ use super::NODE_ID;
 use super::motifs::bare;
 use crate::oracle::model::Time;
 use crate::sequences::sequence::{
-    Body, DigestChoice, EntryKind, Moment, Peer, Sequence, SymbolicEntry, SymbolicMessage,
+    Body, DigestChoice, EntryKind, LeaseItem, Moment, Peer, Sequence, SymbolicEntry,
+    SymbolicMessage,
 };
 
 /// The default `gossipInterval`.
@@ -79,7 +80,7 @@ fn gossip(entries: Vec<SymbolicEntry>) -> SymbolicMessage {
 
 /// The first peer sends a registration of an absent writer, who has this much of its lease left.
 fn absent_writer(writer: &str, time: Time) -> SymbolicMessage {
-    let leases = vec![(writer.to_owned(), time, Moment::Zero)];
+    let leases = vec![LeaseItem { writer: writer.to_owned(), time, cutoff: Moment::Zero }];
     SymbolicMessage { leases, ..gossip(vec![registration(writer, (0, Moment::Now))]) }
 }
 

@@ -9,7 +9,7 @@ use crate::oracle::model::Time;
 use crate::sequences::generator::motifs::{answer, bare};
 use crate::sequences::generator::{NODE_ID, STRANGERS};
 use crate::sequences::sequence::{
-    Action, Body, EntryKind, Moment, Sequence, SymbolicEntry, SymbolicMessage,
+    Action, Body, EntryKind, Heartbeat, Moment, Sequence, SymbolicEntry, SymbolicMessage,
 };
 use crate::spec::limits::{self, OFFSETS};
 use crate::virtual_time::WALL;
@@ -190,7 +190,7 @@ fn ages(offset: Time) -> Sequence {
 fn old_heartbeat(offset: Time) -> Sequence {
     let tenths = 600;
     let timeout = SUSPECT_TIMEOUT * LONG_INTERVAL / INTERVAL;
-    let heartbeats = Some(vec![(Some(1), tenths)]);
+    let heartbeats = Some(vec![Heartbeat { peer: Some(1), age: tenths }]);
 
     joined(slow_timers(), 2)
         .then([Action::Crash { peer: 1 }, Action::Wait { ms: LONG_INTERVAL }])
@@ -201,7 +201,8 @@ fn old_heartbeat(offset: Time) -> Sequence {
 /// An answer names about as many strangers as the limit on candidates.
 fn candidates(offset: Time) -> Sequence {
     let strangers = count(limits::CANDIDATES.most, offset);
-    let heartbeats = Some((1..=strangers).map(|peer| (Some(peer), 1)).collect());
+    let heartbeats =
+        Some((1..=strangers).map(|peer| Heartbeat { peer: Some(peer), age: 1 }).collect());
     empty_sequence(json!({}), strangers + 1)
         .send(bare(0, Body::Ping))
         .send(SymbolicMessage { heartbeats, ..answer(0) })

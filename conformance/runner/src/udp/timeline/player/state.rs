@@ -119,8 +119,7 @@ impl Player<'_> {
         self.checks += observations.iter().filter(|seen| **seen != Observation::Invisible).count();
         self.confirmed += observations.iter().filter(|seen| **seen == Observation::Holds).count();
 
-        let mut holds = observations.iter().map(|seen| *seen == Observation::Holds);
-        pending.retain(|_| holds.next() == Some(false));
+        keep_where(pending, &observations, |seen| *seen != Observation::Holds);
         observations.retain(|seen| *seen != Observation::Holds);
         Ok(observations)
     }
@@ -145,6 +144,18 @@ impl Player<'_> {
 
 /// Drops the expectations that may hold now, because a later reading could not refute that.
 fn keep_contradicted(pending: &mut Pending, observations: &[Observation]) {
-    let mut observations = observations.iter();
-    pending.retain(|_| observations.next().is_some_and(Observation::contradicts));
+    keep_where(pending, observations, Observation::contradicts);
+}
+
+/// Keeps each expectation whose observation, at the same index, satisfies `is_kept`.
+fn keep_where(
+    pending: &mut Pending,
+    observations: &[Observation],
+    is_kept: fn(&Observation) -> bool,
+) {
+    for (expectation, observation) in std::mem::take(pending).into_iter().zip(observations) {
+        if is_kept(observation) {
+            pending.push(expectation);
+        }
+    }
 }

@@ -1,0 +1,66 @@
+//! Checks the interval between a node's broadcasts (MGP1-DIS-004).
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::verdict::Violation;
+
+/// When a node received its entries, and when it last broadcast. Times are in milliseconds.
+#[derive(Debug, Clone)]
+pub(super) struct BroadcastPacing {
+    /// The node's `broadcastInterval`.
+    interval: u64,
+    /// When the node's last broadcast began.
+    last_broadcast: u64,
+    /// When the node first received each entry.
+    arrivals: BTreeMap<EntryVersion, u64>,
+}
+
+/// Identifies one write of a key.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct EntryVersion {
+    key: String,
+    timestamp: Option<u64>,
+}
+
+impl BroadcastPacing {
+    pub(super) fn new(interval: u64) -> Self {
+        Self { interval, last_broadcast: 0, arrivals: BTreeMap::new() }
+    }
+
+    /// Notes when the entries of a received message first arrived.
+    pub(super) fn note_arrivals(&mut self, message: &Value, wall: u64) {
+        for entry in entries(message) {
+            self.arrivals.entry(entry).or_insert(wall);
+        }
+    }
+
+    /// Checks the pause between broadcasts. One broadcast can take several datagrams and some time,
+    /// so only an entry that arrived after its first datagram shows that the next one has begun.
+    pub(super) fn check(&mut self, at: u64, message: &Value) -> Result<(), Violation> {
+        let newest = entries(message).filter_map(|entry| self.arrivals.get(&entry)).max();
+        // A node can read its clock just before an entry arrives.
+        if newest.is_none_or(|arrival| at.min(*arrival) <= self.last_broadcast) {
+            self.last_broadcast = self.last_broadcast.min(at);
+            return Ok(());
+        }
+
+        let pause = at.saturating_sub(self.last_broadcast);
+        self.last_broadcast = at;
+        // The clocks of a node can differ by a millisecond.
+        if pause + 1 >= self.interval {
+            return Ok(());
+        }
+        let expected = format!("{} ms between two broadcasts", self.interval);
+        Err(Violation::of_rate("MGP1-DIS-004", expected, format!("{pause} ms")))
+    }
+}
+
+fn entries(message: &Value) -> impl Iterator<Item = EntryVersion> {
+    let entries = message["data"]["localData"].as_object().into_iter().flatten();
+    entries.map(|(key, entry)| EntryVersion {
+        key: key.clone(),
+        timestamp: entry["timestamp"].as_u64(),
+    })
+}
