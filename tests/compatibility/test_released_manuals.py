@@ -106,8 +106,8 @@ def test_the_fleet_demo_survives_its_failures(release, upgraded, rust_programs):
     binaries.mkdir(parents=True)
     (binaries / "fleet-router").symlink_to(rust_programs[router_target(release)])
     (binaries / NODE.name).symlink_to(NODE)
-    # The routers use consecutive ports, which are taken from outside the range of `free_port`.
-    options = ["--workers", 4, "--port", free_port(), "--gossip-port", 30_100 + 10 * RELEASES.index(release)]
+    # The routers use consecutive ports, which lie below the ranges of `free_port` and of the suite.
+    options = ["--workers", 4, "--port", free_port(), "--gossip-port", 9_500 + 10 * RELEASES.index(release)]
     fleet = upgraded / "examples/fleet/fleet.py"
     run(sys.executable, fleet, "--check", *options, CARGO_TARGET_DIR=str(binaries.parent))
 

@@ -93,9 +93,12 @@ def copy_sources(destination: Path) -> Path:
     return destination
 
 
+# The suite starts its nodes on higher ports. It could otherwise take the port of a node that a test has just stopped.
+TEST_PORTS = range(10_000, 20_000)
 # Each pytest worker has its own ports, because a port looks free until its node has started.
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-_OWN_PORTS = range(10_000 + _WORKER, 30_000, int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")))
+_WORKER_COUNT = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+_OWN_PORTS = TEST_PORTS[_WORKER::_WORKER_COUNT]
 _PORTS = iter(random.sample(_OWN_PORTS, len(_OWN_PORTS)))
 
 
@@ -109,7 +112,7 @@ def free_port() -> int:
             for probe in (tcp, udp):
                 probe.bind(("127.0.0.1", port))
             return port
-    raise AssertionError("no free port between 10000 and 29999")
+    raise AssertionError(f"no free port between {TEST_PORTS[0]} and {TEST_PORTS[-1]}")
 
 
 def get(url: str) -> str:
