@@ -93,7 +93,8 @@ def copy_sources(destination: Path) -> Path:
     return destination
 
 
-# The suite starts its nodes on higher ports. It could otherwise take the port of a node that a test has just stopped.
+# These ports lie below the suite's range, because the suite could otherwise take the port of a
+# node that a test has just stopped.
 TEST_PORTS = range(10_000, 20_000)
 # Each pytest worker has its own ports, because a port looks free until its node has started.
 _WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
