@@ -17,7 +17,7 @@ spec:
       containers:
         - name: mumbai-gossip
           # Build it with deploy/Containerfile, push it to your own registry, and put its name here.
-          image: registry.example.org/mumbai-gossip:0.1.16
+          image: registry.example.org/mumbai-gossip:0.1.17
           args:
             - run
             - --host=$(POD_IP)
