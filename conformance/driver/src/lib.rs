@@ -9,6 +9,8 @@
 //! |---|---|
 //! | [`text`] | shortens and serializes the text of requests and responses |
 //! | [`verdict`] | how a test case ends |
+//! | [`notation`] | the lines in which reports show the steps of a test case |
+//! | [`journal`] | collects the steps of a test case |
 //! | [`blame`] | traces an invalid entry back to the datagram from which a node accepted it |
 //! | [`checks`] | the assertions of test cases, and which requirements they checked |
 //! | [`adapter`] | the adapter protocol, and the Rust node's adapter |
@@ -20,6 +22,8 @@ use conformance_oracle::{self as oracle, spec};
 pub mod adapter;
 pub mod blame;
 pub mod checks;
+pub mod journal;
+pub mod notation;
 pub mod text;
 pub mod verdict;
 pub mod virtual_time;

@@ -73,7 +73,7 @@ pub mod checks {
     };
 }
 
-pub use conformance_driver::{verdict, virtual_time};
+pub use conformance_driver::{journal, notation, verdict, virtual_time};
 pub use conformance_oracle as oracle;
 
 // Names from earlier releases.

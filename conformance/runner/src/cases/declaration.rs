@@ -1,6 +1,8 @@
 //! Declares a test case directly above its body.
 
-use super::{Case, Level, Needs, Procedure};
+use std::panic::Location;
+
+use super::{Case, Description, Level, Needs, Procedure};
 use crate::checks::has_checked;
 use crate::implementation::Adapter;
 use crate::udp::UdpHarness;
@@ -9,13 +11,17 @@ use crate::verdict::{CaseError, verdict_of};
 
 /// Begins a test case. `id` is the requirement that the case is about, a slash and a name. `fault`
 /// completes the sentence "This case detects a node that …".
+#[track_caller]
 pub fn declare(id: &str, fault: &str) -> Declaration {
+    let caller = Location::caller();
     let own = id.split('/').next().unwrap_or(id);
     Declaration {
         id: id.to_owned(),
         requirements: vec![own.to_owned()],
         to_check: vec![own.to_owned()],
         fault: fault.to_owned(),
+        description: Description::None,
+        source: format!("{}:{}", caller.file(), caller.line()),
         profiles: Vec::new(),
         level: Level::Behaviour,
         holds_back: Scope::All,
@@ -35,6 +41,8 @@ pub struct Declaration {
     /// The requirements that the body must check before the case can pass.
     to_check: Vec<String>,
     fault: String,
+    description: Description,
+    source: String,
     profiles: Vec<&'static str>,
     level: Level,
     holds_back: Scope,
@@ -46,6 +54,21 @@ pub struct Declaration {
 }
 
 impl Declaration {
+    /// Says what the suite does and what it expects, in whole sentences and in the specification's
+    /// words. `explain` prints this text, so it names no Rust item.
+    pub fn describe(self, text: impl Into<String>) -> Self {
+        Self { description: Description::Prose(text.into()), ..self }
+    }
+
+    /// Describes the case by a script, which is defined in the file `source`.
+    pub fn with_script(
+        self,
+        source: String,
+        render: impl Fn() -> Vec<String> + Send + Sync + 'static,
+    ) -> Self {
+        Self { description: Description::Script(Box::new(render)), source, ..self }
+    }
+
     /// Lists further requirements that the body checks. The case cannot pass without checking them.
     pub fn also(mut self, requirements: &[&str]) -> Self {
         self.requirements.extend(requirements.iter().map(|id| (*id).to_owned()));
@@ -127,6 +150,8 @@ impl Declaration {
             id: self.id,
             requirements: self.requirements,
             fault: self.fault,
+            description: self.description,
+            source: self.source,
             profiles: self.profiles,
             needs,
             level: self.level,

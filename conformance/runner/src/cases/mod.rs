@@ -5,8 +5,9 @@
 //! `MGP1-STO-010/expiry` is in `udp/ch06_store`. A procedure that makes cases for several chapters,
 //! such as the golden vectors in `fixtures/`, is in `series`.
 //!
-//! A case is a function that [`declare`]s its id and the bug that it detects. Its body sets up a
-//! node, sends something, and asserts with [`expect`](crate::checks::expect):
+//! A case is a function that [`declare`]s its id and the bug that it detects, and
+//! [describes](Declaration::describe) itself. Its body sets up a node, sends something, and asserts
+//! with [`expect`](crate::checks::expect):
 //!
 //! | code | the case fails |
 //! |---|---|
@@ -58,6 +59,10 @@ pub struct Case {
     pub requirements: Vec<String>,
     /// The fault it is there to catch, in one line.
     pub fault: String,
+    /// What the suite does and expects.
+    pub description: Description,
+    /// Where the case is defined, as a path from the root of the repository.
+    pub source: String,
     /// Profiles that a node must claim for the case to apply, besides that of the first
     /// requirement.
     pub profiles: Vec<&'static str>,
@@ -81,6 +86,16 @@ pub struct Case {
     pub is_golden_vector: bool,
     /// The procedure.
     pub procedure: Procedure,
+}
+
+/// What a case does and expects, as `explain` prints it before any run.
+pub enum Description {
+    /// The case has no description.
+    None,
+    /// A few sentences about a case that is written in Rust.
+    Prose(String),
+    /// Renders the lines of a vector or timeline.
+    Script(Box<dyn Fn() -> Vec<String> + Send + Sync>),
 }
 
 /// Asks an adapter.

@@ -15,6 +15,8 @@ const LAYERS: &[&str] = &[
     "retry_policy",
     "spec",
     "verdict",
+    "notation",
+    "journal",
     "blame",
     "checks",
     "adapter",
