@@ -7,6 +7,10 @@
 //!   FAIL  7300 ms  expect that p1 is DEAD
 //! ```
 
+mod shortening;
+
+pub use shortening::shorten;
+
 /// What a step is, and for an expectation, how it ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mark {

@@ -1,0 +1,252 @@
+//! Shortens a long script, so that a failure fits on a screen.
+
+use super::{Mark, line};
+
+/// The lines after the start that a script may have without being shortened. Together with the
+/// rest of a failure, they fill about one screen.
+const MAX_LINES: usize = 20;
+/// The most lines that count as the start, which gives the settings and the peers.
+const MAX_START_LINES: usize = 10;
+/// The lines after the start that remain if the middle is dropped.
+const FIRST_LINES: usize = 4;
+/// The lines at the end that remain if the middle is dropped.
+const LAST_LINES: usize = 10;
+/// The fewest similar groups of lines that are folded. Folding three would save no line.
+const MIN_REPEATS: usize = 4;
+/// The most lines in a group that repeats, such as two inputs and an expectation.
+const MAX_GROUP: usize = 3;
+/// The characters that a line may have without being cut.
+const MAX_WIDTH: usize = 400;
+/// The characters that remain of the beginning of a cut line.
+const KEPT_BEGINNING: usize = 280;
+/// The characters that remain of the end of a cut line, which often has the deciding field.
+const KEPT_END: usize = 90;
+
+/// Shortens the lines of a script. `whole` completes the sentence "… 9 more steps, which …", for
+/// example with "`explain CASE` shows".
+///
+/// The start always remains. As long as too many lines follow it, similar lines become the first, a
+/// count and the last, then earlier expectations that held are dropped, and then the middle is.
+pub fn shorten(lines: &[String], whole: &str) -> Vec<String> {
+    let mut start = parse(lines);
+    let mut rest = start.split_off(start_length(&start));
+
+    if rest.len() > MAX_LINES {
+        rest = fold(&rest, whole);
+    }
+    if rest.len() > MAX_LINES {
+        rest = without_earlier_expectations(rest, whole);
+    }
+    if rest.len() > MAX_LINES {
+        let end = rest.len() - LAST_LINES;
+        let gap = Row::gap(&rest[FIRST_LINES..end], "more steps", whole);
+        rest.splice(FIRST_LINES..end, [gap]);
+    }
+
+    start.extend(rest);
+    print(&start)
+}
+
+/// One line of a script.
+#[derive(Clone)]
+struct Row {
+    text: String,
+    /// The time of the step, even if its line does not repeat that time.
+    time: String,
+    /// The number of steps that this line stands for, if it replaces them.
+    replaces: Option<usize>,
+}
+
+impl Row {
+    /// Returns the line that replaces `rows`.
+    fn gap(rows: &[Self], what: &str, whole: &str) -> Self {
+        let count = rows.iter().map(|row| row.replaces.unwrap_or(1)).sum();
+        let text = line(Mark::None, "", &format!("… {count} {what}, which {whole}"));
+        Self { text, time: String::new(), replaces: Some(count) }
+    }
+
+    /// Returns what similar lines have in common: their words, without numbers and strings.
+    fn shape(&self) -> String {
+        let (mark, _, sentence) = columns(&self.text).unwrap_or((Mark::None, "", &self.text));
+        let mut shape = line(mark, "", "");
+        let mut previous = "";
+        for (index, part) in sentence.split('"').enumerate() {
+            let is_string = index % 2 == 1 && previous.trim_end().ends_with([':', '=']);
+            if !is_string {
+                shape.extend(part.chars().filter(|character| !character.is_ascii_digit()));
+            }
+            previous = part;
+        }
+        shape
+    }
+}
+
+/// Splits a line into its mark, time and sentence, unless it has another format.
+fn columns(text: &str) -> Option<(Mark, &str, &str)> {
+    let marks = [Mark::None, Mark::Held, Mark::Failed];
+    marks.into_iter().find_map(|mark| {
+        if let Some(sentence) = text.strip_prefix(&line(mark, "", "")) {
+            return Some((mark, "", sentence));
+        }
+
+        let (head, sentence) = text.split_once(" ms  ")?;
+        let number = head.rsplit(' ').next()?;
+        let time = &text[head.len() - number.len()..head.len() + " ms".len()];
+        (line(mark, time, sentence) == text).then_some((mark, time, sentence))
+    })
+}
+
+fn parse(lines: &[String]) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let mut time = "";
+    for text in lines {
+        if let Some((_, shown, _)) = columns(text)
+            && !shown.is_empty()
+        {
+            time = shown;
+        }
+        rows.push(Row { text: text.clone(), time: time.to_owned(), replaces: None });
+    }
+    rows
+}
+
+/// Counts the lines that have the time of the first line.
+fn start_length(rows: &[Row]) -> usize {
+    rows.iter().take(MAX_START_LINES).take_while(|row| row.time == rows[0].time).count()
+}
+
+/// Keeps only the first and the last of many similar lines, or of many similar groups of lines.
+fn fold(rows: &[Row], whole: &str) -> Vec<Row> {
+    let shapes = Vec::from_iter(rows.iter().map(Row::shape));
+    let mut folded = Vec::new();
+    let mut next = 0;
+    while next < rows.len() {
+        let repetition = (1..=MAX_GROUP).find_map(|size| {
+            let group = shapes.get(next..next + size)?;
+            let repeats = shapes[next..].chunks(size).take_while(|other| *other == group).count();
+            (repeats >= MIN_REPEATS).then_some((size, repeats))
+        });
+        let Some((size, repeats)) = repetition else {
+            folded.push(rows[next].clone());
+            next += 1;
+            continue;
+        };
+
+        let run = &rows[next..next + size * repeats];
+        let last_group = run.len() - size;
+        folded.extend_from_slice(&run[..size]);
+        folded.push(Row::gap(&run[size..last_group], "similar steps", whole));
+        folded.extend_from_slice(&run[last_group..]);
+        next += run.len();
+    }
+    folded
+}
+
+/// Drops the expectations that held before the last lines, because only inputs are needed to
+/// rebuild a situation.
+fn without_earlier_expectations(mut rows: Vec<Row>, whole: &str) -> Vec<Row> {
+    let last = rows.split_off(rows.len() - LAST_LINES);
+    let has_held = |row: &Row| matches!(columns(&row.text), Some((Mark::Held, ..)));
+    let (held, mut kept): (Vec<Row>, Vec<Row>) = rows.iter().cloned().partition(has_held);
+    if held.len() < 2 {
+        return [rows, last].concat();
+    }
+
+    kept.push(Row::gap(&held, "expectations that held up to here", whole));
+    [kept, last].concat()
+}
+
+/// Returns the lines. A line gets its time if the line that showed this time was dropped.
+fn print(rows: &[Row]) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut shown_time = "";
+    for row in rows {
+        let text = match columns(&row.text) {
+            Some((mark, "", sentence)) if row.time != shown_time => line(mark, &row.time, sentence),
+            _ => row.text.clone(),
+        };
+        shown_time = &row.time;
+        lines.push(Vec::from_iter(text.split('\n').map(cut)).join("\n"));
+    }
+    lines
+}
+
+/// Replaces the middle of a long line with its length.
+fn cut(text: &str) -> String {
+    let length = text.chars().count();
+    if length <= MAX_WIDTH {
+        return text.to_owned();
+    }
+
+    let beginning = String::from_iter(text.chars().take(KEPT_BEGINNING));
+    let end = String::from_iter(text.chars().skip(length - KEPT_END));
+    format!("{beginning}«{} more characters»{end}", length - KEPT_BEGINNING - KEPT_END)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::notation::{Step, lines};
+
+    fn step(mark: Mark, at_ms: u64, sentence: impl Into<String>) -> Step {
+        Step { mark, at_ms: Some(at_ms), sentence: sentence.into() }
+    }
+
+    /// Shortens a script that has these steps between its start and its failure.
+    fn shortened(middle: impl IntoIterator<Item = Step>) -> Vec<String> {
+        let mut steps = vec![step(Mark::None, 0, "the node starts")];
+        steps.extend(middle);
+        steps.push(step(Mark::Failed, 9_000, "expect more"));
+        shorten(&lines(&steps), "`explain` shows")
+    }
+
+    /// Returns a sentence that is unlike that of any other number.
+    fn unique(number: u64) -> String {
+        "x".repeat(usize::try_from(number).unwrap())
+    }
+
+    #[test]
+    fn a_short_script_keeps_its_similar_lines() {
+        let writes = (1..=19).map(|at| step(Mark::None, at, "the node writes"));
+        assert_eq!(shortened(writes).len(), 21);
+    }
+
+    #[test]
+    fn similar_groups_become_the_first_a_count_and_the_last() {
+        let pair =
+            |at| [step(Mark::None, at, format!("p{at} sends")), step(Mark::Held, at, "expect")];
+        let expected = [
+            "          0 ms  the node starts",
+            "          1 ms  p1 sends",
+            "ok              expect",
+            "                … 56 similar steps, which `explain` shows",
+            "         30 ms  p30 sends",
+            "ok              expect",
+            "FAIL   9000 ms  expect more",
+        ];
+        assert_eq!(shortened((1..=30).flat_map(pair)), expected);
+    }
+
+    #[test]
+    fn inputs_outlast_the_expectations_that_held_and_keep_their_times() {
+        let pair = |at| [step(Mark::Held, at, unique(at)), step(Mark::None, at, unique(at))];
+        let lines = shortened((1..=12).flat_map(pair));
+        assert_eq!(lines[1..3], ["          1 ms  x", "          2 ms  xx"]);
+        assert!(lines[8].ends_with("… 8 expectations that held up to here, which `explain` shows"));
+    }
+
+    #[test]
+    fn a_script_of_many_different_inputs_loses_its_middle() {
+        let lines = shortened((1..=30).map(|at| step(Mark::None, at, unique(at))));
+        assert_eq!(lines.len(), 1 + FIRST_LINES + 1 + LAST_LINES);
+        assert_eq!(lines[5].trim(), "… 17 more steps, which `explain` shows");
+    }
+
+    #[test]
+    fn a_cut_line_keeps_both_ends_and_says_how_much_is_missing() {
+        let [line] = &shorten(&[format!("a{}z", "é".repeat(998))], "")[..] else { panic!() };
+        assert!(line.starts_with("aé"));
+        assert!(line.contains("é«630 more characters»é"));
+        assert!(line.ends_with("éz"));
+    }
+}
