@@ -346,12 +346,14 @@ pub trait NodeProcess: Send {
     /// Resumes the node with SIGCONT.
     fn resume(&mut self) {}
 
-    /// The name of [`pause`](Self::pause) in earlier releases. Implement `pause` instead.
+    /// The name of [`pause`](Self::pause) in earlier releases. The suite calls this method, so an
+    /// override of either name takes effect.
     fn stop(&mut self) -> bool {
         self.pause()
     }
 
-    /// The name of [`resume`](Self::resume) in earlier releases. Implement `resume` instead.
+    /// The name of [`resume`](Self::resume) in earlier releases. The suite calls this method, so an
+    /// override of either name takes effect.
     fn go_on(&mut self) {
         self.resume();
     }
