@@ -67,3 +67,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has room for only {{ $value }} new keys"
           action: Delete unused keys, or raise --max-entries on all nodes.
+      - alert: GossipTombstonesNearLimit
+        # Like GossipStoreFull, it fires above 80% of the limit.
+        expr: mumbai_gossip_free_tombstones < 0.25 * mumbai_gossip_tombstones
+        annotations:
+          summary: "{{ $labels.instance }} can remember only {{ $value }} more deletions"
+          action: Delete fewer distinct keys, or raise --max-tombstones and the memory limit on all nodes. Beyond the limit, deleted keys can come back.

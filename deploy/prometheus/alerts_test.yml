@@ -49,6 +49,10 @@ tests:
       # Registrations of writers that are away take the rest.
       - {series: 'mumbai_gossip_entries{instance="b"}', values: 30000x10}
       - {series: 'mumbai_gossip_free_entries{instance="b"}', values: 5536x10}
+      - {series: 'mumbai_gossip_tombstones{instance="a"}', values: 850000x10}
+      - {series: 'mumbai_gossip_free_tombstones{instance="a"}', values: 198576x10}
+      - {series: 'mumbai_gossip_tombstones{instance="b"}', values: 830000x10}
+      - {series: 'mumbai_gossip_free_tombstones{instance="b"}', values: 218576x10}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 10m
@@ -67,6 +71,7 @@ tests:
           - {labels: 'ALERTS{alertname="GossipNotSynchronized", alertstate="firing", instance="b"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipRefusesInput", alertstate="firing", instance="a", reason="seal.key"}', value: 1}
           - {labels: 'ALERTS{alertname="GossipStoreFull", alertstate="firing", instance="b"}', value: 1}
+          - {labels: 'ALERTS{alertname="GossipTombstonesNearLimit", alertstate="firing", instance="a"}', value: 1}
   - name: GossipServiceDown keeps firing when the host of a failing instance dies, until the instance is removed
     interval: 1m
     input_series:

@@ -129,6 +129,8 @@ class PublishedSurface(unittest.TestCase):
             samples = {metric.name: metric.samples for metric in a.metrics()}
             self.assertEqual(samples["mumbai_gossip_entries"], [((), 0)], "as readers see them")
             self.assertEqual(samples["mumbai_gossip_free_entries"], [((), 65_536)], "it takes no space")
+            self.assertEqual(samples["mumbai_gossip_tombstones"], [((), 1)], "b has deleted it")
+            self.assertEqual(samples["mumbai_gossip_free_tombstones"], [((), 1_048_575)])
             self.assertFalse(b.running)
             self.assertEqual(b.get_cluster_status()["local_node"]["state"], "stopped")
             self.assertIn("a", b.get_cluster_status()["cluster_nodes"], "the last members")

@@ -174,7 +174,7 @@ pub use mumbai_gossip_proto::{KeyFileError, protocol, wire};
 pub use protocol::{Config, Event, MemberChange, MemberStatus, State, Status};
 pub use runtime::{
     Diagnostics, KeyChange, Missed, Node, NodeBuilder, NodeError, StartError, Statistics,
-    Subscription, WriteError,
+    Subscription, TombstoneUsage, WriteError,
 };
 pub use state_file::StateError;
 

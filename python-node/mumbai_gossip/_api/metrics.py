@@ -59,4 +59,6 @@ def metrics(machine: Machine, statistics: Counter[str], failed_saves: int = 0) -
         counter("failed_saves", "Failed writes of the state file", failed_saves),
         counters("refused", "Rejected datagrams and skipped parts by reason", "reason", machine.counters),
         counters("accepted", "Accepted datagrams by the id of their key", "key", machine.accepted_by_key),
+        gauge("tombstones", "Deletions that the store remembers", machine.store.tombstone_count),
+        gauge("free_tombstones", "Deletions that fit before the oldest is dropped", machine.store.free_tombstones),
     ]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
 use crate::services::{Condition, Instance, InstanceState};
-use mumbai_gossip::Statistics;
 use mumbai_gossip::protocol::Counters;
+use mumbai_gossip::{Statistics, TombstoneUsage};
 
 /// The number of services that get their own series. Anyone who can write keys can add services.
 const MAX_SERVICES: usize = 1_000;
@@ -19,7 +19,12 @@ pub(super) struct Services {
 }
 
 /// The metrics of a node whose process started at `started`, in Unix seconds.
-pub(super) fn text(statistics: &Statistics, services: &Services, started: u64) -> String {
+pub(super) fn text(
+    statistics: &Statistics,
+    tombstones: TombstoneUsage,
+    services: &Services,
+    started: u64,
+) -> String {
     let mut text = Text(String::with_capacity(4_096));
     let version = [(env!("CARGO_PKG_VERSION"), 1)];
     text.labelled("build_info", "gauge", "The version of the node", "version", version);
@@ -29,6 +34,12 @@ pub(super) fn text(statistics: &Statistics, services: &Services, started: u64) -
     text.labelled("members", "gauge", "Peers by state", "state", states);
     text.gauge("entries", "Visible entries", statistics.entries);
     text.gauge("free_entries", "New keys that fit into the store", statistics.free_entries);
+    text.gauge("tombstones", "Deletions that the store remembers", tombstones.held);
+    text.gauge(
+        "free_tombstones",
+        "Deletions that fit before the oldest is dropped",
+        tombstones.free,
+    );
     let synchronized = u8::from(statistics.synchronized);
     text.gauge("synchronized", "Whether the node has finished its initial sync", synchronized);
 

@@ -24,5 +24,5 @@ pub(crate) use workers::Worker;
 
 pub use builder::{NodeBuilder, StartError};
 pub use error::{NodeError, WriteError};
-pub use node::{Diagnostics, Node, Statistics};
+pub use node::{Diagnostics, Node, Statistics, TombstoneUsage};
 pub use subscription::{KeyChange, Missed, Subscription};

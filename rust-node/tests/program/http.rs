@@ -94,6 +94,16 @@ fn programs_without_a_library_use_the_cluster() {
     }
 }
 
+#[test]
+fn the_metrics_show_how_close_the_tombstones_are_to_their_limit() {
+    let agent = Node::start("a", &["--max-tombstones", "5", "--set", "a=1", "--set", "b=1"]);
+    agent.request("DELETE /keys/a", &[], "");
+
+    let metrics = agent.request("GET /metrics", &[], "").body;
+    assert!(metrics.contains("\nmumbai_gossip_tombstones 1\n"), "{metrics}");
+    assert!(metrics.contains("\nmumbai_gossip_free_tombstones 4\n"), "{metrics}");
+}
+
 /// Every response of the description, and a request that causes it.
 #[test]
 fn the_description_is_complete() {

@@ -193,6 +193,15 @@ impl Store {
         self.max_entries.saturating_sub(self.entries())
     }
 
+    pub(super) fn tombstone_count(&self) -> usize {
+        self.tombstones.len()
+    }
+
+    /// How many more tombstones fit before the oldest is dropped (MGP1-STO-013).
+    pub(super) fn free_tombstones(&self) -> usize {
+        self.max_tombstones.saturating_sub(self.tombstones.len())
+    }
+
     /// Keeps a received entry if it is newer than the one that is held.
     pub(super) fn merge(
         &mut self,
