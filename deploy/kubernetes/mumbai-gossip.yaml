@@ -8,6 +8,8 @@ metadata:
 spec:
   serviceName: gossip
   replicas: 3
+  # With the default, no pod is replaced while pod 0 is down, and pod 0 can become ready alone and empty.
+  podManagementPolicy: Parallel
   selector:
     matchLabels: &labels {app.kubernetes.io/name: mumbai-gossip}
   template:
@@ -56,7 +58,9 @@ spec:
             periodSeconds: 2
           resources:
             requests: {cpu: 10m, memory: 64Mi}
-            limits: {memory: 256Mi}
+            # Enough for the default limits on entries and tombstones (docs/guarantees.md). All pods hold the
+            # same store, so with less they would all be killed together, and again at every start.
+            limits: {memory: 1Gi}
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
