@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::value_parser;
 
+use super::{init, times};
 use crate::implementation::build::checkout;
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::implementation::node::placeholders;
@@ -14,8 +15,8 @@ use crate::implementation::{
 };
 use crate::run::{NotRun, Part};
 
-const NO_NODE: &str = "no node to test; give the command that starts your node:
-  mumbai-conformance run -- ./my-node --id {id} --host {host} --port {port} --seed {seed}";
+const EXAMPLE: &str =
+    "mumbai-conformance run -- ./my-node --id {id} --host {host} --port {port} --seed {seed}";
 
 /// The options that select node processes, which `interop` shares with the other commands.
 #[derive(Debug, Clone, clap::Args)]
@@ -37,8 +38,8 @@ pub(super) struct NodeOptions {
         value_parser = |name: &str| Ok::<_, String>(name.trim().to_owned()))]
     profiles: Vec<String>,
     /// Wait this long for the first response of a new node or adapter
-    #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().start.as_secs(),
-        value_parser = value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "TIME", default_value_t = Limits::default().start.as_secs(),
+        value_parser = times::timeout)]
     start_timeout: u64,
     /// Stop nodes with SIGTERM unless a test needs a crash, and adapters by closing their input, so
     /// that coverage tools can write their results
@@ -63,17 +64,17 @@ pub(super) struct ImplementationOptions {
     #[arg(long, value_name = "COMMAND")]
     adapter: Vec<String>,
     /// Wait this long for each response of an adapter
-    #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().answer.as_secs(),
-        value_parser = value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "TIME", default_value_t = Limits::default().answer.as_secs(),
+        value_parser = times::timeout)]
     answer_timeout: u64,
     /// Stop a test case that uses an adapter after this long
-    #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().case.as_secs(),
-        value_parser = value_parser!(u64).range(1..=3600))]
+    #[arg(long, value_name = "TIME", default_value_t = Limits::default().case.as_secs(),
+        value_parser = times::timeout)]
     case_timeout: u64,
     /// Start no more test cases on an implementation after this long, not even
     /// retries. Exit with status 3 unless only timelines over UDP were left
-    #[arg(long, value_name = "SECONDS", default_value_t = Limits::default().run.as_secs(),
-        value_parser = value_parser!(u64).range(1..=86_400))]
+    #[arg(long, value_name = "TIME", default_value_t = Limits::default().run.as_secs(),
+        value_parser = times::run_timeout)]
     run_timeout: u64,
     /// Cancel an implementation's other test cases after N failures [default: 20 over UDP]
     #[arg(long, value_name = "N")]
@@ -131,7 +132,7 @@ impl ImplementationOptions {
         let mut not_run = Vec::new();
         if selected.is_empty() {
             if checkout().is_err() {
-                return Err(NO_NODE.to_owned());
+                return Err(no_node(EXAMPLE));
             }
             selected = built_in();
             for absent in absent() {
@@ -314,8 +315,17 @@ fn check_unique_names(implementations: &[Implementation]) -> Result<(), String> 
     Ok(())
 }
 
+/// Says how to name a node. `example` is a command that starts one.
+pub(super) fn no_node(example: &str) -> String {
+    let file = init::DEFAULT_FILE;
+    if Path::new(file).is_file() {
+        return format!("no node to test; to test the node of {file}, add `--impl {file}`");
+    }
+    format!("no node to test; give the command that starts your node:\n  {example}")
+}
+
 /// The implementation with that name or in that file.
-fn named(wanted: &str) -> Result<Implementation, String> {
+pub(super) fn named(wanted: &str) -> Result<Implementation, String> {
     if let Some(known) = built_in().into_iter().find(|node| node.name == wanted) {
         return Ok(known);
     }

@@ -10,10 +10,12 @@ use crate::implementation::command::quote;
 use crate::implementation::template;
 use crate::spec::texts::create_parent;
 
+pub(super) const DEFAULT_FILE: &str = "my-node.toml";
+
 #[derive(Debug, clap::Args)]
 pub(super) struct Init {
     /// The file to create, which must not exist yet
-    #[arg(default_value = "my-node.toml")]
+    #[arg(default_value = DEFAULT_FILE)]
     file: PathBuf,
 }
 

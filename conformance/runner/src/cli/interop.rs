@@ -7,9 +7,10 @@ use clap::builder::{PossibleValue, PossibleValuesParser};
 use clap::{Args, value_parser};
 
 use super::about_this_run;
-use super::implementations::{ImplementationOptions, NodeOptions};
+use super::implementations::{ImplementationOptions, NodeOptions, no_node};
 use super::output::Output;
 use super::recorder::Recorder;
+use super::times;
 use crate::cases::glob::matches;
 use crate::cases::seed;
 use crate::implementation::build::checkout;
@@ -37,8 +38,7 @@ Exit status:
   2  invalid options or implementation file
   3  a node did not build or start, no scenario could run, or the time ran out";
 
-const NO_NODE: &str = "no node to test; give the command that starts your node:
-  mumbai-conformance interop -- ./my-node --id {id} --port {port} --seed {seed} --advertise {advertise}";
+const EXAMPLE: &str = "mumbai-conformance interop -- ./my-node --id {id} --port {port} --seed {seed} --advertise {advertise}";
 
 /// Clusters mostly wait, so several of them share a CPU.
 const JOBS_PER_CPU: usize = 3;
@@ -67,7 +67,7 @@ pub(super) struct Interop {
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     jobs: Option<u16>,
     /// Start no more scenarios after this long, and exit with status 3 [default: no limit]
-    #[arg(long, value_name = "SECONDS", value_parser = value_parser!(u64).range(1..=86_400))]
+    #[arg(long, value_name = "TIME", value_parser = times::run_timeout)]
     run_timeout: Option<u64>,
     #[command(flatten)]
     output: Output,
@@ -259,7 +259,7 @@ impl Interop {
 fn with_reference_nodes(nodes: &NodeOptions) -> Result<Vec<Selected>, String> {
     let options = ImplementationOptions::from(nodes.clone());
     if options.is_empty() {
-        return Err(NO_NODE.to_owned());
+        return Err(no_node(EXAMPLE));
     }
     let (mut named, _) = options.select()?;
     if !nodes.names_any() {

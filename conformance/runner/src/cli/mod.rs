@@ -9,6 +9,7 @@ mod last_failures;
 mod list;
 mod observe;
 mod output;
+mod own_nodes;
 mod recorder;
 #[cfg(test)]
 mod reference;
@@ -20,6 +21,7 @@ mod sequences;
 mod simulate;
 mod smoke;
 mod spec;
+mod times;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -76,7 +78,7 @@ enum Command {
         #[command(flatten)]
         output: output::Output,
     },
-    /// Print a requirement and its test cases, then run those cases
+    /// Print a requirement and its test cases, or what one test case does, then run those cases
     Explain(explain::Explain),
     /// Print a requirement, a chapter of the specification, or a manual page
     Spec(spec::Spec),

@@ -8,11 +8,14 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use simulation::time::Micros;
 
-use super::print;
+use super::implementations::named;
+use super::own_nodes::{self, OwnNodes};
 use super::simulate::describe;
-use crate::cluster::{adapters, repository_nodes};
+use super::{print, times};
+use crate::cluster::repository_nodes;
 use crate::implementation::build::checkout;
-use crate::implementation::command::{CommandLine, quote, show};
+use crate::implementation::command::{CommandLine, quote};
+use crate::implementation::{Transport, names};
 use crate::lock;
 use crate::report::printable;
 use crate::search::{FailingSchedule, Search, SearchProgress, SearchResult};
@@ -31,14 +34,17 @@ const MAX_JOBS: usize = 1_024;
 
 #[derive(Debug, Args)]
 pub(super) struct SearchOptions {
+    /// Search with this implementation: rust, java, python, mixed, or one implementation file with an adapter, which --mix calls adapter (repeatable)
+    #[arg(long = "impl", value_name = "NAME|FILE")]
+    implementations: Vec<String>,
     /// Search with your own nodes, through the adapter that this command starts (see `spec adapter`)
     #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse)]
     adapter: Option<CommandLine>,
-    /// Assign these nodes in turn, for example rust,java or rust,adapter [default: adapter, or else all reference nodes that are available]
+    /// Assign these nodes in turn, for example rust,java or rust,adapter [default: those of --impl and --adapter, or else all reference nodes that are available]
     #[arg(long, value_delimiter = ',')]
     mix: Vec<String>,
     /// Stop searching after this long, for example 5m
-    #[arg(long, default_value = "1m", value_parser = |text: &str| Micros::try_from(text.to_owned()))]
+    #[arg(long, default_value = "1m", value_parser = times::time)]
     time: Micros,
     /// Stop searching after this many schedules
     #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
@@ -54,25 +60,71 @@ pub(super) struct SearchOptions {
     output: PathBuf,
 }
 
+/// The implementations that `--impl` and `--adapter` select.
+#[derive(Default)]
+struct Selected {
+    /// Their names in a mix.
+    names: Vec<String>,
+    own: Option<OwnNodes>,
+}
+
+impl Selected {
+    fn add_own(&mut self, own: OwnNodes) -> Result<(), String> {
+        if let Some(earlier) = &self.own {
+            return Err(format!(
+                "a search takes only one adapter of your own; remove {} or {}",
+                earlier.arguments(),
+                own.arguments()
+            ));
+        }
+
+        self.names.push(own_nodes::NAME.to_owned());
+        self.own = Some(own);
+        Ok(())
+    }
+}
+
 impl SearchOptions {
-    /// Returns the names of the implementations that the nodes get in turn.
-    fn mix(&self) -> Result<Vec<String>, String> {
-        match (&self.adapter, &self.mix[..]) {
-            (Some(_), []) => Ok(vec!["adapter".to_owned()]),
-            (Some(_), mix) if !mix.iter().any(|name| name == "adapter") => {
-                let mix = mix.join(",");
-                Err(format!("--mix leaves out the nodes of --adapter; use --mix {mix},adapter"))
+    fn select(&self) -> Result<Selected, String> {
+        let mut selected = Selected::default();
+        for wanted in &self.implementations {
+            let implementation = named(wanted)?;
+            if implementation.transport == Transport::Mixed {
+                selected.names.extend(repository_nodes());
+            } else if names().iter().any(|name| name == wanted) {
+                selected.names.push(implementation.name);
+            } else {
+                selected.add_own(OwnNodes::build(implementation)?)?;
             }
+        }
+
+        if let Some(command) = &self.adapter {
+            selected.add_own(OwnNodes::of_command(command))?;
+        }
+        Ok(selected)
+    }
+
+    /// Returns the names of the implementations that the nodes get in turn.
+    fn mix(&self, selected: &[String]) -> Result<Vec<String>, String> {
+        match (selected, &self.mix[..]) {
             // An installed suite contains only the Rust node.
-            (None, []) if checkout().is_err() => Ok(vec!["rust".to_owned()]),
-            (None, []) => Ok(repository_nodes()),
-            (_, mix) => Ok(mix.to_vec()),
+            ([], []) if checkout().is_err() => Ok(vec!["rust".to_owned()]),
+            ([], []) => Ok(repository_nodes()),
+            (_, []) => Ok(selected.to_vec()),
+            (_, mix) => match selected.iter().find(|name| !mix.contains(name)) {
+                Some(missing) => Err(format!(
+                    "--mix leaves out the nodes of --impl or --adapter; use --mix {},{missing}",
+                    mix.join(",")
+                )),
+                None => Ok(mix.to_vec()),
+            },
         }
     }
 }
 
 pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
-    let mix = options.mix()?;
+    let Selected { names, own } = options.select()?;
+    let mix = options.mix(&names)?;
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let search = Search {
         mix: mix.clone(),
@@ -83,8 +135,8 @@ pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
         shrinking: SHRINKING_TIME,
     };
 
-    let result = search
-        .run(|| Ok(Box::new(adapters(&mix, options.adapter.as_ref())?)), progress_printer())?;
+    let result =
+        search.run(|| Ok(Box::new(own_nodes::start(&mix, own.as_ref())?)), progress_printer())?;
     if result.schedules == 0 {
         return Err("no schedule ran; raise --time or --schedules".to_owned());
     }
@@ -102,7 +154,7 @@ pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
     print(&format!(
         "\nThe minimized schedule is in {}. To replay it:\n  {}\n",
         file.display(),
-        replay_command(options.adapter.as_ref(), &file),
+        replay_command(own.as_ref(), &file),
     ));
     Ok(1)
 }
@@ -127,8 +179,8 @@ fn progress_printer() -> impl Fn(SearchProgress) + Sync {
     }
 }
 
-fn replay_command(adapter: Option<&CommandLine>, file: &Path) -> String {
-    let adapter = adapter.map(|command| format!("--adapter {} ", quote(&show(command.words()))));
+fn replay_command(own: Option<&OwnNodes>, file: &Path) -> String {
+    let adapter = own.map(|own| format!("{} ", own.arguments()));
     let file = quote(&file.display().to_string());
     format!("mumbai-conformance simulate replay --steps {}{file}", adapter.unwrap_or_default())
 }
@@ -184,7 +236,7 @@ mod tests {
 
     #[test]
     fn the_suggested_command_repeats_the_adapter_and_survives_a_shell() {
-        let adapter = CommandLine::parse("python3 'my adapter.py'").unwrap();
+        let adapter = OwnNodes::of_command(&CommandLine::parse("python3 'my adapter.py'").unwrap());
         let words = split(&replay_command(Some(&adapter), Path::new("a b/found.toml"))).unwrap();
         let [.., adapter, file] = &words[..7] else { panic!("{words:?}") };
         assert_eq!(split(adapter).unwrap(), ["python3", "my adapter.py"]);

@@ -7,8 +7,10 @@ use clap::{Args, Subcommand};
 use serde_json::{Map, Value};
 use simulation::time::Micros;
 
-use super::{BROKEN, print};
-use crate::cluster::{Datagrams, Scenario, ScenarioEvent, Write, adapters};
+use super::implementations::named;
+use super::own_nodes::{self, OwnNodes};
+use super::{BROKEN, print, times};
+use crate::cluster::{Datagrams, Scenario, ScenarioEvent, Write};
 use crate::implementation::command::CommandLine;
 use crate::report::printable;
 use crate::verdict::{CaseError, Violation};
@@ -25,6 +27,9 @@ pub(super) enum Simulate {
         /// `adapter`, only those nodes
         #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse)]
         adapter: Option<CommandLine>,
+        /// Like --adapter, but with the adapter of an implementation file
+        #[arg(long = "impl", value_name = "FILE", conflicts_with = "adapter")]
+        implementation: Option<String>,
         /// Print each step before the result
         #[arg(long)]
         steps: bool,
@@ -46,7 +51,7 @@ pub(super) struct ClusterOptions {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Run for this much virtual time, such as 30s or 2m
-    #[arg(long, default_value = "30s", value_parser = |text: &str| Micros::try_from(text.to_owned()))]
+    #[arg(long, default_value = "30s", value_parser = times::time)]
     duration: Micros,
     /// Make this many writes in the second half of the run
     #[arg(long, default_value_t = 5)]
@@ -95,26 +100,31 @@ impl ClusterOptions {
 
 /// The exit status is 1 if the nodes violated a requirement, and 3 if an adapter failed.
 pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
-    let (mut scenario, command, has_steps) = match simulate {
+    let (mut scenario, own, has_steps) = match simulate {
         Simulate::Cluster(options) => {
             Scenario::check_size(options.nodes, options.writes)?;
             (options.scenario(), None, false)
         }
-        Simulate::Replay { file, adapter, steps } => {
-            (Scenario::read(file)?, adapter.as_ref(), *steps)
+        Simulate::Replay { file, adapter, implementation, steps } => {
+            let scenario = Scenario::read(file)?;
+            let own = match implementation {
+                Some(wanted) => Some(OwnNodes::build(named(wanted)?)?),
+                None => adapter.as_ref().map(OwnNodes::of_command),
+            };
+            (scenario, own, *steps)
         }
     };
     scenario.check()?;
 
-    if command.is_some() && !scenario.mix.iter().any(|name| name == "adapter") {
+    if own.is_some() && !scenario.mix.iter().any(|name| name == own_nodes::NAME) {
         note(&format!(
-            "running all nodes through --adapter instead of {}",
+            "running all nodes through your adapter instead of {}",
             scenario.mix.join(", ")
         ));
-        scenario.mix = vec!["adapter".to_owned()];
+        scenario.mix = vec![own_nodes::NAME.to_owned()];
     }
 
-    let mut adapter = adapters(&scenario.mix, command)?;
+    let mut adapter = own_nodes::start(&scenario.mix, own.as_ref())?;
     let began = Instant::now();
     let mut steps = Vec::new();
     let result =

@@ -122,3 +122,21 @@ fn an_installed_suite_names_itself_to_replay_a_python_node_under_the_cargo_of_an
     let words = shlex::split(replay).unwrap();
     assert_eq!(Path::new(&words[0]), suite.get_program(), "{report}");
 }
+
+#[test]
+fn an_installed_suite_without_a_node_names_the_file_that_init_wrote() {
+    let project = scratch();
+    let error_of = |command: &str| {
+        let output = suite_in(&project.path().join(command)).arg(command).output().unwrap();
+        assert_eq!(output.status.code(), Some(2));
+        String::from_utf8(output.stderr).unwrap()
+    };
+
+    assert!(!error_of("run").contains("my-node.toml"));
+    for command in ["smoke", "interop"] {
+        let directory = project.path().join(command);
+        std::fs::create_dir(&directory).unwrap();
+        std::fs::write(directory.join("my-node.toml"), "").unwrap();
+        assert!(error_of(command).contains("--impl my-node.toml"));
+    }
+}

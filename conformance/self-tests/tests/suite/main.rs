@@ -19,6 +19,7 @@ mod model_structure;
 mod node_socket;
 mod null;
 mod observe;
+mod options;
 mod oracle;
 mod parallel_adapters;
 mod processes;

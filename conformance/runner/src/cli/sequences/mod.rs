@@ -8,6 +8,7 @@ use simulation::time::Micros;
 
 use self::search::Search;
 use super::implementations::ImplementationOptions;
+use super::times;
 use super::{BROKEN, print};
 use crate::cases::Needs;
 use crate::implementation::Implementation;
@@ -29,7 +30,7 @@ pub(super) struct Sequences {
     #[command(flatten)]
     implementations: ImplementationOptions,
     /// Stop after this long on each implementation, for example 5m
-    #[arg(long, default_value = "1m", value_parser = |text: &str| Micros::try_from(text.to_owned()))]
+    #[arg(long, default_value = "1m", value_parser = times::time)]
     time: Micros,
     /// Stop after this many sequences on each implementation, unless --time expires first
     #[arg(long, value_name = "N")]

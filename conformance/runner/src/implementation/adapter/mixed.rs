@@ -75,19 +75,29 @@ pub fn mixed(names: &[String]) -> Result<Mixed, String> {
 
 /// Combines the adapters with these names. The name `adapter` stands for `command`.
 pub fn adapters(names: &[String], command: Option<&CommandLine>) -> Result<Mixed, String> {
-    let mut known = built_in();
-    if let Some(command) = command {
-        let mut given = Implementation::named("adapter", String::new());
-        given.adapter_command = Some(command.clone());
-        known.push(given);
-    }
+    let own = command.map(|command| Implementation {
+        adapter_command: Some(command.clone()),
+        ..Implementation::named("adapter", String::new())
+    });
+    adapters_with(names, own.as_ref())
+}
 
+/// Combines the adapters with these names. The name `adapter` stands for `own`.
+pub(crate) fn adapters_with(
+    names: &[String],
+    own: Option<&Implementation>,
+) -> Result<Mixed, String> {
+    let known = built_in();
     let mut adapters = Vec::new();
     for name in names {
-        let found = known.iter().find(|implementation| implementation.name == *name);
+        let found = match name.as_str() {
+            "adapter" => own,
+            _ => known.iter().find(|implementation| implementation.name == *name),
+        };
         let implementation = found.ok_or_else(|| match name.as_str() {
             "adapter" => {
-                "this scenario needs --adapter, the command that starts its nodes".to_owned()
+                "this scenario needs your nodes; name their adapter with --adapter or --impl"
+                    .to_owned()
             }
             _ => format!("there is no implementation {name}"),
         })?;

@@ -1,0 +1,58 @@
+//! The commands name nodes and times in the same way.
+
+use std::path::Path;
+use std::process::{Command, Output};
+
+use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use tempfile::tempdir;
+
+use crate::python::python;
+
+fn suite(directory: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(suite_binary());
+    command.args(arguments.split(' ')).current_dir(directory);
+    command.env("XDG_CACHE_HOME", directory.join("cache"));
+    command
+}
+
+fn text_of(output: Output, status: i32) -> String {
+    assert_eq!(output.status.code(), Some(status), "{output:?}");
+    String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+}
+
+#[test]
+fn the_timeouts_of_a_run_take_a_unit() {
+    let directory = tempdir().unwrap();
+    let run = "run --impl rust --case MGP1-JSN-004/top-level --start-timeout 1m \
+        --answer-timeout 9500ms --case-timeout 60 --run-timeout 0.5h";
+    let text = text_of(suite(directory.path(), run).output().unwrap(), 0);
+    assert!(text.contains("1 passed"), "{text}");
+}
+
+#[test]
+fn search_and_its_replay_take_a_python_adapter_from_an_implementation_file() {
+    let directory = tempdir().unwrap();
+    let file = format!(
+        "name = 'mine'\ndirectory = {:?}\nadapter = {:?}\n",
+        in_checkout("python-node"),
+        python("-B adapter.py")
+    );
+    std::fs::write(directory.path().join("mine.toml"), file).unwrap();
+    let scenario = "nodes = 2\nmix = ['adapter']\nduration = '1s'\n";
+    std::fs::write(directory.path().join("found.toml"), scenario).unwrap();
+
+    let search = "search --impl rust --impl mine.toml --schedules 1";
+    let text = text_of(suite(directory.path(), search).output().unwrap(), 0);
+    assert!(text.contains("1 schedules (rust, adapter)"), "{text}");
+
+    let replay = "simulate replay --impl mine.toml found.toml";
+    text_of(suite(directory.path(), replay).output().unwrap(), 0);
+}
+
+#[test]
+fn search_refuses_a_mix_without_the_selected_implementation() {
+    let directory = tempdir().unwrap();
+    let output = suite(directory.path(), "search --impl rust --mix java").output().unwrap();
+    let text = text_of(output, 2);
+    assert!(text.contains("--mix java,rust"), "{text}");
+}
