@@ -1,11 +1,14 @@
-//! `explain`: a requirement, its cases and their verdicts.
+//! `explain`: a requirement, what its cases do, and their verdicts and failures.
 
 use super::implementations::ImplementationOptions;
 use super::print;
-use crate::cases::{self, Case};
+use crate::cases::{self, Case, Description, Needs};
+use crate::implementation::NodeSettings;
 use crate::report::about::suite_and_specification;
-use crate::report::console;
-use crate::run::{self, Results};
+use crate::report::console::{self, Focus, Layout};
+use crate::report::{Screen, printable};
+use crate::run::{self, Outcome, Results};
+use crate::spec::parameters::{self, Parameter};
 use crate::spec::requirements::{self, Requirement};
 use crate::spec::versions;
 use crate::verdict::Verdict;
@@ -32,12 +35,17 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
     let mut cases = find_cases(&explain.id, id, case_name)?;
 
     print_requirement(requirement);
-    if !cases.is_empty() {
+    if case_name.is_some() {
+        print_cases(&cases);
+    } else if !cases.is_empty() {
         print("test cases, each of which detects a node that …\n");
     }
+
     if explain.no_run || explain.implementations.is_empty() {
-        for case in &cases {
-            print(&format!("  {}  {}\n", case.id, case.fault));
+        if case_name.is_none() {
+            for case in &cases {
+                print(&format!("  {}  {}\n", case.id, case.fault));
+            }
         }
         return Ok(0);
     }
@@ -54,9 +62,13 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
 
     // The cases that ran come first.
     cases.sort_by_key(|case| !results.outcomes.iter().any(|outcome| outcome.case == case.id));
+    if case_name.is_some() {
+        print("\n");
+    }
     for case in &cases {
         print(&format!("  {}  {}\n    {}\n", case.id, case.fault, verdicts(case, &results)));
     }
+    print_problems(&results);
 
     let profile = &requirement.profile;
     for claim in results.claims.iter().filter(|claim| !claim.profiles.contains(profile)) {
@@ -98,6 +110,64 @@ fn print_requirement(requirement: &Requirement) {
     }
     if let Some(untested) = requirements::untested_reason(id) {
         print(&format!("  {}: {}\n", untested.kind.name(), untested.reason));
+    }
+}
+
+fn print_cases(cases: &[Case]) {
+    for case in cases {
+        // The id of a timeline also selects its case over UDP, whose script would be a repetition.
+        let is_repetition = cases.iter().any(|other| Some(other.id.as_str()) == case.timeline());
+        if is_repetition {
+            print(&format!("\nThis timeline also runs over UDP, as {}.\n", case.id));
+        } else {
+            print_case(case);
+        }
+    }
+}
+
+/// Prints what a test case does and expects, and where it is defined.
+fn print_case(case: &Case) {
+    let screen = Screen::stdout();
+    let way = if case.needs == Needs::Wire { "over UDP" } else { "through an adapter" };
+    print("\n");
+    print(&screen.fill("", &format!("{} detects a node that {}", case.id, case.fault)));
+    print(&format!("  runs {way}, and is defined in {}\n\n", case.source));
+
+    match &case.description {
+        Description::Prose(text) if case.needs == Needs::Wire => {
+            print(&screen.fill("  ", text));
+            print("\n");
+            print(&screen.fill("  ", &usual_setup_over_udp()));
+        }
+        Description::Prose(text) => print(&screen.fill("  ", text)),
+        Description::Script(render) => print(&printable(&(render().join("\n") + "\n"))),
+        Description::None => {}
+    }
+}
+
+/// Says what the descriptions of the cases over UDP take for granted.
+fn usual_setup_over_udp() -> String {
+    let interval = NodeSettings::default().gossip_interval_ms;
+    let scaling = parameters::all().iter().filter(|parameter| parameter.scales);
+    let times =
+        Vec::from_iter(scaling.map(|Parameter { name, .. }| {
+            format!("{name} {}", parameters::scaled(name, interval))
+        }));
+    format!(
+        "Unless the case says otherwise, the node has no seeds, and these times in milliseconds: \
+         {}. The times are longer on a busy machine, and a time without a placeholder in the \
+         node's command keeps its default. A member is a peer of the suite that answers every \
+         probe. The suite also checks each datagram that the node sends.",
+        times.join(", ")
+    )
+}
+
+/// Prints the failures as `run` does.
+fn print_problems(results: &Results) {
+    if results.outcomes.iter().any(Outcome::is_problem) {
+        let layout =
+            Layout { screen: Screen::stdout(), focus: Focus::NamedCases, ..Layout::default() };
+        print(&format!("\n{}", layout.render_problems(results)));
     }
 }
 

@@ -24,6 +24,7 @@ mod oracle;
 mod parallel_adapters;
 mod processes;
 mod python;
+mod reading_cases;
 mod reports;
 mod samples;
 mod schemas;
