@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::journal;
 use crate::oracle::model::Check;
 use crate::oracle::{Judged, TrafficChecker};
 use crate::spec::requirements::RequirementId;
@@ -217,7 +218,10 @@ impl<'a> Expectation<'a> {
             record.requirements.insert(self.requirement);
             record.missing_field = None;
         });
-        found.ok_or_else(|| self.violation(actual.into()))
+        let Some(found) = found else { return Err(self.violation(actual.into())) };
+
+        journal::with(|journal| journal.note_held(self.expected));
+        Ok(found)
     }
 
     /// Asserts that nothing was found. Otherwise `actual` describes what was found.

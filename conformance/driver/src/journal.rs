@@ -1,15 +1,64 @@
-//! Collects the steps of a test case that passes, for a report that shows them.
+//! Collects the steps of a test case, for a report that shows them.
 //!
-//! A failure carries its own steps. Putting steps into words costs time, so a passing case does
-//! that only while [`collect`] runs on its thread.
+//! A case that is written in Rust has no script. Its harness keeps a [`Journal`] of what it does
+//! instead, and the functions of this module add to the journal of the current thread. They do
+//! nothing if no journal is kept, as in `simulate`.
+//!
+//! A vector or timeline renders its own script. Putting steps into words costs time, so it does
+//! that after a pass only while [`collect`] runs on its thread.
 
-use std::cell::RefCell;
+pub(crate) mod inputs;
+mod record;
+pub mod seal;
+pub mod wording;
 
+use std::cell::{Cell, RefCell};
+
+pub use self::inputs::{Input, Peer};
+pub use self::record::Journal;
 use crate::notation::Step;
 
 thread_local! {
     /// The steps of the case that runs on this thread, if a report wants them.
     static WANTED: RefCell<Option<Vec<Step>>> = const { RefCell::new(None) };
+    /// The journal of the case that runs on this thread.
+    static KEPT: RefCell<Option<Journal>> = const { RefCell::new(None) };
+    /// Whether this thread is within [`unlisted`].
+    static IS_UNLISTED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Gives a thread its earlier state back, even if a case panics.
+struct Restore<F: FnMut()>(F);
+
+impl<F: FnMut()> Drop for Restore<F> {
+    fn drop(&mut self) {
+        (self.0)();
+    }
+}
+
+/// Runs `case` with `journal` as the journal of this thread.
+pub fn keep<T>(journal: &Journal, case: impl FnOnce() -> T) -> T {
+    let mut outer = KEPT.replace(Some(journal.clone()));
+    let _restore = Restore(|| KEPT.set(outer.take()));
+    case()
+}
+
+/// Runs `work` without adding its steps to any journal. Use this for routine that another step
+/// describes, such as the automatic replies of peers.
+pub fn unlisted<T>(work: impl FnOnce() -> T) -> T {
+    let outer = IS_UNLISTED.replace(true);
+    let _restore = Restore(|| IS_UNLISTED.set(outer));
+    work()
+}
+
+/// Calls `action` with the journal of this thread, if one is kept.
+pub fn with<T>(action: impl FnOnce(&Journal) -> T) -> Option<T> {
+    KEPT.with_borrow(|journal| journal.as_ref().map(action))
+}
+
+/// Adds an action to the journal of this thread. `sentence` runs only if a journal is kept.
+pub fn note(sentence: impl FnOnce() -> String) {
+    with(|journal| journal.note(sentence()));
 }
 
 /// Runs `case`, and returns its result with the steps that it offered on this thread.

@@ -3,6 +3,7 @@
 pub mod envelope;
 pub mod fields;
 pub mod in_process;
+mod narration;
 pub mod prefetch;
 pub mod recording;
 

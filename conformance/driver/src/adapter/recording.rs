@@ -1,22 +1,38 @@
-//! Records the datagrams of a case, for reports.
+//! Records the datagrams and the steps of a case, for reports.
 
 use std::net::SocketAddr;
 
 use serde_json::Value;
 
+use super::narration::Narrator;
 use crate::adapter::{Adapter, AdapterError, TimeLimit};
+use crate::journal::Journal;
 use crate::verdict::{Direction, LoggedDatagram, push};
 
 /// Passes requests on, and records all datagrams in them with the virtual time of the case.
 pub struct RecordingAdapter<'a> {
     adapter: &'a mut dyn Adapter,
     datagrams: Vec<LoggedDatagram>,
+    /// How many datagrams were recorded since the last `create`.
+    since_start: usize,
+    narrator: Option<Narrator>,
 }
 
 impl<'a> RecordingAdapter<'a> {
     /// Records the datagrams to and from that adapter.
     pub fn new(adapter: &'a mut dyn Adapter) -> Self {
-        Self { adapter, datagrams: Vec::new() }
+        Self { adapter, datagrams: Vec::new(), since_start: 0, narrator: None }
+    }
+
+    /// Adds a step to `journal` for each request that acts on a node or on the codec.
+    #[must_use]
+    pub fn narrating(self, journal: &Journal) -> Self {
+        Self { narrator: Some(Narrator::new(journal.clone())), ..self }
+    }
+
+    /// Returns the datagrams since the last node was created.
+    pub fn datagrams_of_last_node(&self) -> &[LoggedDatagram] {
+        &self.datagrams[self.datagrams.len().saturating_sub(self.since_start)..]
     }
 
     /// The datagrams, oldest first. The middle of long cases is missing.
@@ -29,6 +45,7 @@ impl<'a> RecordingAdapter<'a> {
             return;
         };
         push(&mut self.datagrams, LoggedDatagram { at_ms, direction, peer, bytes });
+        self.since_start += 1;
     }
 }
 
@@ -36,13 +53,23 @@ impl Adapter for RecordingAdapter<'_> {
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
         let at_ms = body["now"]["mono"].as_u64().unwrap_or(0);
         let address = |value: &Value| value.as_str().and_then(|text| text.parse().ok());
-        if matches!(body["op"].as_str(), Some("decode" | "datagram")) {
-            let from = address(&body["from"]);
-            self.note(at_ms, Direction::Received, from, &body["datagram"]);
+        match body["op"].as_str() {
+            Some("decode" | "datagram") => {
+                let from = address(&body["from"]);
+                self.note(at_ms, Direction::Received, from, &body["datagram"]);
+            }
+            Some("create") => self.since_start = 0,
+            _ => {}
+        }
+        if let Some(narrator) = &mut self.narrator {
+            narrator.note_request(&body);
         }
 
         let is_encode = body["op"] == "encode";
         let answer = self.adapter.request(body)?;
+        if let Some(narrator) = &mut self.narrator {
+            narrator.note_response(&answer);
+        }
 
         if is_encode {
             self.note(at_ms, Direction::Sent, None, &answer["datagram"]);

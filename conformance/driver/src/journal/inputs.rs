@@ -1,0 +1,206 @@
+//! Puts the datagrams that a case sends into words: a message without its usual envelope, and
+//! anything else as it is.
+
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
+use serde_json::{Map, Value, json};
+
+use super::seal::Seal;
+use crate::oracle::frame::{self, Frame};
+use crate::oracle::sealed;
+
+/// The most peers that the introduction names. A case with more has a crowd of equal peers.
+const MAX_INTRODUCED: usize = 6;
+
+/// A datagram that a case sends to a node.
+pub struct Input {
+    /// The UDP source.
+    pub from: SocketAddr,
+    /// The name of the node, if the case has several.
+    pub to: Option<String>,
+    /// The node's wall clock.
+    pub wall: u64,
+    pub bytes: Vec<u8>,
+}
+
+/// A peer over UDP, as it was created.
+pub struct Peer {
+    pub id: String,
+    pub address: SocketAddr,
+    pub updated: u64,
+}
+
+/// The senders of the inputs of one case.
+pub(super) struct Senders<'a> {
+    peers: &'a [Peer],
+    /// The `updated` of a sender that is not among the peers.
+    usual_updated: Option<u64>,
+    /// How far a timestamp may be from the wall clock and still be the usual one.
+    tolerance: u64,
+    /// The senders whose address the reader has seen, with their ids.
+    known: BTreeSet<(SocketAddr, String)>,
+    has_omitted_envelope: bool,
+}
+
+impl<'a> Senders<'a> {
+    pub(super) fn new(peers: &'a [Peer], usual_updated: Option<u64>, tolerance: u64) -> Self {
+        let introduced = peers.iter().take(MAX_INTRODUCED);
+        let known = introduced.map(|peer| (peer.address, peer.id.clone())).collect();
+        Self { peers, usual_updated, tolerance, known, has_omitted_envelope: false }
+    }
+
+    /// Returns what the reader needs to know before the sentences that have been returned so far.
+    pub(super) fn introduction(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        if !self.peers.is_empty() {
+            let name = |Peer { id, address, updated }: &Peer| {
+                format!("{id} at {address} (updated {updated})")
+            };
+            let mut names = Vec::from_iter(self.peers.iter().take(MAX_INTRODUCED).map(name));
+            if let more @ 1.. = self.peers.len().saturating_sub(MAX_INTRODUCED) {
+                names.push(format!("{more} more"));
+            }
+            sentences.push(format!("peers: {}", names.join(", ")));
+            sentences.push(
+                "until a step changes that, a peer answers each probe with a PONG (empty metadata, \
+                 and empty heartbeats for a GOSSIP), and ignores SYNC requests"
+                    .to_owned(),
+            );
+        }
+
+        if self.has_omitted_envelope {
+            let updated = if self.peers.is_empty() { "updated T" } else { "its sender's updated" };
+            sentences.push(format!(
+                "a message is shown as its type and data; unless its step says otherwise, it has \
+                 its sender's id and address, {updated}, and the current time as its timestamp"
+            ));
+        }
+        sentences
+    }
+
+    pub(super) fn sentence(&mut self, input: &Input) -> String {
+        let peer = self.peers.iter().rfind(|peer| peer.address == input.from);
+        let to = input.to.as_ref().map(|node| format!(" to {node}")).unwrap_or_default();
+        let Some((frame, mut message)) = plain_message(&input.bytes) else {
+            let sender =
+                peer.map_or(input.from.to_string(), |peer| self.name(input.from, &peer.id));
+            return format!("{sender} sends{to} {}", datagram(&input.bytes));
+        };
+
+        let claimed_id = message.get("senderId").and_then(Value::as_str).unwrap_or_default();
+        let id = peer.map_or(claimed_id, |peer| &peer.id).to_owned();
+        let updated = peer.map(|peer| peer.updated).or(self.usual_updated);
+        let is_now = |time: u64| time.abs_diff(input.wall) <= self.tolerance;
+        let usual = json!({
+            "protocolVersion": 1, "senderId": id, "address": input.from, "updated": updated,
+        });
+        let kind = message.remove("type").unwrap_or_default();
+        let data = message.remove("data").unwrap_or_default();
+        message.retain(|name, value| match name.as_str() {
+            "timestamp" => !value.as_u64().is_some_and(is_now),
+            name => usual.get(name) != Some(value),
+        });
+
+        let mut remarks = Vec::new();
+        if !message.is_empty() {
+            remarks.push(format!(", with {} in its envelope", Value::Object(message)));
+        }
+        if frame != Frame::Raw {
+            remarks.push(", compressed".to_owned());
+        }
+        if let Some(seal) = Seal::of(&input.bytes) {
+            let time = sealed::time(&input.bytes);
+            let when = if is_now(time) { String::new() } else { format!(" at {time}") };
+            remarks.push(format!(", {seal}{when}"));
+        }
+
+        self.has_omitted_envelope = true;
+        let sender = self.name(input.from, &id);
+        let kind = kind.as_str().unwrap_or_default();
+        format!("{sender} sends{to} {kind} {data}{}", remarks.concat())
+    }
+
+    /// Names a sender, with its address if the reader has not seen that yet.
+    fn name(&mut self, address: SocketAddr, id: &str) -> String {
+        let is_new = self.known.insert((address, id.to_owned()));
+        if is_new { format!("{id} at {address}") } else { id.to_owned() }
+    }
+}
+
+/// Returns the fields of a datagram that has a whole envelope and the suite's usual spelling, so
+/// that its fields say everything about it.
+fn plain_message(bytes: &[u8]) -> Option<(Frame, Map<String, Value>)> {
+    const FIELDS: [&str; 7] =
+        ["protocolVersion", "type", "senderId", "address", "updated", "timestamp", "data"];
+
+    let (frame, text) = frame::text_of(&sealed::readable(bytes)).ok()?;
+    let fields: Map<String, Value> = serde_json::from_slice(&text).ok()?;
+    let is_name = |value: &Value| value.as_str().is_some_and(|name| !name.is_empty());
+    let is_plain = FIELDS.iter().all(|name| fields.contains_key(*name))
+        && is_name(&fields["type"])
+        && is_name(&fields["senderId"])
+        && serde_json::to_vec(&fields).ok()? == text;
+    is_plain.then_some((frame, fields))
+}
+
+/// Describes any datagram: its size, its seal, and its text or else its bytes.
+pub(crate) fn datagram(bytes: &[u8]) -> String {
+    /// The bytes that show a zlib stream's header, and the type of its first block.
+    const ZLIB_BEGINNING: usize = 3;
+
+    let seal = match Seal::of(bytes) {
+        Some(seal @ Seal::Valid { .. }) => format!(", {seal} at {}", sealed::time(bytes)),
+        Some(seal) => format!(", {seal}"),
+        None => String::new(),
+    };
+
+    let inner = sealed::readable(bytes);
+    let framed = frame::text_of(&inner).ok();
+    let content = match framed.map(|(frame, text)| (frame, String::from_utf8(text))) {
+        Some((Frame::Raw, Ok(text))) => format!("the text {text}"),
+        Some((_, Ok(text))) => {
+            let beginning = hex::encode(inner.get(..ZLIB_BEGINNING).unwrap_or_default());
+            format!("a zlib stream that begins with {beginning} and has the text {text}")
+        }
+        _ if inner.is_empty() => "nothing".to_owned(),
+        _ => format!("in hex {}", hex::encode(&inner)),
+    };
+    format!("{} bytes{seal}: {content}", bytes.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::message::{envelope, with};
+
+    fn sentence(text: &str) -> String {
+        let address = SocketAddr::from(([127, 0, 0, 1], 9_001));
+        let peers = [Peer { id: "a".to_owned(), address, updated: 1 }];
+        let input = Input { from: address, to: None, wall: 7, bytes: text.into() };
+        Senders::new(&peers, None, 0).sentence(&input)
+    }
+
+    fn ping() -> Value {
+        envelope("PING", "a", ([127, 0, 0, 1], 9_001).into(), 1, 7, json!({"pingId": "q"}))
+    }
+
+    #[test]
+    fn a_message_shows_only_the_unusual_fields_of_its_envelope() {
+        assert_eq!(sentence(&ping().to_string()), r#"a sends PING {"pingId":"q"}"#);
+
+        for field in ["protocolVersion", "senderId", "address", "updated", "timestamp", "run"] {
+            let shown = sentence(&with(ping(), field, json!("x")).to_string());
+            assert!(
+                shown.ends_with(&format!(r#"with {{"{field}":"x"}} in its envelope"#)),
+                "{shown}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_text_with_an_unusual_spelling_is_shown_as_it_is() {
+        let text = ping().to_string().replacen('{', r#"{"type":"PONG","#, 1);
+        assert!(sentence(&text).ends_with(&text));
+    }
+}

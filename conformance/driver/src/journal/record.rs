@@ -1,0 +1,444 @@
+//! What a harness has done in one test case. It is put into words only if a report shows it.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use super::IS_UNLISTED;
+use super::inputs::{Input, Peer, Senders};
+use super::wording::{abbreviate, list};
+use crate::notation::{self, Mark, Step};
+use crate::spec::message::wall_ms;
+use crate::verdict::Violation;
+
+/// The actions that are kept from the beginning of a case, where its situation is set up.
+const FIRST_ACTIONS: usize = 100;
+/// The actions that are kept from the end of a case. A flood has thousands.
+const LAST_ACTIONS: usize = 300;
+/// The expectations that are kept of those that held, because loops evaluate thousands.
+const LAST_EXPECTATIONS: usize = 10;
+/// How many different reads can take turns in a loop that still gets one step for each of them.
+const READS_IN_A_LOOP: usize = 4;
+/// How far a timestamp may lag behind a real clock and still count as the time of sending. A peer
+/// builds a message just before it sends it.
+const SENDING_TIME_MS: u64 = 20;
+
+/// The steps of one test case. Clones write into the same journal.
+#[derive(Clone)]
+pub struct Journal(Arc<Mutex<Record>>);
+
+enum Clock {
+    Virtual(u64),
+    Real(Instant),
+    /// The codec has no time.
+    Absent,
+}
+
+enum Event {
+    Action(String),
+    /// An action whose words cost more than its data.
+    Deferred(Box<dyn Fn() -> String + Send>),
+    /// A request that changes nothing, with how often it was made, and when for the last time.
+    Read {
+        sentence: String,
+        count: usize,
+        until_ms: Option<u64>,
+    },
+    /// The same action of one or several subjects.
+    Shared {
+        subjects: Vec<String>,
+        predicate: &'static str,
+    },
+    Input(Input),
+    Held(String),
+}
+
+struct Entry {
+    /// The place among all entries of the journal.
+    number: usize,
+    at_ms: Option<u64>,
+    event: Event,
+}
+
+/// The steps since the case last began anew.
+#[derive(Default)]
+struct Run {
+    /// The wall clock at 0 ms, for which the steps say `T`.
+    epoch: Option<u64>,
+    settings: Vec<String>,
+    peers: Vec<Peer>,
+    first: Vec<Entry>,
+    omitted: usize,
+    last: VecDeque<Entry>,
+    held: VecDeque<Entry>,
+    conclusion: Option<Conclusion>,
+}
+
+/// When a violation occurred, and what the nodes had reported until then.
+struct Conclusion {
+    at_ms: u64,
+    reports: Vec<Step>,
+}
+
+struct Record {
+    clock: Clock,
+    entries: usize,
+    /// How often the case has begun anew with other nodes or another request to the codec.
+    runs: usize,
+    run: Run,
+}
+
+impl Journal {
+    /// Creates the journal of a case that uses an adapter.
+    pub fn in_virtual_time() -> Self {
+        Self::new(Clock::Absent, None)
+    }
+
+    /// Creates the journal of a case over UDP that has just begun, at this instant.
+    pub fn in_real_time(began: Instant) -> Self {
+        Self::new(Clock::Real(began), Some(wall_ms()))
+    }
+
+    fn new(clock: Clock, epoch: Option<u64>) -> Self {
+        let run = Run { epoch, ..Run::default() };
+        Self(Arc::new(Mutex::new(Record { clock, entries: 0, runs: 0, run })))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Record> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Record)) {
+        if !IS_UNLISTED.get() {
+            change(&mut self.lock());
+        }
+    }
+
+    /// Forgets the steps so far, because the case goes on with new nodes whose wall clock shows
+    /// `epoch` at 0 ms, or with an independent request to the codec.
+    pub fn begin_anew(&self, epoch: Option<u64>) {
+        self.change(|record| {
+            record.runs += 1;
+            record.clock = if epoch.is_some() { Clock::Virtual(0) } else { Clock::Absent };
+            record.run = Run { epoch, ..Run::default() };
+        });
+    }
+
+    /// Advances virtual time.
+    pub fn set_time(&self, at_ms: u64) {
+        if let Clock::Virtual(now) = &mut self.lock().clock {
+            *now = at_ms.max(*now);
+        }
+    }
+
+    /// Returns the time that a step would get now.
+    pub fn now(&self) -> Option<u64> {
+        self.lock().now()
+    }
+
+    /// Adds a sentence that is true from the start. A shortened script keeps it.
+    pub fn note_setting(&self, sentence: String) {
+        self.change(|record| record.run.settings.push(sentence));
+    }
+
+    /// Introduces a peer, so that the steps can leave out its usual envelope.
+    pub fn note_peer(&self, peer: Peer) {
+        self.change(|record| record.run.peers.push(peer));
+    }
+
+    /// Adds an action.
+    pub fn note(&self, sentence: String) {
+        self.change(|record| record.push(Event::Action(sentence)));
+    }
+
+    /// Adds an action that is put into words only if a report shows it.
+    pub fn defer(&self, sentence: impl Fn() -> String + Send + 'static) {
+        self.change(|record| record.push(Event::Deferred(Box::new(sentence))));
+    }
+
+    /// Adds an action that replaces the last one, for example because it continues that action.
+    pub fn amend(&self, sentence: String) {
+        self.change(|record| {
+            if let Some(entry) = record.run.latest().next() {
+                entry.event = Event::Action(sentence);
+            }
+        });
+    }
+
+    /// Adds an action of one subject. If other subjects have just done the same, they share a step.
+    /// `predicate` must read well after one subject and after several.
+    pub fn note_shared(&self, subject: &str, predicate: &'static str) {
+        self.change(|record| {
+            if let Some(Entry { event: Event::Shared { subjects, predicate: last }, .. }) =
+                record.run.latest().next()
+                && *last == predicate
+            {
+                return subjects.push(subject.to_owned());
+            }
+            record.push(Event::Shared { subjects: vec![subject.to_owned()], predicate });
+        });
+    }
+
+    /// Adds a request that only reads a node's state. A loop of equal reads becomes one step.
+    pub fn note_read(&self, sentence: String) {
+        self.change(|record| {
+            let now = record.now();
+            for entry in record.run.latest().take(READS_IN_A_LOOP) {
+                let Event::Read { sentence: earlier, count, until_ms } = &mut entry.event else {
+                    break;
+                };
+                if *earlier == sentence {
+                    *count += 1;
+                    *until_ms = now;
+                    return;
+                }
+            }
+            record.push(Event::Read { sentence, count: 1, until_ms: now });
+        });
+    }
+
+    /// Adds a datagram that the case sends to a node.
+    pub fn note_input(&self, input: impl FnOnce() -> Input) {
+        self.change(|record| record.push(Event::Input(input())));
+    }
+
+    /// Adds an expectation that held.
+    pub(crate) fn note_held(&self, expected: String) {
+        // A comparison that finds no mismatch has no words for what it expected.
+        if expected.is_empty() {
+            return;
+        }
+        self.change(|record| {
+            let entry = record.entry(Event::Held(expected));
+            record.run.conclusion = None;
+            record.run.held.push_back(entry);
+            if record.run.held.len() > LAST_EXPECTATIONS {
+                record.run.held.pop_front();
+            }
+        });
+    }
+
+    /// Dates the violation that the case is about to return, and adds what the nodes reported.
+    /// Later steps are left out.
+    pub fn conclude(&self, at_ms: u64, reports: Vec<Step>) {
+        self.lock().run.conclusion = Some(Conclusion { at_ms, reports });
+    }
+
+    /// Returns whether [`Self::conclude`] has added reports of the nodes.
+    pub fn has_reports(&self) -> bool {
+        self.lock().run.conclusion.as_ref().is_some_and(|end| !end.reports.is_empty())
+    }
+
+    /// Puts the steps into words.
+    pub fn steps(&self) -> Vec<Step> {
+        self.lock().steps()
+    }
+
+    /// Gives a violation the steps that led to it. The steps that it has already become notes.
+    pub fn explain(&self, violation: &mut Violation) {
+        let record = self.lock();
+        let at_ms = record.run.conclusion.as_ref().map(|end| end.at_ms).or(record.now());
+
+        let mut steps = record.steps();
+        let note = |text| Step { mark: Mark::None, at_ms: None, sentence: format!("note: {text}") };
+        steps.extend(violation.steps.iter().map(note));
+        let sentence = abbreviate(&format!("expect {}", violation.expected), record.run.epoch);
+        steps.push(Step { mark: Mark::Failed, at_ms, sentence });
+        violation.steps = notation::lines(&steps);
+    }
+}
+
+impl Run {
+    /// Returns the actions, the latest first.
+    fn latest(&mut self) -> impl Iterator<Item = &mut Entry> {
+        self.last.iter_mut().rev().chain(self.first.iter_mut().rev())
+    }
+}
+
+impl Record {
+    fn now(&self) -> Option<u64> {
+        match self.clock {
+            Clock::Virtual(now) => Some(now),
+            Clock::Real(began) => u64::try_from(began.elapsed().as_millis()).ok(),
+            Clock::Absent => None,
+        }
+    }
+
+    fn entry(&mut self, event: Event) -> Entry {
+        self.entries += 1;
+        Entry { number: self.entries, at_ms: self.now(), event }
+    }
+
+    fn push(&mut self, event: Event) {
+        let entry = self.entry(event);
+        let run = &mut self.run;
+        if run.first.len() < FIRST_ACTIONS {
+            return run.first.push(entry);
+        }
+
+        run.last.push_back(entry);
+        if run.last.len() > LAST_ACTIONS {
+            run.last.pop_front();
+            run.omitted += 1;
+        }
+    }
+
+    fn steps(&self) -> Vec<Step> {
+        let run = &self.run;
+        let tolerance = if matches!(self.clock, Clock::Real(_)) { SENDING_TIME_MS } else { 0 };
+        let mut senders = Senders::new(&run.peers, run.epoch, tolerance);
+        let mut timed = self.timed_steps(&mut senders);
+        if let Some(Conclusion { at_ms, reports }) = &run.conclusion {
+            timed.extend_from_slice(reports);
+            timed.retain(|step| step.at_ms <= Some(*at_ms));
+            timed.sort_by_key(|step| step.at_ms);
+        }
+
+        let mut start = Vec::from_iter(self.earlier_runs());
+        start.extend_from_slice(&run.settings);
+        start.extend(senders.introduction());
+        let untimed = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
+        let mut steps = Vec::from_iter(start.into_iter().map(untimed).chain(timed));
+        for step in &mut steps {
+            step.sentence = abbreviate(&step.sentence, run.epoch);
+        }
+
+        if let Some(epoch) = run.epoch {
+            steps.insert(0, untimed(format!("T = {epoch} is the wall clock at 0 ms")));
+        }
+        steps
+    }
+
+    /// Says what the steps leave out, if the case has begun anew.
+    fn earlier_runs(&self) -> Option<String> {
+        let number = self.runs;
+        let what = match self.clock {
+            Clock::Absent => "request to the codec, and no request depends on an earlier one",
+            _ => "start from scratch, and the steps of earlier nodes are not shown",
+        };
+        (number > 1).then(|| format!("this is the case's {} {what}", ordinal(number)))
+    }
+
+    fn timed_steps(&self, senders: &mut Senders<'_>) -> Vec<Step> {
+        let run = &self.run;
+        let mut entries = Vec::from_iter(run.first.iter().chain(&run.last).chain(&run.held));
+        entries.sort_by_key(|entry| entry.number);
+        let after_gap = run.last.front().filter(|_| run.omitted > 0).map(|entry| entry.number);
+
+        let mut steps: Vec<Step> = Vec::new();
+        for Entry { number, at_ms, event } in entries {
+            if after_gap == Some(*number) {
+                let sentence = format!("… {} more actions, which were not recorded", run.omitted);
+                steps.push(Step { mark: Mark::None, at_ms: *at_ms, sentence });
+            }
+            let mark = if matches!(event, Event::Held(_)) { Mark::Held } else { Mark::None };
+            steps.push(Step { mark, at_ms: *at_ms, sentence: event.sentence(senders) });
+        }
+
+        // A loop checks the same expectation many times.
+        steps.dedup_by(|later, earlier| {
+            later.mark == Mark::Held && later.sentence == earlier.sentence
+        });
+        steps
+    }
+}
+
+impl Event {
+    fn sentence(&self, senders: &mut Senders<'_>) -> String {
+        match self {
+            Self::Action(sentence) => sentence.clone(),
+            Self::Deferred(sentence) => sentence(),
+            Self::Read { sentence, count: count @ 2.., until_ms: Some(until) } => {
+                format!("{sentence} ({count} times until {until} ms)")
+            }
+            Self::Read { sentence, .. } => sentence.clone(),
+            Self::Shared { subjects, predicate } if subjects.len() > 1 => {
+                format!("each of {} {predicate}", list(subjects))
+            }
+            Self::Shared { subjects, predicate } => format!("{} {predicate}", list(subjects)),
+            Self::Input(input) => senders.sentence(input),
+            Self::Held(expected) => format!("expect {expected}"),
+        }
+    }
+}
+
+fn ordinal(number: usize) -> String {
+    let suffix = match (number % 100, number % 10) {
+        (11..=13, _) => "th",
+        (_, 1) => "st",
+        (_, 2) => "nd",
+        (_, 3) => "rd",
+        _ => "th",
+    };
+    format!("{number}{suffix}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::expect;
+    use crate::journal::{keep, note, unlisted};
+
+    /// Returns the steps of a case that fails after `case`, without the line that defines `T`.
+    fn failure_after(case: impl FnOnce(&Journal)) -> Vec<String> {
+        let journal = Journal::in_virtual_time();
+        journal.begin_anew(Some(1));
+        keep(&journal, || case(&journal));
+
+        let mut violation = Violation::new("MGP1-LIV-001", "a PONG", "none");
+        journal.explain(&mut violation);
+        let words = |line: &String| Vec::from_iter(line.split_whitespace()).join(" ");
+        violation.steps[1..].iter().map(words).collect()
+    }
+
+    #[test]
+    fn a_failure_shows_the_actions_and_the_expectations_in_their_order() {
+        let steps = failure_after(|journal| {
+            note(|| "the node starts".to_owned());
+            journal.set_time(5);
+            expect("MGP1-LIV-001", "a probe").that(true, "").unwrap();
+            unlisted(|| note(|| "a peer answers".to_owned()));
+            note(|| "the node writes".to_owned());
+            journal.set_time(9);
+        });
+        let expected = [
+            "0 ms the node starts",
+            "ok 5 ms expect a probe",
+            "the node writes",
+            "FAIL 9 ms expect a PONG",
+        ];
+        assert_eq!(steps, expected);
+    }
+
+    #[test]
+    fn a_loop_of_reads_is_one_step_until_an_action_interrupts_it() {
+        let steps = failure_after(|journal| {
+            for at_ms in 0..1_000 {
+                journal.set_time(at_ms);
+                journal.note_read("a reads".to_owned());
+                journal.note_read("b reads".to_owned());
+            }
+            journal.note("a writes".to_owned());
+            journal.note_read("a reads".to_owned());
+        });
+        assert_eq!(steps[0], "0 ms a reads (1000 times until 999 ms)");
+        assert_eq!(steps[2..4], ["999 ms a writes", "a reads"]);
+    }
+
+    #[test]
+    fn a_flood_keeps_both_ends_and_counts_the_rest() {
+        let steps = failure_after(|journal| (0..1_000).for_each(|n| journal.note(n.to_string())));
+        assert_eq!(steps[99..102], ["99", "… 600 more actions, which were not recorded", "700"]);
+    }
+
+    #[test]
+    fn the_steps_end_at_the_violation_even_if_the_case_has_gone_on() {
+        let steps = failure_after(|journal| {
+            journal.note("before".to_owned());
+            journal.set_time(9);
+            journal.note("after".to_owned());
+            journal.conclude(5, Vec::new());
+        });
+        assert_eq!(steps, ["0 ms before", "FAIL 5 ms expect a PONG"]);
+    }
+}
