@@ -176,6 +176,9 @@ impl<'a> Writer<'a> {
             let is_restored = |held: &Value| held["value"] == "new" && timestamp(held) > old;
             let restored = self.check_eventually(requirement, &expected, "service", is_restored)?;
 
+            expect("MGP1-STO-016", "`registered` in the registration that it has written again")
+                .that(restored["registered"] == true, restored.to_string())?;
+
             let written = timestamp(&restored);
             let expected = format!("the wall clock, at least {now}, as the timestamp of a write");
             expect("MGP1-STO-008", expected).that(written >= now, written.to_string())?;
@@ -274,7 +277,7 @@ fn is_deleted(entry: &Value) -> bool {
     entry["deleted"] == true
 }
 
-fn timestamp(entry: &Value) -> u64 {
+pub(super) fn timestamp(entry: &Value) -> u64 {
     entry["timestamp"].as_u64().unwrap_or_default()
 }
 

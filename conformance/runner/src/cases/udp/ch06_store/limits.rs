@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use super::entries::timestamp;
 use crate::cases::udp::shared::own_data::unless_own_tombstones;
 use crate::cases::udp::shared::timing::HOUR;
 use crate::cases::{Case, declare};
@@ -18,6 +19,8 @@ use crate::verdict::CaseError;
 /// The small limits with which [`full_store`] starts its node.
 const MAX_ENTRIES: usize = 4;
 const MAX_TOMBSTONES: u64 = 3;
+/// The value of that node's registration `service`.
+const SERVICE_VALUE: &str = "new";
 
 /// A member sends more entries and tombstones than the node may hold. The node drops the entries
 /// with the greatest paths and the oldest tombstones, and keeps renewing its own registration.
@@ -36,10 +39,10 @@ pub(crate) fn full_store() -> Case {
             limits.push(("tombstone_retention_ms", retention));
         }
 
-        let register = vec![("service".to_owned(), json!("new"))];
+        let register = vec![("service".to_owned(), json!(SERVICE_VALUE))];
         let node = harness.start_node(NodeSettings { register, limits, ..Default::default() })?;
         let peer = harness.join_member("peer", &node)?;
-        let first_written = fetch_registration_time(&peer)?;
+        let first_written = timestamp(&fetch_registration(&peer)?);
         let pacer = harness.pacer(&node)?;
 
         check_greatest_paths_are_dropped(&peer, &pacer)?;
@@ -66,11 +69,15 @@ fn check_registration_is_renewed(
 ) -> Result<(), CaseError> {
     let half = Duration::from_millis(retention / 2);
     let mut last_asked = wall_ms();
-    let mut last_written = fetch_registration_time(peer)?;
+    let mut last_written = timestamp(&fetch_registration(peer)?);
     let is_renewed = harness.wait_longer(half, || {
         let asked = wall_ms();
-        let written = fetch_registration_time(peer)?;
+        let held = fetch_registration(peer)?;
+        let written = timestamp(&held);
         let is_rewritten = written > last_written;
+        if is_rewritten {
+            check_renewal_keeps_registration(&held)?;
+        }
 
         // A node may work with the time at which a long step began.
         let is_stale = is_rewritten && written + retention / 4 < last_asked;
@@ -87,9 +94,19 @@ fn check_registration_is_renewed(
     expect("MGP1-STO-017", expected).that(is_renewed, "no such timestamp")
 }
 
-fn fetch_registration_time(peer: &UdpPeer) -> Result<u64, CaseError> {
-    let held = peer.fetch_entry("service")?.unwrap_or_default();
-    Ok(held["timestamp"].as_u64().unwrap_or_default())
+/// A renewal without `registered` would stay visible after its writer has died.
+fn check_renewal_keeps_registration(renewal: &Value) -> Result<(), CaseError> {
+    let is_kept = renewal["registered"] == true && renewal["value"] == SERVICE_VALUE;
+    let expected = format!(
+        "the registration \"service\" to be written again with `registered` and its value \
+         {SERVICE_VALUE:?}"
+    );
+    expect("MGP1-STO-017", expected).that(is_kept, renewal.to_string())
+}
+
+/// Returns the node's entry for the key `service`, or null.
+fn fetch_registration(peer: &UdpPeer) -> Result<Value, CaseError> {
+    Ok(peer.fetch_entry("service")?.unwrap_or_default())
 }
 
 fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(), CaseError> {
