@@ -125,6 +125,12 @@ fn run_one(
     let Plan { adapter, adapter_cases, mut udp_cases, not_run } =
         Plan::new(implementation, cases, &mut results);
     let implementation = &*implementation;
+    let has_broken_adapter = adapter.is_none() && implementation.offers(Needs::Cluster);
+    if has_broken_adapter && !udp_cases.is_empty() {
+        // A node with the same bug may not answer, and then delays the report by its start timeout.
+        results.not_run.iter().for_each(|cases| progress.cannot_run(cases));
+    }
+
     let through_adapter = if adapter.is_some() { adapter_cases.len() } else { 0 };
     progress.plan(&implementation.name, through_adapter + udp_cases.len());
 

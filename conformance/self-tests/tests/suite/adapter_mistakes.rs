@@ -125,3 +125,21 @@ fn run_says_which_of_the_first_checks_a_python_adapter_fails_and_how() {
     assert!(output.contains("it fails the check \"it accepts a valid"), "{output}");
     assert!(output.contains("AssertionError"), "{output}");
 }
+
+#[test]
+fn run_prints_the_failed_check_of_an_adapter_before_it_starts_the_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let progress = std::fs::File::create(directory.path().join("progress")).unwrap();
+
+    // The node only copies what the suite has printed so far.
+    Command::new(suite_binary())
+        .args(["run", "--adapter", "true", "--wire", "sh -c 'cp progress at-start' {id} {port}"])
+        .env("XDG_CACHE_HOME", directory.path())
+        .current_dir(&directory)
+        .stderr(progress)
+        .output()
+        .unwrap();
+
+    let at_start = std::fs::read_to_string(directory.path().join("at-start")).unwrap();
+    assert!(at_start.contains("it fails the check \"it answers hello\""), "{at_start}");
+}
