@@ -17,13 +17,33 @@ use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// The default of `tombstoneRetention`, which the shared node has.
+const TOMBSTONE_RETENTION: u64 = 24 * HOUR;
+/// The entries of [`expiry`] expire this many `gossipInterval`s after they are sent. That leaves a
+/// busy machine eight intervals to read them, and half of the usual timeout to see them go.
+const INTERVALS_TO_EXPIRY: u64 = 10;
+/// A wait, in `gossipInterval`s, that has a whole round and several ticks. A node that wrongly drops
+/// an entry from its store or from its queue of broadcasts has done so by then. A correct node keeps
+/// the entry however long the wait is.
+const INTERVALS_TO_LOSE_ENTRY: u64 = 2;
+/// A wait, in `gossipInterval`s, after which a node has wrongly deleted or restored a registration if
+/// it ever does. MGP1-STO-015 and MGP1-STO-016 allow one interval and a tick, and the rest is for a
+/// busy machine. A correct node does neither, however long the wait is.
+const INTERVALS_TO_REPAIR: u64 = 3;
+
 pub(crate) fn cases() -> Vec<Case> {
     vec![newer_entry(), registrations(), expiry()]
 }
 
 fn newer_entry() -> Case {
-    let case =
-        declare("MGP1-STO-006/newer-entry", "keeps the first entry that it receives for a key");
+    let case = declare(
+        "MGP1-STO-006/newer-entry",
+        "keeps the first entry that it receives for a key",
+    )
+    .describe(
+        "A member sends two entries for one key, the second with a `timestamp` that is 1 ms \
+         greater. The suite then requests the key by SYNC, and expects the second entry.",
+    );
     case.over_udp(|harness| {
         let peer = harness.join_member("newer", &*harness.shared_node()?)?;
         let key = format!("newer-{}", peer.address().port());
@@ -39,12 +59,16 @@ fn newer_entry() -> Case {
     })
 }
 
-/// A member sends a tombstone and a registration that are almost 24 hours old
-/// (`tombstoneRetention`). The node stores both, and drops them when they reach that age.
 fn expiry() -> Case {
     let case = declare(
         "MGP1-STO-010/expiry",
         "keeps tombstones and registrations forever, or drops them too early",
+    )
+    .describe(
+        "A member sends a tombstone and a registration that will be 24 hours old (the default \
+         `tombstoneRetention`) in ten `gossipInterval`s. The suite requests both keys by SYNC. It \
+         expects the node to hold both entries two `gossipInterval`s later, and to drop them once \
+         they have expired.",
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
@@ -52,14 +76,14 @@ fn expiry() -> Case {
         let interval = node.timing.gossip_interval;
 
         // Both entries reach the age of a day while the case waits.
-        let expires = wall_ms() + 10 * interval;
-        let written = expires - 24 * HOUR;
+        let expires = wall_ms() + INTERVALS_TO_EXPIRY * interval;
+        let written = expires - TOMBSTONE_RETENTION;
         peer.send_entries(json!({
             "old-tombstone": tombstone(written, "expiry"),
             "old-registration": registration(json!(1), written, "expiry"),
         }));
         // A node may drop entries only in its next tick.
-        harness.sleep_ms(2 * interval);
+        harness.sleep_ms(INTERVALS_TO_LOSE_ENTRY * interval);
 
         for key in ["old-tombstone", "old-registration"] {
             let is_held = peer.poll_until(|| peer.fetch_entry(key), Option::is_some)?.is_some();
@@ -76,14 +100,24 @@ fn expiry() -> Case {
     })
 }
 
-/// A member sends registrations that seem to come from the node's previous run. The node deletes
-/// those that it has not registered in this run, and writes its current registration again.
 fn registrations() -> Case {
     let case = declare(
         "MGP1-STO-015/registrations",
         "keeps registrations of an earlier start, or loses its own to one of them",
     )
-    .also(&["MGP1-STO-008", "MGP1-STO-016", "MGP1-LIV-022", "MGP1-DIS-004", "MGP1-JSN-009"]);
+    .also(&["MGP1-STO-008", "MGP1-STO-016", "MGP1-LIV-022", "MGP1-DIS-004", "MGP1-JSN-009"])
+    .describe(
+        "The node's command writes a plain value and a registration, and a member joins later. \
+         The suite expects a broadcast of the plain value, and both entries with their values, \
+         the node's id and the time of its start. The member then sends entries of the node's id \
+         from an earlier start. The node must delete such a registration of another key, and keep \
+         such a plain value. If such an entry replaces its own registration, the node must write \
+         its registration again with a greater `timestamp`, even if that entry is dated an hour \
+         ahead. With `anti-entropy`, the digests of its requests must cover these writes. Last, \
+         the member overwrites the registration, and a second member joins that is the holder of \
+         the node's id. The node must keep the member's entry, and delete another registration of \
+         its id only once that holder is DEAD.",
+    );
     case.over_udp(|harness| {
         let writer = Writer::start(harness)?;
         writer.check_entries_of_command()?;
@@ -121,7 +155,7 @@ impl<'a> Writer<'a> {
         })?;
 
         // The node must keep its entries queued until it has a member.
-        harness.sleep_ms(2 * node.timing.gossip_interval);
+        harness.sleep_ms(INTERVALS_TO_LOSE_ENTRY * node.timing.gossip_interval);
         peer.start_answering();
         harness.join(&peer)?;
         Ok(Self { harness, node, peer, started })
@@ -216,6 +250,7 @@ impl<'a> Writer<'a> {
 
     fn check_only_holder_deletes(&self) -> Result<(), CaseError> {
         let before = self.started - HOUR;
+        // This entry must beat the restored registration, which is dated an hour ahead.
         let theirs = entry(json!("theirs"), self.started + 2 * HOUR, "peer");
         let overwrite = || self.peer.send_entries(json!({"service": theirs}));
         send_until_stored(&self.peer, "service", overwrite)?;
@@ -226,7 +261,7 @@ impl<'a> Writer<'a> {
         self.harness.join(&holder)?;
 
         self.peer.send_entries(json!({"of-holder": previous_registration(before)}));
-        self.harness.sleep_ms(3 * self.node.timing.gossip_interval);
+        self.harness.sleep_ms(INTERVALS_TO_REPAIR * self.node.timing.gossip_interval);
 
         let expected = "a registration to stay while another member is the holder of its id";
         self.check_now("MGP1-LIV-022", expected, "of-holder", |held| held["value"] == "old")?;

@@ -24,12 +24,18 @@ const MAXIMA: [(&str, &str); 4] = [
     ("remembered_retention_ms", "rememberedRetention"),
 ];
 
-/// One node starts with the largest valid options, and another with the smallest. Each node holds
-/// the entries of its command unchanged. If a node refuses its options, the case is skipped.
 pub(crate) fn extreme_options() -> Case {
     let case = declare(
         "MGP1-STO-008/extreme-options",
         "cuts off or changes a very long, short or deep value of an option",
+    )
+    .describe(
+        "One node starts with the longest id, cluster name and key, a value and metadata that are \
+         nested as deeply as a value may be, and the largest limits. Another node starts with \
+         names of one character, the values \"a=b\" and 0, and the shortest lease. Each node gets \
+         only the options that its command offers. The suite requests the entries of each command \
+         by SYNC, and expects their values unchanged. If a node refuses its options, the case is \
+         skipped.",
     );
     case.may_skip().over_udp(|harness| {
         let largest = check_largest_options(harness);

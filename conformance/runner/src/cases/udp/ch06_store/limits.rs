@@ -21,17 +21,33 @@ const MAX_ENTRIES: usize = 4;
 const MAX_TOMBSTONES: u64 = 3;
 /// The value of that node's registration `service`.
 const SERVICE_VALUE: &str = "new";
+/// That node's `tombstoneRetention`, in `gossipInterval`s. A renewal is due after half of it, so the
+/// case waits little, and a late node has ten more intervals before its registration expires.
+const RETENTION_INTERVALS: u64 = 20;
+/// How many keys [`full_store`] chooses from. Those with a greater path than `service` must be more
+/// than twice [`MAX_ENTRIES`], or the store would not overflow.
+const CANDIDATE_KEYS: usize = 60;
+/// One level more than a local value may have (MGP1-STO-005).
+const TOO_MANY_LEVELS: usize = 29;
 
-/// A member sends more entries and tombstones than the node may hold. The node drops the entries
-/// with the greatest paths and the oldest tombstones, and keeps renewing its own registration.
 pub(crate) fn full_store() -> Case {
     let case = declare(
         "MGP1-STO-012/full-store",
         "holds too many entries or tombstones, or does not renew its registrations",
     )
-    .also(&["MGP1-STO-013", "MGP1-STO-017"]);
+    .also(&["MGP1-STO-013", "MGP1-STO-017"])
+    .describe(
+        "The node starts with a registration, `maxEntries` 4 and `maxTombstones` 3. A member \
+         sends more than eight entries, and then six tombstones. The suite expects the node to \
+         keep the eight entries whose keys have the least paths, and the three tombstones with \
+         the greatest `timestamp`. With `membership`, it then expects the node to write its \
+         registration again after half of `tombstoneRetention`, which is 20 `gossipInterval`s \
+         here. The renewal must have the same value, `registered`, and the node's wall clock as \
+         its `timestamp`. A node with keys keeps the default `tombstoneRetention`, so the suite \
+         skips the renewal for it.",
+    );
     case.over_udp(|harness| {
-        let retention = 20 * harness.timing().gossip_interval;
+        let retention = RETENTION_INTERVALS * harness.timing().gossip_interval;
         let mut limits =
             vec![("max_entries", MAX_ENTRIES as u64), ("max_tombstones", MAX_TOMBSTONES)];
         // With keys, `tombstoneRetention` must be at least three times `sealWindow`.
@@ -59,8 +75,7 @@ pub(crate) fn full_store() -> Case {
     })
 }
 
-/// Waits until the node has written its registration again. The renewal must be dated at least a
-/// quarter of `retention` after `first_written`.
+/// Waits until the node has renewed the registration that it dated `first_written`.
 fn check_registration_is_renewed(
     harness: &UdpHarness<'_>,
     peer: &UdpPeer,
@@ -68,6 +83,13 @@ fn check_registration_is_renewed(
     retention: u64,
 ) -> Result<(), CaseError> {
     let half = Duration::from_millis(retention / 2);
+    // A correct node dates a renewal at most one long step before it writes it. A node that uses the
+    // threshold for renewals as the date is half of `retention` behind. This limit lies between them.
+    let max_backdating = retention / 4;
+    // A correct renewal is dated more than half of `retention` after the first write. A write that is
+    // dated only a little later would not keep the registration from expiring.
+    let min_progress = retention / 4;
+
     let mut last_asked = wall_ms();
     let mut last_written = timestamp(&fetch_registration(peer)?);
     let is_renewed = harness.wait_longer(half, || {
@@ -79,14 +101,13 @@ fn check_registration_is_renewed(
             check_renewal_keeps_registration(&held)?;
         }
 
-        // A node may work with the time at which a long step began.
-        let is_stale = is_rewritten && written + retention / 4 < last_asked;
+        let is_stale = is_rewritten && written + max_backdating < last_asked;
         expect("MGP1-STO-008", "the wall clock as the timestamp of a renewal")
             .that(!is_stale, format!("{written}, written after {last_asked}"))?;
 
         last_asked = asked;
         last_written = written;
-        Ok(is_rewritten && written > first_written + retention / 4)
+        Ok(is_rewritten && written > first_written + min_progress)
     })?;
 
     let expected =
@@ -111,7 +132,7 @@ fn fetch_registration(peer: &UdpPeer) -> Result<Value, CaseError> {
 
 fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(), CaseError> {
     // Each key has a smaller path than the keys before it, but a greater path than `service`.
-    let mut keys: Vec<String> = (0..60).map(|index| format!("key-{index}")).collect();
+    let mut keys: Vec<String> = (0..CANDIDATE_KEYS).map(|index| format!("key-{index}")).collect();
     keys.retain(|key| path(key) > path("service"));
     keys.sort_by_key(|key| Reverse(path(key)));
     for key in &keys {
@@ -141,6 +162,7 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(),
 
 fn check_oldest_tombstones_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(), CaseError> {
     let now = wall_ms();
+    // The ages are out of order, so a node that drops tombstones by their arrival keeps the wrong ones.
     let ages = [3, 6, 1, 5, 2, 4];
     for age in ages {
         peer.send_entries(json!({format!("deleted-{age}"): tombstone(now - age, "peer")}));
@@ -165,18 +187,26 @@ fn poll_if_held(peer: &UdpPeer, key: &str, wanted: bool) -> Result<bool, CaseErr
     Ok(held.is_some())
 }
 
-/// The node's command writes a value that is nested one level too deep. The node refuses it.
 pub(crate) fn too_deep() -> Case {
-    let case = declare("MGP1-STO-005/too-deep", "writes a value that others reject");
+    let case = declare("MGP1-STO-005/too-deep", "writes a value that others reject").describe(
+        "The node's command writes a value that is nested 29 levels deep, one level more than a \
+         local write may have. The suite expects the node to refuse the write, by exiting without \
+         a crash or by running without that entry.",
+    );
     case.over_udp(|harness| {
-        let value = (0..29).fold(json!(1), |value, _| json!([value]));
+        let value = (0..TOO_MANY_LEVELS).fold(json!(1), |value, _| json!([value]));
         let settings = NodeSettings { set: vec![("deep".to_owned(), value)], ..Default::default() };
         check_refused(harness, "MGP1-STO-005", "a value of 29 levels", settings)
     })
 }
 
 pub(crate) fn one_too_many() -> Case {
-    let case = declare("MGP1-STO-011/one-too-many", "writes more entries than maxEntries");
+    let case = declare("MGP1-STO-011/one-too-many", "writes more entries than maxEntries")
+        .describe(
+            "The node's command sets `maxEntries` to 1 and writes two keys. The suite expects the \
+         node to refuse one write, by exiting without a crash or by running without one of the \
+         entries.",
+        );
     case.over_udp(|harness| {
         let set = ["1", "2"].map(|key| (key.to_owned(), json!(1))).to_vec();
         let limits = vec![("max_entries", 1)];
@@ -185,12 +215,18 @@ pub(crate) fn one_too_many() -> Case {
     })
 }
 
-/// The node's command registers a value that is one byte too large, and the node refuses it. A node
-/// that holds this entry sends it too, which the traffic checker reports.
 pub(crate) fn too_large() -> Case {
-    let case =
-        declare("MGP1-STO-005/too-large", "does not count `registered` in the size of a write");
+    let case = declare(
+        "MGP1-STO-005/too-large",
+        "does not count `registered` in the size of a write",
+    )
+    .describe(
+        "The node's command writes a registration whose canonical form has 641 bytes, including \
+         `registered`, which is one byte too many. The suite expects the node to refuse the \
+         write, by exiting without a crash or by running without that entry.",
+    );
     case.may_skip().over_udp(|harness| {
+        // A node that holds this entry sends it too, which the traffic checker reports.
         let empty = Entry::read(&registration(json!(""), wall_ms(), "iut"));
         let room = MAX_ENTRY_SIZE - empty.map_or(0, |entry| entry.canonical("large").len());
         let register = vec![("large".to_owned(), json!("x".repeat(room + 1)))];
@@ -200,7 +236,12 @@ pub(crate) fn too_large() -> Case {
 }
 
 pub(crate) fn too_many_registrations() -> Case {
-    let case = declare("MGP1-STO-011/registrations", "applies maxEntries only to plain values");
+    let case = declare("MGP1-STO-011/registrations", "applies maxEntries only to plain values")
+        .describe(
+            "The node's command sets `maxEntries` to 1 and writes two registrations. The suite \
+         expects the node to refuse one write, by exiting without a crash or by running without \
+         one of the entries.",
+        );
     case.may_skip().over_udp(|harness| {
         let register = ["1", "2"].map(|key| (key.to_owned(), json!(1))).to_vec();
         let limits = vec![("max_entries", 1)];
@@ -236,18 +277,24 @@ fn check_refused(
     expect(requirement, format!("{what} to be refused")).none(held, |entry| entry.to_string())
 }
 
-/// A member sends five registrations of the node's previous run. The node deletes all five, but
-/// keeps only `maxTombstones` tombstones. A peer can cause no other local deletions (MGP1-STO-015).
 pub(crate) fn own_tombstones() -> Case {
-    let case =
-        declare("MGP1-STO-013/own-tombstones", "applies maxTombstones only to received tombstones")
-            .needs_profile("membership");
+    let case = declare(
+        "MGP1-STO-013/own-tombstones",
+        "applies maxTombstones only to received tombstones",
+    )
+    .needs_profile("membership")
+    .describe(
+        "The node starts with `maxTombstones` 2. A member sends five registrations of the node's \
+         id from an earlier start. The suite expects the node to delete all five, and to keep \
+         only two of its own tombstones.",
+    );
     case.over_udp(|harness| {
         let limit: usize = 2;
         let limits = vec![("max_tombstones", limit as u64)];
         let node = harness.start_node(NodeSettings { limits, ..NodeSettings::patient() })?;
         let member = harness.join_member("member", &node)?;
 
+        // A peer can cause no other local deletions (MGP1-STO-015).
         let keys: Vec<String> = (0..5).map(|number| format!("previous-{number}")).collect();
         let previous = registration(json!(1), wall_ms() - HOUR, "iut");
         member.send_entries(keys.iter().map(|key| (key.clone(), previous.clone())).collect());

@@ -17,21 +17,32 @@ const TAKEN_OVER_KEYS: [&str; 3] = ["deleted", "overwritten", "registered"];
 const DROPPED_KEYS: [&str; 3] = ["evicted", "replaced", "expired"];
 /// The value of the node's own registrations.
 const OWN: &str = "own";
-/// The `tombstoneRetention` of [`forgetful_node`], in `gossipInterval`s.
+/// The `tombstoneRetention` of [`forgetful_node`], in `gossipInterval`s. It is short, so that a case
+/// sees the time of a renewal and the expiry of the member's entries.
 const RETENTION_INTERVALS: u64 = 16;
-/// The time between two reads of the registrations, in `gossipInterval`s.
+/// The time between two reads of the registrations, in `gossipInterval`s. A node that wrongly restores
+/// a registration does so within one interval and a tick (MGP1-STO-016), so the next read shows it.
+/// A correct node never restores these registrations.
 const READ_INTERVALS: u64 = 3;
+/// How far ahead the member dates its entries, in `gossipInterval`s, so that they beat a renewal that
+/// happens before they arrive. If they take longer than this, the attempt does not count.
+const LEAD_INTERVALS: u64 = 3;
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![taken_over(), dropped_tombstone()]
 }
 
-/// A member takes over three registrations of the node, and then sends entries of the node's
-/// previous run for the same keys. The node writes none of these registrations again.
 fn taken_over() -> Case {
     let case = declare(
         "MGP1-STO-016/taken-over",
         "writes its registration again after another node has replaced or deleted it",
+    )
+    .describe(
+        "The node's command writes registrations. A member replaces three of them with a \
+         tombstone, a plain value and a registration of its own. Three `gossipInterval`s later, \
+         it sends newer registrations of the node's id from an earlier start for the same keys. \
+         After each of the two messages, the suite requests the keys by SYNC, and expects that \
+         the node has written none of its registrations again.",
     );
     case.over_udp(|harness| {
         // This case needs no limits, but sharing a node saves a start.
@@ -53,19 +64,26 @@ fn taken_over() -> Case {
     })
 }
 
-/// A member takes over three registrations of the node. The node writes none of them again, even
-/// after it has evicted the member's tombstone, or the member's registration has expired.
 fn dropped_tombstone() -> Case {
     let case = declare(
         "MGP1-STO-016/dropped-tombstone",
         "brings a deleted registration back when the tombstone is gone, or at its next renewal",
+    )
+    .describe(
+        "The node's command writes registrations, and sets `maxTombstones` to 1 and, without \
+         keys, `tombstoneRetention` to 16 `gossipInterval`s. A member replaces three \
+         registrations with a tombstone, a plain value and a registration of its own. A second \
+         tombstone in the same message makes the node drop the first. The suite requests the keys \
+         by SYNC for 24 `gossipInterval`s, and expects that the node writes none of its \
+         registrations again, even after the member's registration has expired.",
     );
     case.over_udp(|harness| {
         let node = forgetful_node(harness)?;
         let takeover = Takeover::send_newer_entries(harness, &node, DROPPED_KEYS)?;
         let cause = "another node replaced or deleted it, even if that entry has been dropped";
-        // The last reads come after the member's entries have expired.
-        takeover.check_stay_gone(RETENTION_INTERVALS + 2 * READ_INTERVALS, cause)
+        // The last read comes after the member's entries have expired.
+        let until_expiry = LEAD_INTERVALS + RETENTION_INTERVALS;
+        takeover.check_stay_gone(until_expiry + READ_INTERVALS, cause)
     })
 }
 
@@ -113,8 +131,7 @@ impl<'a> Takeover<'a> {
         }
 
         let [deleted, overwritten, registered] = keys;
-        // These entries must also beat a renewal that happens before they arrive.
-        let time = wall_ms() + 3 * node.timing.gossip_interval;
+        let time = wall_ms() + LEAD_INTERVALS * node.timing.gossip_interval;
         member.send_entries(json!({
             deleted: tombstone(time, "member"),
             overwritten: entry(json!(1), time, "member"),
