@@ -10,6 +10,13 @@ use crate::spec::message::{entry, wall_ms};
 use crate::udp::{UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// The value of the entry "long" repeats this text, so that it compresses well.
+const PHRASE: &str = "a text that repeats ";
+/// The value alone is twice the default `compressionThreshold`.
+const REPEATS: usize = 20;
+/// The text of one GOSSIP with these entries is below 16,384 bytes, and that of two is above.
+const ENTRIES_PER_GOSSIP: usize = 20;
+
 /// A member writes a long, repetitive value, which the node should compress when it sends it back.
 /// The member then writes more entries than the text of one message may hold.
 pub(crate) fn compresses() -> Case {
@@ -28,7 +35,7 @@ pub(crate) fn compresses() -> Case {
             return Err(CaseError::Skipped(why.to_owned()));
         }
 
-        let value = Value::from("a text that repeats ".repeat(20));
+        let value = Value::from(PHRASE.repeat(REPEATS));
         peer.send_entries(json!({"long": entry(value, wall_ms(), "compresses")}));
         peer.poll_for_effect(|| peer.fetch_entry("long"), Option::is_some)?;
         let response = peer.wait_for(|message| message.entry("long").is_some());
@@ -51,7 +58,8 @@ fn offer_too_much_text(harness: &UdpHarness<'_>, peer: &UdpPeer) -> Result<(), C
     for half in 0..2 {
         let long_entry =
             |index: usize| entry(json!("x".repeat(500 + index)), wall_ms(), "compresses");
-        let entries = (0..20).map(|index| (format!("long-{half}-{index}"), long_entry(index)));
+        let entries = (0..ENTRIES_PER_GOSSIP)
+            .map(|index| (format!("long-{half}-{index}"), long_entry(index)));
         harness.in_any_order(|| peer.send_entries(entries.collect()));
     }
 

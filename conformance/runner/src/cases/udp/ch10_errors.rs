@@ -16,6 +16,14 @@ use crate::verdict::CaseError;
 pub(crate) const DUTIES: &str = "MGP1-DIS-001/duties";
 pub(crate) const BATCHES: &str = "MGP1-ERR-004/batches";
 
+/// How many probes a silent seed or candidate must get, so that its first probe alone does not
+/// pass. A correct node sends one every half `gossipInterval`, far more often than the timeout
+/// needs.
+const MIN_PROBES: usize = 3;
+/// In the order of a hash table, the two unreachable addresses are unlikely to come after all these
+/// pairs of candidates.
+const CANDIDATE_PAIRS: usize = 3;
+
 /// Linux refuses the first address unless the socket may broadcast, and a socket cannot send to the
 /// other IP version. Neither address is outside this host.
 const UNREACHABLE: [SocketAddr; 2] = [
@@ -58,8 +66,10 @@ fn check_new_node(
     let Some(node) = harness.start_unless_declined(settings)? else { return Ok(false) };
 
     for seed in [&first, &last] {
-        expect("MGP1-LIV-014", "repeated probes to each silent seed")
-            .some(seed.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
+        expect("MGP1-LIV-014", "repeated probes to each silent seed").some(
+            seed.wait_since(MIN_PROBES - 1, ReceivedDatagram::is_probe),
+            format!("fewer than {MIN_PROBES}"),
+        )?;
     }
     check_other_datagrams_arrive(harness, &node, named)?;
 
@@ -91,9 +101,8 @@ fn check_other_datagrams_arrive(
     // By then, MGP1-DIS-005 lets the node probe all candidates in the same step.
     harness.sleep_ms(node.timing.gossip_interval);
 
-    // In the order of a hash table, the unreachable addresses are unlikely to come last of eight.
     let mut candidates = Vec::new();
-    for _ in 0..3 {
+    for _ in 0..CANDIDATE_PAIRS {
         candidates.extend(peers_around(harness, node.address)?);
     }
     // A host without a member would get only one probe at a time (MGP1-DIS-006).
@@ -108,7 +117,10 @@ fn check_other_datagrams_arrive(
 
     for candidate in &candidates {
         expect("MGP1-LIV-015", "repeated probes to each address in the heartbeats of an answer")
-            .some(candidate.wait_since(2, ReceivedDatagram::is_probe), "fewer than three")?;
+            .some(
+                candidate.wait_since(MIN_PROBES - 1, ReceivedDatagram::is_probe),
+                format!("fewer than {MIN_PROBES}"),
+            )?;
     }
     Ok(())
 }
@@ -120,7 +132,9 @@ fn check_keeps_working(harness: &UdpHarness<'_>, node: &Node) -> Result<(), Case
     let pacer = harness.pacer(node)?;
     let seen = reader.received_count();
 
-    // Even a member that is never drawn at random gets a probe before it becomes SUSPECT.
+    // Even a member that is never drawn at random gets a probe before it becomes SUSPECT
+    // (MGP1-LIV-012). Twice that time is enough for a late node, but not for one whose timers have
+    // stopped.
     let limit = 2 * node.timing.suspect_timeout;
     let is_probed = pacer.wait_until(limit, || !reader.probes_since(seen).is_empty())?;
     expect("MGP1-DIS-001", "periodic GOSSIPs").that(is_probed, format!("none for {limit} ms"))?;

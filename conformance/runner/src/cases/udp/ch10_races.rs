@@ -14,14 +14,18 @@ use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// With [`INTERVAL`], about 150 gossip rounds fall into a stream of this length.
 const STREAM_TIME: Duration = Duration::from_secs(3);
+/// The time from one GOSSIP of the stream to the next.
 const PAUSE: Duration = Duration::from_millis(1);
+/// The whole stream has about 30,000 entries, and so stays below the default `maxEntries`.
 const ENTRIES_PER_GOSSIP: u32 = 10;
 /// The answers to these PINGs show that a slow node is working through its backlog.
 const GOSSIPS_PER_PING: u32 = 20;
 /// The node's `gossipInterval` and `syncInterval`, so that its timers often run beside a datagram.
 const INTERVAL: u64 = 20;
-/// A slow node may have queued the whole stream.
+/// A slow node may have queued the whole stream. A deadlocked node misses any deadline, so a long
+/// one hides no bug.
 const RECOVERY_TIME: Duration = Duration::from_secs(120);
 /// After this many milliseconds, a node that reads nothing has long marked its member DEAD.
 const SETTLING_TIME: u64 = 30_000;

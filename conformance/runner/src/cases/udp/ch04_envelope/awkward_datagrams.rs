@@ -14,7 +14,8 @@ use crate::spec::message::wall_ms;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
 
-/// How many cells are sent before the node has to answer.
+/// How many cells are sent before the node has to answer. This paces the suite, and decides no
+/// check.
 const BATCH: usize = 8;
 /// How often a cell is sent again if its reply is missing, because datagrams can be lost.
 const REPEATS: usize = 3;
@@ -73,10 +74,12 @@ fn send_and_check_replies<'a>(
     }
     peer.ping_and_wait()?;
 
+    // A cell is sent again after this time, so all its attempts together get the usual timeout.
+    let attempt_timeout = harness.timeout() / 4;
     for SentCell { cell, datagram } in &sent {
         let Some(id) = accepted(cell).and_then(request_id) else { continue };
         let is_reply = |received: &ReceivedDatagram| reply_id(received) == Some(id);
-        let wait_for_reply = || peer.wait_within(seen, harness.timeout() / 4, is_reply).is_some();
+        let wait_for_reply = || peer.wait_within(seen, attempt_timeout, is_reply).is_some();
         let resend_and_wait = |_attempt| {
             peer.send_frame(&cell.datagram);
             wait_for_reply()

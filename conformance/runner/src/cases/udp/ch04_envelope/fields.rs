@@ -10,6 +10,11 @@ use crate::spec::message::wall_ms;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// How many probes a silent seed waits for, so that several `pingId`s of each node are compared. A
+/// node sends one every half `gossipInterval` (MGP1-LIV-014), far more often than the timeout
+/// needs.
+const SEED_PROBES: usize = 3;
+
 pub(crate) fn cases() -> Vec<Case> {
     vec![clusters(), own_address()]
 }
@@ -91,8 +96,9 @@ fn start_with_silent_seed(harness: &UdpHarness<'_>) -> Result<UdpPeer, CaseError
 }
 
 fn wait_for_first_probes(seed: UdpPeer) -> Result<Vec<ReceivedDatagram>, CaseError> {
-    let third = seed.wait_since(2, ReceivedDatagram::is_probe);
-    expect("MGP1-LIV-014", "repeated probes to a silent seed").some(third, "fewer than three")?;
+    let last = seed.wait_since(SEED_PROBES - 1, ReceivedDatagram::is_probe);
+    expect("MGP1-LIV-014", "repeated probes to a silent seed")
+        .some(last, format!("fewer than {SEED_PROBES}"))?;
 
     // The probes to a member may get their ids elsewhere.
     seed.start_answering();

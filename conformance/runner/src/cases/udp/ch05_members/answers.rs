@@ -14,6 +14,9 @@ use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// For how many `gossipInterval`s a new entry is recent (chapter 7).
+const RECENT_INTERVALS: u64 = 3;
+
 /// A member sends one entry of each kind, which the node must repeat in its next answer and probe.
 /// Of two entries of the largest size and a small entry, the answer must then have at least one.
 pub(crate) fn recent_entries(seed: Seed) -> Case {
@@ -111,16 +114,20 @@ impl RecentEntries<'_> {
         keys: &[&str],
     ) -> Result<bool, CaseError> {
         let has_entry = keys.iter().any(|key| self.member.wait_for_entry_with(message, key));
-        // An entry is recent for three intervals. The last half interval is a safety margin.
-        if !has_entry && message.sent_at() > sent + 5 * self.node.timing.gossip_interval / 2 {
+        // This is half an interval less than an entry is recent. In a later message, a correct node
+        // may already have left the entry out.
+        let surely_recent_for = 5 * self.node.timing.gossip_interval / 2;
+        if !has_entry && message.sent_at() > sent + surely_recent_for {
             return Err(CaseError::disturbed("a message while the entry is still recent"));
         }
         Ok(has_entry)
     }
 
-    /// Waits half an interval longer than the three intervals for which an entry is recent.
     fn wait_until_nothing_is_recent(&self) -> Result<(), CaseError> {
-        self.harness.pacer(self.node)?.wait(7 * self.node.timing.gossip_interval / 2)
+        // This is half an interval more than an entry is recent, because that timer may be a tick
+        // late.
+        let recent_at_most_for = 7 * self.node.timing.gossip_interval / 2;
+        self.harness.pacer(self.node)?.wait(recent_at_most_for)
     }
 }
 
@@ -154,15 +161,18 @@ pub(crate) fn no_longer_recent() -> Case {
         let entries = json!({&key: entry(json!(1), wall_ms(), "recent")});
         send_until_stored(&member, &key, || member.send_entries(entries.clone()))?;
 
-        let limit = 3 * node.timing.gossip_interval;
-        harness.pacer(&node)?.wait(limit * 3 / 2)?;
+        let limit = RECENT_INTERVALS * node.timing.gossip_interval;
+        // A correct node stops repeating the entry at most a tick after the limit. A node that
+        // never stops still repeats it at this age.
+        let age = limit * 3 / 2;
+        harness.pacer(&node)?.wait(age)?;
 
         harness.join(&member)?;
         let is_repeated = member.wait_for_entry_with(&member.fetch_heartbeats()?, &key);
 
         let expected = format!("only the entries of the last {limit} ms in an answer");
         expect("MGP1-LIV-002", expected)
-            .that(!is_repeated, format!("an entry that is more than {} ms old", limit * 3 / 2))
+            .that(!is_repeated, format!("an entry that is more than {age} ms old"))
     })
 }
 

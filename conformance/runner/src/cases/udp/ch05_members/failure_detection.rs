@@ -18,6 +18,10 @@ use crate::udp::{
 };
 use crate::verdict::CaseError;
 
+/// By how many milliseconds a timeout may seem to expire early, because the suite and the node both
+/// round their clocks. A node that believes a MEMBERSHIP message is a whole `verifyTimeout` early.
+const ROUNDING: u64 = 2;
+
 pub(crate) fn cases() -> Vec<Case> {
     vec![signs_of_life(), leave_and_restart(), same_id(), paused_process()]
 }
@@ -99,6 +103,7 @@ impl Signs {
 
         let started = wall_ms();
         let end = started + latest_time(times.failure_timeout, times.gossip_interval);
+        // A node that ignores a member's signs of life has marked it SUSPECT by then, even if late.
         let would_be_suspect = started + times.suspect_timeout + times.gossip_interval;
         let mut watched = [
             Watched::new(&self.vouched_for, "that only has heartbeats from another member"),
@@ -111,8 +116,7 @@ impl Signs {
                 "that answers probes, and also sends a GOSSIP from an hour ago,",
             ),
         ];
-        // A busy machine yields few answers, so the loop also runs until it has enough late ones.
-        let mut late_answers_needed = 8;
+        let mut late_answers_needed = Watched::MIN_LATE_ANSWERS;
 
         while wall_ms() < end || late_answers_needed > 0 {
             self.watcher.send("GOSSIP", json!({"heartbeats": {&valid: 1, &invalid: 0}}));
@@ -159,9 +163,13 @@ struct Watched<'a> {
 }
 
 impl<'a> Watched<'a> {
-    /// How many answers in a row may lack the heartbeat. After a delayed sign of life, a member is
-    /// ALIVE again only at the next tick.
+    /// How many answers in a row, a tick apart, may lack the heartbeat. After a delayed sign of
+    /// life, a member is ALIVE again only at the next tick. A node that ignores the signs misses
+    /// every answer.
     const MAX_MISSES: u32 = 4;
+    /// How many answers must be read after a member would have become SUSPECT. A busy machine
+    /// yields few answers, and only more than [`Self::MAX_MISSES`] can show the bug.
+    const MIN_LATE_ANSWERS: u32 = 8;
 
     fn new(peer: &'a UdpPeer, sign: &'static str) -> Self {
         Self { peer, sign, misses_in_a_row: 0 }
@@ -173,6 +181,8 @@ impl<'a> Watched<'a> {
         started: u64,
         times: Timing,
     ) -> Result<(), CaseError> {
+        // An ALIVE member's heartbeat stays far below `failureTimeout`. Only a node that ignores
+        // the signs of life, but keeps sending the member's heartbeat, exceeds this age.
         let max_age = times.failure_timeout / HEARTBEAT_UNIT + 1;
         let is_alive = answer.heartbeat(self.peer.address()).is_some_and(|age| age <= max_age);
         self.misses_in_a_row = if is_alive { 0 } else { self.misses_in_a_row + 1 };
@@ -291,9 +301,10 @@ fn check_silent_member_dies(
     let ping = first_ping();
     let dead_after = ping.as_ref().map(|ping| ping.sent_at().saturating_sub(sent));
     let actual = dead_after.map_or("not DEAD".to_owned(), |ms| format!("DEAD after {ms} ms"));
-    // Allow 2 ms for rounding. The member may also be DEAD because `failureTimeout` has passed.
-    let is_early =
-        |after: u64| after + 2 < limit && sent + after < joined + node.timing.failure_timeout;
+    // The member may also be DEAD because `failureTimeout` has passed.
+    let is_early = |after: u64| {
+        after + ROUNDING < limit && sent + after < joined + node.timing.failure_timeout
+    };
     expect("MGP1-LIV-011", format!("{limit} ms for a member to answer a probe after {event}"))
         .showing(&announcement)
         .showing(&ping)
@@ -315,6 +326,7 @@ fn same_id() -> Case {
         // The last member has the id of the node itself.
         let twins = harness.join_members(&["twin", "twin", "iut"], &node)?;
 
+        // By then, a member that the node has stopped probing would be DEAD.
         harness.sleep_ms(node.timing.failure_timeout + node.timing.gossip_interval);
 
         let after = "another address has answered with its id";
@@ -346,15 +358,20 @@ fn paused_process() -> Case {
             return Err(CaseError::Skipped(reason.to_owned()));
         }
 
-        harness.sleep_ms(2 * node.timing.failure_timeout);
+        // A node that counts this pause finds every member overdue, whenever it last heard from it.
+        let pause = 2 * node.timing.failure_timeout;
+        harness.sleep_ms(pause);
         let seen_by_one = one.received_count();
         let seen_by_other = other.received_count();
         let seen_by_unverified = unverified.received_count();
         node.process().resume();
 
         let is_ping = |probe: &ReceivedDatagram| probe.kind() == "PING";
+        // A node that counts the pause marks its members DEAD in its first tick. This time covers
+        // that tick and a correct node's next probe to the unverified member.
+        let watch_time = Duration::from_millis(node.timing.suspect_timeout / 2);
         let resumed = Instant::now();
-        while resumed.elapsed() < Duration::from_millis(node.timing.suspect_timeout / 2) {
+        while resumed.elapsed() < watch_time {
             let is_alive = one.ask_if_alive(other)?;
             let is_dead = one.probes_since(seen_by_one).iter().any(is_ping)
                 || other.probes_since(seen_by_other).iter().any(is_ping);

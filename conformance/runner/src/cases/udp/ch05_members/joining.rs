@@ -18,6 +18,27 @@ use crate::verdict::CaseError;
 const AT_A_TIME: usize = 32;
 /// How many new addresses the answer in [`candidates`] names.
 const NAMED: usize = AT_A_TIME + 1;
+/// Probes within this many milliseconds count as sent at one time, because one step of a node can
+/// take that long. A correct node's next round is half a `gossipInterval` away.
+const STEP_TIME: u64 = 3;
+
+/// How many probes each seed must get. They take a correct node at most six `gossipInterval`s, and
+/// have enough gaps for a median that one delay does not change.
+const SEED_PROBES: usize = 8;
+/// How many PINGs a lost seed must get in about two `reconnectInterval`s. One PING could be left
+/// over from joining.
+const MIN_RECONNECTS: usize = 2;
+/// How many PINGs it may get in that time: three that are due, and a late one from before the node
+/// joined. A node that keeps the rate of MGP1-LIV-014 sends dozens.
+const MAX_RECONNECTS: usize = 4;
+
+/// The `deadRetention` of [`no_members_left`] in milliseconds, so that members are soon removed.
+const DEAD_RETENTION: u64 = 500;
+/// How many probes each former member must get. They give the seed two gaps to measure.
+const PROBES_WHILE_ALONE: usize = 3;
+/// For how many `gossipInterval`s after the removal of the members the case waits at least, because
+/// a node picks only one random address in each. A forgotten address is never probed.
+const INTERVALS_TO_PICK: u64 = 8;
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![silent_seeds(), no_members_left(), candidates()]
@@ -32,7 +53,6 @@ fn silent_seeds() -> Case {
     )
     .also(&["MGP1-LIV-017"]);
     case.over_udp(|harness| {
-        const PROBES: usize = 8;
         let listen = harness.free_address()?;
         let silent = harness.silent_peer("silent", listen)?;
         let incomplete = harness.peer("incomplete", listen)?;
@@ -42,7 +62,7 @@ fn silent_seeds() -> Case {
         let times = node.timing;
 
         for seed in [&silent, &incomplete] {
-            harness.wait_until(|| Ok(seed.all_probes().len() >= PROBES))?;
+            harness.wait_until(|| Ok(seed.all_probes().len() >= SEED_PROBES))?;
             let probes = seed.all_probes();
             let gap = median_gap(&probes).unwrap_or_default();
 
@@ -53,7 +73,7 @@ fn silent_seeds() -> Case {
             let actual = format!("{} probes, mostly {gap} ms apart", probes.len());
             expect("MGP1-LIV-014", expected)
                 .showing(seed)
-                .that(probes.len() >= PROBES && has_joining_rate(&probes, times), actual)?;
+                .that(probes.len() >= SEED_PROBES && has_joining_rate(&probes, times), actual)?;
         }
 
         incomplete.configure(|behaviour| behaviour.heartbeats = json!({}));
@@ -85,12 +105,11 @@ fn check_seed_is_reconnected(
         let expected = format!("a PING every {interval} ms (reconnectInterval) to a seed {which}");
         expect("MGP1-LIV-017", expected)
             .showing(seed)
-            .that(count >= 2 && !is_too_often, format!("{count} in {window} ms"))
+            .that(count >= MIN_RECONNECTS && !is_too_often, format!("{count} in {window} ms"))
     };
 
     let probes = collect_probes();
-    // The count can include one late probe from before the answer.
-    let is_too_often = probes.len() > 4;
+    let is_too_often = probes.len() > MAX_RECONNECTS;
     let is_still_joining = is_too_often && has_joining_rate(&probes, times);
     if !is_still_joining {
         let which = "that is not a member, once another seed has answered";
@@ -105,9 +124,12 @@ fn check_seed_is_reconnected(
     seed.stop_answering();
     harness.sleep_ms(latest_time(times.failure_timeout, times.gossip_interval));
 
-    // A DEAD seed is also the random DEAD address, and MGP1-REC-008 can shorten the interval.
+    // A DEAD seed is also the random DEAD address, and MGP1-REC-008 shortens the interval to three
+    // `gossipInterval`s. Only a node that keeps the rate of MGP1-LIV-014 sends more than one PING
+    // in each.
+    let max_count = window / times.gossip_interval;
     let count = collect_probes().len();
-    let is_too_often = count as u64 > window / times.gossip_interval;
+    let is_too_often = count as u64 > max_count;
     check(count, is_too_often, "that has answered and is now DEAD")
 }
 
@@ -125,7 +147,7 @@ fn no_members_left() -> Case {
         let node = harness.start_node(NodeSettings {
             listen,
             seeds: vec![seed.address()],
-            dead_retention_ms: Some(500),
+            dead_retention_ms: Some(DEAD_RETENTION),
             ..NodeSettings::default()
         })?;
         harness.join(&seed)?;
@@ -142,7 +164,7 @@ fn no_members_left() -> Case {
         // Without {dead_retention_ms}, the member stays DEAD for longer than this case waits.
         let is_removed = times.dead_retention <= times.failure_timeout;
         let retention = times.dead_retention.min(times.failure_timeout);
-        let removed_at = silent_at + times.failure_timeout + retention + 2 * interval;
+        let removed_at = silent_at + latest_time(times.failure_timeout + retention, interval);
         let isolation = Isolation { silent_at, removed_at, interval, timeout: harness.timeout() };
 
         // Check the rate before the member, whom a node that rarely probes may not pick in time.
@@ -172,7 +194,7 @@ struct Isolation {
 }
 
 impl Isolation {
-    /// Waits for three probes after `removed_at`. A node that sends none violates
+    /// Waits for [`PROBES_WHILE_ALONE`] probes after `removed_at`. A node that sends none violates
     /// `rule_if_none`, or MGP1-LIV-017 if it has sent the peer no PING at all since `silent_at`.
     fn check_is_probed(
         &self,
@@ -196,7 +218,7 @@ impl Isolation {
         check("MGP1-LIV-017", was_ever_probed, 0)?;
         check(rule_if_none, is_probed, 0)?;
 
-        for count in 1..3 {
+        for count in 1..PROBES_WHILE_ALONE {
             let is_probed_again = self.wait_for_probe(peer, peer.received_count());
             check("MGP1-LIV-018", is_probed_again, count)?;
         }
@@ -205,7 +227,7 @@ impl Isolation {
 
     /// Waits for a probe sent after `removed_at`, ignoring the peer's first `seen` datagrams.
     fn wait_for_probe(&self, peer: &UdpPeer, seen: usize) -> bool {
-        let deadline = self.removed_at + 8 * self.interval;
+        let deadline = self.removed_at + INTERVALS_TO_PICK * self.interval;
         let time = Duration::from_millis(deadline.saturating_sub(wall_ms())).max(self.timeout);
         let is_late_probe = |received: &ReceivedDatagram| {
             received.is_probe() && received.sent_at() > self.removed_at
@@ -218,11 +240,14 @@ impl Isolation {
         let mut probes = seed.all_probes();
         probes.retain(|probe| probe.sent_at() > removed_at);
         let gap = median_gap(&probes).unwrap_or_default();
+        // A correct node is at most a tick late. A node that waits for `reconnectInterval`, or for
+        // the three intervals of MGP1-REC-008, exceeds this gap.
+        let max_gap = 2 * interval;
 
         let expected = format!("a PING to its seed every {interval} ms while no member answers");
         expect("MGP1-LIV-018", expected)
             .showing(&probes)
-            .that(gap <= 2 * interval, format!("mostly {gap} ms apart"))
+            .that(gap <= max_gap, format!("mostly {gap} ms apart"))
     }
 }
 
@@ -255,7 +280,8 @@ fn candidates() -> Case {
         answer_once_with(&member, heartbeats)?;
         // By this answer, the node has handled every answer that names the candidates.
         let started = member.ping_and_wait()?.sent_at();
-        // The answers to these PINGs show whether the node was paused.
+        // The answers to these PINGs show whether the node was paused. The extra interval lets a
+        // node that never forgets a candidate send a probe that is too late.
         while wall_ms() < started + latest_time(limit, interval) + interval {
             member.ping_and_wait()?;
             std::thread::sleep(Duration::from_millis(interval / 8));
@@ -304,7 +330,8 @@ fn check_candidates_are_probed(
         .map(|peer| peer.all_probes().iter().map(ReceivedDatagram::sent_at).collect())
         .collect();
 
-    // A busy node misses some probes, so a quarter of the required number is enough.
+    // A busy node misses some probes, so a quarter of the required number is enough. That is still
+    // more than a node sends that probes each address only once.
     let least = usize::try_from(limit / interval / 2).unwrap_or_default();
     let probed = probe_times.iter().filter(|times| times.len() >= least).count();
     let expected = format!(
@@ -316,9 +343,9 @@ fn check_candidates_are_probed(
     expect("MGP1-LIV-015", expected).that(probed >= AT_A_TIME, actual)?;
 
     // A node may send 32 PINGs for the answer and the rest in its next tick, however soon that is,
-    // so the first round does not count. One step of a node can take a few milliseconds.
+    // so the first round does not count.
     let addresses_probed_at = |time: &u64| {
-        let is_near = |other: &u64| (*time..time + 3).contains(other);
+        let is_near = |other: &u64| (*time..time + STEP_TIME).contains(other);
         probe_times.iter().filter(|times| times.iter().any(is_near)).count()
     };
     let repeated = probe_times.iter().flat_map(|times| times.iter().skip(1));

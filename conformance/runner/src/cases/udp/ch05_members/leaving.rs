@@ -15,6 +15,13 @@ use crate::spec::requirements::RequirementId;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, Violation};
 
+/// How many `gossipInterval`s a node runs before its signal, because a program may install its
+/// signal handlers only after it has opened its socket.
+const STARTUP_INTERVALS: u64 = 10;
+/// How many milliseconds a node without members gets to exit. The five seconds of MGP1-REC-002 are
+/// only a SHOULD, so this is much longer. A node that waits for a seed forever misses any deadline.
+const EXIT_TIMEOUT: u64 = 3 * LEAVE_TIMEOUT;
+
 pub(crate) fn cases() -> Vec<Case> {
     vec![sigterm(), sigint(), before_joining()]
 }
@@ -67,8 +74,9 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
 
     let mut left_at = None;
     for (peer, state) in [(&alive, "an ALIVE"), (&suspect, "a SUSPECT")] {
-        // The process has exited, so its message has already been sent.
-        let leave = peer.wait_within(0, harness.timeout() / 4, is_leave);
+        // The process has exited, so its message has been sent, and the peer only has to read it.
+        let reading_time = harness.timeout() / 4;
+        let leave = peer.wait_within(0, reading_time, is_leave);
         if left_at.is_none() && leave.is_none() {
             check_signal_was_handled(signal, status)?;
         }
@@ -100,9 +108,12 @@ fn check_nothing_follows_leave(peer: &UdpPeer) -> Result<(), CaseError> {
 /// Runs `action` while the peer sends PINGs. A node that is about to exit has no reason of its own
 /// to send anything after its MEMBERSHIP message, so the PINGs give it one.
 fn while_pinging<T>(peer: &UdpPeer, action: impl FnOnce() -> T) -> T {
+    /// Bounds the PINGs to a node that does not exit.
     const MAX_PINGS: usize = 2_000;
-    // A few unanswered PINGs keep the node busy without overflowing a socket buffer.
+    /// A few unanswered PINGs keep the node busy without overflowing a socket buffer.
     const UNANSWERED: usize = 8;
+    /// The next PING follows after this time even without an answer, because PINGs can be lost.
+    const MAX_PAUSE: Duration = Duration::from_millis(20);
 
     let is_done = AtomicBool::new(false);
     let seen = peer.received_count();
@@ -114,7 +125,7 @@ fn while_pinging<T>(peer: &UdpPeer, action: impl FnOnce() -> T) -> T {
                 }
                 peer.send_probe("PING", json!({}));
                 if let Some(answered) = count.checked_sub(UNANSWERED) {
-                    peer.wait_within(seen + answered, Duration::from_millis(20), |_| true);
+                    peer.wait_within(seen + answered, MAX_PAUSE, |_| true);
                 }
             }
         });
@@ -154,10 +165,9 @@ fn before_joining() -> Case {
             if harness.has_placeholder("set") { vec![("k".to_owned(), json!(1))] } else { vec![] };
         let seeds = vec![seed.address()];
         let node = harness.start_node(NodeSettings { listen, seeds, set, ..Default::default() })?;
-        // A program may install its signal handlers only after it has opened its socket.
-        harness.pacer(&node)?.wait(10 * node.timing.gossip_interval)?;
+        harness.pacer(&node)?.wait(STARTUP_INTERVALS * node.timing.gossip_interval)?;
 
-        let status = node.process().terminate(Duration::from_millis(3 * LEAVE_TIMEOUT));
+        let status = node.process().terminate(Duration::from_millis(EXIT_TIMEOUT));
 
         let actual = match status {
             Some(status) => format!("status {status}"),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::cases::udp::shared::timing::latest_time;
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -12,6 +13,23 @@ use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 const MAX_MEMBERS: usize = 3;
+/// How often one peer too many tries to join, half a `gossipInterval` apart. A node without a limit
+/// probes it after the first attempt, and treats it as a member in the next.
+const JOIN_ATTEMPTS: usize = 5;
+/// How many new addresses one answer names, well above the limit.
+const CANDIDATES: usize = 4 * MAX_MEMBERS;
+/// `deadRetention` in milliseconds, so that a member is removed soon after it is DEAD.
+const DEAD_RETENTION: u64 = 100;
+/// `rememberedRetention` in `gossipInterval`s. The first members are removed about nine intervals
+/// before the last, and must not expire before the probes have been counted.
+const RETENTION_INTERVALS: u64 = 25;
+/// For how many `gossipInterval`s the probed addresses are counted. A node probes one random
+/// address in each, so a node that remembers all six picks only three of them in about 1 of 200
+/// runs.
+const COUNTING_INTERVALS: u64 = 12;
+/// For how many `gossipInterval`s no probe may come after `rememberedRetention`. A node that still
+/// remembers an address sends one in each (MGP1-LIV-018).
+const QUIET_INTERVALS: u64 = 5;
 
 /// With a full member list, the node must add no member, and keep probing at most `maxMembers` new
 /// addresses. Then two full lists of members fall silent in turn. The node may probe at most
@@ -23,11 +41,11 @@ pub(crate) fn full_lists() -> Case {
     )
     .also(&["MGP1-LIV-016"]);
     case.over_udp(|harness| {
-        let retention = 25 * harness.timing().gossip_interval;
+        let retention = RETENTION_INTERVALS * harness.timing().gossip_interval;
         let limits =
             vec![("max_members", MAX_MEMBERS as u64), ("remembered_retention_ms", retention)];
         let node = harness.start_node(NodeSettings {
-            dead_retention_ms: Some(100),
+            dead_retention_ms: Some(DEAD_RETENTION),
             limits,
             ..Default::default()
         })?;
@@ -44,20 +62,21 @@ pub(crate) fn full_lists() -> Case {
 
         let silence_until_removed = |members: &[UdpPeer]| {
             members.iter().for_each(UdpPeer::stop_answering);
-            harness.sleep_ms(times.failure_timeout + times.dead_retention + 2 * interval);
+            harness.sleep_ms(latest_time(times.failure_timeout + times.dead_retention, interval));
         };
         silence_until_removed(&members);
         members.extend(harness.join_members(&["member"; MAX_MEMBERS], &node)?);
         silence_until_removed(&members);
         let removed = wall_ms();
 
-        let count = await_probes(harness, &members, 12 * interval).len();
+        let count = await_probes(harness, &members, COUNTING_INTERVALS * interval).len();
         let expected = format!("probes to at most {MAX_MEMBERS} former members (maxMembers)");
         expect("MGP1-LIV-007", expected)
             .that(count <= MAX_MEMBERS, format!("probes to {count}"))?;
 
+        // The extra interval allows for a node that forgets an address a tick late.
         harness.sleep_until(removed + retention + interval);
-        let probes = await_probes(harness, &members, 5 * interval);
+        let probes = await_probes(harness, &members, QUIET_INTERVALS * interval);
         expect("MGP1-LIV-016", "no probe to a former member after rememberedRetention")
             .showing(&probes)
             .that(probes.is_empty(), "a PING")
@@ -66,7 +85,7 @@ pub(crate) fn full_lists() -> Case {
 
 fn check_no_further_member_joins(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
     let extra = harness.peer("extra", node.address)?;
-    for _ in 0..5 {
+    for _ in 0..JOIN_ATTEMPTS {
         expect("MGP1-LIV-007", format!("at most {MAX_MEMBERS} members, as maxMembers says"))
             .that(!extra.ask_if_member()?, "one more")?;
         std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
@@ -74,13 +93,13 @@ fn check_no_further_member_joins(harness: &UdpHarness<'_>, node: &Node) -> Resul
     Ok(())
 }
 
-/// The member names four times `maxMembers` silent addresses in the heartbeats of an answer.
+/// The member names [`CANDIDATES`] silent addresses in the heartbeats of an answer.
 fn check_candidates_are_limited(
     harness: &UdpHarness<'_>,
     node: &Node,
     member: &UdpPeer,
 ) -> Result<(), CaseError> {
-    let candidates = (0..4 * MAX_MEMBERS).map(|_| harness.silent_peer("candidate", node.address));
+    let candidates = (0..CANDIDATES).map(|_| harness.silent_peer("candidate", node.address));
     let candidates = candidates.collect::<Result<Vec<_>, _>>()?;
 
     let heartbeats = candidates.iter().map(|peer| (peer.address().to_string(), json!(1))).collect();

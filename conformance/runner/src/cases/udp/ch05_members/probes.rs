@@ -11,6 +11,12 @@ use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
+/// A heartbeat that is older than any that the node can have of an ALIVE member.
+const OLD_HEARTBEAT: u64 = 99_999;
+/// How many milliseconds a probe seems to have been in transit. A node that adds this time to the
+/// probe's heartbeats finds them all older than its own.
+const TRANSIT_TIME: u64 = 10_000;
+
 pub(crate) fn cases() -> Vec<Case> {
     vec![answers(), unsolicited_answers(), unverified_senders()]
 }
@@ -67,6 +73,7 @@ fn check_answer_has_recent_entry(
 
         let answer = member.probe_and_wait("GOSSIP", json!({}))?;
         let has_entry = member.wait_for_entry_with(&answer, key);
+        // An entry is recent for three intervals, so a correct node has one interval to spare.
         let is_still_recent = answer.sent_at() <= written + 2 * interval;
         if has_entry || is_still_recent {
             let expected = "an entry that the node has just received in its answer to a GOSSIP";
@@ -84,7 +91,7 @@ fn check_answer_has_newer_heartbeats(
 ) -> Result<(), CaseError> {
     let address = other.address().to_string();
     let newest = json!({&address: 1});
-    for sent in [json!({}), json!({&address: 99_999}), newest.clone()] {
+    for sent in [json!({}), json!({&address: OLD_HEARTBEAT}), newest.clone()] {
         // The answer must have the heartbeat only if it is missing or older in the probe.
         let is_wanted = sent != newest;
         // A busy machine can make the other member SUSPECT for a moment.
@@ -108,7 +115,7 @@ fn check_answer_has_newer_heartbeats(
     other.send("GOSSIP", json!({}));
     let probe =
         member.build_message("GOSSIP", json!({"pingId": "delayed", "heartbeats": {&address: 1}}));
-    member.send_message(&with(probe, "timestamp", json!(wall_ms() - 10_000)));
+    member.send_message(&with(probe, "timestamp", json!(wall_ms() - TRANSIT_TIME)));
     member.wait_for_answer("delayed").map(drop)
 }
 
@@ -151,6 +158,7 @@ fn unsolicited_answers() -> Case {
         }
 
         let limit = node.timing.failure_timeout;
+        // The extra interval allows for a node that forgets a probe a tick late.
         harness.sleep_until(ping.sent_at() + limit + node.timing.gossip_interval);
         let late = format!("a PONG more than {limit} ms (failureTimeout) after the probe");
         check_pong_is_rejected(&probed, ping_id, &late)?;
@@ -183,6 +191,10 @@ fn unverified_senders() -> Case {
         let member = harness.join_member("member", &node)?;
         let entries = json!({"unverified": entry(json!(1), wall_ms(), "sender")});
 
+        // A correct node probes at once, for which this is ample with the long interval. A node
+        // that waits for its next tick, a quarter interval, is too late more often than not.
+        let limit = node.timing.gossip_interval / 10;
+
         for (kind, data) in [
             ("PING", json!({"pingId": "p"})),
             ("GOSSIP", json!({"localData": entries})),
@@ -196,7 +208,6 @@ fn unverified_senders() -> Case {
 
             let probe = sender.wait_for(ReceivedDatagram::is_probe);
             let delay = probe.map(|probe| probe.sent_at().saturating_sub(sent));
-            let limit = node.timing.gossip_interval / 10;
             let expected = format!("a PING to a new sender within {limit} ms of its {kind}");
             let actual = delay.map_or("no PING".to_owned(), |delay| format!("after {delay} ms"));
             expect("MGP1-LIV-005", expected)

@@ -18,6 +18,23 @@ use crate::spec::message::wall_ms;
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
+/// The `gossipInterval` of [`slow_node`] in milliseconds.
+const SLOW_INTERVAL: u64 = 300;
+/// How many PINGs a member may get in its first three `gossipInterval`s as DEAD. MGP1-LIV-017 and
+/// MGP1-REC-008 cause one or two. A node that probes because of old heartbeats sends about six.
+const MAX_PINGS_WHILE_DEAD: usize = 2;
+/// How often a new heartbeat must cause a PING to a DEAD member. A PING of MGP1-LIV-017 can come at
+/// the right time by chance, but hardly in every round.
+const HEARTBEAT_ROUNDS: usize = 3;
+/// How many members each group of [`probe_rate`] has.
+const GROUP_SIZE: usize = 6;
+/// A periodic GOSSIP between two slow probes makes them look fast. At most so many periodic GOSSIPs
+/// fall into a measurement, so more members than that must get fast probes.
+const MAX_PERIODIC_GOSSIPS: usize = 3;
+/// The probe of MGP1-LIV-005 comes within so many milliseconds after a member's last PING. It does
+/// not count, because it would make a slow rate look fast.
+const IMMEDIATE_PROBE_TIME: u64 = 3;
+
 pub(crate) fn cases() -> Vec<Case> {
     vec![silent_member(), probe_rate()]
 }
@@ -106,6 +123,7 @@ impl Silence {
         let send_probe =
             |peer: &UdpPeer, data| harness.in_any_order(|| peer.send_probe("GOSSIP", data));
 
+        // The extra interval lets a node that never marks a member DEAD send a late GOSSIP.
         let end = start + latest_time(times.failure_timeout, interval) + interval;
         let mut late_probe = None;
         while wall_ms() < end {
@@ -114,16 +132,19 @@ impl Silence {
             if late_probe.is_none() && wall_ms() > start + times.failure_timeout + margin(times) {
                 late_probe = Some(send_probe(&late, json!({})));
             }
-            std::thread::sleep(Duration::from_millis(interval / 10));
+            std::thread::sleep(Duration::from_millis(resolution(interval)));
         }
 
         let mut answers = watcher.received_since(seen_by_watcher);
         answers.retain(|answer| answer.kind() == "PONG" && is_for_a_member(answer));
-        let was_steady = sorted_gaps(&answers).last().is_some_and(|gap| *gap <= interval / 2);
+        // A longer pause, together with a tick, can take a correct node beyond the `margin`.
+        let max_pause = interval / 2;
+        let was_steady = sorted_gaps(&answers).last().is_some_and(|gap| *gap <= max_pause);
 
         let has_heartbeat = |answer: &ReceivedDatagram| answer.heartbeat(lost.address()).is_some();
         // A member that was SUSPECT just before the start is ALIVE again only at the next tick.
-        answers.retain(|answer| has_heartbeat(answer) || answer.sent_at() >= start + interval / 2);
+        let surely_alive_from = start + interval / 2;
+        answers.retain(|answer| has_heartbeat(answer) || answer.sent_at() >= surely_alive_from);
         let (while_alive, afterward) = answers.into_iter().partition(has_heartbeat);
 
         let (gossips, pings) =
@@ -166,6 +187,8 @@ impl Silence {
     fn check_heartbeats_age(&self) -> Result<(), CaseError> {
         let too_old = self.while_alive.iter().find(|answer| {
             let longest_silence = answer.sent_at().saturating_sub(self.earliest);
+            // One tenth is for rounding the age up, and one for the rounding of timestamps. A
+            // heartbeat in milliseconds is far greater.
             let max_age = longest_silence / HEARTBEAT_UNIT + 2;
             answer.heartbeat(self.lost.address()).is_some_and(|age| age > max_age)
         });
@@ -190,7 +213,8 @@ impl Silence {
 
         let first = self.afterward.first().ok_or_else(too_busy)?;
         let elapsed = self.elapsed(Some(first));
-        let is_early = first.sent_at() + self.times.gossip_interval / 10 < self.earliest + limit;
+        let is_early =
+            first.sent_at() + resolution(self.times.gossip_interval) < self.earliest + limit;
         let expected = format!("a heartbeat of a member until it has been silent for {limit} ms");
         expect("MGP1-LIV-011", expected)
             .showing(first)
@@ -224,9 +248,11 @@ impl Silence {
             .that(is_dead, format!("heartbeats for it after {elapsed} ms"))?;
 
         // With such coarse measurements, a node that is a whole interval late would pass too.
+        // The `margin` leaves a quarter interval for the uncertain start of the silence.
+        let max_uncertainty = gossip_interval / 4;
         let is_coarse = self.elapsed(self.afterward.first()) >= suspect_timeout + gossip_interval
             || elapsed >= failure_timeout + gossip_interval
-            || self.start > self.earliest + gossip_interval / 4;
+            || self.start > self.earliest + max_uncertainty;
         if is_coarse {
             return Err(too_busy());
         }
@@ -244,14 +270,19 @@ impl Silence {
         // A node whose probes stop exactly at `suspectTimeout` marks the member DEAD too early,
         // which the second assertion reports.
         let stops_at_suspect =
-            count == 0 && elapsed + interval * 3 / 4 > self.times.suspect_timeout;
-        let is_probed = count >= while_suspect / interval || stops_at_suspect;
+            count == 0 && elapsed + longest_probe_gap(interval) > self.times.suspect_timeout;
+        // Half the required number allows for late probes. `probe_rate` measures the rate.
+        let min_count = while_suspect / interval;
+        let is_probed = count >= min_count || stops_at_suspect;
         expect("MGP1-LIV-012", format!("a GOSSIP to a SUSPECT member every {} ms", interval / 2))
             .showing(&last)
             .that(is_probed, format!("{count} in {while_suspect} ms"))?;
 
         let uncertainty = self.start.saturating_sub(self.earliest);
-        let stops_early = elapsed + uncertainty + interval * 3 / 2 < limit;
+        // This is twice the `longest_probe_gap`. A node that marks the member DEAD after
+        // `suspectTimeout` stops two and a half intervals early.
+        let max_last_gap = interval * 3 / 2;
+        let stops_early = elapsed + uncertainty + max_last_gap < limit;
         let expected = format!("GOSSIPs to a member until it has been silent for {limit} ms");
         expect("MGP1-LIV-011", expected)
             .showing(&last)
@@ -259,19 +290,24 @@ impl Silence {
     }
 
     /// Checks that the old heartbeats of the silence have caused no PINGs to the DEAD member, and
-    /// that a new heartbeat causes one in each of three rounds.
+    /// that a new heartbeat causes one in each round.
     fn check_only_new_heartbeats_cause_probes(
         &self,
         harness: &UdpHarness<'_>,
     ) -> Result<(), CaseError> {
         let Self { watcher, lost, pings, .. } = self;
         let interval = self.times.gossip_interval;
-        // MGP1-LIV-017 also causes occasional PINGs to a DEAD member, so one PING proves nothing.
         expect("MGP1-LIV-024", "no PING to a DEAD member because of an old heartbeat")
             .showing(pings)
-            .that(pings.len() <= 2, format!("{} in {} ms", pings.len(), 3 * interval))?;
+            .that(
+                pings.len() <= MAX_PINGS_WHILE_DEAD,
+                format!("{} in {} ms", pings.len(), 3 * interval),
+            )?;
 
-        for _ in 0..3 {
+        // MGP1-DIS-005 can delay the PING by half an interval. A node that ignores the heartbeat
+        // waits for `reconnectInterval`, or for the three intervals of MGP1-REC-008.
+        let max_delay = 2 * interval;
+        for _ in 0..HEARTBEAT_ROUNDS {
             let seen = lost.received_count();
             let started = wall_ms();
             harness.wait_until(|| {
@@ -281,12 +317,12 @@ impl Silence {
                 Ok(lost.wait_within(seen, quarter, ReceivedDatagram::is_probe).is_some())
             })?;
 
-            let due = started + 2 * interval + delay_by_pauses(watcher, started, 0, interval);
+            let due = started + max_delay + delay_by_pauses(watcher, started, 0, interval);
             let first_probe_at = lost.probes_since(seen).first().map(ReceivedDatagram::sent_at);
             let is_probed = first_probe_at.is_some_and(|sent_at| sent_at <= due);
             let expected = "a PING to a DEAD member after another sent a new heartbeat of it";
             expect("MGP1-LIV-024", expected)
-                .that(is_probed, format!("no PING for {} ms", 2 * interval))?;
+                .that(is_probed, format!("no PING for {max_delay} ms"))?;
 
             harness.sleep_until(started + 3 * interval);
         }
@@ -307,7 +343,7 @@ impl Silence {
 }
 
 /// Lets both members send their last signs of life between two answers, and returns the times of
-/// these answers. Tries up to 20 times to get answers that are close together.
+/// these answers. Tries again to get answers that are close together.
 fn send_last_gossips(
     harness: &UdpHarness<'_>,
     watcher: &UdpPeer,
@@ -315,9 +351,12 @@ fn send_last_gossips(
     late: &UdpPeer,
     interval: u64,
 ) -> Result<(u64, u64), CaseError> {
+    /// If no attempt succeeds, a later check notices that the measurement is coarse.
+    const ATTEMPTS: usize = 20;
+
     let mut before = 0;
     let mut after = watcher.fetch_heartbeats()?.sent_at();
-    for _ in 0..20 {
+    for _ in 0..ATTEMPTS {
         let answer = harness.in_any_order(|| {
             late.send("GOSSIP", json!({}));
             lost.fetch_heartbeats()
@@ -327,14 +366,26 @@ fn send_last_gossips(
         }
         before = after;
         after = answer.sent_at();
-        if after <= before + interval / 10 {
+        if after <= before + resolution(interval) {
             break;
         }
     }
     Ok((before, after))
 }
 
-/// How late a node may act on a timeout without a pause, because states change only in a tick.
+/// The precision with which the case reads a member's state, and so how early a change may seem. A
+/// wrong timeout is off by much more.
+fn resolution(interval: u64) -> u64 {
+    interval / 10
+}
+
+/// The longest time between two probes of MGP1-LIV-012: half an interval, and a tick.
+fn longest_probe_gap(interval: u64) -> u64 {
+    interval * 3 / 4
+}
+
+/// How late a node may act on a timeout without a long pause: a tick, in which states change, and
+/// half an interval for a busy machine. A node that is a whole interval late exceeds this.
 fn margin(times: Timing) -> u64 {
     times.gossip_interval * 3 / 4
 }
@@ -350,9 +401,6 @@ fn too_busy() -> CaseError {
 
 /// Six members announce that they leave, and six fall silent. The node must probe each of them
 /// every half interval, the silent members once they are SUSPECT.
-///
-/// A periodic GOSSIP between two slow probes makes them look fast, but at most three fall into a
-/// measurement, so more than three members of each group must get fast probes.
 fn probe_rate() -> Case {
     let case = declare(
         "MGP1-LIV-012/probe-rate",
@@ -362,14 +410,17 @@ fn probe_rate() -> Case {
         let node = slow_node(harness)?;
         let times = node.timing;
         let interval = times.gossip_interval;
-        let silent = harness.join_members(&["s1", "s2", "s3", "s4", "s5", "s6"], &node)?;
-        let leaving = harness.join_members(&["u1", "u2", "u3", "u4", "u5", "u6"], &node)?;
+        let silent_ids: [_; GROUP_SIZE] = ["s1", "s2", "s3", "s4", "s5", "s6"];
+        let leaving_ids: [_; GROUP_SIZE] = ["u1", "u2", "u3", "u4", "u5", "u6"];
+        let silent = harness.join_members(&silent_ids, &node)?;
+        let leaving = harness.join_members(&leaving_ids, &node)?;
 
         // An unverified member must be probed at once, and a silent member once it is SUSPECT.
         let leaving = SilentGroup::fall_silent(harness, "unverified", &leaving, "MEMBERSHIP", 0)?;
         let silent =
             SilentGroup::fall_silent(harness, "silent", &silent, "GOSSIP", times.suspect_timeout)?;
 
+        // A silent member is SUSPECT for this long with the usual timeouts.
         let duration = interval * 5 / 2;
         harness.pacer(&node)?.wait(times.suspect_timeout + duration)?;
 
@@ -409,14 +460,13 @@ impl<'a> SilentGroup<'a> {
     /// Checks the GOSSIPs that each peer got in the `duration` after its start.
     fn check_probe_rate(self, interval: u64, duration: u64) -> Result<(), CaseError> {
         let Self { state, peers, starts } = self;
-        // Each probe may be a quarter interval late.
+        // This lies halfway between a correct node's `longest_probe_gap` and a whole interval.
         let limit = interval * 7 / 8;
 
         let mut probed_fast = 0;
         for (peer, start) in peers.iter().zip(starts) {
             let mut probes = peer.all_probes();
-            // The probe of MGP1-LIV-005 comes before the start or right after it.
-            let window = start + 3..start + duration;
+            let window = start + IMMEDIATE_PROBE_TIME..start + duration;
             probes.retain(|probe| probe.kind() == "GOSSIP" && window.contains(&probe.sent_at()));
             if sorted_gaps(&probes).iter().any(|gap| *gap < limit) {
                 probed_fast += 1;
@@ -424,8 +474,11 @@ impl<'a> SilentGroup<'a> {
         }
 
         let expected = format!("a probe every {} ms to each {state} member", interval / 2);
-        let actual = format!("only {probed_fast} of 6 members got two probes within {limit} ms");
-        expect("MGP1-LIV-012", expected).showing(&peers[0]).that(probed_fast > 3, actual)
+        let actual =
+            format!("only {probed_fast} of {GROUP_SIZE} members got two probes within {limit} ms");
+        expect("MGP1-LIV-012", expected)
+            .showing(&peers[0])
+            .that(probed_fast > MAX_PERIODIC_GOSSIPS, actual)
     }
 }
 
@@ -433,7 +486,9 @@ impl<'a> SilentGroup<'a> {
 /// and a quarter of the usual interval is less than the delays that other cases cause while they
 /// start their nodes.
 fn slow_node(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
-    match harness.start_node(NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() }) {
+    match harness
+        .start_node(NodeSettings { gossip_interval_ms: SLOW_INTERVAL, ..NodeSettings::default() })
+    {
         // With `--target`, there is only one node.
         Err(CaseError::Skipped(_)) => harness.shared_node(),
         node => node,

@@ -22,6 +22,24 @@ use crate::spec::parameters;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// A random member can be a neighbor, so a correct node may need several entries to reach `fanout`
+/// other members at once. Without encryption keys, it needs more than this in one of 50 million
+/// runs.
+const MAX_KEYS: usize = 60;
+/// How many delays of a broadcast are measured. Their median ignores two that a busy machine has
+/// lengthened.
+const SAMPLES: usize = 5;
+/// How many entries follow each other faster than `broadcastInterval`, so that a node without that
+/// limit violates it repeatedly.
+const QUICK_ENTRIES: usize = 30;
+/// The time between two of those entries.
+const QUICK_PAUSE: Duration = Duration::from_millis(3);
+/// How many members [`ring_wraps_around`] has, so that a broadcast reaches only some of them.
+const MEMBERS: usize = 12;
+/// How many entries it sends for each order of ids. The random recipients may include the missing
+/// neighbors by chance once, but hardly every time.
+const ENTRIES_PER_ORDER: usize = 3;
+
 /// One of twelve members sends new entries. The node broadcasts each entry once, to its four live
 /// neighbors and to `fanout` random members. It does not broadcast an entry of a SYNC response.
 pub(crate) fn broadcast_recipients() -> Case {
@@ -38,7 +56,9 @@ pub(crate) fn broadcast_recipients() -> Case {
         keys.extend(ring.send_after_forged_ids(harness)?);
         let entries = json!({"in-sync": entry(json!(1), wall_ms(), "a1")});
         ring.member("a1").send("SYNC", json!({"prefix": "", "localData": entries}));
-        harness.sleep_ms(2 * node.timing.gossip_interval);
+        // Even a node that broadcasts only with its next periodic GOSSIP has done so by then.
+        let settling_time = 2 * node.timing.gossip_interval;
+        harness.sleep_ms(settling_time);
 
         ring.check_recipients(&keys)?;
         let random = Vec::from_iter(keys.iter().map(|key| ring.random_recipients(key)));
@@ -115,11 +135,6 @@ impl Ring {
 
     /// Sends new entries until their recipients show the fanout, and returns their keys.
     fn send_until_fanout_shows(&self, harness: &UdpHarness<'_>) -> Result<Vec<String>, CaseError> {
-        /// A random member can be a neighbor, so a correct node may need several entries to reach
-        /// `fanout` other members at once. Without encryption keys, it needs more than this in one
-        /// of 50 million runs.
-        const MAX_KEYS: usize = 60;
-
         let mut keys = Vec::new();
         let mut random = Vec::new();
         while keys.len() < MAX_KEYS && check_fanout(&random).is_err() {
@@ -209,7 +224,10 @@ impl Ring {
     ) -> Result<(), CaseError> {
         let dead = self.member("a6");
         dead.stop_answering();
-        harness.sleep_ms(timing.failure_timeout + 3 * timing.gossip_interval);
+        // A correct node needs at most a tick longer than `failureTimeout`. The other cases check
+        // that deadline, so this one is generous.
+        let surely_dead_after = timing.failure_timeout + 3 * timing.gossip_interval;
+        harness.sleep_ms(surely_dead_after);
         self.member("a1").send_entries(json!({"later": entry(json!(1), wall_ms(), "a1")}));
 
         let is_sent =
@@ -257,8 +275,7 @@ pub(crate) fn broadcast_at_once() -> Case {
         let node = harness.start_node(slow_settings())?;
         let writer = harness.join_member("writer", &node)?;
         let reader = harness.join_member("reader", &node)?;
-        // `broadcastInterval` is 10 ms, however long the rounds are.
-        let limit = (node.timing.gossip_interval / 10).min(500);
+        let limit = max_broadcast_delay(node.timing);
 
         let send = |key: &str| {
             let entries = json!({key: entry(json!(1), wall_ms(), "writer")});
@@ -277,20 +294,30 @@ pub(crate) fn broadcast_at_once() -> Case {
             .that(*median <= limit, format!("delays of {delays:?} ms"))?;
 
         // The traffic checker measures the time between the broadcasts of these entries.
-        for index in 0..30 {
+        for index in 0..QUICK_ENTRIES {
             send(&format!("quick-{index}"));
-            std::thread::sleep(Duration::from_millis(3));
+            std::thread::sleep(QUICK_PAUSE);
         }
-        let last = reader.wait_for(|message| message.entry("quick-29").is_some());
+        let last_key = format!("quick-{}", QUICK_ENTRIES - 1);
+        let last = reader.wait_for(|message| message.entry(&last_key).is_some());
         expect("MGP1-DIS-003", "a broadcast of each new entry")
             .that(last.is_some(), "none of the last one")
     })
 }
 
-/// In each round, sends two entries and then stays silent. Returns up to five delays of the second
-/// entry's broadcast. A delay within `limit` counts only if it waited for `broadcastInterval`.
+/// How long a broadcast may take, in milliseconds. A correct node needs `broadcastInterval`, which
+/// is 10 ms. A node that waits for its next tick needs up to a quarter `gossipInterval`.
+fn max_broadcast_delay(timing: Timing) -> u64 {
+    /// `broadcastInterval` does not grow with `gossipInterval`, so the limit must not grow forever.
+    const CEILING: u64 = 500;
+    (timing.gossip_interval / 10).min(CEILING)
+}
+
+/// In each round, sends two entries and then stays silent. Returns up to [`SAMPLES`] delays of the
+/// second entry's broadcast. A delay within `limit` counts only if it waited for
+/// `broadcastInterval`.
 fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -> Vec<u64> {
-    const SAMPLES: usize = 5;
+    /// Bounds the attempts, because the second entry does not always arrive within the interval.
     const MAX_ROUNDS: u64 = 100;
 
     let mut delays = Vec::new();
@@ -326,7 +353,6 @@ pub(crate) fn ring_wraps_around() -> Case {
     let case =
         declare("MGP1-DIS-003/ring-wraps-around", "does not connect the ends of the member order");
     case.over_udp(|harness| {
-        const MEMBERS: usize = 12;
         let node = harness.start_node(NodeSettings::patient())?;
         let peers = (0..MEMBERS).map(|_| harness.peer("member", node.address));
         let peers = peers.collect::<Result<Vec<_>, _>>()?;
@@ -343,8 +369,7 @@ pub(crate) fn ring_wraps_around() -> Case {
                 harness.join(peer)?;
             }
 
-            // The random recipients may include the neighbors by chance once, but not three times.
-            for round in 0..3 {
+            for round in 0..ENTRIES_PER_ORDER {
                 let key = format!("{place}-{round}");
                 let entries = json!({&key: entry(json!(1), wall_ms(), "writer")});
                 send_until_stored(writer, &key, || writer.send_entries(entries.clone()))?;

@@ -12,10 +12,17 @@ use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
+/// The flood lasts for 20 `gossipInterval`s, more than three times `failureTimeout`.
 const DATAGRAMS: usize = 2_000;
+/// After so many datagrams the suite waits for the node, because a full socket would drop answers.
 const BATCH_SIZE: usize = 20;
-/// Bytes that may reach hosts that never answered, for each byte that the attacker sends.
+/// Bytes that may reach hosts that never answered, for each byte that the attacker sends. A correct
+/// node sends at most a small PONG and a PING for each datagram. This is only a backstop, because
+/// the traffic checker applies the limits of chapter 7 to each probe.
 const MAX_AMPLIFICATION: usize = 10;
+/// How often the ports of one host give the node a reason to probe them all. The traffic checker
+/// reports a rate only if the node exceeds it repeatedly.
+const STRANGER_ROUNDS: usize = 4;
 
 /// Peers send 2,000 forged datagrams, many of which name a host that never answers. The node sends
 /// little to such hosts, keeps its members ALIVE, and still stores an entry afterwards.
@@ -77,7 +84,6 @@ fn send_flood(harness: &UdpHarness<'_>, attacked: &AttackedNode) -> Result<usize
         harness.in_any_order(|| sender.send_frame(&bytes));
 
         if (index + 1) % BATCH_SIZE == 0 {
-            // Wait until the node has read the batch, because a full socket would drop answers.
             harness.in_any_order(|| attacked.watcher.ping_and_wait())?;
             attacked.check_no_victim_was_pinged("a flood of forged datagrams")?;
         }
@@ -94,7 +100,7 @@ fn provoke_probes(harness: &UdpHarness<'_>, node: &Node) -> Result<Vec<UdpPeer>,
     let strangers = (0..8).map(|_| harness.silent_peer("stranger", node.address));
     let strangers = strangers.collect::<Result<Vec<_>, _>>()?;
 
-    for _ in 0..4 {
+    for _ in 0..STRANGER_ROUNDS {
         for stranger in &strangers {
             harness.in_any_order(|| stranger.ping_and_wait())?;
         }

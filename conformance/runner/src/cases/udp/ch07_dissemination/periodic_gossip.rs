@@ -1,5 +1,9 @@
 //! The periodic GOSSIP: how often a node sends it, to which members, and with what content.
+//!
+//! A *gap* is the time between two periodic GOSSIPs. The *spread* of the gaps is the distance
+//! between their first and third quartile.
 
+use std::ops::{Range, RangeInclusive};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
@@ -13,11 +17,38 @@ use crate::spec::message::{entry, wall_ms};
 use crate::udp::{ReceivedDatagram, Timeout, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
-/// How many rounds [`periodic_gossip`] watches a node for, at least and at most.
+/// The members of [`periodic_gossip`].
+const MEMBERS: [&str; 4] = ["first", "second", "third", "fourth"];
+/// How many rounds that case watches a node for at least, so that a few delayed GOSSIPs do not move
+/// the quartiles of the gaps.
 const MIN_ROUNDS: u64 = 24;
+/// How many rounds it waits for evidence of jitter and of a random choice.
 const MAX_ROUNDS: u64 = 40;
-/// How many gaps, and how many recipients out of turn, rule out chance.
+/// How many gaps, and how many recipients out of turn, rule out chance. Three in four random
+/// recipients are out of turn, but hardly any of a node that takes its members in a fixed order.
 const MIN_SAMPLES: usize = 12;
+/// The `gossipInterval` in milliseconds of a second node, whose jitter no coarse timer hides.
+const JITTER_INTERVAL: u64 = 300;
+
+/// For how many `gossipInterval`s the members of [`six_members`] send GOSSIPs. That yields enough
+/// periodic GOSSIPs to tell a frequent omission from a rare one.
+const ACTIVE_INTERVALS: u64 = 12;
+/// For how many they then only answer, which gives each member several gaps between probes.
+const PASSIVE_INTERVALS: u64 = 20;
+
+/// The `gossipInterval` of [`steady_traffic`] in milliseconds. A tick is then much longer than the
+/// gaps between the PINGs.
+const STEADY_INTERVAL: u64 = 400;
+/// The time from an answer to the next PING.
+const PING_PAUSE: Duration = Duration::from_millis(2);
+/// How many periodic GOSSIPs the node must send in steady traffic. One could have been on its way
+/// when the traffic began.
+const MIN_GOSSIPS: usize = 2;
+/// How many `gossipInterval`s of steady traffic it gets for them. A correct node sends a GOSSIP in
+/// each, and a node whose timers wait for a pause sends none.
+const STEADY_INTERVALS: u32 = 8;
+/// After so many `gossipInterval`s without enough steady traffic, the machine is too busy.
+const MAX_INTERVALS: u32 = 30;
 
 /// Four members stay ALIVE for up to 40 rounds. The node sends a GOSSIP to a random member every
 /// `gossipInterval`, and varies that interval by up to 10 % at random.
@@ -30,9 +61,9 @@ pub(crate) fn periodic_gossip() -> Case {
         let mut gaps = check_rounds(harness, NodeSettings::default())?;
         let mut has_jitter = gaps.has_short_ones();
         if !has_jitter {
-            // A coarse timer hides jitter, so the second node has a longer interval. That interval
-            // also shows the jitter of a node that only lengthens its gaps.
-            let slower = NodeSettings { gossip_interval_ms: 300, ..NodeSettings::default() };
+            // The longer interval also shows the jitter of a node that only lengthens its gaps.
+            let slower =
+                NodeSettings { gossip_interval_ms: JITTER_INTERVAL, ..NodeSettings::default() };
             gaps = check_rounds(harness, slower)?;
             has_jitter = gaps.has_short_ones() || gaps.are_scattered();
         }
@@ -47,7 +78,7 @@ pub(crate) fn periodic_gossip() -> Case {
 fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps, CaseError> {
     let node = harness.start_node(settings)?;
     let interval = node.timing.gossip_interval;
-    let peers = harness.join_members(&["first", "second", "third", "fourth"], &node)?;
+    let peers = harness.join_members(&MEMBERS, &node)?;
 
     let started = wall_ms() + interval;
     let mut gaps = Gaps { interval, sorted: Vec::new(), answer_delays: Vec::new() };
@@ -64,9 +95,10 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
 
         let (recipients, gossips) = gossips_since(&peers, started);
         gaps.sorted = sorted_gaps(&gossips);
-        // A node that takes its four members in turn picks the same member as four rounds earlier.
-        let is_out_of_turn = |turn: &&[&UdpPeer]| turn[0].address() != turn[4].address();
-        is_random = recipients.windows(5).filter(is_out_of_turn).count() >= MIN_SAMPLES;
+        // A node that takes its members in turn picks the same member as one cycle earlier.
+        let cycle = MEMBERS.len();
+        let is_out_of_turn = |turn: &&[&UdpPeer]| turn[0].address() != turn[cycle].address();
+        is_random = recipients.windows(cycle + 1).filter(is_out_of_turn).count() >= MIN_SAMPLES;
 
         let has_enough_samples = rounds >= MIN_ROUNDS && gaps.sorted.len() >= MIN_SAMPLES;
         if has_enough_samples && is_random && gaps.has_short_ones() {
@@ -78,17 +110,54 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
     let count = gaps.sorted.len();
     let median = quartile(&gaps.sorted, 2);
     let actual = format!("{count} gaps between GOSSIPs, with a median of {median} ms");
-    // The median may be 10 % and 3 ms too short, or 20 % too long because of a busy machine.
-    let tolerated = interval * 9 / 10 - 3..=interval * 6 / 5;
-    expect("MGP1-DIS-001", &expected).that(tolerated.contains(&median), actual)?;
+    expect("MGP1-DIS-001", &expected)
+        .that(tolerated_medians(interval).contains(&median), actual)?;
 
     let (least, most) = gaps.quartiles();
-    expect("MGP1-DIS-001", &expected)
-        .that(most - least <= interval / 4, format!("most gaps are from {least} to {most} ms"))?;
+    expect("MGP1-DIS-001", &expected).that(
+        most - least <= max_spread(interval),
+        format!("most gaps are from {least} to {most} ms"),
+    )?;
 
     expect("MGP1-DIS-001", expected)
         .that(is_random, "the members in turn, or always the same one")?;
     Ok(gaps)
+}
+
+/// The median gaps that pass. A correct node may stay near either end of its ± 10 %, and a busy
+/// machine may add another 10 %. A node that gossips twice as often, or half as often, is far
+/// outside.
+fn tolerated_medians(interval: u64) -> RangeInclusive<u64> {
+    /// Milliseconds by which rounded timers and timestamps can shorten a gap.
+    const ROUNDING: u64 = 3;
+    interval * 9 / 10 - ROUNDING..=interval * 6 / 5
+}
+
+/// The greatest spread that passes. All gaps of a correct node lie within 20 % of the interval. A
+/// node that is up to half an interval early or late has a spread of 50 %.
+fn max_spread(interval: u64) -> u64 {
+    interval / 4
+}
+
+/// The least spread that confirms short gaps as jitter, 2.5 % of the interval. Uniform jitter has a
+/// spread of 10 %, and jitter that favors one end of the range about 3.7 %. A node without jitter
+/// can have a stray short gap, but almost no spread.
+fn min_spread_with_short_gaps(interval: u64) -> u64 {
+    interval / 40
+}
+
+/// The least spread that shows jitter in a node that only lengthens its gaps, 1.7 % of the
+/// interval. Such jitter has a spread of 5 % if it is uniform, and about 3.7 % if it favors the
+/// long end. At [`JITTER_INTERVAL`] the limit is 5 ms, more than rounding gives a node without
+/// jitter.
+fn min_spread_without_short_gaps(interval: u64) -> u64 {
+    interval / 60
+}
+
+/// The gaps that only jitter explains. Rounding can shorten a gap by up to 2 %, and a gap that is
+/// more than 15 % short is too far outside the ± 10 % to come from jitter.
+fn short_gaps(interval: u64) -> Range<u64> {
+    interval * 85 / 100..interval * 98 / 100
 }
 
 /// The times between the periodic GOSSIPs of a node.
@@ -110,8 +179,8 @@ impl Gaps {
     /// A busy machine only lengthens gaps, so short gaps prove jitter.
     fn has_short_ones(&self) -> bool {
         let (least, most) = self.quartiles();
-        let are_spread = most - least >= self.interval / 40;
-        let short = self.interval * 85 / 100..self.interval * 98 / 100;
+        let are_spread = most - least >= min_spread_with_short_gaps(self.interval);
+        let short = short_gaps(self.interval);
         are_spread && self.sorted.iter().any(|gap| short.contains(gap))
     }
 
@@ -120,7 +189,9 @@ impl Gaps {
         let (least, most) = self.quartiles();
         let spread = most - least;
         let usual_delay = quartile(&self.answer_delays, 3);
-        spread >= self.interval / 60 && spread > 2 * usual_delay
+        // A delayed GOSSIP lengthens one gap and can shorten the next by as much.
+        let spread_of_delays = 2 * usual_delay;
+        spread >= min_spread_without_short_gaps(self.interval) && spread > spread_of_delays
     }
 }
 
@@ -159,7 +230,7 @@ pub(crate) fn six_members() -> Case {
         let second = &peers[1];
         second.send_entries(json!({"recent-1": recent, "recent-2": recent}));
         // Only a periodic GOSSIP must have content, and active members get no other probes.
-        for half_intervals in 1..=24 {
+        for half_intervals in 1..=2 * ACTIVE_INTERVALS {
             keep_alive(harness, &peers);
             harness.sleep_until(started + half_intervals * node.timing.gossip_interval / 2);
         }
@@ -168,7 +239,7 @@ pub(crate) fn six_members() -> Case {
         check_recent_entries(&peers, started, node.timing)?;
 
         let silent_since = wall_ms();
-        harness.sleep_until(silent_since + 20 * node.timing.gossip_interval);
+        harness.sleep_until(silent_since + PASSIVE_INTERVALS * node.timing.gossip_interval);
         check_probe_gaps(&peers, silent_since, node.timing)
     }))
 }
@@ -248,7 +319,9 @@ fn check_probe_gaps(peers: &[UdpPeer], since: u64, timing: Timing) -> Result<(),
         .that(!gaps.is_empty() && !is_frequent(long, gaps.len()), actual)
 }
 
-/// A busy machine delays a few datagrams, but a node with a bug violates a rule frequently.
+/// Returns whether `count` is more than a quarter of `all`. A busy machine delays a few datagrams,
+/// but a node that sends no heartbeats, or probes a member only once it is SUSPECT, exceeds that
+/// share.
 fn is_frequent(count: usize, all: usize) -> bool {
     count * 4 > all
 }
@@ -260,35 +333,42 @@ pub(crate) fn steady_traffic() -> Case {
         "runs its timers only when no datagram has arrived for a while",
     );
     case.may_skip().over_udp(|harness| {
-        let node = harness
-            .start_node(NodeSettings { gossip_interval_ms: 400, ..NodeSettings::patient() })?;
+        let node = harness.start_node(NodeSettings {
+            gossip_interval_ms: STEADY_INTERVAL,
+            ..NodeSettings::patient()
+        })?;
         let peer = harness.join_member("steady", &node)?;
         let interval = Duration::from_millis(node.timing.gossip_interval);
 
-        let timeout = Timeout::after(30 * interval);
+        // A busy machine causes longer gaps, in which even a broken node runs its timers. This is
+        // half a tick, so a node that waits for a tick without datagrams never gets one.
+        let max_gap = interval / 8;
+
+        let timeout = Timeout::after(MAX_INTERVALS * interval);
         let mut steady_time = Duration::ZERO;
         let mut gossips = 0;
         let mut seen = peer.received_count();
         let mut last_answer = Instant::now();
-        while gossips < 2 && steady_time < 8 * interval {
+        while gossips < MIN_GOSSIPS && steady_time < STEADY_INTERVALS * interval {
             if timeout.is_over() {
                 return Err(CaseError::disturbed("PINGs without long gaps"));
             }
 
-            std::thread::sleep(Duration::from_millis(2));
+            std::thread::sleep(PING_PAUSE);
             peer.ping_and_wait()?;
             let received = peer.received_since(seen);
             let gap = std::mem::replace(&mut last_answer, Instant::now()).elapsed();
             seen += received.len();
 
-            // A busy machine causes gaps, in which even a broken node runs its timers.
-            if gap < interval / 8 {
+            if gap < max_gap {
                 steady_time += gap;
                 gossips += received.iter().filter(|message| message.is_gossip_probe()).count();
             }
         }
 
-        expect("MGP1-DIS-001", "periodic GOSSIPs while a PING arrives every few milliseconds")
-            .that(gossips >= 2, format!("{gossips} in 8 gossipIntervals"))
+        expect("MGP1-DIS-001", "periodic GOSSIPs while a PING arrives every few milliseconds").that(
+            gossips >= MIN_GOSSIPS,
+            format!("{gossips} in {STEADY_INTERVALS} gossipIntervals"),
+        )
     })
 }

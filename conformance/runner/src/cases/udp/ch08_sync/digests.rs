@@ -18,6 +18,13 @@ use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// Further entries of a vector only test how digests are combined.
+const ENTRIES_PER_VECTOR: usize = 2;
+/// So many keys are tried to find one below a digit that the node's own keys leave free.
+const KEYS_TO_TRY: usize = 200;
+/// So many values are tried to find a digest that begins with `00`, as one in 256 does.
+const VALUES_TO_TRY: i32 = 10_000;
+
 pub(crate) fn cases() -> Vec<Case> {
     let fault =
         "hashes some entries in a form that is not canonical, so equal stores seem to differ";
@@ -48,8 +55,7 @@ fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
                 continue;
             }
 
-            // Two entries are enough, because further entries only test how digests are combined.
-            for (key, sent) in vector.data.local_data.iter().take(2) {
+            for (key, sent) in vector.data.local_data.iter().take(ENTRIES_PER_VECTOR) {
                 reader.check_entry(vector, &format!("{key}-digest-{index}"), sent)?;
             }
         }
@@ -136,7 +142,7 @@ pub(crate) fn digests_in_requests() -> Case {
         member.start_responding_to_sync();
 
         let own = OwnDigits::of(&member, "");
-        let mut keys = (0..200).map(|number| format!("key-{number}"));
+        let mut keys = (0..KEYS_TO_TRY).map(|number| format!("key-{number}"));
         let Some(key) = &keys.find(|key| !own.cover_key(key)) else {
             let reason = "the node writes keys of its own below all 16 digits";
             return Err(CaseError::Skipped(reason.to_owned()));
@@ -146,7 +152,7 @@ pub(crate) fn digests_in_requests() -> Case {
         let digest = |sent: &Value| {
             Entry::check(key, sent).map(|entry| entry.digest(key)).unwrap_or_default()
         };
-        let mut values = (0..10_000).map(|value| entry(json!(value), now, "member"));
+        let mut values = (0..VALUES_TO_TRY).map(|value| entry(json!(value), now, "member"));
         let newer = values.find(|sent| digest(sent).starts_with("00")).unwrap_or_default();
         let older = entry(json!(0), now - 1, "w");
 

@@ -20,6 +20,25 @@ use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
 
+/// The `syncInterval` of [`next_requests`] in `gossipInterval`s. The next exchange must not start
+/// before the ten responses of the script are used, each of which can take a repeated request.
+const LONG_SYNC_INTERVALS: u64 = 30;
+/// The `syncInterval` of [`another_partner`] in `gossipInterval`s. It exceeds `suspectTimeout`, so
+/// a node gives up each exchange before the next one is due.
+const PARTNER_SYNC_INTERVALS: u64 = 5;
+/// A node that chooses its partner at random passes so many exchanges once in 500 runs.
+const EXCHANGES: usize = 10;
+/// The `syncInterval` of [`endless_exchange`] in `gossipInterval`s, which keeps the case short.
+const SHORT_SYNC_INTERVALS: u64 = 2;
+/// By how many `gossipInterval`s the last request of an endless exchange may be early. A correct
+/// node's last request is less than one interval early. A node that counts `suspectTimeout` from
+/// the start of the exchange is more than 16 intervals early.
+const MAX_INTERVALS_EARLY: u64 = 6;
+/// By how many `gossipInterval`s that request may be late. A correct node gives up in its next
+/// tick. The partner responds for twice as many intervals, so a node that never gives up exceeds
+/// this.
+const MAX_INTERVALS_LATE: u64 = 3;
+
 pub(crate) fn cases() -> Vec<Case> {
     vec![another_partner(), endless_exchange(), next_requests(), only_requests()]
 }
@@ -33,7 +52,8 @@ fn next_requests() -> Case {
     )
     .also(&["MGP1-SYN-001"]);
     case.over_udp(|harness| {
-        let settings = NodeSettings { sync_intervals: Some(30), ..NodeSettings::patient() };
+        let settings =
+            NodeSettings { sync_intervals: Some(LONG_SYNC_INTERVALS), ..NodeSettings::patient() };
         let node = harness.start_node(settings)?;
         let partner = harness.join_member("partner", &node)?;
 
@@ -202,7 +222,9 @@ impl Exchange<'_> {
     fn check_all_requests_are_open(&self) -> Result<(), CaseError> {
         let seen = self.partner.received_count();
         self.check_next_request()?;
-        self.harness.sleep_ms(self.timing.gossip_interval / 4);
+        // A node may leave the further requests of an exchange to its next tick (chapter 1).
+        let tick = self.timing.gossip_interval / 4;
+        self.harness.sleep_ms(tick);
 
         let is_stray =
             |message: &ReceivedDatagram| is_request(message) && prefix_of(message).ends_with('c');
@@ -222,20 +244,17 @@ fn another_partner() -> Case {
         "may choose the same partner again after it has given up an exchange",
     );
     case.over_udp(|harness| {
-        /// A node that chooses at random passes so many exchanges once in 500 runs.
-        const EXCHANGES: usize = 10;
-        let node =
-            harness.start_node(NodeSettings { sync_intervals: Some(5), ..Default::default() })?;
+        let node = harness.start_node(NodeSettings {
+            sync_intervals: Some(PARTNER_SYNC_INTERVALS),
+            ..Default::default()
+        })?;
         let timing = node.timing;
         let members = harness.join_members(&["one", "other"], &node)?;
         let joined = wall_ms();
 
         let limit = timing.suspect_timeout;
-        let period = timing.sync_interval.max(limit);
-        // The node may give up one and a half `gossipInterval`s late.
-        let longest = limit + 3 * timing.gossip_interval / 2;
-        // Without the timing placeholders, the case settles for fewer exchanges.
-        let end = joined + (70 * timing.gossip_interval).min(20_000).max(3 * period);
+        let longest = longest_turn(timing);
+        let end = joined + time_for_exchanges(timing);
 
         let mut turns = Vec::new();
         while turns.len() < EXCHANGES && wall_ms() < end {
@@ -256,6 +275,26 @@ fn another_partner() -> Case {
         expect("MGP1-SYN-001", format!("a SYNC exchange every {} ms", timing.sync_interval))
             .that(turns.len() >= 2, format!("{} in {} ms", turns.len(), end - joined))
     })
+}
+
+/// How long the requests to a partner that never responds may go on. A correct node gives up at
+/// most a tick after `suspectTimeout`. Two exchanges in a row with one partner take almost twice
+/// `suspectTimeout`.
+fn longest_turn(timing: Timing) -> u64 {
+    timing.suspect_timeout + 3 * timing.gossip_interval / 2
+}
+
+/// How long [`another_partner`] waits for its [`EXCHANGES`], in milliseconds.
+fn time_for_exchanges(timing: Timing) -> u64 {
+    /// The exchanges take 50 `gossipInterval`s if none is late.
+    const INTERVALS: u64 = 70;
+    /// Without the timing placeholders, the case settles for fewer exchanges.
+    const MAX_TIME: u64 = 20_000;
+    /// Even then it must see two exchanges, and the first can be a whole period away.
+    const MIN_PERIODS: u64 = 3;
+
+    let period = timing.sync_interval.max(timing.suspect_timeout);
+    (INTERVALS * timing.gossip_interval).min(MAX_TIME).max(MIN_PERIODS * period)
 }
 
 /// The first and the last of consecutive requests to one member.
@@ -294,11 +333,11 @@ fn endless_exchange() -> Case {
     )
     .also(&["MGP1-SYN-005"]);
     case.over_udp(|harness| {
-        const SYNC_INTERVALS: u64 = 2;
-        let settings = NodeSettings { sync_intervals: Some(SYNC_INTERVALS), ..Default::default() };
+        let settings =
+            NodeSettings { sync_intervals: Some(SHORT_SYNC_INTERVALS), ..Default::default() };
         let node = harness.start_node(settings)?;
         let timing = node.timing;
-        if timing.sync_interval > SYNC_INTERVALS * timing.gossip_interval {
+        if timing.sync_interval > SHORT_SYNC_INTERVALS * timing.gossip_interval {
             return Err(harness.skip_for_default_of("sync_interval_ms"));
         }
 
@@ -310,8 +349,9 @@ fn endless_exchange() -> Case {
         // responses are reordered. Later exchanges get no response, so they never reach "0".
         let mut keys = keys_below("0");
         let limit = 10 * timing.sync_interval;
+        let max_delay = MAX_INTERVALS_LATE * timing.gossip_interval;
         let mut responded = wall_ms();
-        while responded < first.sent_at() + limit + 6 * timing.gossip_interval {
+        while responded < first.sent_at() + limit + 2 * max_delay {
             harness.sleep_until(responded + timing.gossip_interval / 2);
             let entries = json!({keys.next().unwrap_or_default(): entry(json!(1), responded, "w")});
             let response = json!({"prefix": "0", "localData": entries, "more": "f"});
@@ -324,8 +364,7 @@ fn endless_exchange() -> Case {
         let last = partner.all_received().into_iter().rfind(is_for_a_digit);
         let lasted = last.as_ref().map_or(0, |last| last.sent_at().saturating_sub(first.sent_at()));
 
-        // The last request may be six `gossipInterval`s early, or three late.
-        let is_early = lasted < limit - 6 * timing.gossip_interval;
+        let is_early = lasted < limit - MAX_INTERVALS_EARLY * timing.gossip_interval;
         let actual = format!("its last request after {lasted} ms");
         let expected = format!("an exchange to continue for {limit} ms while its partner responds");
         expect("MGP1-SYN-005", expected).showing(&first).showing(&last).that(!is_early, &actual)?;
@@ -334,7 +373,7 @@ fn endless_exchange() -> Case {
         expect("MGP1-SYN-006", expected)
             .showing(&first)
             .showing(&last)
-            .that(lasted <= limit + 3 * timing.gossip_interval, actual)
+            .that(lasted <= limit + max_delay, actual)
     })
 }
 
@@ -393,6 +432,7 @@ fn only_requests() -> Case {
 
         // A node that responds to nothing must not pass.
         verified.fetch_entry("any key")?;
+        // A response that a node leaves to its next tick arrives within this time too.
         harness.sleep_ms(node.timing.gossip_interval);
 
         for (message, sent) in messages.iter().zip(sent) {

@@ -20,6 +20,19 @@ use crate::verdict::CaseError;
 
 /// Enough entries for several below each first digit, and for two datagrams below some digits.
 const ENTRIES: usize = 80;
+/// A peer's response has the entries below one digit only if they are at most so many, so that the
+/// node has to descend into the other digits.
+const MAX_ENTRIES_IN_RESPONSE: usize = 2;
+/// How many `syncInterval`s the node gets to load the store, besides the usual timeout. A correct
+/// node may wait for one after it has given up its first exchange, and then repeats each lost
+/// request. A node that never gives up, or never repeats a request, misses any deadline.
+const INTERVALS_TO_LOAD: u64 = 5;
+/// How many further requests for the empty prefix show that exchanges continue. The next exchange
+/// starts early because of the new entries (MGP1-SYN-008), so only the second shows `syncInterval`.
+const FURTHER_EXCHANGES: usize = 2;
+/// How many `syncInterval`s the node gets for those exchanges, besides the usual timeout. Every
+/// second exchange can go to the member that never responds, so a correct node can need four.
+const INTERVALS_TO_CONTINUE: u64 = 9;
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     vec![loads_store(seed), responses(seed)]
@@ -94,17 +107,20 @@ fn check_equal_digests_name_no_digit(
     expect("MGP1-SYN-003", expected).that(names_no_digit, "digits whose digests are equal")
 }
 
-/// Sends a SYNC request up to four times, because datagrams can be lost.
+/// Sends a SYNC request until it gets a response, or until the usual timeout.
 fn fetch_response(
     harness: &UdpHarness<'_>,
     peer: &UdpPeer,
     prefix: &str,
     digests: &Value,
 ) -> Option<ReceivedDatagram> {
+    /// Datagrams can be lost.
+    const ATTEMPTS: u32 = 4;
+
     let seen = peer.received_count();
-    (0..4).find_map(|_| {
+    (0..ATTEMPTS).find_map(|_| {
         peer.send_sync_request(prefix, digests);
-        peer.wait_for_sync_response(prefix, seen, harness.timeout() / 4)
+        peer.wait_for_sync_response(prefix, seen, harness.timeout() / ATTEMPTS)
     })
 }
 
@@ -228,7 +244,7 @@ impl Partners {
     fn check_store_is_loaded(&mut self, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
         let keys: Vec<String> = self.store.entries().keys().cloned().collect();
         let mut held = 0;
-        let delay = Duration::from_millis(5 * self.node.timing.sync_interval);
+        let delay = Duration::from_millis(INTERVALS_TO_LOAD * self.node.timing.sync_interval);
         let is_loaded = harness.wait_longer(delay, || {
             self.respond();
             while held < keys.len() && self.lossy.fetch_entry(&keys[held])?.is_some() {
@@ -258,21 +274,22 @@ impl Partners {
         let delay = repeated.sent_at().saturating_sub(lost.sent_at());
         let half = self.node.timing.gossip_interval / 2;
         let expected = format!("a request without a response to be repeated after {half} ms");
-        // The repeat may be late, until half a `gossipInterval` before the node would give up.
+        // A correct node is at most a tick late. A node that never repeats a request sends the next
+        // one only in another exchange, after it has given up at `suspectTimeout`.
+        let max_delay = self.node.timing.suspect_timeout - half;
         expect("MGP1-SYN-005", expected)
             .showing(lost)
             .showing(repeated)
-            .that(delay <= self.node.timing.suspect_timeout - half, format!("after {delay} ms"))
+            .that(delay <= max_delay, format!("after {delay} ms"))
     }
 
     fn check_exchanges_continue(&mut self, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
         let now = wall_ms();
         let interval = self.node.timing.sync_interval;
-        // The next exchange starts early because of the new entries (MGP1-SYN-008), so only the
-        // exchange after it shows `syncInterval`.
-        let continues = harness.wait_longer(Duration::from_millis(9 * interval), || {
+        let delay = Duration::from_millis(INTERVALS_TO_CONTINUE * interval);
+        let continues = harness.wait_longer(delay, || {
             self.respond();
-            Ok(first_requests(&self.lossy, now).len() >= 2)
+            Ok(first_requests(&self.lossy, now).len() >= FURTHER_EXCHANGES)
         })?;
 
         let is_stuck_with_mute = !continues && !first_requests(&self.mute, now).is_empty();
@@ -322,7 +339,9 @@ impl PeerStore {
     fn response(&self, request: &ReceivedDatagram) -> Value {
         let prefix = request.get("data/prefix").as_str().unwrap_or_default();
         let mut more = self.differing_digits(prefix, request.get("data/digests"));
-        let is_small = |digit: &String| self.below(&format!("{prefix}{digit}")).len() <= 2;
+        let is_small = |digit: &String| {
+            self.below(&format!("{prefix}{digit}")).len() <= MAX_ENTRIES_IN_RESPONSE
+        };
         let mut entries = Map::new();
         if let Some(place) = more.iter().position(is_small) {
             let digit = more.remove(place);
