@@ -349,7 +349,7 @@ fn paused_process() -> Case {
         // This member has some of its `verifyTimeout` left when the node is paused.
         let unverified = join_and_leave(harness, &node)?;
 
-        if !node.process().pause() {
+        if !node.pause() {
             let reason = if cfg!(unix) {
                 "SIGSTOP does not reach the node behind a client such as `docker run`"
             } else {
@@ -364,7 +364,7 @@ fn paused_process() -> Case {
         let seen_by_one = one.received_count();
         let seen_by_other = other.received_count();
         let seen_by_unverified = unverified.received_count();
-        node.process().resume();
+        node.resume();
 
         let is_ping = |probe: &ReceivedDatagram| probe.kind() == "PING";
         // A node that counts the pause marks its members DEAD in its first tick. This time covers
