@@ -17,15 +17,21 @@ const REPEATS: usize = 20;
 /// The text of one GOSSIP with these entries is below 16,384 bytes, and that of two is above.
 const ENTRIES_PER_GOSSIP: usize = 20;
 
-/// A member writes a long, repetitive value, which the node should compress when it sends it back.
-/// The member then writes more entries than the text of one message may hold.
 pub(crate) fn compresses() -> Case {
     let case = declare(
         "MGP1-FRM-003/compresses",
         "never compresses a long message, or compresses one that is too long",
     )
     .also(&["MGP1-FRM-002"])
-    .running_last();
+    .running_last()
+    .describe(format!(
+        "A member sends the entry \"long\", whose value is {REPEATS} times \"{PHRASE}\", and \
+         requests it by SYNC. The first message in which the node sends that entry should be \
+         compressed. The member then sends two GOSSIPs with {ENTRIES_PER_GOSSIP} entries each, \
+         whose values are about 500 times \"x\", and probes the node with GOSSIPs. These recent \
+         entries would fit into one compressed datagram, but the node must not send a text of \
+         more than 16,384 bytes."
+    ));
     case.over_udp(|harness| {
         // Long entries leave less room for heartbeats, so this is not the node of most cases.
         let node = harness.shared_node_with("vectors", NodeSettings::default())?;

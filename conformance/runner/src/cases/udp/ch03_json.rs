@@ -11,13 +11,22 @@ use crate::spec::limits;
 use crate::udp::{UdpHarness, UdpPeer, crashed_at_start};
 use crate::verdict::CaseError;
 
-/// Starts a node with each invalid option: metadata that is one level too deep, a key that is too
-/// long, or a value that is not portable JSON. A correct node exits or sends only valid datagrams.
 pub(crate) fn invalid_options() -> Case {
     let case = declare(
         "MGP1-JSN-009/invalid-options",
         "starts with metadata or an entry that no message can carry, and sends it",
-    );
+    )
+    .describe(format!(
+        "The suite starts the node once with each of these options, if its command has a \
+         placeholder for the option: metadata that is nested {} levels deep, metadata with the \
+         value {}, an entry whose key has {} bytes, and an entry with each of the values {}. The \
+         node may exit with an error. If it runs, a peer joins and sends a SYNC request for the \
+         empty prefix, and the node must reply and send only valid datagrams.",
+        limits::METADATA_DEPTH.size() + 1,
+        UNPORTABLE[0],
+        limits::KEY.size() + 1,
+        UNPORTABLE.join(" and ")
+    ));
     case.may_skip().over_udp(|harness| {
         let mut options = vec![
             ("metadata", format!("m={}", nested_array(limits::METADATA_DEPTH, 1, 1))),

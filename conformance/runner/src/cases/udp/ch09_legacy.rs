@@ -17,14 +17,20 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![datagrams(), no_member_from_invalid_messages()]
 }
 
-/// A new peer sends each version 0 datagram of `fixtures/legacy`. The node answers only valid
-/// PINGs, stores the entries of valid messages, and never lists the sender in its heartbeats.
 fn datagrams() -> Case {
     let case = declare(
         "MGP1-LEG-001/datagrams",
         "treats a datagram of version 0 in another way than the golden vectors",
     )
-    .also(&["MGP1-LEG-002", "MGP1-LEG-003", "MGP1-LEG-005", "MGP1-LEG-006"]);
+    .also(&["MGP1-LEG-002", "MGP1-LEG-003", "MGP1-LEG-005", "MGP1-LEG-006"])
+    .describe(
+        "The node is configured to accept version 0, and has one member that reads its entries by \
+         SYNC. Each datagram of the vectors in fixtures/v1/legacy, except those of version 1, \
+         comes from a new peer that answers no probes. The node must answer a valid PING once in \
+         its dialect, and send that peer nothing else. It must merge the valid entries of a \
+         GOSSIP with the `sourceNode` \"v0\", skip the invalid entries, and never name the sender \
+         in its heartbeats.",
+    );
     case.over_udp(|harness| {
         let member = join_legacy_node(harness)?;
         let vectors = fixtures::all::<Legacy>();
@@ -42,9 +48,33 @@ pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
         let case = declare(&format!("{}{}", vector.id, OVER_UDP), &vector.fault);
         // Not every vector has an assertion about its own requirement.
         let case = case.of_vector(vector.requirements.clone(), Vec::new());
+        let case = case.describe(describe_vector(&vector));
         case.needs_profile("legacy")
             .over_udp(move |harness| check_vector(harness, &join_legacy_node(harness)?, &vector))
     })
+}
+
+fn describe_vector(vector: &Vector<Legacy>) -> String {
+    let Vector { id, data: Legacy(input), .. } = vector;
+    let expectation = match decode_legacy(&input.datagram).message() {
+        Some(message) if message["protocolVersion"] == 1 => {
+            return format!(
+                "The datagram of the vector {id} is a version 1 message, so this case does not \
+                 send it."
+            );
+        }
+        Some(message) if message["type"] == "PING" => "answer that PING once in its dialect",
+        Some(message) if message["type"] == "GOSSIP" => {
+            "merge exactly the valid entries of that GOSSIP, and send the peer nothing"
+        }
+        Some(_) => "send the peer nothing",
+        None => "reject the datagram, and so send the peer nothing",
+    };
+    format!(
+        "The node is configured to accept version 0, and has one member that reads its state. A \
+         new peer that answers no probes sends the datagram of the vector {id}. The node must \
+         {expectation}. Its heartbeats must not name the peer."
+    )
 }
 
 fn join_legacy_node(harness: &UdpHarness<'_>) -> Result<UdpPeer, CaseError> {
@@ -156,12 +186,17 @@ fn is_own_write(held: &Value, sent: &Value) -> bool {
         && held["timestamp"].as_u64() > sent["timestamp"].as_u64()
 }
 
-/// One peer sends invalid version 0 messages to a node with room for one member. Another peer must
-/// still be able to join. No heartbeat would show a version 0 member, but a full list does.
 fn no_member_from_invalid_messages() -> Case {
     let case = declare(
         "MGP1-LEG-002/no-member-from-invalid-messages",
         "lists the sender of an invalid version 0 message as a member",
+    )
+    .describe(
+        "The node is configured to accept version 0, and has `maxMembers` 1. One peer keeps \
+         sending all the datagrams in fixtures/v1/legacy that the node must reject, with a pause \
+         of half a `gossipInterval` after each series. Another peer sends version 1 GOSSIPs and \
+         answers probes. That peer must become a member and so get `heartbeats` in an answer, \
+         which is impossible if the first peer has taken the only place.",
     );
     case.over_udp(|harness| {
         let limits = vec![("max_members", 1)];

@@ -31,13 +31,22 @@ const UNREACHABLE: [SocketAddr; 2] = [
     SocketAddr::new(IpAddr::V6(Ipv6Addr::LOCALHOST), 9),
 ];
 
-/// The node's seeds and its peers' messages name addresses that it cannot send to. The node must
-/// still probe the reachable addresses, gossip, broadcast and detect failures.
 pub(crate) fn send_errors() -> Case {
+    let [unreachable, other_version] = UNREACHABLE;
     let case = declare(
         "MGP1-ERR-004/send-errors",
         "stops, or neglects its other peers, when the system refuses to send a datagram",
-    );
+    )
+    .describe(format!(
+        "The node gets addresses to which the system may refuse to send: {unreachable} as a seed \
+         between two silent seeds (unless it refuses to start with that seed), and both \
+         {unreachable} and {other_version} as the `address` of a member's PINGs and in the \
+         heartbeats of answers. Those heartbeats also name {} silent peers. The node must answer \
+         the PINGs, and send each silent seed and each of those peers at least {MIN_PROBES} \
+         probes. It must then still add two new members, probe one of them, broadcast an entry of \
+         the other, and stop sending that writer's heartbeat once the writer is silent.",
+        2 * CANDIDATE_PAIRS
+    ));
     case.may_skip().over_udp(|harness| {
         let [broadcast_address, _] = UNREACHABLE;
         // A node may refuse an unreachable seed as a mistake in its configuration.
@@ -197,16 +206,36 @@ pub(crate) fn parts() -> Vec<Case> {
         blame_send_errors(result, without_errors)
     };
 
+    let [unreachable, other_version] = UNREACHABLE;
     vec![
         declare(DUTIES, "")
+            .describe(
+                "The peers \"reader\" and \"writer\" join, and the node must probe \"reader\" \
+                 within twice `suspectTimeout`. Then \"writer\" sends a new entry, which the node \
+                 must broadcast to \"reader\". Finally \"writer\" stops answering, and its \
+                 heartbeat must disappear from the node's answers to \"reader\".",
+            )
             .over_udp(|harness| check_keeps_working(harness, &*harness.shared_node()?)),
-        declare(BATCHES, "").over_udp(batches),
+        declare(BATCHES, "")
+            .describe(format!(
+                "A member sends PINGs whose `address` is {unreachable} and {other_version}, to \
+                 which the system may refuse to send, and the node must answer both PINGs. Two \
+                 members then name these addresses and {} silent peers in the heartbeats of their \
+                 answers. The node must send each of those peers at least {MIN_PROBES} probes.",
+                2 * CANDIDATE_PAIRS
+            ))
+            .over_udp(batches),
     ]
 }
 
-/// Three members close their sockets. The node must keep answering a fourth as a member.
 pub(crate) fn closed_ports() -> Case {
-    let case = declare("MGP1-ERR-004/closed-ports", "stops when it sends to a port that is closed");
+    let case = declare("MGP1-ERR-004/closed-ports", "stops when it sends to a port that is closed")
+        .describe(
+            "Four peers join, and three of them close their sockets, so that the node's probes to \
+             them cause ICMP errors. For the next `failureTimeout`, the fourth member probes the \
+             node with a GOSSIP every half `gossipInterval`. The node must keep answering that \
+             member with `heartbeats`.",
+        );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let peer = harness.join_member("stays", &node)?;

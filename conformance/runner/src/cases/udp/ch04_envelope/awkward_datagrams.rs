@@ -35,11 +35,19 @@ struct EntryRequest<'a> {
     prefix: String,
 }
 
-/// A member sends one message for each awkward value in each field. A correct node replies to the
-/// valid probes and requests only, and stores exactly the valid entries.
 pub(crate) fn cases() -> Vec<Case> {
     let fault = "crashes on an unusual type or value in some field, or misjudges it";
-    vec![declare("MGP1-ENV-005/awkward-datagrams", fault).over_udp(|harness| {
+    let case = declare("MGP1-ENV-005/awkward-datagrams", fault).describe(
+        "A member sends PINGs, GOSSIPs, PONGs and SYNC messages, each of which is valid except \
+         that one field or map key has an unusual value. The values include every JSON type, \
+         integers at the edges of common integer types, strings at the length limits, and \
+         addresses with malformed ports. The node must reply to each probe and SYNC request that \
+         is still valid, and to no message that it has to reject. The member then requests the \
+         key of each GOSSIP's entry by SYNC, and the node must hold exactly the entries that \
+         chapter 6 lets it store. The node has ten times the usual `suspectTimeout` and \
+         `failureTimeout`.",
+    );
+    vec![case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let peer = harness.join_member(Author::ID, &node)?;
         let author =

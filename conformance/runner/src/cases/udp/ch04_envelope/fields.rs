@@ -19,16 +19,15 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![clusters(), own_address()]
 }
 
-/// A node of the cluster "prod" must send its start time as `updated`, and must not answer a PING
-/// with another `cluster` or with none.
 fn clusters() -> Case {
-    let case = declare("MGP1-ENV-004/clusters", "answers a PING of another cluster").also(&[
-        "MGP1-ENV-001",
-        "MGP1-ENV-002",
-        "MGP1-ENV-007",
-        "MGP1-FRM-001",
-        "MGP1-JSN-009",
-    ]);
+    let case = declare("MGP1-ENV-004/clusters", "answers a PING of another cluster")
+        .also(&["MGP1-ENV-001", "MGP1-ENV-002", "MGP1-ENV-007", "MGP1-FRM-001", "MGP1-JSN-009"])
+        .describe(
+            "The node starts with the cluster name \"prod\", and a peer of that cluster joins. \
+             The `updated` in the node's answer must be its wall clock at some time between its \
+             start and that answer. The peer then sends a PING without `cluster`, a PING with \
+             \"PROD\" and a PING with \"test\", and the node must answer none of them.",
+        );
     case.over_udp(|harness| {
         let cluster = "prod".to_owned();
         let started = wall_ms();
@@ -51,7 +50,10 @@ fn clusters() -> Case {
 }
 
 fn own_address() -> Case {
-    let case = declare("MGP1-ENV-006/own-address", "answers a PING with its own address");
+    let case = declare("MGP1-ENV-006/own-address", "answers a PING with its own address").describe(
+        "A peer sends a PING whose `address` is the node's own address, and then an ordinary \
+         PING. The node must answer only the second PING.",
+    );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let own = node.settings().advertise.unwrap_or(node.address);
@@ -64,12 +66,17 @@ fn own_address() -> Case {
     })
 }
 
-/// Starts two nodes, each with a seed of its own. No `pingId` may occur in the probes of both.
 pub(crate) fn each_start() -> Case {
     let case = declare(
         "MGP1-ENV-007/each-start",
         "does not seed its random generator, so that each start repeats the same `pingId`s",
-    );
+    )
+    .describe(format!(
+        "The suite starts two nodes, one after the other and with the same id, within one second \
+         if they start quickly enough. Each node has a seed of its own, which ignores at least \
+         {SEED_PROBES} probes and then answers until it gets a GOSSIP with a `pingId`. No \
+         `pingId` may occur in the probes of both nodes."
+    ));
     case.may_skip().over_udp(|harness| {
         // If both nodes start within one second, a random seed such as `time(NULL)` shows too.
         harness.sleep_until(wall_ms().next_multiple_of(1_000) + 10);

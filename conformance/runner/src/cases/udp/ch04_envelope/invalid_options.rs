@@ -15,12 +15,20 @@ use crate::spec::limits::{self, Limit};
 use crate::udp::{LOCALHOST, UdpHarness, crashed_at_start};
 use crate::verdict::CaseError;
 
-/// Starts a node with each invalid option. A correct node exits, or its first probe is valid.
 pub(crate) fn invalid_envelope() -> Case {
     let case = declare(
         "MGP1-ENV-001/invalid-options",
         "starts with an invalid id, cluster name or address, and puts it into its messages",
-    );
+    )
+    .describe(format!(
+        "The suite starts the node once with each of these options, if its command has a \
+         placeholder for the option: an empty id, an id of {} characters, a cluster name of {} \
+         characters, and the advertised address 0.0.0.0:9. Each time, the node has one seed that \
+         never answers. The node may exit with an error, but if it sends its seed a datagram, the \
+         first one must be a valid message.",
+        limits::NODE_ID.size() + 1,
+        limits::CLUSTER.size() + 1
+    ));
     case.may_skip().over_udp(|harness| {
         let usual = NodeSettings::default;
         let too_long = |limit: Limit| name_of_length(limit.size() + 1);

@@ -17,14 +17,22 @@ use crate::verdict::CaseError;
 /// For how many `gossipInterval`s a new entry is recent (chapter 7).
 const RECENT_INTERVALS: u64 = 3;
 
-/// A member sends one entry of each kind, which the node must repeat in its next answer and probe.
-/// Of two entries of the largest size and a small entry, the answer must then have at least one.
 pub(crate) fn recent_entries(seed: Seed) -> Case {
     let case = declare(
         "MGP1-LIV-002/kinds-and-sizes",
         "does not repeat some kind of entry, or sends no entry because a large one does not fit",
     )
-    .also(&["MGP1-DIS-002"]);
+    .also(&["MGP1-DIS-002"])
+    .describe(format!(
+        "The node has the largest valid metadata, which hardly compresses, and ten times the \
+         usual `suspectTimeout` and `failureTimeout`. Its only member sends a tombstone and a \
+         registration in GOSSIPs and, if the node claims `anti-entropy`, an entry in a SYNC \
+         response, each when no earlier entry is still recent. The node must put each of them \
+         into its next answer to the member's GOSSIP, and into its next periodic GOSSIP. The \
+         member then sends the entries \"a\", \"b\" and \"c\", of which \"a\" and \"c\" have \
+         {MAX_ENTRY_SIZE} bytes in canonical form and \"b\" has the value 1. The next answer must \
+         have at least one recent entry, because \"b\" fits even if the large entries do not."
+    ));
     case.over_udp(move |harness| {
         let mut random = seed.rng("recent entries");
         // With the largest metadata, an answer of 1,232 bytes has no room for the largest entry.
@@ -148,12 +156,16 @@ fn dense_noise(random: &mut impl rand::Rng, bytes: usize) -> String {
     text
 }
 
-/// A member writes an entry, and probes the node 4.5 intervals later. The answer must omit it.
 pub(crate) fn no_longer_recent() -> Case {
     let case = declare(
         "MGP1-LIV-002/no-longer-recent",
         "repeats an entry in its answers long after three gossipIntervals",
-    );
+    )
+    .describe(format!(
+        "A member sends a new entry, and probes the node with a GOSSIP four and a half \
+         `gossipInterval`s later. The answer must not have the entry, because an entry is recent \
+         for only {RECENT_INTERVALS} `gossipInterval`s."
+    ));
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let member = harness.join_member("recent", &node)?;
@@ -176,13 +188,19 @@ pub(crate) fn no_longer_recent() -> Case {
     })
 }
 
-/// A node must put the largest valid metadata into its answers, and refuse to start with 513 bytes.
 pub(crate) fn metadata() -> Case {
     let case = declare(
         "MGP1-MSG-004/own-metadata",
         "does not send its metadata, or starts with metadata that others reject",
     )
-    .also(&["MGP1-LIV-001"]);
+    .also(&["MGP1-LIV-001"])
+    .describe(
+        "The node starts with metadata of 512 bytes in canonical form: one field \"m\", whose \
+         string repeats the two-byte character \"é\". The string is shorter if the program adds \
+         metadata of its own. The node must put that metadata into its answers, both to a member \
+         and to a peer that is not a member. The suite then starts the node with 513 bytes of \
+         such metadata, and the node must refuse to start.",
+    );
     case.over_udp(|harness| {
         let text = |size: usize| "é".repeat(size / 2) + &"x".repeat(size % 2);
         let node = start_with_largest_metadata(harness, &NodeSettings::default(), text)?;

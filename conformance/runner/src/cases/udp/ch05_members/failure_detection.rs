@@ -26,14 +26,24 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![signs_of_life(), leave_and_restart(), same_id(), paused_process()]
 }
 
-/// The node hears of each member of [`Signs`] in a different way. It must keep `sender`,
-/// `vouched_for` and `present` ALIVE, but not `replayed`, `rumored` or `misnamed`.
 fn signs_of_life() -> Case {
     let case = declare(
         "MGP1-LIV-011/signs-of-life",
         "ignores a sign of life, or counts a message that is none",
     )
-    .also(&["MGP1-LIV-006", "MGP1-LIV-008", "MGP1-MSG-003"]);
+    .also(&["MGP1-LIV-006", "MGP1-LIV-008", "MGP1-MSG-003"])
+    .describe(
+        "For longer than `failureTimeout`, the node hears of six members in different ways, about \
+         four times per `gossipInterval`, and only \"present\" still answers probes. Three must \
+         stay ALIVE: \"vouched-for\" has the heartbeat 1 in the GOSSIPs of the member \
+         \"watcher\", \"sender\" sends GOSSIPs with a clock that has been an hour slow since it \
+         joined, and \"present\" also sends copies of a GOSSIP that is dated an hour ago. The \
+         other three must not stay ALIVE: \"misnamed\" has the invalid heartbeat 0 in the GOSSIPs \
+         of \"watcher\", \"replayed\" has a clock that is an hour fast and sends copies of one \
+         GOSSIP, and \"rumored\" has the heartbeat 1 in the GOSSIPs of a peer that is not a \
+         member. A member counts as ALIVE while the node's answers to \"watcher\" have its \
+         heartbeat.",
+    );
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.uncrowded_node()?;
         let signs = Signs::join(harness, &node)?;
@@ -195,15 +205,24 @@ impl<'a> Watched<'a> {
     }
 }
 
-/// Members announce that they leave or have restarted, and the node must probe them. A member that
-/// answers must stay ALIVE. A silent member must be DEAD after `verifyTimeout`, and no sooner.
 fn leave_and_restart() -> Case {
     let case = declare(
         PROBE_TYPES_CASE,
         "removes a member that only seems to leave, keeps one that left, or sends a PING to a live \
          member",
     )
-    .also(&["MGP1-LIV-003", "MGP1-LIV-011", "MGP1-LIV-012"]);
+    .also(&["MGP1-LIV-003", "MGP1-LIV-011", "MGP1-LIV-012"])
+    .describe(
+        "First, one member sends a MEMBERSHIP message and another falls silent, and neither \
+         answers, but the node must probe both with GOSSIPs instead of PINGs until they are DEAD. \
+         The suite then runs the following steps twice, once with a MEMBERSHIP message and once \
+         with a GOSSIP that has a new `updated`. The member \"present\" sends that message and \
+         keeps answering, so the node must probe it and keep it ALIVE. The member \"gone\" sends \
+         that message and answers no probe, but keeps sending PINGs while another member sends \
+         the heartbeat 1 for it. The node's first PING to \"gone\" shows that it is DEAD, and \
+         must come no sooner than `verifyTimeout` after the message, and at most two \
+         `gossipInterval`s later than that.",
+    );
     case.over_udp(|harness| {
         check_probe_types(harness)?;
         let node = harness.uncrowded_node()?;
@@ -317,9 +336,15 @@ fn check_silent_member_dies(
         .that(dead_after.is_some_and(|after| after <= latest), actual)
 }
 
-/// Members that share an id, with each other or with the node, must stay ALIVE while they answer.
 fn same_id() -> Case {
-    let case = declare("MGP1-LIV-011/same-id", "replaces a member by another one with the same id");
+    let case = declare("MGP1-LIV-011/same-id", "replaces a member by another one with the same id")
+        .describe(
+            "Two peers with the id \"twin\" and one with the node's own id join from different \
+             addresses, and answer every probe. After `failureTimeout` plus one `gossipInterval`, \
+             the node's answers to a fourth member must have the heartbeats of all three. None of \
+             the three may get a PING after it has joined, because that would show that it was \
+             DEAD.",
+        );
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.uncrowded_node()?;
         let watcher = harness.join_member("watcher", &node)?;
@@ -334,12 +359,18 @@ fn same_id() -> Case {
     }))
 }
 
-/// Pauses the node's process for twice `failureTimeout`. A correct node does not count the pause,
-/// so its members are still ALIVE afterward, and an unverified member is not yet DEAD.
 fn paused_process() -> Case {
     let case = declare(
         "MGP1-LIV-013/paused-process",
         "marks all members DEAD when its own process resumes after a pause",
+    )
+    .describe(
+        "The node has two members that answer probes, and a third member that has just sent a \
+         MEMBERSHIP message and no longer answers. The suite pauses the node's process with \
+         SIGSTOP for twice `failureTimeout`, resumes it, and watches it for half a \
+         `suspectTimeout`. The first two members must not get a PING, and each answer to the \
+         first must have the heartbeat of the second. The third member must get another GOSSIP \
+         with a `pingId`, because the pause does not count towards its `verifyTimeout`.",
     );
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::default())?;

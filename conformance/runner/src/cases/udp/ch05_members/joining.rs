@@ -44,14 +44,23 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![silent_seeds(), no_members_left(), candidates()]
 }
 
-/// One seed is silent, and one answers without `heartbeats`. The node must probe both every half
-/// interval. After an answer with `heartbeats`, it must still reconnect to the silent seed.
 fn silent_seeds() -> Case {
     let case = declare(
         "MGP1-LIV-014/silent-seeds",
         "probes its seeds once only, or gives up after an answer without heartbeats",
     )
-    .also(&["MGP1-LIV-017"]);
+    .also(&["MGP1-LIV-017"])
+    .describe(format!(
+        "The node has two seeds: one never answers, and the other answers without `heartbeats`. \
+         Each must get at least {SEED_PROBES} probes, which are due every half `gossipInterval`, \
+         with a median gap below 90 % of a `gossipInterval`. The second seed then answers with \
+         empty `heartbeats`. If the node claims `membership`, it must from then on probe the \
+         silent seed every `reconnectInterval`: {MIN_RECONNECTS} to {MAX_RECONNECTS} times in two \
+         `reconnectInterval`s plus four `gossipInterval`s. A node may instead keep the faster \
+         rate until that seed has answered too, so in that case the seed answers and falls silent \
+         again, and must then get at least {MIN_RECONNECTS} probes in the same time, but at most \
+         one per `gossipInterval`."
+    ));
     case.over_udp(|harness| {
         let listen = harness.free_address()?;
         let silent = harness.silent_peer("silent", listen)?;
@@ -133,14 +142,19 @@ fn check_seed_is_reconnected(
     check(count, is_too_often, "that has answered and is now DEAD")
 }
 
-/// The node's seed and its only other member fall silent. Even after the node has removed them, it
-/// must keep probing both addresses, and its seed every `gossipInterval`.
 fn no_members_left() -> Case {
     let case = declare(
         "MGP1-LIV-018/no-members-left",
         "forgets the addresses of former members, or probes its seed seldom although it is alone",
     )
-    .also(&["MGP1-LIV-016", "MGP1-LIV-017"]);
+    .also(&["MGP1-LIV-016", "MGP1-LIV-017"])
+    .describe(format!(
+        "The node has a `deadRetention` of {DEAD_RETENTION} ms and two members, one of which is \
+         its seed. Both stop answering, and the suite waits until the node must have marked them \
+         DEAD and removed them. The node must then still send each of the two addresses at least \
+         {PROBES_WHILE_ALONE} probes. The probes to the seed are due every `gossipInterval`, and \
+         their median gap must not exceed two `gossipInterval`s."
+    ));
     case.over_udp(|harness| {
         let listen = harness.free_address()?;
         let seed = harness.peer("seed", listen)?;
@@ -251,16 +265,23 @@ impl Isolation {
     }
 }
 
-/// A member names 33 silent addresses in the heartbeats of an answer. The node must probe them, 32
-/// at a time, until `failureTimeout`. It may probe an address from a GOSSIP only once, and must
-/// ignore its own address and an address whose port has a leading zero.
 fn candidates() -> Case {
     let case = declare(
         "MGP1-LIV-015/candidates",
         "does not probe the addresses in the heartbeats of an answer, or keeps probing those in a \
          GOSSIP",
     )
-    .also(&["MGP1-MSG-003", "MGP1-ENV-007"]);
+    .also(&["MGP1-MSG-003", "MGP1-ENV-007"])
+    .describe(format!(
+        "A member answers a probe with heartbeats that name {NAMED} silent peers, the node \
+         itself, and one more silent peer whose port is written with a leading zero. The node \
+         must probe at least {AT_A_TIME} of the {NAMED} peers repeatedly, but not all {NAMED} at \
+         a time after the first round, and must stop at most two `gossipInterval`s after \
+         `failureTimeout`. The probes are due every half `gossipInterval`, and a quarter of that \
+         number is enough to pass. The node must not probe the peer with the leading zero, or \
+         list itself in its heartbeats. It may send at most one probe to another silent peer, \
+         which the member has named only in the heartbeats of one GOSSIP."
+    ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.shared_node()?;
         let Timing { gossip_interval: interval, failure_timeout: limit, .. } = node.timing;

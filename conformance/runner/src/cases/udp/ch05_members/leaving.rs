@@ -31,17 +31,28 @@ fn sigterm() -> Case {
         "MGP1-LIV-019/sigterm",
         "leaves without telling its members, or sends more afterwards",
     )
-    .also(&["MGP1-LIV-020"]);
+    .also(&["MGP1-LIV-020"])
+    .describe(describe_leaving("SIGTERM"));
     case.over_udp(|harness| check_leaves(harness, "SIGTERM"))
 }
 
 fn sigint() -> Case {
-    let case = declare("MGP1-LIV-020/sigint", "does not leave on SIGINT").also(&["MGP1-LIV-019"]);
+    let case = declare("MGP1-LIV-020/sigint", "does not leave on SIGINT")
+        .also(&["MGP1-LIV-019"])
+        .describe(describe_leaving("SIGINT"));
     case.over_udp(|harness| check_leaves(harness, "SIGINT"))
 }
 
-/// Sends the signal to a node with an ALIVE and a SUSPECT member. A correct node sends each member
-/// a MEMBERSHIP message and nothing afterward, and exits with status 0.
+fn describe_leaving(signal: &str) -> String {
+    format!(
+        "The node has one member that answers probes, and one that has been silent long enough to \
+         be SUSPECT. The suite sends {signal} to the node's process while the first member keeps \
+         sending PINGs. The node must send each member a MEMBERSHIP message and nothing \
+         afterward, not even a PONG. It must exit with status 0, and may first wait for the five \
+         seconds of MGP1-REC-002."
+    )
+}
+
 fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError> {
     if cfg!(not(unix)) {
         return Err(CaseError::Skipped(format!("this system has no {signal}")));
@@ -150,9 +161,14 @@ fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> 
     Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-019")), ..killed }.into())
 }
 
-/// Sends SIGTERM to a node whose only seed is silent. The node must still exit with status 0.
 fn before_joining() -> Case {
-    let case = declare("MGP1-LIV-020/before-joining", "does not exit while no seed has answered");
+    let case = declare("MGP1-LIV-020/before-joining", "does not exit while no seed has answered")
+        .describe(format!(
+            "The node has one seed, which never answers, and writes the entry \"k\" at its start \
+             if its command has the placeholder {{set}}. After {STARTUP_INTERVALS} \
+             `gossipInterval`s, the suite sends SIGTERM to its process. The node must exit with \
+             status 0 within {EXIT_TIMEOUT} ms, although it has never had a member."
+        ));
     case.may_skip().over_udp(|harness| {
         if cfg!(not(unix)) {
             return Err(CaseError::Skipped("this system has no SIGTERM".to_owned()));

@@ -21,16 +21,23 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![answers(), unsolicited_answers(), unverified_senders()]
 }
 
-/// A peer sends probes that name another peer's `address`. The node must answer to the source, and
-/// probe the `address`. Its answer to a member's GOSSIP must have recent entries and newer
-/// heartbeats, but its answer to a PING must have neither.
 fn answers() -> Case {
     let case = declare(
         "MGP1-LIV-001/answers",
         "answers to the `address` in a probe instead of its source, twice, or with the wrong \
              heartbeats or entries",
     )
-    .also(&["MGP1-LIV-002", "MGP1-LIV-005"]);
+    .also(&["MGP1-LIV-002", "MGP1-LIV-005"])
+    .describe(format!(
+        "A peer that is not a member sends a PING and a GOSSIP with a `pingId`, both with another \
+         peer's `address`. The node must answer each probe once, to its source, and must probe \
+         that `address`. Its answer to a member's PING must have no heartbeats or entries, but \
+         its answer to that member's GOSSIP must have an entry that a second member has just \
+         sent. The answer to a GOSSIP must have the second member's heartbeat if the GOSSIP lacks \
+         that heartbeat or has the value {OLD_HEARTBEAT} for it. The answer must not have that \
+         heartbeat if the GOSSIP has the value 1, even if the GOSSIP is dated {TRANSIT_TIME} ms \
+         ago."
+    ));
     case.over_udp(|harness| {
         let node = harness.uncrowded_node()?;
         let member = harness.join_member("member", &node)?;
@@ -119,14 +126,21 @@ fn check_answer_has_newer_heartbeats(
     member.wait_for_answer("delayed").map(drop)
 }
 
-/// Peers send PONGs with an unknown `pingId`, from the wrong source, with the wrong `address`, and
-/// too late. A correct node adds no member, and stores none of the entries in these PONGs.
 fn unsolicited_answers() -> Case {
     let case = declare(
         "MGP1-LIV-004/unsolicited-answers",
         "accepts an answer that it did not ask for, or that comes too late",
     )
-    .also(&["MGP1-LIV-003", "MGP1-ERR-002"]);
+    .also(&["MGP1-LIV-003", "MGP1-ERR-002"])
+    .describe(
+        "Peers that are not members send three PONGs with an entry: one with a `pingId` that the \
+         node never sent, one with the `pingId` of a probe to another address, and one from the \
+         probed address but a `gossipInterval` after `failureTimeout`. The node must not store \
+         the entry, or make any of these senders a member. Another peer sends a PONG with the \
+         right `pingId` from the probed address, but with a different `address`, and the peer at \
+         that `address` must not become a member either. A peer counts as a member if the answer \
+         to its next GOSSIP has `heartbeats`.",
+    );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         // Without a member on this host, the node would not probe two of its addresses at a time.
@@ -178,14 +192,20 @@ fn check_pong_is_rejected(peer: &UdpPeer, ping_id: &Value, which: &str) -> Resul
         .that(!is_member, "its sender is a member")
 }
 
-/// Four unknown peers each send one type of message, and answer no probe. A correct node probes
-/// each peer at once, long before its next gossip round, and ignores their entries.
 fn unverified_senders() -> Case {
     let case = declare(
         "MGP1-LIV-005/unverified-senders",
         "probes a new sender late, or stores its entries before it has answered",
     )
-    .also(&["MGP1-LIV-006"]);
+    .also(&["MGP1-LIV-006"])
+    .describe(format!(
+        "The node has a `gossipInterval` of {} ms and at least one member. Four unknown peers \
+         that answer no probes each send one message: a PING, a GOSSIP with an entry, a SYNC \
+         response with that entry, and a MEMBERSHIP message. The node must probe each sender at \
+         once, which here means within a tenth of a `gossipInterval`. It must not store the \
+         entry, which the member checks with a SYNC request.",
+        slow_settings().gossip_interval_ms
+    ));
     case.over_udp(|harness| {
         let node = harness.shared_node_with("slow", slow_settings())?;
         let member = harness.join_member("member", &node)?;
@@ -220,16 +240,23 @@ fn unverified_senders() -> Case {
     })
 }
 
-/// Sends 13 forgeries in the name of a member that keeps answering, such as a MEMBERSHIP message or
-/// a GOSSIP with another id. Each comes from the member's own address and from two non-members. No
-/// member may become DEAD, which a PING to that member would show.
 pub(crate) fn forged_datagrams() -> Case {
     let case = declare(
         "MGP1-LIV-003/forged-datagrams",
         "removes a member because of a single forged datagram",
     )
     .also(&["MGP1-LIV-011", "MGP1-DIS-007"])
-    .at_level(Level::Flood);
+    .at_level(Level::Flood)
+    .describe(
+        "Two members keep answering probes, while forged messages in the name of the first member \
+         arrive from its own address and from two addresses that are not members. The forgeries \
+         are a MEMBERSHIP message of this cluster and of another, a PING, an unsolicited PONG, a \
+         SYNC request, and several GOSSIPs. The GOSSIPs have another `updated`, id or `address`, \
+         the `timestamp` 0 or 2^53−1, a very old heartbeat of the second member, a `pingId`, or \
+         an entry with 16 kB of numbers. Neither member may get a PING, because that would show \
+         that it was DEAD. Both must be ALIVE when `failureTimeout` and one more `gossipInterval` \
+         have passed.",
+    );
     case.over_udp(excused_if_members_get_pings(|harness| {
         let attacked = AttackedNode::new(harness, harness.uncrowded_node()?)?;
         for Forgery { sender, what, message } in attacked.forged() {

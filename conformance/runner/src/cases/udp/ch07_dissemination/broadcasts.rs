@@ -29,6 +29,8 @@ const MAX_KEYS: usize = 60;
 /// How many delays of a broadcast are measured. Their median ignores two that a busy machine has
 /// lengthened.
 const SAMPLES: usize = 5;
+/// Caps [`max_broadcast_delay`], because `broadcastInterval` does not grow with `gossipInterval`.
+const MAX_DELAY: u64 = 500;
 /// How many entries follow each other faster than `broadcastInterval`, so that a node without that
 /// limit violates it repeatedly.
 const QUICK_ENTRIES: usize = 30;
@@ -40,14 +42,23 @@ const MEMBERS: usize = 12;
 /// neighbors by chance once, but hardly every time.
 const ENTRIES_PER_ORDER: usize = 3;
 
-/// One of twelve members sends new entries. The node broadcasts each entry once, to its four live
-/// neighbors and to `fanout` random members. It does not broadcast an entry of a SYNC response.
 pub(crate) fn broadcast_recipients() -> Case {
     let case = declare(
         "MGP1-DIS-003/broadcast-recipients",
         "sends a new entry to all members, always to too few, twice, or not to its neighbors",
     )
-    .also(&["MGP1-DIS-007", "MGP1-LIV-003"]);
+    .also(&["MGP1-DIS-007", "MGP1-LIV-003"])
+    .describe(format!(
+        "The node \"iut\" has the members a1 to a6 and m1 to m6, so its neighbors are a5, a6, m1 \
+         and m2. The member a1 sends new entries one at a time and each of them twice, and the \
+         node must broadcast each entry once to each neighbor and to at most `fanout` ({}) other \
+         members. Within {MAX_KEYS} entries, some entry must reach `fanout` other members, and \
+         these members must vary. The member m2 must stay a neighbor after it has sent GOSSIPs \
+         with the id a0, and an entry that comes in a SYNC response must not be broadcast. \
+         Finally a6 stops answering until it is DEAD, and the next entry must go to a4, a5, m1 \
+         and m2, but not to a6.",
+        fanout()
+    ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let ring = Ring { members: harness.join_members(&Ring::IDS, &node)? };
@@ -263,13 +274,22 @@ fn fanout() -> usize {
     usize::try_from(parameters::default("fanout")).unwrap_or(0)
 }
 
-/// A member sends two entries in quick succession. The node broadcasts the second entry as soon as
-/// `broadcastInterval` has passed, long before its next periodic GOSSIP.
 pub(crate) fn broadcast_at_once() -> Case {
     let case = declare(
         "MGP1-DIS-004/broadcast-at-once",
         "sends a new entry with its next periodic GOSSIP only",
-    );
+    )
+    .describe(format!(
+        "The node has a `gossipInterval` of {} ms and two members. One member sends two new \
+         entries up to 2 ms apart and then nothing, so that the second entry has to wait for \
+         `broadcastInterval`. The node must broadcast that entry to the other member without \
+         waiting for a tick or another datagram: the median of up to {SAMPLES} such delays must \
+         be at most a tenth of a `gossipInterval`, and at most {MAX_DELAY} ms. The first member \
+         then sends {QUICK_ENTRIES} entries {} ms apart. The node must keep its broadcasts \
+         `broadcastInterval` apart, and must send the last entry too.",
+        slow_settings().gossip_interval_ms,
+        QUICK_PAUSE.as_millis()
+    ));
     case.over_udp(|harness| {
         // The datagrams of another case would wake a node that has forgotten its timer.
         let node = harness.start_node(slow_settings())?;
@@ -308,9 +328,7 @@ pub(crate) fn broadcast_at_once() -> Case {
 /// How long a broadcast may take, in milliseconds. A correct node needs `broadcastInterval`, which
 /// is 10 ms. A node that waits for its next tick needs up to a quarter `gossipInterval`.
 fn max_broadcast_delay(timing: Timing) -> u64 {
-    /// `broadcastInterval` does not grow with `gossipInterval`, so the limit must not grow forever.
-    const CEILING: u64 = 500;
-    (timing.gossip_interval / 10).min(CEILING)
+    (timing.gossip_interval / 10).min(MAX_DELAY)
 }
 
 /// In each round, sends two entries and then stays silent. Returns up to [`SAMPLES`] delays of the
@@ -347,11 +365,18 @@ fn measure_broadcast_delays(send: impl Fn(&str), reader: &UdpPeer, limit: u64) -
     delays
 }
 
-/// The ids of twelve members all sort after the node's id, and then all before it. Both times, the
-/// node broadcasts to the first two and the last two members, because they are its neighbors.
 pub(crate) fn ring_wraps_around() -> Case {
     let case =
-        declare("MGP1-DIS-003/ring-wraps-around", "does not connect the ends of the member order");
+        declare("MGP1-DIS-003/ring-wraps-around", "does not connect the ends of the member order")
+            .describe(format!(
+                "The node \"iut\" has ten times the usual `suspectTimeout` and `failureTimeout`, \
+                 and {MEMBERS} members whose ids, m00 and upward, all sort after its own. One \
+                 member sends {ENTRIES_PER_ORDER} new entries, one at a time. The node must \
+                 broadcast each entry to the first two and the last two members, because the \
+                 order wraps around. The members then restart with the ids a00 and upward, which \
+                 all sort before the node's id, and the same must hold for {ENTRIES_PER_ORDER} \
+                 more entries."
+            ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let peers = (0..MEMBERS).map(|_| harness.peer("member", node.address));

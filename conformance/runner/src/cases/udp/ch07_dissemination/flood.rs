@@ -24,15 +24,23 @@ const MAX_AMPLIFICATION: usize = 10;
 /// reports a rate only if the node exceeds it repeatedly.
 const STRANGER_ROUNDS: usize = 4;
 
-/// Peers send 2,000 forged datagrams, many of which name a host that never answers. The node sends
-/// little to such hosts, keeps its members ALIVE, and still stores an entry afterwards.
 pub(crate) fn flood() -> Case {
     let case = declare(
         "MGP1-DIS-006/flood",
         "floods other hosts for an attacker, or loses members in a flood of forged datagrams",
     )
     .also(&["MGP1-DIS-005", "MGP1-DIS-007", "MGP1-LIV-011", "MGP1-ERR-004"])
-    .at_level(Level::Flood);
+    .at_level(Level::Flood)
+    .describe(format!(
+        "Peers send {DATAGRAMS} forged datagrams in the name of a member, up to 100 per \
+         `gossipInterval`, both from that member's address and from addresses that are not \
+         members. They are the forgeries of MGP1-LIV-003/forged-datagrams, but in every second \
+         datagram the `address` is a port of one host that never answers. The node must keep to \
+         the limits on probes for each address and host, and send the peers that never answer \
+         only PINGs and PONGs, with at most {MAX_AMPLIFICATION} bytes for each byte of the flood. \
+         That member and a second one keep answering probes, and must stay ALIVE without ever \
+         getting a PING. After the flood, the node must still store an entry from a member."
+    ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         // If the system has only one host, MGP1-DIS-006 applies only until the first peer joins.

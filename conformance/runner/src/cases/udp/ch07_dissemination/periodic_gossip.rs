@@ -50,13 +50,22 @@ const STEADY_INTERVALS: u32 = 8;
 /// After so many `gossipInterval`s without enough steady traffic, the machine is too busy.
 const MAX_INTERVALS: u32 = 30;
 
-/// Four members stay ALIVE for up to 40 rounds. The node sends a GOSSIP to a random member every
-/// `gossipInterval`, and varies that interval by up to 10 % at random.
 pub(crate) fn periodic_gossip() -> Case {
     let case = declare(
         "MGP1-DIS-001/periodic-gossip",
         "sends its periodic GOSSIPs too often, too seldom, without jitter, or strictly in turn",
-    );
+    )
+    .describe(format!(
+        "Four members each send a GOSSIP in every `gossipInterval`, and the suite measures the \
+         gaps between the node's GOSSIP probes for {MIN_ROUNDS} to {MAX_ROUNDS} intervals. The \
+         median gap must be from about 90 % to 120 % of the interval, and the middle half of the \
+         gaps must lie within a quarter of an interval. The recipients must be random: at least \
+         {MIN_SAMPLES} GOSSIPs must go to another member than the GOSSIP four rounds earlier. The \
+         gaps must show jitter, which they do if their middle half spans 2.5 % of the interval \
+         and some gap is 2 % to 15 % too short. If they do not, the suite repeats the case with a \
+         `gossipInterval` of {JITTER_INTERVAL} ms, where a span of 1.7 % is enough if the node's \
+         delays in answering PINGs do not explain it."
+    ));
     case.over_udp(|harness| {
         let mut gaps = check_rounds(harness, NodeSettings::default())?;
         let mut has_jitter = gaps.has_short_ones();
@@ -211,15 +220,23 @@ fn gossips_since(peers: &[UdpPeer], time: u64) -> (Vec<&UdpPeer>, Vec<ReceivedDa
     gossips.into_iter().unzip()
 }
 
-/// One of six members sends two entries. The node's periodic GOSSIPs carry both entries and the
-/// members' heartbeats. Then the members only answer. They get too few periodic GOSSIPs to stay
-/// ALIVE, so the node must send further probes.
 pub(crate) fn six_members() -> Case {
     let case = declare(
         "MGP1-DIS-002/six-members",
         "probes many members too seldom, or sends its periodic GOSSIPs without content",
     )
-    .also(&["MGP1-LIV-012"]);
+    .also(&["MGP1-LIV-012"])
+    .describe(format!(
+        "The node has six members, and one of them sends two new entries in one GOSSIP. For \
+         {ACTIVE_INTERVALS} `gossipInterval`s, each member sends a GOSSIP every half interval, so \
+         that it needs no probes except the periodic GOSSIPs. At least three in four of those \
+         GOSSIPs must have the heartbeats of all ALIVE members other than the recipient, and each \
+         one sent from half an interval to two and a half intervals after the entries must have \
+         both entries. For another {PASSIVE_INTERVALS} intervals the members only answer, and the \
+         periodic GOSSIPs alone are too few to keep six members ALIVE. The node must send further \
+         probes, so that at most one in four gaps between the probes to a member exceeds \
+         `suspectTimeout`."
+    ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let ids = ["first", "second", "third", "fourth", "fifth", "sixth"];
@@ -326,12 +343,19 @@ fn is_frequent(count: usize, all: usize) -> bool {
     count * 4 > all
 }
 
-/// A member sends a PING every few milliseconds. The node still sends its periodic GOSSIPs.
 pub(crate) fn steady_traffic() -> Case {
     let case = declare(
         "MGP1-DIS-001/steady-traffic",
         "runs its timers only when no datagram has arrived for a while",
-    );
+    )
+    .describe(format!(
+        "The node has a `gossipInterval` of {STEADY_INTERVAL} ms, ten times the usual \
+         `suspectTimeout` and `failureTimeout`, and one member. That member keeps sending PINGs, \
+         each {} ms after the previous answer. The node must still send it at least {MIN_GOSSIPS} \
+         GOSSIPs with a `pingId` in {STEADY_INTERVALS} `gossipInterval`s. Only the time counts in \
+         which the answers are less than an eighth of an interval apart.",
+        PING_PAUSE.as_millis()
+    ));
     case.may_skip().over_udp(|harness| {
         let node = harness.start_node(NodeSettings {
             gossip_interval_ms: STEADY_INTERVAL,

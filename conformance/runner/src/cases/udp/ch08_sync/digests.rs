@@ -40,11 +40,26 @@ pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
     })
 }
 
-/// A member sends the entries of the golden vectors, or `only` of one, with their fields reversed.
-/// It then requests each entry with the canonical digest. A node that compares digests omits the
-/// entry from its response.
+/// Declares a case for all digest vectors, or `only` for the vector with that index.
+#[track_caller]
 fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
-    declare(id, fault).at_level(Level::Entries).over_udp(move |harness| {
+    let vectors = match only {
+        None => "each vector in fixtures/v1/digest".to_owned(),
+        Some(_) => format!(
+            "the vector {} (and of other digest vectors, until the node has shown that it \
+             compares digests)",
+            id.trim_end_matches(OVER_UDP)
+        ),
+    };
+    let case = declare(id, fault).at_level(Level::Entries).describe(format!(
+        "A member sends up to {ENTRIES_PER_VECTOR} entries of {vectors}, each with a suffix on \
+         its key, the current time as its `timestamp`, and its fields in reverse order. For each \
+         entry, the member then sends a SYNC request for the first 16 digits of the key's path, \
+         with the digest of the entry's canonical form. The node must have the same digest, and \
+         so leave the entry out of its response. If the response has the entry, the member tries \
+         the digests of common mistakes to find out what the node has hashed."
+    ));
+    case.over_udp(move |harness| {
         let peer = harness.join_member("digests", &*harness.shared_node()?)?;
         let mut reader = DigestReader { harness, peer, compares_digests: false };
 
@@ -128,12 +143,18 @@ fn observe_digest(harness: &UdpHarness<'_>, key: &str, entry: &Value) -> Option<
     first_digest(&request)?.as_str().map(str::to_owned)
 }
 
-/// A member sends an entry, and replaces it with an entry whose digest begins with `00`. The node's
-/// SYNC requests then have exactly that digest, with all 16 digits.
 pub(crate) fn digests_in_requests() -> Case {
     let case = declare(
         "MGP1-SYN-001/digests-in-requests",
         "sends digests without their leading zeros, or keeps replaced entries in them",
+    )
+    .describe(
+        "The node has a `syncInterval` of two `gossipInterval`s, and ten times the usual \
+         `suspectTimeout` and `failureTimeout`. Its only member sends an empty response to each \
+         SYNC request. The member sends an entry, and then a newer entry for the same key whose \
+         digest begins with `00`. The node's SYNC requests must then have exactly that digest, \
+         with all 16 digits, for the first digit of the key's path. They must have no other \
+         digest, except for digits below which the node has written keys of its own.",
     );
     case.over_udp(|harness| {
         let node = harness

@@ -43,14 +43,25 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![another_partner(), endless_exchange(), next_requests(), only_requests()]
 }
 
-/// The partner responds as [`script`] says. After a response with a new entry and digits in `more`,
-/// the node requests the same prefix again. Otherwise it descends into each digit of `more`.
 fn next_requests() -> Case {
     let case = declare(
         "MGP1-SYN-005/next-requests",
         "does not ask for the same prefix again after a new entry, or follows the wrong response",
     )
-    .also(&["MGP1-SYN-001"]);
+    .also(&["MGP1-SYN-001"])
+    .describe(format!(
+        "The node has a `syncInterval` of {LONG_SYNC_INTERVALS} `gossipInterval`s and ten times \
+         the usual `suspectTimeout` and `failureTimeout`, and starts an exchange with its first \
+         member. That partner responds to the empty prefix four times with the `more` \"3a\": \
+         with a new key, a new tombstone, a newer entry and an outdated entry. It responds to \
+         \"3\" twice with the `more` \"7\" and the same entry, to \"a\" with the `more` \"0f\" \
+         and no entry, and to \"37\", \"a0\" and \"af\" without `more`. After a response with a \
+         new entry and digits in `more`, the node must request the same prefix again, and \
+         otherwise each longer prefix that `more` names, always with the digests of the entries \
+         that it holds. While \"3\" is open, a second member responds for \"3\" and the partner \
+         responds for \"5\", both with the `more` \"c\", and the node must follow neither \
+         response."
+    ));
     case.over_udp(|harness| {
         let settings =
             NodeSettings { sync_intervals: Some(LONG_SYNC_INTERVALS), ..NodeSettings::patient() };
@@ -236,13 +247,19 @@ impl Exchange<'_> {
     }
 }
 
-/// Two members stay ALIVE, but never respond to a SYNC request. The node gives up each exchange
-/// after `suspectTimeout`, and starts the next exchange with the other member.
 fn another_partner() -> Case {
     let case = declare(
         "MGP1-SYN-006/another-partner",
         "may choose the same partner again after it has given up an exchange",
-    );
+    )
+    .describe(format!(
+        "The node has a `syncInterval` of {PARTNER_SYNC_INTERVALS} `gossipInterval`s, and two \
+         members that stay ALIVE but never respond to a SYNC request. The suite watches up to \
+         {EXCHANGES} exchanges, and the node must start at least two. The node must give up each \
+         exchange after `suspectTimeout`, and start the next exchange with the other member. The \
+         case fails if consecutive requests to one member span more than `suspectTimeout` plus \
+         one and a half `gossipInterval`s."
+    ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings {
             sync_intervals: Some(PARTNER_SYNC_INTERVALS),
@@ -324,14 +341,20 @@ fn turns_since(members: &[UdpPeer], time: u64) -> Vec<Turn> {
     turns
 }
 
-/// The partner keeps responding with new entries, so the exchange never completes. The node
-/// continues it for ten `syncInterval`s, and then gives it up.
 fn endless_exchange() -> Case {
     let case = declare(
         "MGP1-SYN-006/endless-exchange",
         "never gives up an exchange whose partner responds, or gives it up too early",
     )
-    .also(&["MGP1-SYN-005"]);
+    .also(&["MGP1-SYN-005"])
+    .describe(format!(
+        "The node has a `syncInterval` of {SHORT_SYNC_INTERVALS} `gossipInterval`s and one \
+         member, which responds to its first SYNC request with the `more` \"0\". Every half \
+         `gossipInterval`, the member then sends a response for \"0\" with a new entry and the \
+         `more` \"f\", so the exchange never completes. The node must continue that exchange for \
+         ten `syncInterval`s, and then give it up. Its last request for a prefix that is not \
+         empty may be {MAX_INTERVALS_EARLY} `gossipInterval`s early or {MAX_INTERVALS_LATE} late."
+    ));
     case.over_udp(|harness| {
         let settings =
             NodeSettings { sync_intervals: Some(SHORT_SYNC_INTERVALS), ..Default::default() };
@@ -377,12 +400,17 @@ fn endless_exchange() -> Case {
     })
 }
 
-/// Three members send SYNC messages. The node responds at most once to the request of a verified
-/// member. It does not respond to a response, or to a member that has restarted or left.
 fn only_requests() -> Case {
     let case = declare(
         "MGP1-SYN-002/only-requests",
         "responds twice, to a response, or to a member that has left or restarted",
+    )
+    .describe(
+        "Three peers join, and two of them stop answering probes. The verified member sends a \
+         SYNC request for \"aaaa\" and a SYNC response for \"bbbb\". The second member sends a \
+         request for \"cccc\" with a new `updated`, and the third sends a MEMBERSHIP message and \
+         then a request for \"dddd\". The node must not respond to \"aaaa\" more than once, and \
+         must not respond to the other three messages at all.",
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;

@@ -34,18 +34,28 @@ const FURTHER_EXCHANGES: usize = 2;
 /// second exchange can go to the member that never responds, so a correct node can need four.
 const INTERVALS_TO_CONTINUE: u64 = 9;
 
+/// What [`PeerStore::random`] returns, for the descriptions of the cases.
+const STORE: &str = "every tenth is a tombstone, and the others have 105 to 495 random characters";
+
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     vec![loads_store(seed), responses(seed)]
 }
 
-/// A member gives the node 80 entries, and loads them back by SYNC. For each digit whose digest
-/// differs, the node's response has all entries below that digit, or names the digit in `more`.
 fn responses(seed: Seed) -> Case {
     let case = declare(
         "MGP1-SYN-003/responses",
         "leaves entries out of its SYNC responses, or sends datagrams that are too large",
     )
-    .also(&["MGP1-SYN-002", "MGP1-SYN-004", "MGP1-FRM-002"]);
+    .also(&["MGP1-SYN-002", "MGP1-SYN-004", "MGP1-FRM-002"])
+    .describe(format!(
+        "A member sends the node {ENTRIES} entries, of which {STORE}. The member then loads them \
+         back with the SYNC exchange of chapter 8, starting with an empty store. For each digit \
+         whose digest differs, a response must have all entries below that digit unchanged, or \
+         name the digit in `more`. If one of these digits has only one entry, the response must \
+         have all entries below at least one digit, and no datagram may exceed `maxPacketSize`. \
+         Finally the member sends a request with the digests of all entries, and the response \
+         must name no digit in `more`."
+    ));
     case.over_udp(move |harness| {
         let node = harness.start_node(NodeSettings::default())?;
         let peer = harness.join_member("peer", &node)?;
@@ -176,14 +186,22 @@ fn check_response(
     Ok(received.into_iter().map(|(key, _)| key.clone()).collect())
 }
 
-/// One seed node never responds to SYNC, and the other loses the first request for each prefix. The
-/// node gives up on the first, loads all 80 entries of the second, and keeps starting exchanges.
 fn loads_store(seed: Seed) -> Case {
     let case = declare(
         "MGP1-SYN-005/loads-store",
         "loads only a part of a store, or waits forever for a member that does not respond",
     )
-    .also(&["MGP1-SYN-001", "MGP1-SYN-006"]);
+    .also(&["MGP1-SYN-001", "MGP1-SYN-006"])
+    .describe(format!(
+        "The node has two seeds: \"mute\" answers probes but never responds to SYNC, and \
+         \"lossy\" starts to answer once \"mute\" has got a SYNC request. The seed \"lossy\" \
+         holds {ENTRIES} entries, of which {STORE}. It ignores the first request for each prefix, \
+         and otherwise responds with the entries below one differing digit that has at most \
+         {MAX_ENTRIES_IN_RESPONSE}, if there is such a digit, and names the other differing \
+         digits in `more`. The node must give up its exchange with \"mute\", repeat the ignored \
+         requests, and load all the entries. After that, it must send \"lossy\" at least \
+         {FURTHER_EXCHANGES} more requests for the empty prefix."
+    ));
     case.over_udp(move |harness| {
         let mut partners = Partners::start(harness, PeerStore::random(seed))?;
         harness.in_any_order(|| {
