@@ -125,7 +125,7 @@ impl SentVector<'_> {
     /// Begins an assertion whose report names the vector.
     fn expect(&self, requirement: &str, expected: &str) -> Expectation<'_> {
         let Vector { id, fault, .. } = self.vector;
-        let expected = format!("{expected} (vector {id}: a node that {fault})");
+        let expected = format!("{expected} (vector {id}, which detects a node that {fault})");
         expect(requirement, expected).showing(&self.old)
     }
 

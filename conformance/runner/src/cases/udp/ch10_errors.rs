@@ -146,7 +146,8 @@ fn check_keeps_working(harness: &UdpHarness<'_>, node: &Node) -> Result<(), Case
     // stopped.
     let limit = 2 * node.timing.suspect_timeout;
     let is_probed = pacer.wait_until(limit, || !reader.probes_since(seen).is_empty())?;
-    expect("MGP1-DIS-001", "periodic GOSSIPs").that(is_probed, format!("none for {limit} ms"))?;
+    expect("MGP1-DIS-001", "a probe to a new member")
+        .that(is_probed, format!("none for {limit} ms"))?;
 
     let key = format!("duty-{}", writer.address().port());
     writer.send_entries(json!({&key: entry(json!(1), wall_ms(), "writer")}));
@@ -157,7 +158,8 @@ fn check_keeps_working(harness: &UdpHarness<'_>, node: &Node) -> Result<(), Case
     writer.stop_answering();
     let silence = Duration::from_millis(node.timing.suspect_timeout);
     let is_suspect = harness.wait_longer(silence, || Ok(!reader.ask_if_alive(&writer)?))?;
-    expect("MGP1-LIV-008", "a silent member to become SUSPECT").that(is_suspect, "it stays ALIVE")
+    expect("MGP1-LIV-008", "a silent member to become SUSPECT")
+        .that(is_suspect, "its heartbeat is still in the answers")
 }
 
 /// Returns two silent peers, whose addresses sort before and after the first unreachable address as

@@ -42,7 +42,8 @@ fn clusters() -> Case {
         for other in ["", "PROD", "test"] {
             let cluster = if other.is_empty() { json!(null) } else { json!(other) };
             let is_accepted = is_ping_answered_with(&peer, "cluster", cluster)?;
-            let expected = format!("no answer to a PING of the cluster {other:?} from \"prod\"");
+            let expected =
+                format!("a node of the cluster \"prod\" to ignore a PING of the cluster {other:?}");
             expect("MGP1-ENV-004", expected).that(!is_accepted, "a PONG")?;
         }
         Ok(())

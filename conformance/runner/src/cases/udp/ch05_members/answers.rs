@@ -111,7 +111,7 @@ impl RecentEntries<'_> {
 
         expect("MGP1-LIV-002", "at least one recent entry in an answer that has room for \"b\"")
             .showing(&answer)
-            .that(has_entry, format!("an answer of {} bytes without entries", answer.bytes.len()))
+            .that(has_entry, format!("an answer of {} bytes without a, b or c", answer.bytes.len()))
     }
 
     /// Returns whether a message came with one of the entries that the suite sent at `sent`.

@@ -319,7 +319,10 @@ fn check_silent_member_dies(
 
     let ping = first_ping();
     let dead_after = ping.as_ref().map(|ping| ping.sent_at().saturating_sub(sent));
-    let actual = dead_after.map_or("not DEAD".to_owned(), |ms| format!("DEAD after {ms} ms"));
+    let actual = match dead_after {
+        Some(after) => format!("the first PING, as to a DEAD member, after {after} ms"),
+        None => "no PING, which a DEAD member would get".to_owned(),
+    };
     // The member may also be DEAD because `failureTimeout` has passed.
     let is_early = |after: u64| {
         after + ROUNDING < limit && sent + after < joined + node.timing.failure_timeout
@@ -407,8 +410,11 @@ fn paused_process() -> Case {
             let is_dead = one.probes_since(seen_by_one).iter().any(is_ping)
                 || other.probes_since(seen_by_other).iter().any(is_ping);
             let expected = "ALIVE members when the process of the node resumes after SIGSTOP";
-            let actual =
-                if is_dead { "a PING, as to a DEAD member" } else { "no heartbeat of one" };
+            let actual = if is_dead {
+                "a PING, as to a DEAD member"
+            } else {
+                "an answer without the heartbeat of the second member"
+            };
             expect("MGP1-LIV-013", expected).that(!is_dead && is_alive, actual)?;
         }
 

@@ -73,13 +73,15 @@ fn silent_seeds() -> Case {
         for seed in [&silent, &incomplete] {
             harness.wait_until(|| Ok(seed.all_probes().len() >= SEED_PROBES))?;
             let probes = seed.all_probes();
-            let gap = median_gap(&probes).unwrap_or_default();
 
             let expected = format!(
                 "a probe to each seed every {} ms until an answer has `heartbeats`",
                 times.gossip_interval / 2
             );
-            let actual = format!("{} probes, mostly {gap} ms apart", probes.len());
+            let actual = match median_gap(&probes) {
+                Some(gap) => format!("{} probes, with a median gap of {gap} ms", probes.len()),
+                None => "fewer than two probes".to_owned(),
+            };
             expect("MGP1-LIV-014", expected)
                 .showing(seed)
                 .that(probes.len() >= SEED_PROBES && has_joining_rate(&probes, times), actual)?;
@@ -216,12 +218,13 @@ impl Isolation {
         name: &str,
         rule_if_none: &str,
     ) -> Result<(), CaseError> {
-        let expected =
-            format!("a PING to {name} every {} ms while no member answers", self.interval);
-        let check = |requirement: &str, is_probed: bool, count: usize| {
-            expect(requirement, &expected)
-                .showing(peer)
-                .that(is_probed, format!("{count} after all members were DEAD"))
+        let expected = format!("repeated PINGs to {name} while no member answers");
+        let silence = self.removed_at - self.silent_at;
+        let check = |requirement: &str, is_probed: bool| {
+            let probes = peer.all_probes();
+            let count = probes.iter().filter(|probe| probe.sent_at() > self.removed_at).count();
+            let actual = format!("only {count} once all members had been silent for {silence} ms");
+            expect(requirement, &expected).showing(peer).that(is_probed, actual)
         };
 
         let is_probed = self.wait_for_probe(peer, 0);
@@ -229,12 +232,12 @@ impl Isolation {
         let is_ping =
             |probe: &ReceivedDatagram| probe.kind() == "PING" && probe.sent_at() > self.silent_at;
         let was_ever_probed = is_probed || peer.all_probes().iter().any(is_ping);
-        check("MGP1-LIV-017", was_ever_probed, 0)?;
-        check(rule_if_none, is_probed, 0)?;
+        check("MGP1-LIV-017", was_ever_probed)?;
+        check(rule_if_none, is_probed)?;
 
-        for count in 1..PROBES_WHILE_ALONE {
+        for _ in 1..PROBES_WHILE_ALONE {
             let is_probed_again = self.wait_for_probe(peer, peer.received_count());
-            check("MGP1-LIV-018", is_probed_again, count)?;
+            check("MGP1-LIV-018", is_probed_again)?;
         }
         Ok(())
     }
@@ -261,7 +264,7 @@ impl Isolation {
         let expected = format!("a PING to its seed every {interval} ms while no member answers");
         expect("MGP1-LIV-018", expected)
             .showing(&probes)
-            .that(gap <= max_gap, format!("mostly {gap} ms apart"))
+            .that(gap <= max_gap, format!("a median gap of {gap} ms"))
     }
 }
 

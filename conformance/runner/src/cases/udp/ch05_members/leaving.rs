@@ -81,7 +81,7 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
     }
 
     let status = expect("MGP1-LIV-020", format!("exit status 0 after {signal}"))
-        .some(status, "it still runs")?;
+        .some(status, "it is still running")?;
 
     let mut left_at = None;
     for (peer, state) in [(&alive, "an ALIVE"), (&suspect, "a SUSPECT")] {

@@ -93,8 +93,10 @@ pub(crate) fn full_lists() -> Case {
 fn check_no_further_member_joins(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
     let extra = harness.peer("extra", node.address)?;
     for _ in 0..JOIN_ATTEMPTS {
-        expect("MGP1-LIV-007", format!("at most {MAX_MEMBERS} members, as maxMembers says"))
-            .that(!extra.ask_if_member()?, "one more")?;
+        expect("MGP1-LIV-007", format!("at most {MAX_MEMBERS} members, as maxMembers says")).that(
+            !extra.ask_if_member()?,
+            "`heartbeats` in the answer to one more peer, as for a member",
+        )?;
         std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
     }
     Ok(())

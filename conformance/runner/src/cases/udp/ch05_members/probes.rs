@@ -168,7 +168,10 @@ fn unsolicited_answers() -> Case {
             impostor.send("PONG", json!({"pingId": ping.get("data/pingId"), "heartbeats": {}}));
             let is_member = other.ask_if_member()?;
             let expected = "no new member by a PONG whose `address` is not its source";
-            expect("MGP1-LIV-003", expected).that(!is_member, "the `address` is a member")?;
+            expect("MGP1-LIV-003", expected).that(
+                !is_member,
+                "`heartbeats` in the next answer to that `address`, as for a member",
+            )?;
         }
 
         let limit = node.timing.failure_timeout;
@@ -189,7 +192,7 @@ fn check_pong_is_rejected(peer: &UdpPeer, ping_id: &Value, which: &str) -> Resul
     peer.send("PONG", json!({"pingId": ping_id, "heartbeats": {}, "localData": entries}));
     let is_member = peer.ask_if_member()?;
     expect("MGP1-LIV-004", format!("{which} to be rejected"))
-        .that(!is_member, "its sender is a member")
+        .that(!is_member, "`heartbeats` in the next answer to its sender, as for a member")
 }
 
 fn unverified_senders() -> Case {

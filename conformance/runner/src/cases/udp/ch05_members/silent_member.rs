@@ -252,9 +252,10 @@ impl Silence {
         let answer = self.late_answer.as_ref().ok_or_else(too_busy)?;
         let elapsed = self.elapsed(Some(answer));
         let is_dead = !is_for_a_member(answer) || self.is_in_time(elapsed, failure_timeout)?;
-        expect("MGP1-LIV-009", expected)
-            .showing(answer)
-            .that(is_dead, format!("heartbeats for it after {elapsed} ms"))?;
+        expect("MGP1-LIV-009", expected).showing(answer).that(
+            is_dead,
+            format!("`heartbeats` in the answer to its GOSSIP after {elapsed} ms"),
+        )?;
 
         // With such coarse measurements, a node that is a whole interval late would pass too.
         // The `margin` leaves a quarter interval for the uncertain start of the silence.
@@ -306,12 +307,13 @@ impl Silence {
     ) -> Result<(), CaseError> {
         let Self { watcher, lost, pings, .. } = self;
         let interval = self.times.gossip_interval;
-        expect("MGP1-LIV-024", "no PING to a DEAD member because of an old heartbeat")
-            .showing(pings)
-            .that(
-                pings.len() <= MAX_PINGS_WHILE_DEAD,
-                format!("{} in {} ms", pings.len(), 3 * interval),
-            )?;
+        let expected = format!(
+            "at most {MAX_PINGS_WHILE_DEAD} PINGs to a DEAD member whose heartbeats are old"
+        );
+        expect("MGP1-LIV-024", expected).showing(pings).that(
+            pings.len() <= MAX_PINGS_WHILE_DEAD,
+            format!("{} in {} ms", pings.len(), 3 * interval),
+        )?;
 
         // MGP1-DIS-005 can delay the PING by half an interval. A node that ignores the heartbeat
         // waits for `reconnectInterval`, or for the three intervals of MGP1-REC-008.

@@ -311,7 +311,7 @@ pub(crate) fn broadcast_at_once() -> Case {
 
         let expected = format!("a broadcast of each new entry within {limit} ms");
         expect("MGP1-DIS-004", expected)
-            .that(*median <= limit, format!("delays of {delays:?} ms"))?;
+            .that(*median <= limit, format!("waits of {delays:?} ms for a broadcast"))?;
 
         // The traffic checker measures the time between the broadcasts of these entries.
         for index in 0..QUICK_ENTRIES {
@@ -321,7 +321,7 @@ pub(crate) fn broadcast_at_once() -> Case {
         let last_key = format!("quick-{}", QUICK_ENTRIES - 1);
         let last = reader.wait_for(|message| message.entry(&last_key).is_some());
         expect("MGP1-DIS-003", "a broadcast of each new entry")
-            .that(last.is_some(), "none of the last one")
+            .that(last.is_some(), format!("no message with the entry {last_key:?}"))
     })
 }
 

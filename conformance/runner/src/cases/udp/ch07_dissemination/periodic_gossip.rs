@@ -79,7 +79,7 @@ pub(crate) fn periodic_gossip() -> Case {
 
         let (least, most) = gaps.quartiles();
         expect("MGP1-DIS-001", format!("gaps of {} ms, ± 10 % at random", gaps.interval))
-            .that(has_jitter, format!("most gaps between GOSSIPs are from {least} to {most} ms"))
+            .that(has_jitter, format!("the middle half of the gaps is from {least} to {most} ms"))
     })
 }
 
@@ -91,7 +91,7 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
 
     let started = wall_ms() + interval;
     let mut gaps = Gaps { interval, sorted: Vec::new(), answer_delays: Vec::new() };
-    let mut is_random = false;
+    let mut out_of_turn = 0;
     for rounds in 1..=MAX_ROUNDS {
         let asked = wall_ms();
         let answer = harness.in_any_order(|| peers[0].ping_and_wait())?;
@@ -107,10 +107,10 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
         // A node that takes its members in turn picks the same member as one cycle earlier.
         let cycle = MEMBERS.len();
         let is_out_of_turn = |turn: &&[&UdpPeer]| turn[0].address() != turn[cycle].address();
-        is_random = recipients.windows(cycle + 1).filter(is_out_of_turn).count() >= MIN_SAMPLES;
+        out_of_turn = recipients.windows(cycle + 1).filter(is_out_of_turn).count();
 
         let has_enough_samples = rounds >= MIN_ROUNDS && gaps.sorted.len() >= MIN_SAMPLES;
-        if has_enough_samples && is_random && gaps.has_short_ones() {
+        if has_enough_samples && out_of_turn >= MIN_SAMPLES && gaps.has_short_ones() {
             break;
         }
     }
@@ -125,11 +125,12 @@ fn check_rounds(harness: &UdpHarness<'_>, settings: NodeSettings) -> Result<Gaps
     let (least, most) = gaps.quartiles();
     expect("MGP1-DIS-001", &expected).that(
         most - least <= max_spread(interval),
-        format!("most gaps are from {least} to {most} ms"),
+        format!("the middle half of the gaps is from {least} to {most} ms"),
     )?;
 
-    expect("MGP1-DIS-001", expected)
-        .that(is_random, "the members in turn, or always the same one")?;
+    let actual =
+        format!("only {out_of_turn} GOSSIPs went to another member than four rounds earlier");
+    expect("MGP1-DIS-001", expected).that(out_of_turn >= MIN_SAMPLES, actual)?;
     Ok(gaps)
 }
 

@@ -107,15 +107,17 @@ impl DigestReader<'_> {
             // A node that ignores the digests in a request does not show what it hashes.
             // Other cases report its extra entries.
             None if !self.compares_digests => None,
-            None => observe_digest(self.harness, key, &sent).or(Some("another digest".into())),
+            None => observe_digest(self.harness, key, &sent).or_else(|| {
+                Some("a response that has the entry, as if the digests differed".into())
+            }),
         };
         self.compares_digests |= hashed.is_some();
 
         let Vector { id, fault, .. } = vector;
         let digest = digest(&canonical);
         let expected = format!(
-            "the digest {digest} of the canonical form {canonical} (vector {id}: a node \
-             that {fault})"
+            "the digest {digest} of the canonical form {canonical} (vector {id}, which detects \
+             a node that {fault})"
         );
         expect("MGP1-SYN-003", expected).none(wrong_digest, |actual| actual)
     }
@@ -183,7 +185,7 @@ pub(crate) fn digests_in_requests() -> Case {
             Ok(member.fetch_entry(key)?.is_some_and(|held| held["timestamp"] == now))
         })?;
         expect("MGP1-STO-006", "the entry with the greater timestamp")
-            .that(is_replaced, "the older one")?;
+            .that(is_replaced, "SYNC responses without that entry")?;
 
         let first_digit = &path(key)[..1];
         let wanted = json!({first_digit: digest(&newer)});

@@ -388,7 +388,10 @@ fn endless_exchange() -> Case {
         let lasted = last.as_ref().map_or(0, |last| last.sent_at().saturating_sub(first.sent_at()));
 
         let is_early = lasted < limit - MAX_INTERVALS_EARLY * timing.gossip_interval;
-        let actual = format!("its last request after {lasted} ms");
+        let actual = match last {
+            Some(_) => format!("its last request for a longer prefix after {lasted} ms"),
+            None => "no request for a longer prefix".to_owned(),
+        };
         let expected = format!("an exchange to continue for {limit} ms while its partner responds");
         expect("MGP1-SYN-005", expected).showing(&first).showing(&last).that(!is_early, &actual)?;
 
@@ -465,7 +468,7 @@ fn only_requests() -> Case {
 
         for (message, sent) in messages.iter().zip(sent) {
             let responses = message.responses();
-            let actual = format!("{} of them", responses.len());
+            let actual = format!("{} with the prefix {}", responses.len(), message.data["prefix"]);
             expect("MGP1-SYN-002", message.expected)
                 .showing(&sent)
                 .showing(&responses)

@@ -106,15 +106,19 @@ fn check_equal_digests_name_no_digit(
     peer: &UdpPeer,
     store: &PeerStore,
 ) -> Result<(), CaseError> {
+    let mut actual = "no response".to_owned();
     // A response to an earlier request can be late.
     let names_no_digit = harness.wait_until(|| {
         let response = fetch_response(harness, peer, "", &Value::Object(store.digests("")));
+        if let Some(response) = &response {
+            actual = format!("the `more` {:?}", more_of(response));
+        }
         Ok(response.is_some_and(|response| OwnDigits::of(peer, "").cover(more_of(&response))))
     })?;
 
     let expected =
         "no digit in `more` in the response to a request with the digests of all entries";
-    expect("MGP1-SYN-003", expected).that(names_no_digit, "digits whose digests are equal")
+    expect("MGP1-SYN-003", expected).that(names_no_digit, actual)
 }
 
 /// Sends a SYNC request until it gets a response, or until the usual timeout.
@@ -285,9 +289,9 @@ impl Partners {
 
     fn check_lost_request_is_repeated(&self) -> Result<(), CaseError> {
         let requests = first_requests(&self.lossy, 0);
-        let expected = "an exchange that begins with a request for the empty prefix";
+        let expected = "a request for the empty prefix, and its repetition after it was ignored";
         let [lost, repeated] = expect("MGP1-SYN-001", expected)
-            .some(requests.first_chunk(), "requests for longer prefixes only")?;
+            .some(requests.first_chunk(), format!("{} for the empty prefix", requests.len()))?;
 
         let delay = repeated.sent_at().saturating_sub(lost.sent_at());
         let half = self.node.timing.gossip_interval / 2;
@@ -314,8 +318,10 @@ impl Partners {
         let expected = format!(
             "a SYNC exchange every {interval} ms (syncInterval), even after one without a response"
         );
-        let actual = "none with the member that responds";
-        expect("MGP1-SYN-006", &expected).showing(&self.mute).that(!is_stuck_with_mute, actual)?;
+        let actual = format!(
+            "fewer than {FURTHER_EXCHANGES} further exchanges with the member that responds"
+        );
+        expect("MGP1-SYN-006", &expected).showing(&self.mute).that(!is_stuck_with_mute, &actual)?;
         expect("MGP1-SYN-001", expected).showing(&self.lossy).that(continues, actual)
     }
 }
