@@ -28,8 +28,8 @@ fn datagrams() -> Case {
          SYNC. Each datagram of the vectors in fixtures/v1/legacy, except those of version 1, \
          comes from a new peer that answers no probes. The node must answer a valid PING once in \
          its dialect, and send that peer nothing else. It must merge the valid entries of a \
-         GOSSIP with the `sourceNode` \"v0\", skip the invalid entries, and never name the sender \
-         in its heartbeats.",
+         GOSSIP and give them the `sourceNode` \"v0\", skip the invalid entries, and never name \
+         the sender in its heartbeats.",
     );
     case.over_udp(|harness| {
         let member = join_legacy_node(harness)?;

@@ -33,16 +33,20 @@ const SETTLING_TIME: u64 = 30_000;
 pub(crate) fn stream_of_entries() -> Case {
     let case = declare(
         "MGP1-ERR-004/stream-of-entries",
-        "crashes, or stops answering or gossiping, while entries arrive beside its timers, as after \
-         a data race",
-    ).describe(format!("The node has a `gossipInterval` and a `syncInterval` of {INTERVAL} ms and \
-                        the default timeouts, unless it refuses them or is too slow for them. For \
-                        {} seconds, its only member sends up to one GOSSIP per millisecond, each \
-                        with {ENTRIES_PER_GOSSIP} new entries, and a PING after every \
-                        {GOSSIPS_PER_PING} GOSSIPs. The member also answers probes, and sends an \
-                        empty response to each SYNC request. The node may drop any datagram of \
-                        the stream, but must keep running. Afterward it gets {} seconds to answer \
-                        a PING, and as long again to send the member a GOSSIP with a `pingId`.", STREAM_TIME.as_secs(), RECOVERY_TIME.as_secs()));
+        "crashes, or stops answering or gossiping, while entries arrive beside its timers, as \
+         after a data race",
+    )
+    .describe(format!(
+        "The node has a `gossipInterval` and a `syncInterval` of {INTERVAL} ms and the default \
+         timeouts, unless it refuses them or is too slow for them. For {} seconds, its only \
+         member sends up to one GOSSIP per millisecond, each with {ENTRIES_PER_GOSSIP} new \
+         entries, and a PING after every {GOSSIPS_PER_PING} GOSSIPs. The member also answers \
+         probes, and sends an empty response to each SYNC request. The node may drop any datagram \
+         of the stream, but must keep running. Afterward it gets {} seconds to answer a PING, and \
+         as long again to send the member a GOSSIP with a `pingId`.",
+        STREAM_TIME.as_secs(),
+        RECOVERY_TIME.as_secs()
+    ));
     case.at_level(Level::Flood).may_skip().over_udp(|harness| {
         let node = start_node(harness)?;
         let member = harness.unchecked_peer("stream", &node)?;

@@ -19,7 +19,7 @@ use crate::udp::{
 use crate::verdict::CaseError;
 
 /// By how many milliseconds a timeout may seem to expire early, because the suite and the node both
-/// round their clocks. A node that believes a MEMBERSHIP message is a whole `verifyTimeout` early.
+/// round their clocks. A node that marks a leaving member DEAD at once is `verifyTimeout` early.
 const ROUNDING: u64 = 2;
 
 pub(crate) fn cases() -> Vec<Case> {

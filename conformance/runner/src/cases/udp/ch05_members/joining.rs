@@ -136,8 +136,8 @@ fn check_seed_is_reconnected(
     harness.sleep_ms(latest_time(times.failure_timeout, times.gossip_interval));
 
     // A DEAD seed is also the random DEAD address, and MGP1-REC-008 shortens the interval to three
-    // `gossipInterval`s. Only a node that keeps the rate of MGP1-LIV-014 sends more than one PING
-    // in each.
+    // `gossipInterval`s. Even that stays below one PING per `gossipInterval`, unlike the rate of
+    // MGP1-LIV-014.
     let max_count = window / times.gossip_interval;
     let count = collect_probes().len();
     let is_too_often = count as u64 > max_count;

@@ -55,13 +55,14 @@ fn silent_member() -> Case {
     .describe(format!(
         "The node has a `gossipInterval` of {SLOW_INTERVAL} ms, and the members \"lost\" and \
          \"late\" send a last GOSSIP and fall silent. The member \"watcher\" sends ten GOSSIP \
-         probes per interval, each with a heartbeat of \"lost\" that is far too old to count. The \
-         answers must have the heartbeat of \"lost\" until `suspectTimeout`, and \"lost\" must \
-         get GOSSIP probes until `failureTimeout`, after which a GOSSIP of \"late\" must get an \
-         answer without `heartbeats`; each change may be three quarters of an interval late. If \
-         the node claims `membership`, the old heartbeats must not make it probe the DEAD member, \
-         but the heartbeat 1 must do so within two intervals. The member \"lost\" must stay DEAD \
-         in spite of any heartbeat, and be ALIVE again once it answers a probe."
+         probes per interval, each with a heartbeat of \"lost\" that is too old to count unless \
+         it is misread as milliseconds. The answers must have the heartbeat of \"lost\" until \
+         `suspectTimeout`, and \"lost\" must get GOSSIP probes until `failureTimeout`, after \
+         which a GOSSIP of \"late\" must get an answer without `heartbeats`; each change may be \
+         three quarters of an interval late. If the node claims `membership`, the old heartbeats \
+         must not make it probe the DEAD member, but the heartbeat 1 must do so within two \
+         intervals. The member \"lost\" must stay DEAD in spite of any heartbeat, and be ALIVE \
+         again once it answers a probe."
     ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let silence = Silence::observe(harness)?;
@@ -307,17 +308,21 @@ impl Silence {
     ) -> Result<(), CaseError> {
         let Self { watcher, lost, pings, .. } = self;
         let interval = self.times.gossip_interval;
+        // The observation has ended this long after `failureTimeout`.
+        let dead_for = 3 * interval;
         let expected = format!(
             "at most {MAX_PINGS_WHILE_DEAD} PINGs to a DEAD member whose heartbeats are old"
         );
         expect("MGP1-LIV-024", expected).showing(pings).that(
             pings.len() <= MAX_PINGS_WHILE_DEAD,
-            format!("{} in {} ms", pings.len(), 3 * interval),
+            format!("{} in {dead_for} ms", pings.len()),
         )?;
 
         // MGP1-DIS-005 can delay the PING by half an interval. A node that ignores the heartbeat
         // waits for `reconnectInterval`, or for the three intervals of MGP1-REC-008.
         let max_delay = 2 * interval;
+        // By the end of a round, MGP1-DIS-005 no longer holds back the next PING.
+        let round_time = 3 * interval;
         for _ in 0..HEARTBEAT_ROUNDS {
             let seen = lost.received_count();
             let started = wall_ms();
@@ -335,7 +340,7 @@ impl Silence {
             expect("MGP1-LIV-024", expected)
                 .that(is_probed, format!("no PING for {max_delay} ms"))?;
 
-            harness.sleep_until(started + 3 * interval);
+            harness.sleep_until(started + round_time);
         }
         Ok(())
     }

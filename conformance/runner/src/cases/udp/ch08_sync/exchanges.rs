@@ -463,7 +463,8 @@ fn only_requests() -> Case {
 
         // A node that responds to nothing must not pass.
         verified.fetch_entry("any key")?;
-        // A response that a node leaves to its next tick arrives within this time too.
+        // Nothing shows that a node has finished ignoring a message, so a wrong response gets this
+        // long to arrive.
         harness.sleep_ms(node.timing.gossip_interval);
 
         for (message, sent) in messages.iter().zip(sent) {

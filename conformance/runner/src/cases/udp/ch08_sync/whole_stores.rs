@@ -49,10 +49,10 @@ fn responses(seed: Seed) -> Case {
     .also(&["MGP1-SYN-002", "MGP1-SYN-004", "MGP1-FRM-002"])
     .describe(format!(
         "A member sends the node {ENTRIES} entries, of which {STORE}. The member then loads them \
-         back with the SYNC exchange of chapter 8, starting with an empty store. For each digit \
-         whose digest differs, a response must have all entries below that digit unchanged, or \
-         name the digit in `more`. If one of these digits has only one entry, the response must \
-         have all entries below at least one digit, and no datagram may exceed `maxPacketSize`. \
+         back with the SYNC exchange of chapter 8, starting with an empty store, and no response \
+         may exceed `maxPacketSize`. For each digit whose digest differs, a response must have \
+         all entries below that digit unchanged, or name the digit in `more`. If one of these \
+         digits has only one entry, the response must have all entries below at least one digit. \
          Finally the member sends a request with the digests of all entries, and the response \
          must name no digit in `more`."
     ));
