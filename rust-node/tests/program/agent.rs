@@ -6,6 +6,7 @@
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
+use std::ops::Range;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -54,6 +55,12 @@ fn probe_tcp_port(port: u16) -> io::Result<()> {
     probe.bind(&SocketAddr::from(([127, 0, 0, 1], port)).into())
 }
 
+/// These ports are below the ranges of the suite and of clients, which could both take a port while
+/// its agent is down.
+const PORTS: Range<u16> = 7_200..8_000;
+/// A test process claims a port by binding the port at the same position in this range.
+const CLAIMS: Range<u16> = 8_200..9_000;
+
 /// The port of an agent, which stays the same when the agent restarts.
 pub struct Agent {
     pub port: String,
@@ -63,13 +70,12 @@ pub struct Agent {
 
 impl Agent {
     pub fn new() -> Self {
-        // These ports are below the range of clients, which could take one while its agent is down.
-        // None is used twice, because a finished test's processes may still be exiting.
-        static NEXT_PORT: AtomicU16 = AtomicU16::new(30_000);
+        // No port is used twice, because a finished test's processes may still be exiting.
+        static NEXT_PORT: AtomicU16 = AtomicU16::new(PORTS.start);
 
         loop {
             let port = NEXT_PORT.fetch_add(1, Ordering::Relaxed);
-            assert!(port < 31_000, "no port is free");
+            assert!(PORTS.contains(&port), "no port is free");
             if let Ok(agent) = Self::claim(port) {
                 return agent;
             }
@@ -78,7 +84,7 @@ impl Agent {
 
     /// Fails if the port is in use for TCP or UDP, or if another test process has claimed it.
     fn claim(port: u16) -> io::Result<Self> {
-        let claim = UdpSocket::bind(("127.0.0.1", port + 1_000))?;
+        let claim = UdpSocket::bind(("127.0.0.1", port - PORTS.start + CLAIMS.start))?;
         probe_tcp_port(port)?;
         UdpSocket::bind(("127.0.0.1", port))?;
         Ok(Self { port: port.to_string(), _claim: claim })
