@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+import os
 import signal
 import subprocess
+import time
+import warnings
 from pathlib import Path
 
-from support import ROOT, free_port, get, wait_until
+from support import PATIENCE, ROOT, free_port, get, wait_until
 
 HAPROXY = """
 defaults
@@ -19,6 +22,10 @@ frontend front
   bind 127.0.0.1:{port}
   default_backend api
 """
+# Only root may create nginx's default directories.
+NGINX_TEMPORARY_FILES = "".join(
+    f"{kind}_temp_path tmp; " for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi")
+)
 
 
 class Site:
@@ -37,13 +44,14 @@ class Site:
     def start(self, name: str, *command: str) -> None:
         self.commands[name] = list(command)
         with (self.directory / f"{name}.log").open("ab") as log:
+            # The process group lets `close` kill the children too.
             self.processes[name] = subprocess.Popen(
-                command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, cwd=self.directory
+                command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, cwd=self.directory, process_group=0
             )
 
     def stop(self, name: str, how: signal.Signals = signal.SIGTERM) -> None:
         self.processes[name].send_signal(how)
-        self.processes[name].wait()
+        self.processes[name].wait(PATIENCE)
 
     def start_again(self, name: str) -> None:
         self.start(name, *self.commands[name])
@@ -84,7 +92,7 @@ class Site:
         port = free_port()
         (self.directory / "nginx.conf").write_text(
             f"daemon off; pid nginx.pid; error_log nginx-errors.log; events {{}}\n"
-            f"http {{ access_log off; include api.conf;\n"
+            f"http {{ access_log off; {NGINX_TEMPORARY_FILES} include api.conf;\n"
             f"  server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://api; }} }} }}\n"
         )
         nginx = ["nginx", "-p", str(self.directory), "-e", "nginx-errors.log", "-c", "nginx.conf"]
@@ -109,8 +117,17 @@ class Site:
         self.start("haproxy-dns", "haproxy", "-W", "-f", "dns.cfg")
         return f"http://127.0.0.1:{port}/"
 
-    def close(self) -> None:
+    def close(self, patience: float = PATIENCE) -> None:
+        """Stops every process, and kills those that are still running after `patience` seconds."""
         for process in reversed(self.processes.values()):
             process.terminate()
-        for process in self.processes.values():
-            process.wait()
+
+        deadline = time.monotonic() + patience
+        for name, process in self.processes.items():
+            try:
+                process.wait(max(0, deadline - time.monotonic()))
+            except subprocess.TimeoutExpired:
+                # HAProxy can miss a SIGTERM during a reload.
+                os.killpg(process.pid, signal.SIGKILL)
+                process.wait()
+                warnings.warn(f"killed {name}, which was still running {patience:g} s after SIGTERM", stacklevel=2)

@@ -9,7 +9,7 @@ import time
 
 import pytest
 
-from support import get, run, wait_until
+from support import PATIENCE, get, run, wait_until
 from support.site import Site
 
 OBSERVER, FALLBACK, HOST = range(3)
@@ -69,7 +69,7 @@ def test_register_returns_to_its_first_agent_without_a_gap(cluster: Site, outage
     finally:
         agent.send_signal(signal.SIGCONT)
     if outage != signal.SIGSTOP:
-        agent.wait()
+        agent.wait(PATIENCE)
         cluster.start_again(f"agent-{HOST}")
     until_listed(cluster, "passing")
     time.sleep(TTL + 1)  # The last renewal at the fallback expires, which must change nothing.
