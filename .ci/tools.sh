@@ -20,6 +20,18 @@ as_root() {
   if ((EUID)); then sudo --preserve-env env "PATH=$PATH" "$@"; else "$@"; fi
 }
 
+# Runs a command without privileges, so that a run as root notices what would fail for other users. Root becomes an
+# ordinary user of a new user namespace, who still owns root's files.
+as_ordinary_user() {
+  local unshare=(unshare --map-user 1000 --map-group 1000)
+  if ((EUID == 0)) && "${unshare[@]}" true 2>/dev/null; then
+    # Java would look up the home of the new user id, and Maven would miss its repository.
+    MAVEN_OPTS="${MAVEN_OPTS:-} -Duser.home=$HOME" "${unshare[@]}" "$@"
+  else
+    "$@"
+  fi
+}
+
 # Runs a command as this user, in a network namespace that has only 127.0.0.1 and ::1, as macOS does.
 with_one_loopback_address() {
   local set_up='ip link set lo up && ip address del 127.0.0.1/8 dev lo && ip address add 127.0.0.1/32 dev lo'

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from support import NODE, TARGET, built
+from support.privileges import pytest_runtest_call, pytest_runtest_setup  # noqa: F401 (pytest finds hooks by name)
 from support.site import Site
 
 # Tools that pip installed are beside the interpreter, and .ci/run unpacks others into target/tools.

@@ -11,6 +11,8 @@ from engine import PATIENCE, Engine, manual, with_engine
 
 from support import ROOT, require, wait_until
 
+pytestmark = pytest.mark.privileged
+
 IMAGE = "localhost/mumbai-gossip"
 ON_HOST_NETWORK = manual("docs/deploy.md", "--network host")
 WITH_PUBLISHED_PORT = f"image={IMAGE}\n" + manual("docs/deploy.md", "-p 9101:9100/udp")

@@ -12,6 +12,8 @@ from images import PYTHON
 
 from support import SUITE, built, require, wait_until
 
+pytestmark = pytest.mark.privileged
+
 PAGE = "docs/suite-troubleshooting.md"
 IMAGE = "localhost/my-node"
 COMMAND = manual(PAGE, "--adapter 'podman").replace("\\\n", "")

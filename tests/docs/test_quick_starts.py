@@ -116,6 +116,7 @@ def follow_the_token_rotation():
     assert status == 0
 
 
+@pytest.mark.privileged
 @pytest.mark.parametrize("tutorial", [follow_the_quick_start, follow_the_readme, follow_the_token_rotation])
 def test_running_a_cluster(tutorial):
     built(NODE)

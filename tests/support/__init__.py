@@ -17,6 +17,8 @@ from pathlib import Path
 
 import pytest
 
+from support.privileges import need_privileges
+
 ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 NODE = TARGET / "debug/mumbai-gossip"
@@ -44,6 +46,7 @@ def require(*programs: str) -> None:
 
 def require_root() -> None:
     """Skips the test unless it runs as root."""
+    need_privileges()
     if os.geteuid() != 0:
         pytest.skip("needs root")
 

@@ -40,6 +40,7 @@ def check_names(node, directory):
     wait_until("the running node warns", lambda: WARNING in log.read_text())
 
 
+@pytest.mark.privileged
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_a_name_with_two_addresses_causes_a_warning(language, tmp_path):
     run_isolated(check_names, node_commands()[language], tmp_path)

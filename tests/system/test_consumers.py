@@ -19,9 +19,9 @@ from random import Random
 
 import pytest
 
-from support import PATIENCE, ROOT, free_port, require, run, wait_until
+from support import PATIENCE, ROOT, free_port, require, require_root, run, wait_until
 from support.callers import RATE
-from support.site import HAPROXY, Site
+from support.site import HAPROXY, NGINX_TEMPORARY_FILES, Site
 
 # A consumer starts its program, and returns a function that sends one request and gives the hosts in the response.
 Request = Callable[[], set[str]]
@@ -104,10 +104,9 @@ NGINX = ["nginx", "-p", ".", "-e", "nginx-errors.log", "-c", "nginx.conf"]
 
 def start_nginx(site: Site, upstream: str) -> Request:
     port = free_port()
-    temporary = "".join(f"{kind}_temp_path tmp; " for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     (site.directory / "nginx.conf").write_text(
         f"daemon off; user nobody nogroup; pid nginx.pid; events {{}}\n"
-        f"http {{ access_log off; {temporary}\n{upstream}"
+        f"http {{ access_log off; {NGINX_TEMPORARY_FILES}\n{upstream}"
         f"  server {{ listen 127.0.0.1:{port}; location / {{ proxy_pass http://api; proxy_connect_timeout 1s; }} }} }}"
     )
     site.start("nginx", *NGINX)
@@ -182,11 +181,14 @@ def random_gaps() -> Iterator[float]:
     return map(Random(1).expovariate, repeat(RATE))
 
 
+@pytest.mark.privileged
 @pytest.mark.parametrize("gaps", [steady_gaps, random_gaps])
 @pytest.mark.parametrize("consumer", [traefik, nginx, nginx_dns, haproxy, haproxy_dns, coredns])
 def test_no_request_fails_while_a_dead_host_is_listed(
     site: Site, instances: list[Instance], consumer: Consumer, gaps: Callable[[], Iterator[float]]
 ) -> None:
+    # On recent kernels, `lose_power` needs CAP_NET_ADMIN.
+    require_root()
     request = consumer(site)
     wait_until("it uses both instances", lambda: hosts(request) == {FIRST, SECOND})
     # Sleeping for each gap instead would let the rate drift.

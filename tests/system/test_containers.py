@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from collections.abc import Callable
 from pathlib import Path
@@ -86,6 +87,7 @@ def on_site(scenario: Callable[[Site], None], node: str, directory: Path) -> Non
     scenario(Site(node, directory))
 
 
+@pytest.mark.privileged
 @pytest.mark.parametrize(
     "scenario",
     [
@@ -108,7 +110,7 @@ def test_the_output_keeps_its_acl(site: Site) -> None:
     site.start("agent", site.node, "run", "--id=a", f"--http={site.agents[0][1]}", "--set=api/1=a:1")
     output = site.directory / "list"
     output.touch(0o600)
-    if subprocess.run(["setfacl", "-m", "u:65534:r", output], check=False).returncode:
+    if subprocess.run(["setfacl", "-m", f"u:{os.getuid()}:r", output], check=False).returncode:
         pytest.skip("the file system has no ACLs")
     before = subprocess.check_output(["getfacl", "-p", output])
     site.start("follow", *follow(site, "list", f"--http={site.agents[0][1]}"))

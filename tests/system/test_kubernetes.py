@@ -311,6 +311,7 @@ def run_scenario(name, node_commands):
     SCENARIOS[name]()
 
 
+@pytest.mark.privileged
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_pods_find_each_other_and_keep_their_entries(name):
     require("dnsmasq", "nsenter")

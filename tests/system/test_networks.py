@@ -98,7 +98,7 @@ class Cluster:
         for node in self._nodes.values():
             node.terminate()
         for node in self._nodes.values():
-            node.wait()
+            node.wait(PATIENCE)
 
 
 def wait_for(missing: Callable[[], list[str]]) -> list[str]:
@@ -415,6 +415,7 @@ def run_network(network: Network, programs: dict[str, list[str]], languages: lis
     assert not problems, f"{network.__doc__}: {problems}"
 
 
+@pytest.mark.privileged
 @pytest.mark.parametrize("first", LANGUAGES)
 @pytest.mark.parametrize("network", NETWORKS)
 def test_nodes_converge_or_say_why_they_cannot(network: Network, first: str, tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ import pytest
 from support import NODE, built, require, require_root
 
 
+@pytest.mark.privileged
 def test_systemd_starts_restarts_and_stops_the_service():
     require("systemd-analyze", "systemctl", "unshare", "findmnt", "ip")
     require_root()

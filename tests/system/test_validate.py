@@ -103,6 +103,7 @@ def compare_all(node, directory):
     assert not failures, "\n".join(failures)
 
 
+@pytest.mark.privileged
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_validate_predicts_the_errors_and_warnings_of_run(language, tmp_path):
     require("setpriv")
