@@ -3,12 +3,17 @@
 import json
 import os
 import re
+import shutil
+import stat
 import subprocess
+import sys
+import tempfile
 import threading
+from pathlib import Path
 
 import pytest
 
-from support import LANGUAGES, PATIENCE, node_commands, require
+from support import LANGUAGES, PATIENCE, ROOT, TARGET, node_commands, require
 from support.namespaces import run_isolated
 
 # Without these capabilities, file modes apply to root too.
@@ -90,7 +95,26 @@ def compare(node, flags, starts, is_unwritable):
     assert (status == 0) == starts
 
 
+def open_private_parents(paths):
+    """Lets root reach these paths without capabilities, even below the private home of the user who called sudo.
+
+    A public directory with the same subdirectories covers each private parent, in this mount namespace only.
+    """
+    for parent in sorted({parent for path in paths for parent in Path(path).resolve().parents}):
+        status = parent.stat()
+        if status.st_uid == 0 or status.st_mode & stat.S_IXOTH:
+            continue
+
+        cover = Path(tempfile.mkdtemp(dir="/run"))
+        for child in filter(Path.is_dir, parent.iterdir()):
+            (cover / child.name).mkdir()
+            subprocess.run(["mount", "--rbind", child, cover / child.name], check=True)
+        subprocess.run(["mount", "--rbind", cover, parent], check=True)
+
+
 def compare_all(node, directory):
+    open_private_parents([ROOT, TARGET, sys.executable, shutil.which(node[0]), directory])
+
     failures = []
     for number, (name, (setup, flags, starts)) in enumerate(CASES.items()):
         (directory / str(number)).mkdir()
