@@ -75,6 +75,14 @@ use_python_tools() {
   PATH=$TARGET/venv/bin:$PATH
 }
 
+# Puts a `python3` without any packages on PATH, because a user's Python lacks those of this machine.
+use_bare_python() {
+  install_missing python3:python3-venv
+  python3 -m venv --clear --without-pip "$TARGET/bare-python"
+  PATH=$TARGET/bare-python/bin:$PATH
+  unset PYTHONPATH
+}
+
 # Sets JAVA_HOME, and makes sure that a step uses no other JDK and nothing that another JDK has built.
 use_jdk() {
   install_missing javac:default-jdk-headless mvn:maven

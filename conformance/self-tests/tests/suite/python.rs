@@ -1,7 +1,11 @@
 //! The interpreter for tests that run Python scripts. `python3` may be too old, as it is on macOS.
 
+use std::ffi::OsString;
+use std::path::Path;
+
 use conformance::implementation::command::quote;
-use conformance::implementation::reference::python_executable;
+use conformance::implementation::reference::{python_executable, python_packages};
+use conformance::implementation::test_paths::in_checkout;
 
 /// Returns the command line that runs these arguments with the interpreter that the suite chose.
 pub fn python(arguments: &str) -> String {
@@ -12,4 +16,10 @@ pub fn python(arguments: &str) -> String {
     }
     let interpreter = python_executable().unwrap_or_else(|problem| panic!("{problem}"));
     format!("{} {arguments}", quote(interpreter))
+}
+
+/// Returns the `PYTHONPATH` with which that interpreter can run the Python node, even with a key.
+pub fn module_path() -> OsString {
+    let node = in_checkout("python-node");
+    std::env::join_paths([Path::new(&node)].into_iter().chain(python_packages())).unwrap()
 }

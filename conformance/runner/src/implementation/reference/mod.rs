@@ -9,7 +9,7 @@ mod rust;
 
 use super::command::CommandLine;
 
-pub use python::python_executable;
+pub use python::{python_executable, python_packages};
 pub use rust::REFERENCE_NODE_COMMAND;
 
 /// A node of this repository.

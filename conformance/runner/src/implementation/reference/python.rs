@@ -68,6 +68,15 @@ pub fn python_executable() -> Result<&'static str, String> {
     interpreter().map(|python| python.executable.as_str())
 }
 
+/// Returns the directory that the interpreter needs on its module path to import `cryptography`, if
+/// the suite had to install that package.
+pub fn python_packages() -> Option<&'static Path> {
+    match &interpreter().ok()?.cryptography {
+        Cryptography::InstalledIn(packages) => Some(packages),
+        Cryptography::Present | Cryptography::Missing(_) => None,
+    }
+}
+
 /// A Python that can run the node.
 #[derive(Debug)]
 pub(super) struct Interpreter {
