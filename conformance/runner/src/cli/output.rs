@@ -32,6 +32,9 @@ pub(super) struct Output {
     /// Write an SVG badge with the verdict of each claimed profile
     #[arg(long, value_name = "FILE")]
     badge: Option<PathBuf>,
+    /// Write GitHub Actions commands that annotate a job with the first violated requirements
+    #[arg(long, value_name = "FILE")]
+    annotations: Option<PathBuf>,
     /// Write a directory for each attempt that did not pass, with its datagrams and the nodes'
     /// logs; `replay DIR` runs these cases again
     #[arg(long, value_name = "DIR")]
@@ -61,6 +64,7 @@ enum Format {
     Html,
     Markdown,
     Badge,
+    Annotations,
 }
 
 impl Format {
@@ -71,6 +75,7 @@ impl Format {
             Self::Html => html::page(results, about, cases),
             Self::Markdown => summary::markdown(results),
             Self::Badge => summary::badge(results),
+            Self::Annotations => summary::annotations(results),
         })
     }
 }
@@ -137,6 +142,7 @@ impl Output {
             ("--html", Format::Html, &self.html),
             ("--markdown", Format::Markdown, &self.markdown),
             ("--badge", Format::Badge, &self.badge),
+            ("--annotations", Format::Annotations, &self.annotations),
         ]
         .into_iter()
         .filter_map(|(option, format, file)| Some((option, format, file.as_deref()?)))

@@ -1,5 +1,7 @@
 //! A short summary of a run in Markdown.
 
+mod annotations;
+
 use std::fmt::Write as _;
 
 use super::about::suite_and_specification;
@@ -10,6 +12,7 @@ use super::{Screen, adapter, in_order, matrix, printable, shorten};
 use crate::run::{ProfileVerdict, Results};
 
 pub use super::badge::badge;
+pub use annotations::annotations;
 
 /// The number of characters in one block of a node's text. GitHub discards a job summary of more
 /// than 1 MiB.
