@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use crate::implementation::cargo;
@@ -51,14 +52,23 @@ impl BuildError {
 /// Names a checkout in which an installed suite finds the Java and Python nodes.
 const CHECKOUT_VARIABLE: &str = "MUMBAI_CONFORMANCE_CHECKOUT";
 
-/// Returns the repository that `MUMBAI_CONFORMANCE_CHECKOUT` names. Without the variable, returns the
-/// repository in which Cargo has started this process, or else whose build holds this binary.
+static CHOSEN_CHECKOUT: OnceLock<PathBuf> = OnceLock::new();
+
+/// Names the checkout for the rest of this process. Only the first call has an effect.
+pub fn choose_checkout(root: &Path) {
+    CHOSEN_CHECKOUT.get_or_init(|| root.to_owned());
+}
+
+/// Returns the repository that [`choose_checkout`] or `MUMBAI_CONFORMANCE_CHECKOUT` names. Otherwise
+/// returns the repository in which Cargo has started this process, or else whose build holds this
+/// binary.
 ///
 /// # Errors
 /// [`BuildError::NoCheckout`] for an installed suite.
 pub fn checkout() -> Result<PathBuf, BuildError> {
-    let root = match std::env::var_os(CHECKOUT_VARIABLE).filter(|root| !root.is_empty()) {
-        Some(root) => PathBuf::from(root),
+    let variable = std::env::var_os(CHECKOUT_VARIABLE).filter(|root| !root.is_empty());
+    let root = match CHOSEN_CHECKOUT.get().cloned().or(variable.map(PathBuf::from)) {
+        Some(root) => root,
         None => cargo::workspace().ok_or(BuildError::NoCheckout)?,
     };
     let root = root.canonicalize().ok().filter(|root| root.join("java-node/pom.xml").is_file());
