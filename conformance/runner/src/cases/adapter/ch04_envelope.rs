@@ -26,12 +26,13 @@ pub(crate) fn awkward_values() -> Case {
 /// The node runs twice, with different random seeds. The `pingId`s of its GOSSIPs must look random,
 /// and none may occur in both runs.
 pub(crate) fn restarted() -> Case {
+    const RULE: &str = "MGP1-ENV-007";
+    /// About 60 samples do not show every character in every place, so fewer than 64 bits vary on a
+    /// correct node. A counter, or a random number of 32 bits, stays far below this bound.
+    const MIN_VARYING_BITS: f64 = 48.0;
+
     let case = declare("MGP1-ENV-007/restarted", "a pingId that comes again after a restart");
     case.through_adapter(Needs::Core, |adapter| {
-        const RULE: &str = "MGP1-ENV-007";
-        // A few dozen samples do not show every character in every place, so fewer bits vary.
-        const MIN_VARYING_BITS: f64 = 48.0;
-
         let ping_id = |gossip: &SentDatagram| gossip.message["data"]["pingId"].clone();
         // The two runs have the random seeds 1 and 2.
         let first = Vec::from_iter(watch_gossips(adapter, RULE, 1)?.iter().map(ping_id));

@@ -12,13 +12,19 @@ use crate::virtual_time::claims;
 /// The nodes write and delete ten times `maxEntries` keys, and must accept each write. Then two
 /// keys are deleted while a node is partitioned. They must stay deleted when the partition heals.
 pub(crate) fn deleted_keys() -> Case {
+    const MAX_ENTRIES: usize = 10;
+    /// Far more keys than fit, so a node that counts tombstones soon refuses a write.
+    const KEYS: usize = 10 * MAX_ENTRIES;
+    /// For nodes that cannot reconnect, `failureTimeout` is this many times as long as the
+    /// partition.
+    const TIMEOUT_FACTOR: u64 = 3;
+
     let case = declare(
         "MGP1-STO-011/deleted-keys-free-their-space",
         "counts deleted keys toward maxEntries, or takes them back from a node that was away",
     )
     .also(&["MGP1-SYN-001"]);
     case.through_adapter(Needs::Cluster, |adapter| {
-        const MAX_ENTRIES: usize = 10;
         let mut setup = Setup::of_nodes(3)
             .random_seed(3)
             .ten_times_faster()
@@ -28,11 +34,11 @@ pub(crate) fn deleted_keys() -> Case {
         let can_reconnect = claims(adapter, "profiles", "membership")?;
         let usual_timeout = setup.parameter("failureTimeout");
         if !can_reconnect {
-            setup = setup.with("failureTimeout", 3 * usual_timeout);
+            setup = setup.with("failureTimeout", TIMEOUT_FACTOR * usual_timeout);
         }
         let mut cluster = Cluster::joined(adapter, setup)?;
 
-        write_and_delete_keys(&mut cluster, 10 * MAX_ENTRIES)?;
+        write_and_delete_keys(&mut cluster, KEYS)?;
 
         for key in ["kept", "gone", "gone too"] {
             cluster.set(0, key, 1)?;
@@ -72,14 +78,17 @@ fn write_and_delete_keys(cluster: &mut Cluster<'_>, count: usize) -> Result<(), 
 /// Four isolated nodes each write `maxEntries` keys. When the partitions heal, all nodes must keep
 /// the same entries, twice `maxEntries` in number.
 pub(crate) fn full_stores() -> Case {
+    const MAX_ENTRIES: usize = 20;
+    const CAPACITY: usize = 2 * MAX_ENTRIES;
+    /// The longest wait for the stores, which is 60 `syncInterval`s. A correct node needs a few.
+    const SYNC_SECONDS: u64 = 60;
+
     let case = declare(
         "MGP1-STO-012/full-stores-become-equal",
         "keeps other entries than its members when stores are full",
     )
     .needs_profile("anti-entropy");
     case.through_adapter(Needs::Cluster, |adapter| {
-        const MAX_ENTRIES: usize = 20;
-        const CAPACITY: usize = 2 * MAX_ENTRIES;
         let setup =
             Setup::of_nodes(4).random_seed(4).ten_times_faster().with("maxEntries", MAX_ENTRIES);
         let mut cluster = Cluster::joined(adapter, setup)?;
@@ -95,7 +104,8 @@ pub(crate) fn full_stores() -> Case {
 
         // This wait ends early on a correct node. Other cases assert which keys remain.
         keys.sort_by_key(|key| path(key));
-        cluster.run_until(Micros::seconds(60), |cluster| all_hold(cluster, &keys[..CAPACITY]))?;
+        let limit = Micros::seconds(SYNC_SECONDS);
+        cluster.run_until(limit, |cluster| all_hold(cluster, &keys[..CAPACITY]))?;
 
         // Nodes may relay dropped entries forever, and hold them until their next tick. So stop the
         // traffic, and wait for the last datagrams and the tick after them.
@@ -127,6 +137,8 @@ fn all_hold(cluster: &mut Cluster<'_>, keys: &[String]) -> Result<bool, CaseErro
 /// Each of three nodes in turn registers a key, which its peers must hide during a partition
 /// and show afterward. Then the writer restarts without registering, and must delete the key.
 pub(crate) fn registrations() -> Case {
+    const NODES: usize = 4;
+
     let case = declare(
         "MGP1-STO-015/registrations-follow-their-writer",
         "shows registrations of a dead writer, or hides those of a live one",
@@ -134,7 +146,6 @@ pub(crate) fn registrations() -> Case {
     .also(&["MGP1-STO-014"])
     .needs_profile("anti-entropy");
     case.through_adapter(Needs::Cluster, |adapter| {
-        const NODES: usize = 4;
         let mut cluster =
             Cluster::joined(adapter, Setup::of_nodes(NODES).random_seed(7).ten_times_faster())?;
 

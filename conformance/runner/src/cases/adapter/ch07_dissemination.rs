@@ -1,6 +1,7 @@
 //! Chapter 7: periodic GOSSIPs, and the traffic to hosts that never answer.
 
 use std::net::{IpAddr, SocketAddr};
+use std::ops::RangeInclusive;
 
 use serde_json::{Map, json};
 use simulation::time::Micros;
@@ -15,6 +16,12 @@ use crate::virtual_time::{WALL, run_timeline};
 
 /// The gaps between the node's GOSSIPs to its only peer must vary, within 10 % of a second.
 pub(crate) fn jitter() -> Case {
+    /// The default `gossipInterval` ± 10%, and a millisecond on each side for rounding.
+    const GAPS: RangeInclusive<u64> = 899..=1_101;
+    /// Nearly all of about 30 random gaps differ. A fixed interval gives one length, or up to three
+    /// if the node rounds its times.
+    const MIN_DIFFERENT_GAPS: usize = 4;
+
     let case = declare("MGP1-DIS-001/jitter", "rounds at an exact interval, in step for ever");
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-DIS-001";
@@ -25,9 +32,8 @@ pub(crate) fn jitter() -> Case {
         gaps.sort_unstable();
         gaps.dedup();
 
-        let is_random = gaps.len() > 3;
-        // Each bound has a tolerance of one millisecond.
-        let is_in_range = gaps.iter().all(|gap| (899..=1_101).contains(gap));
+        let is_random = gaps.len() >= MIN_DIFFERENT_GAPS;
+        let is_in_range = gaps.iter().all(|gap| GAPS.contains(gap));
         let expected = "rounds 900 to 1,100 ms apart, at random";
         expect(RULE, expected).that(is_random && is_in_range, format!("{gaps:?} ms"))
     })
@@ -64,14 +70,19 @@ pub(crate) fn order() -> Case {
 /// An attacker sends each of twelve nodes messages of each type that name hosts which never answer.
 /// In the next minute, no such victim may get more than ten times the bytes sent in its name.
 pub(crate) fn no_amplification() -> Case {
+    const NODES: usize = 12;
+    /// The most bytes that a victim may get for each forged byte. A correct node sends at most one
+    /// PONG and one PING for a message, which together are about five times its size. A node that
+    /// keeps probing for the whole minute sends far more.
+    const MAX_FACTOR: u64 = 10;
+
     let case = declare(
         "MGP1-DIS-006/no-amplification",
         "floods a third party because of forged datagrams",
     )
     .also(&["MGP1-DIS-005", "MGP1-DIS-007"]);
     case.through_adapter(Needs::Cluster, |adapter| {
-        const NODES: usize = 12;
-        // Answers are as large as they can be.
+        // Answers are nearly as large as they can be.
         let metadata = json!({"about": "x".repeat(488)});
         let setup = Setup::of_nodes(NODES).random_seed(6).with("metadata", metadata);
         let mut cluster = Cluster::joined(adapter, setup)?;
@@ -96,7 +107,8 @@ pub(crate) fn no_amplification() -> Case {
             let got = cluster.bytes_to_others.get(&host).copied().unwrap_or_default();
             let actual = format!("{got} bytes after {kind} messages of {forged_bytes} bytes");
             let expected = "at most ten times as many bytes to a host that never answered";
-            cluster.expect_that(got <= 10 * forged_bytes, "MGP1-DIS-006", expected, &actual)?;
+            let is_limited = got <= MAX_FACTOR * forged_bytes;
+            cluster.expect_that(is_limited, "MGP1-DIS-006", expected, &actual)?;
         }
         Ok(())
     })

@@ -6,27 +6,31 @@ use simulation::time::Micros;
 use crate::cases::{Case, Needs, declare};
 use crate::cluster::{Cluster, Setup};
 use crate::spec::fixtures::one_peer;
-use crate::spec::message;
+use crate::spec::{message, parameters};
 use crate::verdict::CaseError;
 use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
 
 /// A node joins two nodes that hold more entries than a few datagrams can carry. It must report
 /// that it is synchronized, and hold all entries when it does.
 pub(crate) fn newcomer() -> Case {
+    /// More entries than a few datagrams can carry, so that the exchange needs many requests.
+    const ENTRIES: usize = 500;
+    /// The exchange starts within one `syncInterval`, and may last for ten (MGP1-SYN-006).
+    const SYNC_INTERVALS: u64 = 11;
+
     let case =
         declare("MGP1-SYN-007/newcomer", "reports that it is synchronized too early, or never");
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::of_nodes(2).random_seed(9))?;
-        for number in 0..500 {
+        for number in 0..ENTRIES {
             cluster.set(number % 2, &format!("key-{number}"), number)?;
         }
         cluster.run_for(Micros::seconds(10))?;
 
         let clock_skew = 0;
         let node = cluster.join(None, clock_skew)?;
-        // The exchange starts within one `syncInterval`, and may last for ten (MGP1-SYN-006).
-        let within =
-            Micros::millis(11 * cluster.parameter("syncInterval")) + cluster.detection_time();
+        let within = Micros::millis(SYNC_INTERVALS * cluster.parameter("syncInterval"))
+            + cluster.detection_time();
         let synced_after = cluster.run_until(within, |cluster| {
             Ok(cluster.reports_of(node, "synchronized").next().is_some())
         })?;
@@ -61,7 +65,7 @@ pub(crate) fn syncs_soon() -> Case {
 
 /// Waits one round of the default `gossipInterval` for the first request of an exchange.
 fn wait_for_exchange(runner: &mut TimelineRunner<'_>) -> Result<(), CaseError> {
-    let within = 1_000 + runner.tolerance();
+    let within = parameters::default("gossipInterval") + runner.tolerance();
     let expected = format!("a SYNC request for the empty prefix within {within} ms");
     runner.wait_for(within, |runner| {
         runner.expect(&expected).that(runner.sent.iter().any(SentDatagram::starts_exchange), "none")

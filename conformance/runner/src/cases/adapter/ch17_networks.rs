@@ -83,22 +83,25 @@ fn check_same_run(runner: &TimelineRunner<'_>) -> Result<(), CaseError> {
 
 /// Starts many nodes that differ only in their random seed. Each must choose a new, random `run`.
 fn random_runs(seed: Seed) -> Case {
+    const RULE: &str = "MGP1-NET-001";
+    const STARTS: usize = 64;
+    /// So few samples do not show every character in every place. With 64 random bits, 57 to 64
+    /// bits vary, depending on the alphabet. A `run` with 48 random bits in hex or Base64 stays
+    /// below this bound.
+    const MIN_VARYING_BITS: f64 = 54.0;
+    /// The period of the probes to a seed (MGP1-LIV-014), after which the node has sent a message.
+    const FIRST_MESSAGE_TIME: u64 = 500;
+
     let case = declare(
         "MGP1-NET-001/random-bits",
         "repeats the `run` of an earlier start, or chooses it with too few random bits",
     );
     case.through_adapter(Needs::Core, move |adapter| {
-        const RULE: &str = "MGP1-NET-001";
-        const STARTS: usize = 64;
-        // So few samples do not show every character in every place. With 64 random bits, 57 to 64
-        // bits vary, depending on the alphabet.
-        const MIN_VARYING_BITS: f64 = 54.0;
-
         let mut runs = BTreeSet::new();
         for start in 0..STARTS {
             let settings = config(json!({"randomSeed": seed.number(&format!("run {start}"))}));
             run_timeline(adapter, RULE, &settings, WALL, &one_peer(), |runner| {
-                runner.advance(500)?;
+                runner.advance(FIRST_MESSAGE_TIME)?;
 
                 let run = runner.sent.first().and_then(|sent| sent.extensions.run.clone());
                 let run = runner.expect("a first message with a valid `run`").some(run, "none")?;
@@ -226,8 +229,11 @@ fn many_members(seed: Seed) -> Case {
 /// the uncompressed size what fits, so a long text also counts as a full datagram.
 fn check_sent_sizes(sent: &[SentDatagram], limit: usize) -> Result<(), CaseError> {
     let size = |sent: &SentDatagram| sent.bytes.len();
+    // A correct node leaves less room than its next entry or heartbeat needs. This bound only
+    // decides whether a pass says anything, and never causes a failure.
+    let nearly_full = limit * 3 / 4;
     let has_filled_a_datagram =
-        sent.iter().any(|sent| sent.message.to_string().len() > limit * 3 / 4);
+        sent.iter().any(|sent| sent.message.to_string().len() > nearly_full);
     if has_filled_a_datagram {
         return check_largest(sent, size, limit);
     }

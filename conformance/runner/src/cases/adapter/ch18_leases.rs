@@ -55,6 +55,12 @@ fn check_leases(
     settings: &Map<String, Value>,
     writer_count: u16,
 ) -> Result<(), CaseError> {
+    const WRITTEN_AT: u64 = 1_000;
+    /// A broadcast needs no `leases`, so it must be over before the datagrams are checked.
+    const BROADCAST_OVER: u64 = 1_500;
+    /// A periodic GOSSIP comes within 1,100 ms (MGP1-DIS-001), while the entries are still recent.
+    const GOSSIP_SENT: u64 = BROADCAST_OVER + 1_200;
+
     let mut writers = numbered_peers(writer_count);
     for writer in &mut writers {
         // A path is a hash, so the ids are long and hardly compress.
@@ -64,14 +70,13 @@ fn check_leases(
     let member = writers[0].address;
 
     run_timeline(adapter, RULE, settings, WALL, &writers, |runner| {
-        runner.play(json!({"at": 1_000}))?;
+        runner.play(json!({"at": WRITTEN_AT}))?;
         let mut entries = Map::new();
         for writer in &writers {
             entries.insert(writer.id.clone(), registration(json!(1), WALL, &writer.id));
         }
         runner.receive_now(member, "GOSSIP", json!({"localData": entries}))?;
-        // A broadcast needs no `leases`, so it must be over before the datagrams are checked.
-        runner.play(json!({"at": 1_500, "expect": {}}))?;
+        runner.play(json!({"at": BROADCAST_OVER, "expect": {}}))?;
 
         runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
         check_items(runner, "an answer with recent entries")?;
@@ -79,7 +84,7 @@ fn check_leases(
         runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
         check_items(runner, "a SYNC response")?;
 
-        runner.advance(2_700)?;
+        runner.advance(GOSSIP_SENT)?;
         check_items(runner, "a probe with recent entries")
     })
 }

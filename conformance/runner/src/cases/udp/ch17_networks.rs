@@ -18,6 +18,9 @@ use crate::verdict::CaseError;
 
 /// The valid `run` of the member behind NAT.
 const RUN: &str = "run-of-the-member";
+/// The entries of the cases about sizes have so many lengths that some datagram gets nearly full.
+const BATCHES: usize = 24;
+const ENTRIES_PER_BATCH: usize = 12;
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     vec![
@@ -54,6 +57,11 @@ fn every_message() -> Case {
 /// Two node processes must have clearly different `run`s. The second node also shows messages that
 /// the shared node need not send to one member: a broadcast, a SYNC request and the leave message.
 fn each_start() -> Case {
+    /// The fewest places in which the two `run`s must differ. The chance that two random `run`s
+    /// differ in fewer is about one in a million. A counter, or 20 random bits in hex, differs in
+    /// fewer.
+    const MIN_DIFFERENCES: usize = 7;
+
     let case = declare(
         "MGP1-NET-001/each-start",
         "chooses the same `run`, or nearly the same, at each start",
@@ -69,14 +77,15 @@ fn each_start() -> Case {
 
         harness.pacer(&node)?.wait(node.timing.gossip_interval)?;
         node.process().terminate(harness.timeout());
-        member.wait_within(0, harness.timeout() / 4, |message| message.kind() == "MEMBERSHIP");
+        // The wait is short, because a node without the profile `membership` need not send this.
+        let brief_wait = harness.timeout() / 4;
+        member.wait_within(0, brief_wait, |message| message.kind() == "MEMBERSHIP");
         let second = check_same_run(&member.all_received())?;
 
         let differences = first.chars().zip(second.chars()).filter(|(a, b)| a != b).count();
-        // The chance that two random runs differ in fewer places is below one in a million.
         let expected = "a new `run` with 64 random bits at each start";
         expect("MGP1-NET-001", expected)
-            .that(differences >= 7, format!("{first:?} and then {second:?}"))
+            .that(differences >= MIN_DIFFERENCES, format!("{first:?} and then {second:?}"))
     })
 }
 
@@ -197,6 +206,9 @@ fn check_ignored(member: &UdpPeer, nat: &UdpPeer, kind: &str, what: &str) -> Res
 /// A member sends probes and a SYNC request through NAT. A PONG without heartbeats or entries must
 /// go to the source address. Any other PONG and the SYNC response must go to the member's address.
 fn where_replies_go() -> Case {
+    /// The SYNC request is repeated this often within the timeout, because datagrams can be lost.
+    const REQUESTS: u32 = 20;
+
     let case = declare(
         "MGP1-NET-003/where-replies-go",
         "sends a small reply to the member's address, or a large one to the source address",
@@ -218,7 +230,7 @@ fn where_replies_go() -> Case {
         let has_response = harness.wait_until(|| {
             harness.join(&member)?;
             nat.send("SYNC", json!({"prefix": prefix, "digests": {}}));
-            Ok(member.wait_for_sync_response(&prefix, 0, harness.timeout() / 20).is_some())
+            Ok(member.wait_for_sync_response(&prefix, 0, harness.timeout() / REQUESTS).is_some())
         })?;
         let expected = "the response to a SYNC request through NAT at the member's address";
         expect("MGP1-NET-002", expected).that(has_response, "none")?;
@@ -271,6 +283,11 @@ fn is_large(answer: &ReceivedDatagram) -> bool {
 /// A member stops answering, but keeps sending through NAT. Its heartbeat must keep aging. A
 /// heartbeat shows the last sign of life of a member long before the member is SUSPECT.
 fn heartbeat_keeps_aging() -> Case {
+    /// The tenths of a second by which the heartbeat must be older than the messages through NAT.
+    /// The node rounds up and the suite rounds down, so a node that counts those messages stays
+    /// within this margin. On a correct node, the heartbeat passes it after 300 ms.
+    const ROUNDING_MARGIN: u64 = 2;
+
     let case = declare(
         "MGP1-NET-004/heartbeat-keeps-aging",
         "counts a message through NAT as a sign of life",
@@ -301,9 +318,8 @@ fn heartbeat_keeps_aging() -> Case {
             });
             let answer = watcher.fetch_heartbeats()?;
             age = answer.heartbeat(member.address());
-            // The margin of two units allows for rounding.
             let age_of_messages = answer.sent_at().saturating_sub(sent) / HEARTBEAT_UNIT;
-            Ok(age.is_some_and(|age| age > age_of_messages + 2))
+            Ok(age.is_some_and(|age| age > age_of_messages + ROUNDING_MARGIN))
         })?;
 
         let expected = "the heartbeat of a member to age while it only sends through NAT";
@@ -356,8 +372,6 @@ fn check_full_datagrams(
     let member = harness.join_member("member", &node)?;
     let mut random = seed.rng("full datagrams");
 
-    const BATCHES: usize = 24;
-    const ENTRIES_PER_BATCH: usize = 12;
     for batch in 0..BATCHES {
         // Each batch may have longer values than the one before.
         let mut entries = json!({});

@@ -15,7 +15,7 @@ use crate::cases::udp::shared::entries::send_until_stored;
 use crate::cases::udp::shared::leases::{
     ask_if_accepted, describe_item, fetch_item_for, node_and_reader, unsynchronized_node,
 };
-use crate::cases::udp::shared::timing::HOUR;
+use crate::cases::udp::shared::timing::{HOUR, latest_time};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -23,6 +23,9 @@ use crate::oracle::LeaseItem;
 use crate::spec::message::{registration, wall_ms, with};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+
+/// A lease that has to expire during a case, in `gossipInterval`s. The suite waits 20 for that.
+const SHORT_LEASE_INTERVALS: u64 = 3;
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
@@ -63,6 +66,9 @@ fn wait_for_item_in(
     agent: &Agent,
     kind: &str,
 ) -> Result<Option<LeaseItem>, CaseError> {
+    /// The agent renews its registration this often within the timeout, which keeps it recent.
+    const RENEWALS: u32 = 40;
+
     let Agent { peer, id, .. } = agent;
     let item = |message: &ReceivedDatagram| message.extensions.leases.get(id).copied();
     let carries_registration = |message: &ReceivedDatagram| {
@@ -75,10 +81,9 @@ fn wait_for_item_in(
 
     let mut found = None;
     harness.wait_until(|| {
-        // Renewing the registration keeps it recent.
         peer.send_entries(json!({id: registration(json!(1), wall_ms(), id)}));
         peer.fetch_heartbeats()?;
-        found = peer.wait_within(0, harness.timeout() / 40, carries_registration);
+        found = peer.wait_within(0, harness.timeout() / RENEWALS, carries_registration);
         Ok(found.is_some())
     })?;
     Ok(found.as_ref().and_then(item))
@@ -96,7 +101,7 @@ fn countdown() -> Case {
         let (node, reader) = node_and_reader(harness)?;
         let timing = node.timing;
         let long = Agent::join(harness, &node, json!(HOUR))?;
-        let short_lease = 3 * timing.gossip_interval;
+        let short_lease = SHORT_LEASE_INTERVALS * timing.gossip_interval;
         let short = Agent::join(harness, &node, json!(short_lease))?;
         check_named_in_response(&reader, &long)?;
 
@@ -106,7 +111,7 @@ fn countdown() -> Case {
 
         // A command without {dead_retention_ms} keeps the member for longer than this case waits.
         let until_removed =
-            timing.dead_retention.min(timing.failure_timeout) + 2 * timing.gossip_interval;
+            latest_time(timing.dead_retention.min(timing.failure_timeout), timing.gossip_interval);
         let delay = Duration::from_millis(timing.verify_timeout + until_removed);
         let has_counted_down = harness.wait_longer(delay, || {
             harness.sleep_ms(timing.gossip_interval / 4);
@@ -132,14 +137,18 @@ fn countdown() -> Case {
 
 /// Checks the one-hour lease of an agent that left at the time `left`. Returns the remaining time.
 fn check_still_running(reader: &UdpPeer, agent: &Agent, left: u64) -> Result<u64, CaseError> {
-    const TOLERANCE: u64 = 10;
+    /// The milliseconds by which the node's clock may have outrun the suite's. A correct node
+    /// starts the countdown only when the agent is DEAD, so it has counted less than the time since
+    /// `left`. A lease that ends early or runs fast fails.
+    const CLOCK_TOLERANCE: u64 = 10;
+
     let item = fetch_item(reader, agent)?;
     let elapsed = wall_ms() - left;
     let expected = format!("a running lease with its member's cutoff {}", agent.started);
     expect("MGP1-LEA-001", expected)
         .that(item.is_none_or(|item| item.cutoff == agent.started), describe_item(item))?;
 
-    let running = item.filter(|item| item.time + elapsed + TOLERANCE >= HOUR);
+    let running = item.filter(|item| item.time + elapsed + CLOCK_TOLERANCE >= HOUR);
     let expected = format!("a lease of {HOUR} ms to keep running after its member left");
     let running = expect("MGP1-LEA-001", expected)
         .some(running, format!("{} after {elapsed} ms", describe_item(item)))?;
@@ -288,7 +297,7 @@ fn new_address() -> Case {
         let timing = node.timing;
         agent.restart(harness, json!(1))?;
         agent.leave();
-        harness.pacer(&node)?.wait(timing.verify_timeout + 2 * timing.gossip_interval)?;
+        harness.pacer(&node)?.wait(latest_time(timing.verify_timeout, timing.gossip_interval))?;
         check("after the member at the writer's first address has left")
     })
 }
@@ -296,6 +305,10 @@ fn new_address() -> Case {
 /// A node with a lease receives a registration of its previous run. With a long lease, the node
 /// must keep the registration. With a short lease, the node must soon delete the registration.
 fn own_lease() -> Case {
+    /// For how many `gossipInterval`s the registration must stay. A node that ignores its lease
+    /// deletes it within one (MGP1-STO-015).
+    const KEPT_INTERVALS: u64 = 3;
+
     let case = declare(
         "MGP1-LEA-001/own-lease",
         "does not announce its lease, or deletes its previous registrations at once or never",
@@ -309,7 +322,7 @@ fn own_lease() -> Case {
 
         let (node, member) = restarted_node(harness, HOUR)?;
         let interval = node.timing.gossip_interval;
-        harness.pacer(&node)?.wait(3 * interval)?;
+        harness.pacer(&node)?.wait(KEPT_INTERVALS * interval)?;
         let is_gone = is_deleted(&member)?;
         let expected = "a node to keep the registrations of its previous run during its lease";
         expect("MGP1-LEA-003", expected).that(!is_gone, "a tombstone")?;
@@ -319,7 +332,7 @@ fn own_lease() -> Case {
         let is_right = item.is_some_and(|item| item.cutoff == 0 && item.time <= HOUR);
         expect("MGP1-LEA-004", expected).that(is_right, describe_item(item))?;
 
-        let (_node, member) = restarted_node(harness, 3 * interval)?;
+        let (_node, member) = restarted_node(harness, SHORT_LEASE_INTERVALS * interval)?;
         let is_gone = harness.wait_until(|| is_deleted(&member))?;
         let expected = "a tombstone for a registration of the previous run after the lease";
         expect("MGP1-LEA-003", expected).that(is_gone, "the registration")

@@ -11,6 +11,10 @@ use crate::cluster::{Cluster, FORGERIES, Setup, send_forgeries};
 use crate::verdict::CaseError;
 
 const HOUR: i64 = 3_600_000;
+/// By less than this many milliseconds, a reported clock difference may be off. A correct node is
+/// off by at most a round trip, which takes about 10 ms here. A wrong sign or unit is off by far
+/// more.
+const SKEW_TOLERANCE: u64 = 1_000;
 
 /// One of six nodes is killed, and the cluster gets forged datagrams for ten rounds. Correct nodes
 /// list no forged member, mark only the killed node DEAD, and still spread a write.
@@ -83,6 +87,10 @@ pub(crate) fn idle_cluster() -> Case {
 /// A second process joins with the id of a node, and its slow clock makes it look older. Both must
 /// report the conflict and stay ALIVE.
 pub(crate) fn no_impersonation() -> Case {
+    /// The first process is a seed of the second, so the two probe each other at once, and a report
+    /// may wait for one tick. The limit only ends the wait for a node that never reports.
+    const REPORT_SECONDS: u64 = 5;
+
     let case = declare(
         "MGP1-LIV-021/one-id-twice",
         "lets a second process with the same id replace the first",
@@ -96,13 +104,14 @@ pub(crate) fn no_impersonation() -> Case {
         let second = cluster.join(Some(&id), -HOUR)?;
         let second_address = cluster.nodes()[second].address.to_string();
 
-        let reported_after = cluster.run_until(Micros::seconds(5), |cluster| {
+        let reported_after = cluster.run_until(Micros::seconds(REPORT_SECONDS), |cluster| {
             Ok(has_reported_conflict(cluster, first, &second_address)
                 && has_reported_conflict(cluster, second, &first_address))
         })?;
-        let expected = "both report the address of the other one within 5 s";
+        let expected =
+            format!("both report the address of the other one within {REPORT_SECONDS} s");
         let both_report = reported_after.is_some();
-        cluster.expect_that(both_report, "MGP1-LIV-021", expected, "one of them does not")?;
+        cluster.expect_that(both_report, "MGP1-LIV-021", &expected, "one of them does not")?;
         cluster.expect_all_alive("after a second process has come")?;
 
         cluster.set(0, "key", 1)?;
@@ -123,6 +132,11 @@ fn has_reported_conflict(cluster: &Cluster<'_>, node: usize, address: &str) -> b
 /// A node joins with a clock that is an hour slow, and another node's clock jumps a minute ahead.
 /// Each node must report every member whose clock is off by more than `clockWarning`.
 pub(crate) fn wrong_clocks() -> Case {
+    /// Only an answer shows a clock, and a node probes one of its four members at random each
+    /// second. The chance that a correct node misses a member for this long is below one in a
+    /// million.
+    const REPORT_SECONDS: u64 = 60;
+
     let case = declare(
         "MGP1-LIV-023/wrong-clocks-are-named",
         "does not report the wrong clock of a member",
@@ -133,7 +147,8 @@ pub(crate) fn wrong_clocks() -> Case {
         cluster.join(None, -HOUR)?;
         cluster.step_clock(1, 60_000);
 
-        cluster.run_until(Micros::seconds(60), |cluster| Ok(unreported_skew(cluster).is_none()))?;
+        let limit = Micros::seconds(REPORT_SECONDS);
+        cluster.run_until(limit, |cluster| Ok(unreported_skew(cluster).is_none()))?;
         let unreported = unreported_skew(&cluster);
         let (node, other) = unreported.unwrap_or_default();
         let expected = format!("{} and its difference reported", cluster.nodes()[other].id);
@@ -142,7 +157,7 @@ pub(crate) fn wrong_clocks() -> Case {
     })
 }
 
-/// Finds a node, and a member whose clock skew that node has not reported to within a second.
+/// Finds a node, and a member whose clock skew that node has not reported correctly.
 fn unreported_skew(cluster: &Cluster<'_>) -> Option<(usize, usize)> {
     for (node_number, node) in cluster.nodes().iter().enumerate() {
         for (member_number, member) in cluster.nodes().iter().enumerate() {
@@ -150,7 +165,7 @@ fn unreported_skew(cluster: &Cluster<'_>) -> Option<(usize, usize)> {
             let address = member.address.to_string();
             let is_reported = cluster.reports_of(node_number, "clockSkew").any(|event| {
                 let difference = event["difference"].as_i64().unwrap_or_default();
-                event["address"] == address && difference.abs_diff(skew) < 1_000
+                event["address"] == address && difference.abs_diff(skew) < SKEW_TOLERANCE
             });
             if skew != 0 && !is_reported {
                 return Some((node_number, member_number));

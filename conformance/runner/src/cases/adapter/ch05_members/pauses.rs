@@ -13,6 +13,10 @@ use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
 
 const PAUSE_START: u64 = 1_000;
 const PAUSE_END: u64 = 21_000;
+/// How long after the pause the members must still be ALIVE. A node that counts the pause changes
+/// their states within a tick, which is 250 ms. For a correct node, the first timeout to expire is
+/// the `verifyTimeout` of 2,000 ms.
+const WATCH_TIME: u64 = 500;
 
 /// The datagram that ends the pause.
 struct FirstDatagram {
@@ -75,5 +79,7 @@ fn check_pause(
 
     let changes =
         [healthy, unverified].map(|address| json!({"event": "member", "address": address}));
-    runner.play(json!({"at": PAUSE_END + 500, "expect": {"members": alive, "notEvents": changes}}))
+    runner.play(
+        json!({"at": PAUSE_END + WATCH_TIME, "expect": {"members": alive, "notEvents": changes}}),
+    )
 }

@@ -19,13 +19,16 @@ pub(crate) const PREREQUISITE_OF_CLUSTERS: &str = "MGP1-LIV-002/time-in-transit"
 /// The node must probe its seed node, which answers, and list it as a member after two seconds.
 /// Nearly every other case needs a member, so the runner skips them if this case fails.
 pub(crate) fn first_member() -> Case {
+    /// A node probes its seed every 500 ms (MGP1-LIV-014), and the seed answers at once.
+    const JOIN_TIME: u64 = 2_000;
+
     let case = declare("MGP1-LIV-003/first-member", "does not add a seed that answers its probe")
         .also(&["MGP1-LIV-014"])
         .at_level(Level::Basic);
     case.through_adapter(Needs::Core, |adapter| {
         let peers = one_peer();
         run_timeline(adapter, "MGP1-LIV-003", &Map::new(), WALL, &peers, |runner| {
-            runner.advance(2_000)?;
+            runner.advance(JOIN_TIME)?;
 
             let probe = runner.sent.iter().find(|sent| sent.is_probe());
             expect("MGP1-LIV-014", "a probe to the seed").some(probe, "none")?;
@@ -45,6 +48,9 @@ pub(crate) fn first_member() -> Case {
 /// there. The runner therefore skips the clusters if this case fails.
 pub(crate) fn time_in_transit() -> Case {
     const RULE: &str = "MGP1-LIV-002";
+    /// Five tenths of a second, so a node that adds this time finds the heartbeat clearly older.
+    const TRANSIT: u64 = 500;
+
     let case = declare(
         PREREQUISITE_OF_CLUSTERS,
         "adds a probe's time in transit to its heartbeats instead of comparing the numbers",
@@ -60,8 +66,7 @@ pub(crate) fn time_in_transit() -> Case {
                 return Err(CaseError::Skipped("an answer lacks a heartbeat".to_owned()));
             };
 
-            let transit = 500;
-            let answered = exchange_heartbeats(runner, prober, json!({&other: age}), transit)?;
+            let answered = exchange_heartbeats(runner, prober, json!({&other: age}), TRANSIT)?;
 
             let repeated = answered[&other].as_u64();
             runner

@@ -13,6 +13,9 @@ use crate::verdict::CaseError;
 const NODES: usize = 6;
 const ATTACK_DATAGRAMS: usize = 2_000;
 const ATTACK_PAUSE: Micros = Micros::millis(5);
+/// The longest wait for equal stores at the end. Its three default `syncInterval`s let exchanges
+/// repair what the network has lost, so only a write that no longer spreads is missing afterward.
+const CONVERGENCE_SECONDS: u64 = 30;
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![enable(), replace_keys(), attack_without_key()]
@@ -51,7 +54,7 @@ impl<'a> BusyCluster<'a> {
         let actual = format!("{} times", cluster.suspicions);
         cluster.expect_that(cluster.suspicions == 0, requirement, &expected, &actual)?;
 
-        cluster.run_until(Micros::seconds(30), Cluster::all_equal)?;
+        cluster.run_until(Micros::seconds(CONVERGENCE_SECONDS), Cluster::all_equal)?;
         let mut gaps = Vec::new();
         for node in 0..NODES {
             let entries = cluster.state(node)?["entries"].take();
@@ -69,6 +72,10 @@ impl<'a> BusyCluster<'a> {
 /// A plaintext cluster enables encryption in three rolling restarts, one for each value of `plain`.
 /// No member may become SUSPECT, and no write may be lost.
 fn enable() -> Case {
+    /// The longest wait for a restarted node to be synchronized, which takes about one
+    /// `syncInterval`. Reaching this limit is no failure.
+    const SYNC_SECONDS: u64 = 12;
+
     let case = declare(
         "MGP1-SEA-001/enabled-step-by-step",
         "loses members or writes while a running cluster changes to sealed datagrams",
@@ -87,7 +94,7 @@ fn enable() -> Case {
                 busy.cluster.start(node)?;
                 busy.write_for_a_second()?;
                 // The entries are lost if all nodes restart before they have loaded them.
-                let limit = Micros::seconds(12);
+                let limit = Micros::seconds(SYNC_SECONDS);
                 busy.cluster
                     .run_until(limit, |cluster| Ok(cluster.nodes()[node].is_synchronized))?;
             }

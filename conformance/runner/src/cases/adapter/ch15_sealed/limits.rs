@@ -39,12 +39,13 @@ pub(crate) fn key_files_at_limits() -> Case {
 /// a PING that is as old as the window, and reject one that is 1 ms older.
 /// No requirement obliges a node to accept these settings, but a node that does must follow them.
 pub(crate) fn longest_window() -> Case {
+    const LONGEST: u64 = 2_000;
+
     let case = declare(
         "MGP1-SEA-008/longest-window",
         "shortens a `sealWindow` that is a third of `tombstoneRetention`",
     );
     case.may_skip().through_adapter(Needs::Core, |adapter| {
-        const LONGEST: u64 = 2_000;
         let retention = WINDOWS_PER_RETENTION.most.unsigned_abs() * LONGEST;
         let peer = one_peer()[0].address;
         let now = Now { wall: WALL, mono: 0 };

@@ -13,6 +13,13 @@ use crate::verdict::CaseError;
 const TWO_DAYS: i64 = 2 * 86_400_000;
 /// The node that writes the key in `MGP1-REC-012/values`.
 const WRITER: usize = 3;
+/// The time for an entry to reach all nodes after a clock is corrected: three `syncInterval`s. The
+/// next exchange starts within one, and the node then broadcasts the entry (MGP1-REC-007). A node
+/// that drops the entry, or keeps its date, never delivers it.
+const REWRITE_SECONDS: u64 = 30;
+/// Like [`REWRITE_SECONDS`], with one more `reconnectInterval` for a partition that has just
+/// healed.
+const CONVERGENCE_SECONDS: u64 = 40;
 
 /// Declares a case that replays files of `scenarios/recovery`. In these files, a node that violates
 /// the case's requirement also violates `$invariant`.
@@ -161,7 +168,7 @@ fn own_writes_arrive() -> Case {
             cluster.run_for(Micros::seconds(2))?;
             cluster.step_clock(writer, -TWO_DAYS);
 
-            let within = Micros::seconds(30);
+            let within = Micros::seconds(REWRITE_SECONDS);
             cluster.expect_convergence_within(within, "MGP1-REC-007", &written, json!("new"))?;
             wait_for_tombstones(&mut cluster, &deleted)?;
         }
@@ -172,7 +179,7 @@ fn own_writes_arrive() -> Case {
 /// Polls the nodes' stores, because readers cannot tell a tombstone from a missing key.
 fn wait_for_tombstones(cluster: &mut Cluster<'_>, deleted: &str) -> Result<(), CaseError> {
     let mut lacking = Vec::new();
-    for _ in 0..30 {
+    for _ in 0..REWRITE_SECONDS {
         lacking.clear();
         for node in cluster.up() {
             if cluster.state(node)?["entries"][deleted]["deleted"] != true {
@@ -185,7 +192,7 @@ fn wait_for_tombstones(cluster: &mut Cluster<'_>, deleted: &str) -> Result<(), C
         cluster.run_for(Micros::seconds(1))?;
     }
 
-    let expected = format!("a tombstone for {deleted:?} at all nodes within 30 s");
+    let expected = format!("a tombstone for {deleted:?} at all nodes within {REWRITE_SECONDS} s");
     let actual = format!("none at {}", lacking.join(", "));
     cluster.expect_that(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)
 }
@@ -201,7 +208,7 @@ fn newest_value_stays() -> Case {
 
             scenario(&mut cluster)?;
 
-            let within = Micros::seconds(40);
+            let within = Micros::seconds(CONVERGENCE_SECONDS);
             cluster.expect_convergence_within(within, "MGP1-REC-012", "key", json!("new"))?;
         }
         Ok(())
@@ -219,9 +226,13 @@ fn writer_is_gone(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
 
 /// Only node 0 accepts a future-dated write. It corrects its clock, and misses the next write.
 fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
-    // Node 0 learns the writer's clock only from an answer, and it probes members at random.
+    /// Node 0 learns the writer's clock only from an answer, and it probes members at random.
+    const REPORT_WAIT: Micros = Micros::seconds(60);
+    /// Longer than `syncInterval`, so that node 0 completes an exchange and could adopt "old".
+    const EXCHANGE_WAIT: Micros = Micros::seconds(12);
+
     cluster.step_clock(WRITER, TWO_DAYS);
-    cluster.run_until(Micros::seconds(60), |cluster| {
+    cluster.run_until(REPORT_WAIT, |cluster| {
         Ok(cluster.reports_of(0, "clockSkew").next().is_some())
     })?;
 
@@ -229,13 +240,13 @@ fn writer_goes_on(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     cluster.set(WRITER, "key", "old")?;
     cluster.run_for(Micros::seconds(1))?;
     step_clocks(cluster, &[0], -TWO_DAYS)?;
-    cluster.run_for(Micros::seconds(12))?;
+    cluster.run_for(EXCHANGE_WAIT)?;
 
     // Once the writer's clock is right, node 0 may adopt "old" before the writer rewrites "new".
     cluster.separate(&[0]);
     cluster.set(WRITER, "key", "new")?;
     cluster.step_clock(WRITER, -TWO_DAYS);
-    cluster.run_until(Micros::seconds(40), |cluster| {
+    cluster.run_until(Micros::seconds(CONVERGENCE_SECONDS), |cluster| {
         Ok(cluster.get(1, "key")?["value"] == "new" && cluster.get(2, "key")?["value"] == "new")
     })?;
     cluster.rejoin(&[0]);
@@ -269,6 +280,10 @@ fn step_clocks(cluster: &mut Cluster<'_>, nodes: &[usize], by: i64) -> Result<()
 /// A node joins two members, the older of which has a clock that is two days fast. The node should
 /// still become synchronized, by choosing the other member as its partner.
 fn oldest_is_fast() -> Case {
+    /// Enough for two exchanges, even if each waits for a whole `syncInterval`. A node that keeps
+    /// its first partner is never synchronized.
+    const SYNC_SECONDS: u64 = 25;
+
     let case = declare(
         "MGP1-REC-013/oldest-is-fast",
         "is never synchronized, because it always asks the one member whose clock is fast",
@@ -281,10 +296,11 @@ fn oldest_is_fast() -> Case {
 
         let clock_skew = 0;
         let new = cluster.join(None, clock_skew)?;
-        let done = cluster
-            .run_until(Micros::seconds(25), |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
+        let limit = Micros::seconds(SYNC_SECONDS);
+        let done = cluster.run_until(limit, |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
 
         let expected = "a new node is synchronized";
-        cluster.expect_that(done.is_some(), "MGP1-REC-013", expected, "not after 25 s")
+        let actual = format!("not after {SYNC_SECONDS} s");
+        cluster.expect_that(done.is_some(), "MGP1-REC-013", expected, &actual)
     })
 }

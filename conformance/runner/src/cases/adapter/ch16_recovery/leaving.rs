@@ -14,6 +14,13 @@ use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeli
 const RULE: &str = "MGP1-REC-010";
 /// When the node is told to stop. Its members fall silent at the same time.
 const STOP: u64 = 6_000;
+/// The time for one round, in milliseconds. A round is due every 500 ms and may start 250 ms late,
+/// MGP1-DIS-005 can forbid its probes, and its broadcast may take one `broadcastInterval` for each
+/// datagram. A node that does not repeat a write never sends it.
+const ROUND_TIME: u64 = 2_000;
+/// How long after the last answer the node must be ready to leave. That is more than a tick of 250
+/// ms, and less than the 500 ms between two rounds.
+const READY_TIME: u64 = 300;
 
 pub(crate) fn cases() -> Vec<Case> {
     // An adapter need not have the operation `stop`.
@@ -54,12 +61,11 @@ fn last_thousand() -> Case {
     })
 }
 
-/// Waits until the node has sent each of these keys. A round may start late, and its broadcast may
-/// take one `broadcastInterval` for each datagram.
+/// Waits until the node has sent each of these keys.
 fn wait_for_rebroadcast(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Result<(), CaseError> {
     let mut missing: BTreeSet<&String> = keys.iter().collect();
     let expected = format!("its last {} writes to be broadcast again within 2 s", keys.len());
-    runner.wait_for(2_000, |runner| {
+    runner.wait_for(ROUND_TIME, |runner| {
         for sent in &runner.sent {
             let entries = sent.message["data"]["localData"].as_object();
             for key in entries.into_iter().flat_map(Map::keys) {
@@ -109,7 +115,7 @@ fn check_leaves_after_rounds(
             }
         }
 
-        runner.play(json!({"at": runner.now().mono + 300, "expect": {"unsent": false}}))
+        runner.play(json!({"at": runner.now().mono + READY_TIME, "expect": {"unsent": false}}))
     })
 }
 
@@ -117,10 +123,11 @@ fn check_leaves_after_rounds(
 ///
 /// MGP1-DIS-005 can forbid the probes of a round, so this may skip a round.
 fn wait_for_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, CaseError> {
-    /// How long after the last datagram of a broadcast a probe still follows it directly.
+    /// How long after the last datagram of a broadcast a probe still follows it directly. A
+    /// probe that only happens to come between two rounds is usually further away.
     const MAX_PROBE_DELAY: u64 = 50;
 
-    let deadline = runner.now().mono + 2_000;
+    let deadline = runner.now().mono + ROUND_TIME;
     while runner.now().mono < deadline {
         runner.play(json!({"at": runner.now().mono + 2 * MAX_PROBE_DELAY}))?;
 

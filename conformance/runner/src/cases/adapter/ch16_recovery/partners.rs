@@ -14,7 +14,14 @@ const TWO_DAYS: u64 = 2 * 86_400_000;
 /// The virtual times at which the members' clocks can go wrong, in milliseconds.
 const FROM_THE_START: u64 = 0;
 const AFTER_INITIAL_SYNC: u64 = 5_000;
-/// How many of the 16 exchanges that are due in 32 s the node must start.
+/// How long after the change both members have answered a probe, so that the node knows their
+/// clocks.
+const SETTLING_TIME: u64 = 8_000;
+/// For how long the suite then records the partners.
+const WATCH_TIME: u64 = 32_000;
+const SYNC_INTERVAL: u64 = 2_000;
+/// How many of the 16 exchanges that are due the node must start. A node that is a tick late each
+/// time starts 14. A node that chooses at random alternates this often in one of 2,048 runs.
 const MIN_EXCHANGES: usize = 12;
 
 pub(crate) fn cases() -> Vec<Case> {
@@ -56,21 +63,21 @@ fn check_alternates(adapter: &mut dyn Adapter, from: u64, skew: &Value) -> Resul
         peer.sync = if from == FROM_THE_START { None } else { Some(Map::new()) };
     }
     let change: Value = peers.iter().map(|peer| (peer.address.to_string(), skew.clone())).collect();
-    let settings = config(json!({"syncInterval": 2_000}));
+    let settings = config(json!({"syncInterval": SYNC_INTERVAL}));
 
     run_timeline(adapter, "MGP1-REC-013", &settings, WALL, &peers, |runner| {
         runner.play(json!({"at": from, "change": change}))?;
-        // By then, both members have answered a probe since they changed.
-        runner.play(json!({"at": from + 8_000, "expect": {}}))?;
+        runner.play(json!({"at": from + SETTLING_TIME, "expect": {}}))?;
         let has_only_skewed_entries = from == FROM_THE_START && skew["clock"].is_null();
         if has_only_skewed_entries {
             // Otherwise the exchanges are complete for this node, and MGP1-REC-013 does not apply.
             let step = json!({
-                "at": 8_000, "requirement": "MGP1-REC-011", "expect": {"synchronized": false},
+                "at": SETTLING_TIME, "requirement": "MGP1-REC-011",
+                "expect": {"synchronized": false},
             });
             runner.play(step)?;
         }
-        runner.advance(from + 40_000)?;
+        runner.advance(from + SETTLING_TIME + WATCH_TIME)?;
 
         let requests: Vec<_> = runner.sent.iter().filter(|sent| sent.starts_exchange()).collect();
         expect("MGP1-SYN-001", "an exchange every 2 s")

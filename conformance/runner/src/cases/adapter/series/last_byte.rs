@@ -21,8 +21,13 @@ use crate::spec::message::{entry, registration};
 use crate::verdict::CaseError;
 use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeline};
 
-/// The longest value that keeps an entry of these cases valid.
+/// The longest value that keeps an entry of these cases valid. The key and the other fields need
+/// less than 100 bytes.
 const LONGEST_VALUE: usize = ENTRY.size() - 100;
+/// Two `broadcastInterval`s, after which the node has broadcast entries that fit into one datagram.
+const BROADCAST_TIME: u64 = 20;
+/// A heartbeat takes at least 19 bytes here, so this many do not fit beside an envelope.
+const MEMBERS: u16 = 60;
 
 /// The types of message, for each of which a node selects entries in another way.
 const MESSAGE_TYPES: [&str; 3] = ["GOSSIP", "PONG", "SYNC"];
@@ -138,7 +143,7 @@ impl Packing {
         let mut sent = Vec::new();
         run_timeline(adapter, self.rule, &self.settings, WALL, &peers, |runner| {
             runner.receive_now(member, "GOSSIP", json!({"localData": entries}))?;
-            runner.advance(runner.now().mono + 20)?;
+            runner.advance(runner.now().mono + BROADCAST_TIME)?;
             runner.receive_now(member, "GOSSIP", json!({"pingId": "q"}))?;
             runner.receive_now(member, "SYNC", json!({"prefix": "", "digests": {}}))?;
             self.check_sizes(runner)?;
@@ -151,7 +156,7 @@ impl Packing {
     /// The node has more heartbeats than fit. An answer repeats the `pingId`, so each further
     /// character of it takes one byte from their room.
     fn check_heartbeats(&self, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
-        let peers = numbered_peers(60);
+        let peers = numbered_peers(MEMBERS);
         run_timeline(adapter, self.rule, &self.settings, WALL, &peers, |runner| {
             for length in 1..=PING_ID.size() {
                 let probe = json!({"pingId": "q".repeat(length)});

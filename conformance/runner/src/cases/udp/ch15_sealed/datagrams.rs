@@ -146,6 +146,18 @@ pub(super) fn sealed(frame: &[u8]) -> Vec<u8> {
 /// A non-member floods the node with datagrams that have the node's key id and a wrong tag. The
 /// node must keep its members ALIVE, and send nothing back.
 pub(super) fn flood() -> Case {
+    const DATAGRAMS: usize = 20_000;
+    const FRAME_SIZE: usize = 1_300;
+    /// After this many datagrams the suite waits for the node, because a full socket would drop the
+    /// answers of the members.
+    const DATAGRAMS_PER_PING: usize = 40;
+    const DATAGRAMS_PER_CHECK: usize = 1_000;
+    /// The pause after each PING grows with `gossipInterval`, which is longer on a busy machine.
+    /// All pauses together last 20 intervals, so a neglected member has time to become DEAD.
+    const PAUSES_PER_INTERVAL: u64 = 25;
+    /// With a longer `gossipInterval`, the pauses last 12 s, twice the default `failureTimeout`.
+    const LONGEST_INTERVAL: u64 = 600;
+
     let case = declare(
         "MGP1-SEA-006/flood",
         "loses members in a flood of datagrams with its key id and a wrong tag",
@@ -153,24 +165,20 @@ pub(super) fn flood() -> Case {
     .also(&["MGP1-ERR-002"])
     .at_level(Level::Flood);
     case.over_udp(excused_if_members_get_pings(|harness| {
-        const DATAGRAMS: usize = 20_000;
-        const DATAGRAMS_PER_PING: usize = 40;
-        const DATAGRAMS_PER_CHECK: usize = 1_000;
-
         let node = harness.start_node(with_keys(&[0, 1]))?;
         let members = harness.join_members(&["flood-1", "flood-2"], &node)?;
         let attacker = harness.silent_peer("attacker", node.address)?;
         let pacer = harness.join_member("flood-3", &node)?;
 
-        let mut datagram = sealed(&vec![b'x'; 1_300]);
-        let pause = Duration::from_millis(node.timing.gossip_interval.min(600) / 25);
+        let mut datagram = sealed(&vec![b'x'; FRAME_SIZE]);
+        let interval = node.timing.gossip_interval.min(LONGEST_INTERVAL);
+        let pause = Duration::from_millis(interval / PAUSES_PER_INTERVAL);
 
         for count in 0..DATAGRAMS {
             // A changed salt makes each datagram different, and its tag wrong.
             datagram[SALT][..8].copy_from_slice(&count.to_be_bytes());
             harness.in_any_order(|| attacker.send_raw(&datagram));
             if count % DATAGRAMS_PER_PING == 0 {
-                // Wait for the node, because a full socket would drop the answers of the members.
                 harness.in_any_order(|| pacer.ping_and_wait())?;
                 std::thread::sleep(pause);
             }

@@ -150,14 +150,17 @@ pub(super) fn key_rotation() -> Case {
 /// The key file is half written, then changes constantly, and is finally corrected. The node must
 /// warn, keep its old key meanwhile, and use the corrected file.
 pub(super) fn unusable_key_file() -> Case {
+    /// How long each version of the changing file exists, in milliseconds. That is far less than
+    /// the second of MGP1-SEA-013, because a busy machine delays the next version. A node whose two
+    /// reads are only 100 ms apart still finds the same text twice.
+    const LIFETIME: u64 = 300;
+
     let case = declare(
         "MGP1-SEA-014/unusable-key-file",
         "loses its keys while its key file is half written, or ignores the corrected file",
     )
     .also(&["MGP1-SEA-013"]);
     case.over_udp(|harness| {
-        // Far less than the second of MGP1-SEA-013, because a busy machine delays the next version.
-        const LIFETIME: Duration = Duration::from_millis(300);
         let rotation = Rotation::start(harness)?;
         let half_written = format!("{}{}", key_line(0), &key_line(1)[..40]);
         rotation.check_warns("half written", || rotation.change_keys(&half_written))?;
@@ -167,7 +170,7 @@ pub(super) fn unusable_key_file() -> Case {
         let write_version = || {
             rotation.change_keys(&format!("{}# {}", key_line(UNKNOWN_KEY), rand::random::<u64>()));
         };
-        harness.repeating(LIFETIME, write_version, || {
+        harness.repeating(Duration::from_millis(LIFETIME), write_version, || {
             rotation.check_keeps_key("the key file changes all the time")
         })?;
 
@@ -196,8 +199,10 @@ pub(super) fn missing_key_file() -> Case {
 /// A key is replaced in a file that keeps its size and is dated an hour back, like a backup. The
 /// node must answer a PING with the new key, and keep gossiping while it reads the file.
 pub(crate) fn restored_key_file() -> Case {
-    /// Most of the second between the two reads of MGP1-SEA-013, in milliseconds.
+    /// The longest gap between two GOSSIPs, in milliseconds. A correct node needs 110. A node that
+    /// stands still between the two reads of MGP1-SEA-013 needs at least 1,000.
     const MAX_GAP: u64 = 900;
+
     let case = declare(
         "MGP1-SEA-013/restored-key-file",
         "notices a changed key file only by its size or a later date, or stands still between two reads",

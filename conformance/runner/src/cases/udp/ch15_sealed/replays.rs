@@ -13,6 +13,16 @@ use crate::verdict::CaseError;
 /// The keys of the two entries in replayed datagrams.
 const OVERWRITTEN: &str = "replayed";
 const DELETED: &str = "replayed-deleted";
+/// The number of recorded datagrams. Each can make a node probe the sender that it names once
+/// (MGP1-LIV-005), so more probes show a node that keeps probing a silent address.
+const RECORDED: usize = 7;
+/// How many of the recorded datagrams are probes, each of which gets one PONG (MGP1-LIV-001).
+const RECORDED_PROBES: usize = 2;
+/// The `gossipInterval`s between two replays. The limit of MGP1-DIS-005 has expired by then.
+const PAUSE_INTERVALS: u64 = 2;
+/// For how many `gossipInterval`s the suite counts datagrams after the last replay. A node that
+/// probes every half interval sends eight probes in that time, which is more than [`RECORDED`].
+const WATCH_INTERVALS: u64 = 4;
 
 /// A member sends the node's own sealed probe back unchanged. The node must not answer that probe.
 pub(super) fn reflected_datagram() -> Case {
@@ -67,29 +77,28 @@ pub(super) fn replayed_datagrams() -> Case {
             .some(peer.wait_for_answer("replayed-ping").ok(), "none")?;
         write_later(harness, &peer, started + 2)?;
 
-        for when in ["at once", "later"] {
+        let replays = ["at once", "later"];
+        for when in replays {
             for source in [&peer, &attacker] {
                 datagrams.iter().for_each(|datagram| source.send_raw(datagram));
                 harness.join(&peer)?;
                 check_later_writes_remain(&peer, when)?;
             }
-            harness.sleep_ms(2 * node.timing.gossip_interval);
+            harness.sleep_ms(PAUSE_INTERVALS * node.timing.gossip_interval);
         }
 
         for datagram in sealed_messages_of_each_type(&sender, started + 1) {
             other_attacker.send_raw(&datagram);
         }
-        harness.sleep_ms(4 * node.timing.gossip_interval);
+        harness.sleep_ms(WATCH_INTERVALS * node.timing.gossip_interval);
 
-        // Each replay of the two probes earns its attacker two answers. The node also probes the
-        // sender that the datagrams name.
-        check_received_at_most(4, &attacker, "attacker")?;
-        check_received_at_most(2, &other_attacker, "attacker")?;
-        check_received_at_most(7, &sender, "sender")
+        check_received_at_most(replays.len() * RECORDED_PROBES, &attacker, "attacker")?;
+        check_received_at_most(RECORDED_PROBES, &other_attacker, "attacker")?;
+        check_received_at_most(RECORDED, &sender, "sender")
     })
 }
 
-fn sealed_messages_of_each_type(peer: &UdpPeer, written: u64) -> [Vec<u8>; 7] {
+fn sealed_messages_of_each_type(peer: &UdpPeer, written: u64) -> [Vec<u8>; RECORDED] {
     let original = entry(json!(1), written, "replayed");
     let entries = json!({OVERWRITTEN: original, DELETED: original});
     [

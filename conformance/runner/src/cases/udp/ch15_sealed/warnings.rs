@@ -27,6 +27,18 @@ const REPETITIONS: usize = 20;
 /// An offset of slightly more than seven hours, so that a coarse clock does not make the difference
 /// 6 h 59 min.
 const SEVEN_HOURS_AGO: i64 = -25_200_200;
+/// How far the node's clock may lag because it advances in steps. A missing or wrong window still
+/// shows, and vectors check the exact edges.
+const CLOCK_STEP: i64 = 1_000;
+/// The distance from the edge of the window on the side where a delay in sending could change the
+/// result. It is far longer than any such delay.
+const MARGIN: i64 = 20_000;
+/// The number of hosts that take turns to send the repetitions.
+const SOURCES: u8 = 10;
+/// This many lines about the repetitions are too many. A correct node writes at most one more
+/// warning, if its minute is over. A warning for each source makes 10 lines, and one for each
+/// datagram makes 20.
+const TOO_MANY_LINES: usize = REPETITIONS / 4;
 
 /// A member seals PINGs with times outside and inside `sealWindow`. The node must answer only the
 /// PINGs inside. Non-members send PINGs from seven hours ago, and the node must warn of the time
@@ -70,11 +82,6 @@ fn check_only_window_is_accepted(
     harness: &UdpHarness<'_>,
     peer: &UdpPeer,
 ) -> Result<(), CaseError> {
-    /// How far the node's clock may lag because it advances in steps. Vectors check the exact
-    /// edges.
-    const CLOCK_STEP: i64 = 1_000;
-    /// The distance from the edge of the window, which is far longer than any delay in sending.
-    const MARGIN: i64 = 20_000;
     let window = parameters::default("sealWindow").cast_signed();
 
     let outside_window =
@@ -90,11 +97,11 @@ fn check_only_window_is_accepted(
     Ok(())
 }
 
-/// Returns ten peers, each on a host of its own. On a system with one loopback address, only their
-/// ports differ.
+/// Returns [`SOURCES`] peers, each on a host of its own. On a system with one loopback address,
+/// only their ports differ.
 fn peers_on_other_hosts(harness: &UdpHarness<'_>, node: &Node) -> Result<Vec<UdpPeer>, CaseError> {
     let mut peers = Vec::new();
-    for number in 2..12 {
+    for number in 2..2 + SOURCES {
         let host = Ipv4Addr::new(127, 0, 0, number).into();
         let on_own_host = harness.peer_on(host, "wrong-clock", node.address);
         peers.push(on_own_host.or_else(|_| harness.peer("wrong-clock", node.address))?);
@@ -125,6 +132,11 @@ fn mentions_seven_hours(log: &str) -> bool {
 /// warn within a minute, but not of each PING. MGP1-SEA-017 leaves the wording to the node, so any
 /// output counts.
 pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
+    /// The time in milliseconds for a warning that is due to be written and to reach the suite.
+    const LOG_DELAY: u64 = 1_000;
+    /// The longest wait for a periodic line. Such a line only causes a notice, and never a failure.
+    const LONGEST_WATCH: Duration = Duration::from_secs(5);
+
     let case = declare(id, "accepts plain datagrams without a warning, or warns of each one");
     case.over_udp(move |harness| {
         let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0]) })?;
@@ -140,7 +152,7 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
         // Lines about the start, or about a new sender, must not pass for the warning.
         count_new_lines(harness, &node, &lines, |_| send_sealed())?;
         // A node may leave its first warning to a timer that runs once per minute.
-        let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval + 1_000);
+        let limit = Duration::from_millis(MINUTE + node.timing.gossip_interval + LOG_DELAY);
         let has_warned = writes_within(harness, &lines, limit, send_plain)?;
         expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
             .that(has_warned, NO_WARNING)?;
@@ -148,7 +160,7 @@ pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
         let unrelated = count_new_lines(harness, &node, &lines, |_| send_sealed())?;
         // A periodic line would come again within the time that the node has been running. After a
         // minute, however, the next line can be the next required warning.
-        let limit = began.elapsed().min(Duration::from_secs(5));
+        let limit = began.elapsed().min(LONGEST_WATCH);
         if writes_within(harness, &lines, limit, send_sealed)? {
             note_talkative_node("plain datagrams (MGP1-SEA-017)");
         }
@@ -196,18 +208,21 @@ fn count_new_lines(
 }
 
 /// Compares the `lines` after datagrams that have a problem with the `unrelated` lines after as
-/// many good datagrams. A few more lines prove nothing, because logs vary, and the minute may be
-/// over.
+/// many good datagrams.
 fn check_is_not_repeated(
     requirement: &str,
     node: &Node,
     lines: usize,
     unrelated: usize,
 ) -> Result<(), CaseError> {
+    // The count of unrelated lines varies, as when a periodic line falls into one period once and
+    // into the other twice.
+    let allowance_for_unrelated = 2 * unrelated;
+
     let log = node.process().log_tail();
     let actual = format!("{lines} more lines for {REPETITIONS} more datagrams; {log}");
     expect(requirement, "no new warning for each datagram or source")
-        .that(lines < 2 * unrelated + REPETITIONS / 4, actual)
+        .that(lines < allowance_for_unrelated + TOO_MANY_LINES, actual)
 }
 
 #[cfg(test)]

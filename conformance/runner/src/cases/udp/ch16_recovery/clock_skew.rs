@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::cases::udp::shared::leases::{ask_if_accepted, unsynchronized_node};
+use crate::cases::udp::shared::leases::{DEADLINE_INTERVALS, ask_if_accepted, unsynchronized_node};
 use crate::cases::udp::shared::sync::starts_exchange;
 use crate::cases::udp::shared::timing::HOUR;
 use crate::cases::{Case, declare};
@@ -20,14 +20,23 @@ const TWO_DAYS: u64 = 48 * HOUR;
 /// Two seeds respond to SYNC with clocks that are two days ahead, so no exchange is complete. The
 /// node should alternate between the seeds.
 pub(super) fn fast_partners() -> Case {
+    /// Enough exchanges that a node which chooses at random stays within `MAX_REPEATS` in only 2%
+    /// of the runs.
+    const EXCHANGES: usize = 13;
+    /// How often the same partner may come twice in a row. A correct node never repeats its
+    /// partner, but a very late response can make one exchange look like two.
+    const MAX_REPEATS: usize = 2;
+    /// `syncInterval` as a multiple of `gossipInterval`.
+    const SYNC_INTERVALS: u64 = 2;
+    /// The exchanges get this many times their nominal time. A correct node starts each at most an
+    /// eighth of this `syncInterval` late (chapter 1).
+    const TIME_FACTOR: u64 = 2;
+
     let case = declare(
         "MGP1-REC-013/fast-partners",
         "asks the same member again after its response was future-dated",
     );
     case.over_udp(|harness| {
-        const EXCHANGES: usize = 13;
-        const SYNC_INTERVALS: u64 = 2;
-
         let listen = harness.free_address()?;
         let partners = [harness.peer("one", listen)?, harness.peer("other", listen)?];
         for partner in &partners {
@@ -50,18 +59,17 @@ pub(super) fn fast_partners() -> Case {
 
         let seen = partners.each_ref().map(UdpPeer::received_count);
         let exchanges = || exchange_partners(&partners, &seen, timing.sync_interval);
-        let limit = 2 * EXCHANGES as u64 * timing.sync_interval;
+        let limit = TIME_FACTOR * EXCHANGES as u64 * timing.sync_interval;
         let are_enough =
             harness.pacer(&node)?.wait_until(limit, || exchanges().len() >= EXCHANGES)?;
         let expected = format!("an exchange every {} ms", timing.sync_interval);
         expect("MGP1-SYN-001", expected)
             .that(are_enough, format!("{} in {limit} ms", exchanges().len()))?;
 
-        // A very late response can still make one exchange look like two.
         let repeats = exchanges().windows(2).filter(|pair| pair[0] == pair[1]).count();
         let expected = "the other member as the partner after each future-dated response";
         let actual = format!("the same partner {repeats} times in {EXCHANGES} exchanges");
-        expect("MGP1-REC-013", expected).that(repeats <= 2, actual)
+        expect("MGP1-REC-013", expected).that(repeats <= MAX_REPEATS, actual)
     })
 }
 
@@ -75,9 +83,12 @@ fn exchange_partners(partners: &[UdpPeer], seen: &[usize], interval: u64) -> Vec
     }
     requests.sort_unstable();
 
-    // A request is repeated if its response is late.
+    // A request is repeated after half a `gossipInterval` if its response is late (MGP1-SYN-005),
+    // whereas the next exchange starts a whole `syncInterval` later. This bound lies between the
+    // two.
+    let repeat_window = interval * 3 / 4;
     requests.dedup_by(|(time, partner), (previous_time, previous_partner)| {
-        partner == previous_partner && *time < *previous_time + interval * 3 / 4
+        partner == previous_partner && *time < *previous_time + repeat_window
     });
     requests.into_iter().map(|(_, partner)| partner).collect()
 }
@@ -132,7 +143,7 @@ fn check_stays_unsynchronized(
     let patience = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
     let request = seed.wait_within(seed.received_count(), patience, starts_exchange);
     expect("MGP1-SYN-001", "a SYNC request every syncInterval").some(request, "none")?;
-    harness.pacer(&node)?.wait(2 * node.timing.gossip_interval)?;
+    harness.pacer(&node)?.wait(DEADLINE_INTERVALS * node.timing.gossip_interval)?;
 
     let is_accepted = harness.wait_until(|| ask_if_accepted(&seed, &seed))?;
     let expected = format!("a node that is not synchronized after {cause}");

@@ -16,6 +16,18 @@ use crate::udp::{
 };
 use crate::verdict::CaseError;
 
+/// The members of a [`QuietCluster`]. A random choice of partner is unlikely to be right each time.
+const MEMBERS: usize = 5;
+/// `syncInterval` as a multiple of `gossipInterval`, so long that no periodic exchange can pass for
+/// the expected one.
+const SYNC_INTERVALS: u64 = 10_000;
+/// The `gossipInterval`s until the first exchange is over, which may wait for one (MGP1-SYN-008).
+const FIRST_EXCHANGE_INTERVALS: u64 = 2;
+/// The `gossipInterval`s in which an exchange has to start. The requirements allow one, but on a
+/// busy machine, four members that were SUSPECT for a moment can be queued first. A node that waits
+/// for `syncInterval` still fails.
+const EXCHANGE_INTERVALS: u64 = 6;
+
 /// One member sends a SYNC request whose digests differ from the node's. Two more members become
 /// DEAD and answer again. The node should promptly start an exchange with each of the three.
 pub(super) fn both_triggers() -> Case {
@@ -113,11 +125,11 @@ impl QuietCluster {
     fn start(harness: &UdpHarness<'_>, patience: Patience) -> Result<Self, CaseError> {
         // A node without seeds is synchronized at its start (MGP1-SYN-007).
         let settings =
-            NodeSettings { patience, sync_intervals: Some(10_000), ..Default::default() };
+            NodeSettings { patience, sync_intervals: Some(SYNC_INTERVALS), ..Default::default() };
         let node = harness.start_node(settings)?;
 
         let mut members = Vec::new();
-        for number in 0..5 {
+        for number in 0..MEMBERS {
             let peer = harness.peer(&format!("member-{number}"), node.address)?;
             peer.start_responding_to_sync();
             harness.join(&peer)?;
@@ -125,8 +137,7 @@ impl QuietCluster {
         }
 
         let pacer = harness.pacer(&node)?;
-        // Lets the first exchange pass (MGP1-SYN-008).
-        pacer.wait(2 * node.timing.gossip_interval)?;
+        pacer.wait(FIRST_EXCHANGE_INTERVALS * node.timing.gossip_interval)?;
         Ok(Self { node, pacer, members })
     }
 
@@ -138,24 +149,35 @@ impl QuietCluster {
         seen: usize,
         cause: &str,
     ) -> Result<(), CaseError> {
-        // On a busy machine, four members that were SUSPECT for a moment can be queued first.
         let interval = self.node.timing.gossip_interval;
+        let limit = EXCHANGE_INTERVALS * interval;
         let has_request = || member.received_since(seen).iter().any(starts_exchange);
-        let is_asked = self.pacer.wait_until(6 * interval, has_request)?;
+        let is_asked = self.pacer.wait_until(limit, has_request)?;
 
         let expected = format!("a SYNC request to a member within {interval} ms after {cause}");
-        expect(requirement, expected).that(is_asked, format!("none in {} ms", 6 * interval))
+        expect(requirement, expected).that(is_asked, format!("none in {limit} ms"))
     }
 }
 
 /// A member leaves and becomes DEAD. The node should probe it every three `gossipInterval`s.
 pub(super) fn probes_after_a_death() -> Case {
+    const PROBES: u64 = 5;
+    /// The `gossipInterval`s between two probes (MGP1-REC-008).
+    const PERIOD: u64 = 3;
+    /// The `gossipInterval`s in which the probes have to arrive. Each may be a quarter interval
+    /// late, which the four spare intervals cover. A node that probes every `reconnectInterval`
+    /// needs 40.
+    const MAX_INTERVALS: u64 = PERIOD * PROBES + 4;
+    /// The fewest `gossipInterval`s from the first probe to the last. The first may be a reaction
+    /// to the member's own messages, so a correct node needs at least nine. A node that probes in
+    /// every interval needs four.
+    const MIN_INTERVALS: u64 = 6;
+
     let case = declare(
         "MGP1-REC-008/probes-after-a-death",
         "probes a member that has just died only every reconnectInterval",
     );
     case.over_udp(excused_if_members_get_pings(|harness| {
-        const PROBES: u64 = 5;
         let node = harness.start_node(NodeSettings::patient())?;
         let interval = node.timing.gossip_interval;
         // Without a live member, MGP1-LIV-018 would apply.
@@ -168,9 +190,9 @@ pub(super) fn probes_after_a_death() -> Case {
         let seen = dead.received_count();
         let count = || dead.probes_since(seen).len() as u64;
 
-        // Three intervals for each probe, and four to spare.
-        let limit = (3 * PROBES + 4) * interval;
-        let expected = format!("a PING every {} ms to a member that has just died", 3 * interval);
+        let limit = MAX_INTERVALS * interval;
+        let expected =
+            format!("a PING every {} ms to a member that has just died", PERIOD * interval);
         let is_probed = pacer.wait_until(limit, || count() >= PROBES)?;
         expect("MGP1-REC-008", &expected)
             .showing(&dead)
@@ -178,21 +200,24 @@ pub(super) fn probes_after_a_death() -> Case {
 
         let probes = dead.probes_since(seen);
         let span = probes[probes.len() - 1].sent_at().saturating_sub(probes[0].sent_at());
-        // The first PING may still be a reaction to the member's own messages.
         expect("MGP1-REC-008", &expected)
             .showing(&dead)
-            .that(span >= 6 * interval, format!("{} in {span} ms", probes.len()))
+            .that(span >= MIN_INTERVALS * interval, format!("{} in {span} ms", probes.len()))
     }))
 }
 
 /// Lets a member leave, and waits until it is DEAD: then its probes are PINGs.
 fn make_dead(harness: &UdpHarness<'_>, node: &Node, member: &UdpPeer) -> Result<(), CaseError> {
+    /// Each MEMBERSHIP message makes the node probe the member, and so show whether it is DEAD yet.
+    const MESSAGES_PER_TIMEOUT: u32 = 40;
+
     member.stop_answering();
     let seen = member.received_count();
     let is_dead = harness.wait_longer(Duration::from_millis(node.timing.verify_timeout), || {
         member.send("MEMBERSHIP", json!({}));
         let is_ping = |message: &ReceivedDatagram| message.kind() == "PING";
-        Ok(member.wait_within(seen, harness.timeout() / 40, is_ping).is_some())
+        let pause = harness.timeout() / MESSAGES_PER_TIMEOUT;
+        Ok(member.wait_within(seen, pause, is_ping).is_some())
     })?;
 
     expect("MGP1-LIV-010", "a member that left and does not answer to be DEAD")

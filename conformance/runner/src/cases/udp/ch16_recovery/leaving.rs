@@ -13,6 +13,19 @@ use crate::spec::message::wall_ms;
 use crate::udp::{Node, Pacer, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// The earliest MEMBERSHIP message of a node without an answer, in milliseconds after the signal. A
+/// correct node waits a second longer. A node that does not wait, or only briefly, fails.
+const EARLIEST_LEAVE: u64 = LEAVE_TIMEOUT * 4 / 5;
+/// The latest MEMBERSHIP message. The suite measures from before the signal, so a correct node
+/// needs the two extra seconds only for a late signal or timer on a busy machine.
+const LATEST_LEAVE: u64 = LEAVE_TIMEOUT + 2_000;
+/// When the process must have exited. This is far beyond [`LATEST_LEAVE`], so that a node that
+/// waits too long violates only the SHOULD, and a node that waits forever violates MGP1-LIV-020.
+const LATEST_EXIT: u64 = 3 * LEAVE_TIMEOUT;
+/// The `gossipInterval`s before the signal. The write is recent for three (chapter 7), so afterward
+/// only a round has a reason to send it.
+const INTERVALS_BEFORE_SIGNAL: u64 = 4;
+
 /// The node gets SIGTERM, and its only member never confirms its last write. The node waits about
 /// five seconds, sends a MEMBERSHIP message, and exits with status 0.
 pub(super) fn unanswered() -> Case {
@@ -22,13 +35,12 @@ pub(super) fn unanswered() -> Case {
     )
     .also(&["MGP1-LIV-019", "MGP1-LIV-020"]);
     case.over_udp(|harness| {
-        const TOLERANCE: u64 = 2_000;
         let leaving = LeavingNode::start(harness)?;
 
         leaving.check_leaves(harness)?;
         let after = leaving.left_after().unwrap_or_default();
         expect("MGP1-REC-002", "a MEMBERSHIP message at most 5 s after SIGTERM")
-            .that(after <= LEAVE_TIMEOUT + TOLERANCE, format!("one after {after} ms"))?;
+            .that(after <= LATEST_LEAVE, format!("one after {after} ms"))?;
         leaving.check_has_waited()
     })
 }
@@ -36,6 +48,18 @@ pub(super) fn unanswered() -> Case {
 /// The node gets SIGTERM. It should broadcast its last write in repeated rounds, and stop once its
 /// member confirms the write with an answer that has `heartbeats`.
 pub(super) fn repeats_until_answered() -> Case {
+    /// For how many `gossipInterval`s the suite counts rounds, before the answer and again after
+    /// it.
+    const WATCH_INTERVALS: u64 = 3;
+    /// Even if each round is a quarter interval late, four fit into that time. A node that sends
+    /// its write once, or not at all, fails.
+    const MIN_ROUNDS: usize = 3;
+    /// The `gossipInterval`s in which the next round, which is due within one, is answered.
+    const ANSWER_INTERVALS: u64 = 2;
+    /// With keys, the write also follows each probe in a GOSSIP of its own for the three intervals
+    /// in which the write is recent (MGP1-SEA-002). Those GOSSIPs look like rounds.
+    const ANSWER_INTERVALS_WITH_KEYS: u64 = ANSWER_INTERVALS + 3;
+
     let case = declare(
         "MGP1-REC-010/repeats-until-answered",
         "does not repeat its writes before it leaves, or ignores the answer",
@@ -44,27 +68,28 @@ pub(super) fn repeats_until_answered() -> Case {
     case.over_udp(|harness| {
         let leaving = LeavingNode::start(harness)?;
         let interval = leaving.node.timing.gossip_interval;
+        let watch = WATCH_INTERVALS * interval;
         let rounds = || leaving.count_rounds();
         let has_left = || leaving.left_after().is_some();
 
-        leaving.pacer.wait_until(3 * interval, || rounds() >= 3 || has_left())?;
+        leaving.pacer.wait_until(watch, || rounds() >= MIN_ROUNDS || has_left())?;
         leaving.check_has_waited()?;
         let expected = format!("its last write in a broadcast every {} ms", interval / 2);
         expect("MGP1-REC-010", expected)
-            .that(rounds() >= 3, format!("{} broadcasts after SIGTERM", rounds()))?;
+            .that(rounds() >= MIN_ROUNDS, format!("{} broadcasts after SIGTERM", rounds()))?;
 
         leaving.member.configure(|behaviour| behaviour.heartbeats = json!({}));
-        // Leaving at once is only recommended, but the rounds must end. With keys, the write also
-        // follows each probe in a GOSSIP of its own for as long as the write is recent.
-        let intervals = if leaving.member.has_keys() { 5 } else { 2 };
+        // Leaving at once is only recommended, but the rounds must end.
+        let intervals =
+            if leaving.member.has_keys() { ANSWER_INTERVALS_WITH_KEYS } else { ANSWER_INTERVALS };
         leaving.pacer.wait_until(intervals * interval, has_left)?;
 
         let before = rounds();
-        leaving.pacer.wait_until(3 * interval, has_left)?;
+        leaving.pacer.wait_until(watch, has_left)?;
         let further = rounds() - before;
         expect("MGP1-REC-010", "no further round once a member has answered a round")
             .showing(&leaving.member)
-            .that(further == 0, format!("{further} broadcasts in {} ms", 3 * interval))
+            .that(further == 0, format!("{further} broadcasts in {watch} ms"))
     })
 }
 
@@ -92,8 +117,7 @@ impl LeavingNode {
         harness.join(&member)?;
 
         let pacer = harness.pacer(&node)?;
-        // By then, the entry is no longer recent.
-        pacer.wait(4 * node.timing.gossip_interval)?;
+        pacer.wait(INTERVALS_BEFORE_SIGNAL * node.timing.gossip_interval)?;
         node.process().wait_until_signals_arrive();
 
         let seen = member.received_count();
@@ -118,7 +142,7 @@ impl LeavingNode {
 
     /// How long the node waits is only a SHOULD, but it must leave and exit in the end.
     fn check_leaves(&self, harness: &UdpHarness<'_>) -> Result<(), CaseError> {
-        let limit = Duration::from_millis(3 * LEAVE_TIMEOUT);
+        let limit = Duration::from_millis(LATEST_EXIT);
         let has_exited = harness.wait_longer(limit, || Ok(!self.node.process().is_running()))?;
         // A second signal would cut the wait short, but the process has exited by now.
         let status = if has_exited { self.node.process().terminate(Duration::ZERO) } else { None };
@@ -133,7 +157,7 @@ impl LeavingNode {
 
     /// Checks that the node has not left long before its five seconds are over.
     fn check_has_waited(&self) -> Result<(), CaseError> {
-        let early = self.left_after().filter(|after| *after < LEAVE_TIMEOUT * 4 / 5);
+        let early = self.left_after().filter(|after| *after < EARLIEST_LEAVE);
         expect("MGP1-REC-002", "a leaving node to wait 5 s for an answer with `heartbeats`")
             .showing(&self.member)
             .none(early, |after| format!("a MEMBERSHIP message after {after} ms"))

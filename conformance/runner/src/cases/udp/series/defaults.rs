@@ -9,7 +9,9 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::cases::udp::shared::sync::starts_exchange;
-use crate::cases::udp::shared::timing::{delay_by_pauses, has_joining_rate, sorted_gaps};
+use crate::cases::udp::shared::timing::{
+    delay_by_pauses, has_joining_rate, latest_time, sorted_gaps,
+};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
@@ -17,6 +19,18 @@ use crate::spec::message::wall_ms;
 use crate::spec::parameters;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
+
+/// The `gossipInterval`s in which a new node sends its first periodic GOSSIP, or starts its first
+/// exchange (MGP1-SYN-008). Each is due within about one.
+const START_INTERVALS: u64 = 2;
+/// The `gossipInterval`s in which a node that still probes as in MGP1-LIV-014 shows that rate.
+const JOINING_INTERVALS: u64 = 2;
+/// By how many percent an interval may differ from its default. The jitter of MGP1-DIS-001 is 10%,
+/// and the longer timers may be 2.5% late (chapter 1). Half or twice the default still shows.
+const TOLERANCE_PERCENT: u64 = 25;
+/// For how many default intervals the suite waits. Two messages arrive within two and a half, even
+/// at the edge of the tolerance.
+const WATCHED_INTERVALS: u64 = 3;
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![reconnect_interval(), sync_interval(), failure_detection()]
@@ -44,12 +58,16 @@ fn reconnect_interval() -> Case {
 
         harness.join(&live)?;
         // Until an answer has had heartbeats, the node probes its seeds more often (MGP1-LIV-014).
-        live.wait_within(0, Duration::from_millis(2 * node.timing.gossip_interval), is_gossip);
+        live.wait_within(
+            0,
+            Duration::from_millis(START_INTERVALS * node.timing.gossip_interval),
+            is_gossip,
+        );
         harness.sleep_ms(node.timing.gossip_interval);
 
         let watcher = Watcher::new(live);
         let seen = silent.received_count();
-        watcher.probe_until_time(wall_ms() + 2 * node.timing.gossip_interval)?;
+        watcher.probe_until_time(wall_ms() + JOINING_INTERVALS * node.timing.gossip_interval)?;
         if has_joining_rate(&silent.probes_since(seen), node.timing) {
             // Only a remembered address would show the interval, and that takes over a minute.
             let reason =
@@ -79,7 +97,7 @@ fn sync_interval() -> Case {
         // A node that does not even respond to SYNC is not worth half a minute of waiting.
         member.fetch_entry("nothing")?;
         // The first exchange may start early (MGP1-SYN-008), so it is not measured.
-        harness.sleep_ms(2 * node.timing.gossip_interval);
+        harness.sleep_ms(START_INTERVALS * node.timing.gossip_interval);
 
         let watcher = Watcher::new(member);
         watcher.check_interval("MGP1-SYN-001", "syncInterval", &watcher.member, starts_exchange)
@@ -108,7 +126,7 @@ fn failure_detection() -> Case {
         left.send("MEMBERSHIP", json!({}));
 
         let since = lost.fetch_heartbeats()?.sent_at();
-        let end = since + node.timing.failure_timeout + 2 * node.timing.gossip_interval;
+        let end = since + latest_time(node.timing.failure_timeout, node.timing.gossip_interval);
         watcher.probe_until_time(end)?;
 
         // Only an ALIVE member has a heartbeat, and a member gets GOSSIPs until it is DEAD.
@@ -122,9 +140,10 @@ fn failure_detection() -> Case {
         for (requirement, parameter, measured) in measurements {
             let is_still_running = since + measured + node.timing.gossip_interval > end;
             let bound = if is_still_running { "more than" } else { "about" };
-            // States change only in a tick, and probes are half a `gossipInterval` apart.
-            let is_default =
-                measured.abs_diff(parameters::default(parameter)) < node.timing.gossip_interval;
+            // A state may change a quarter `gossipInterval` late, and the probes that show it are
+            // up to three quarters apart. A default that is off by seconds still shows.
+            let tolerance = node.timing.gossip_interval;
+            let is_default = measured.abs_diff(parameters::default(parameter)) < tolerance;
             watcher.check(requirement, parameter, is_default, format!("{bound} {measured} ms"))?;
         }
         Ok(())
@@ -197,10 +216,10 @@ impl Watcher {
             let messages = recipient.received_since(seen).into_iter().filter(is_match);
             sorted_gaps(&Vec::from_iter(messages))
         };
-        // The jitter of MGP1-DIS-001 is 10%, and longer timers expire only in a tick.
-        let is_default = || gaps().iter().any(|gap| gap.abs_diff(default) <= default / 4);
+        let tolerance = default * TOLERANCE_PERCENT / 100;
+        let is_default = || gaps().iter().any(|gap| gap.abs_diff(default) <= tolerance);
 
-        let limit = 3 * default;
+        let limit = WATCHED_INTERVALS * default;
         self.probe_until(wall_ms() + limit, is_default)?;
 
         let actual = match gaps().pop() {
@@ -218,8 +237,10 @@ impl Watcher {
         is_default: bool,
         actual: String,
     ) -> Result<(), CaseError> {
-        let longest_gap = parameters::default("gossipInterval") / 2;
-        let was_paused = || delay_by_pauses(&self.member, self.since, 0, longest_gap) > 0;
+        // With half the interval, any gap of more than 250 ms between two answers counts as a
+        // pause. That is longer than a tick, and far longer than `PROBE_INTERVAL`.
+        let half_interval = parameters::default("gossipInterval") / 2;
+        let was_paused = || delay_by_pauses(&self.member, self.since, 0, half_interval) > 0;
         if !is_default && was_paused() {
             return Err(CaseError::disturbed("a node that runs without pauses"));
         }

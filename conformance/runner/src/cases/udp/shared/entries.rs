@@ -19,7 +19,9 @@ pub(crate) fn send_until_stored(
     key: &str,
     mut send: impl FnMut(),
 ) -> Result<Option<LoggedDatagram>, CaseError> {
+    /// Packet loss can explain that one copy has no effect, but not that all of them have none.
     const ATTEMPTS: usize = 4;
+
     // A node that was already running can have the key from an earlier run of the suite.
     let before = peer.fetch_entry(key)?;
     let is_new = |held: &Option<Value>| held.is_some() && *held != before;

@@ -123,6 +123,9 @@ impl AttackedNode {
 
 /// Encodes a message. A long text is compressed, so that a small datagram causes much work.
 pub(crate) fn datagram(message: &Value) -> Vec<u8> {
+    /// The default `maxPacketSize`.
+    const LONGEST_UNCOMPRESSED: usize = 1_400;
+
     let text = message.to_string().into_bytes();
-    if text.len() > 1_400 { frame::deflate(&text, 9) } else { text }
+    if text.len() > LONGEST_UNCOMPRESSED { frame::deflate(&text, 9) } else { text }
 }

@@ -24,6 +24,10 @@ pub(crate) const UNKNOWN_KEY: u8 = 2;
 /// How long a node program may take to use a changed key file: the 5 seconds of MGP1-SEA-013, and a
 /// tick of a node with the default `gossipInterval`.
 pub(crate) const KEY_CHANGE: Duration = Duration::from_millis(5_250);
+/// How long the suite watches a node that must keep its key: half of [`KEY_CHANGE`]. A correct node
+/// keeps the key for any time. A faulty node that reads its file once per second drops the key
+/// within about two seconds.
+const KEY_WATCH: Duration = Duration::from_millis(2_625);
 /// The bytes of a sealed datagram that hold the key id.
 pub(crate) const KEY_ID: Range<usize> = 1..5;
 
@@ -152,9 +156,9 @@ impl<'a> Rotation<'a> {
         }
     }
 
-    /// Checks that the members, who keep their key, stay ALIVE for half of [`KEY_CHANGE`].
+    /// Checks that the members, who keep their key, stay ALIVE for [`KEY_WATCH`].
     pub(crate) fn check_keeps_key(&self, situation: &str) -> Result<(), CaseError> {
-        self.wait_until(KEY_CHANGE / 2, situation, || Ok(false)).map(drop)
+        self.wait_until(KEY_WATCH, situation, || Ok(false)).map(drop)
     }
 
     fn check_members_are_alive(&self, situation: &str) -> Result<(), CaseError> {
@@ -184,8 +188,13 @@ impl<'a> Rotation<'a> {
 
     /// Makes the key file unusable, and checks that the node warns and keeps its keys.
     pub(crate) fn check_warns(&self, state: &str, spoil: impl FnOnce()) -> Result<(), CaseError> {
-        // The lines about the new members must not pass for the warning.
-        self.harness.pacer(&self.node)?.wait(2 * self.node.timing.gossip_interval)?;
+        /// The lines about the new members, which can come a tick late, must not pass for the
+        /// warning.
+        const SETTLING_INTERVALS: u64 = 2;
+
+        self.harness
+            .pacer(&self.node)?
+            .wait(SETTLING_INTERVALS * self.node.timing.gossip_interval)?;
         let lines = self.node.count_lines(|_| true);
 
         // A node may log a line only once, as at its first reload, so wait for a quiet period.

@@ -13,6 +13,14 @@ use crate::spec::message::{registration, wall_ms, with};
 use crate::udp::{Node, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// After this many `gossipInterval`s, a synchronized node ignores `leases`: the one interval of
+/// MGP1-LEA-005, and one for a late timer. A node that still accepts them is not synchronized.
+pub(crate) const DEADLINE_INTERVALS: u64 = 2;
+/// The least time that may be left of a lease of an hour when the suite reads it back. A correct
+/// node has counted down for seconds at most. A node that limits the lease to `deadRetention` has
+/// far less.
+const LEAST_TIME_LEFT: u64 = HOUR / 2;
+
 /// A node that removes DEAD members at once, and a member that reads from it.
 pub(crate) fn node_and_reader(harness: &UdpHarness<'_>) -> Result<(Arc<Node>, UdpPeer), CaseError> {
     let settings = NodeSettings { dead_retention_ms: Some(100), ..NodeSettings::patient() };
@@ -51,7 +59,7 @@ pub(crate) fn ask_if_accepted(sender: &UdpPeer, member: &UdpPeer) -> Result<bool
 
     let item = fetch_item_for(member, &writer, &writer)?;
     let is_right =
-        |item: LeaseItem| item.cutoff == cutoff && (HOUR / 2..=HOUR).contains(&item.time);
+        |item: LeaseItem| item.cutoff == cutoff && (LEAST_TIME_LEFT..=HOUR).contains(&item.time);
     let expected = format!("the item [{HOUR}, {cutoff}] that it received, counted down");
     expect("MGP1-LEA-005", expected).that(item.is_none_or(is_right), describe_item(item))?;
     Ok(item.is_some())
@@ -67,7 +75,7 @@ pub(crate) fn unsynchronized_node(
     let settings = NodeSettings { listen, seeds: vec![seed.address()], ..NodeSettings::patient() };
     let node = harness.start_node(settings)?;
     harness.join(&seed)?;
-    harness.pacer(&node)?.wait(2 * node.timing.gossip_interval)?;
+    harness.pacer(&node)?.wait(DEADLINE_INTERVALS * node.timing.gossip_interval)?;
 
     let is_accepted = harness.wait_until(|| ask_if_accepted(&seed, &seed))?;
     let expected = "a node that is not synchronized to accept an item of `leases`, and to name \

@@ -25,7 +25,11 @@ pub(crate) fn median_gap(probes: &[ReceivedDatagram]) -> Option<u64> {
 
 /// The latest time at which a node may show what is due after `time`.
 pub(crate) fn latest_time(time: u64, gossip_interval: u64) -> u64 {
-    time + 2 * gossip_interval
+    /// A timer may be a quarter interval late (chapter 1), and the rest allows for a busy machine.
+    /// A timeout that is more than two intervals too long, or never expires, still shows.
+    const LATE_INTERVALS: u64 = 2;
+
+    time + LATE_INTERVALS * gossip_interval
 }
 
 /// Returns by how many milliseconds pauses of the node can delay a timer that expires `limit` after
@@ -53,8 +57,10 @@ pub(crate) fn delay_by_pauses(
     delay
 }
 
-/// Returns whether probes come every half `gossipInterval`, as MGP1-LIV-014 demands. Each probe may
-/// be a quarter interval late. The next slower rate is that of MGP1-LIV-018, a whole interval.
+/// Returns whether probes come every half `gossipInterval`, as MGP1-LIV-014 demands.
 pub(crate) fn has_joining_rate(probes: &[ReceivedDatagram], times: Timing) -> bool {
-    median_gap(probes).is_some_and(|gap| gap < times.gossip_interval * 9 / 10)
+    // Each probe may be a quarter interval late, so correct gaps reach three quarters of an
+    // interval. The next slower rate is that of MGP1-LIV-018, a whole interval.
+    let too_slow = times.gossip_interval * 9 / 10;
+    median_gap(probes).is_some_and(|gap| gap < too_slow)
 }

@@ -1,5 +1,7 @@
 //! Changes the key file of a deployed node, and checks its other settings after each change.
 
+use std::time::Duration;
+
 use super::settings::Deployed;
 use crate::cases::udp::shared::keys::{KEY_CHANGE, Rotation};
 use crate::checks::expect;
@@ -8,6 +10,11 @@ use crate::oracle::Plain;
 use crate::oracle::sealed::key_line;
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Violation};
+
+/// How long the node may take to seal with its new first key: a fifth of [`KEY_CHANGE`]. The node
+/// has already shown that it uses the new file, so a correct node needs no time. A node that
+/// reloads only the keys that it accepts fails.
+const SEAL_DELAY: Duration = Duration::from_millis(1_050);
 
 /// How a deployment replaces the node's key file.
 pub(super) struct KeyChanges {
@@ -48,7 +55,7 @@ impl KeyChanges {
 
             if deployed.node.settings().plain != Plain::Send {
                 let uses_first_key = || rotation.ask_if_seals_with(first_key);
-                let seals = rotation.wait_until(KEY_CHANGE / 5, change, uses_first_key)?;
+                let seals = rotation.wait_until(SEAL_DELAY, change, uses_first_key)?;
                 expect("MGP1-SEA-001", format!("a seal with the first key after {change}"))
                     .that(seals, "another key id")?;
             }

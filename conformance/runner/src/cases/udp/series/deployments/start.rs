@@ -118,9 +118,12 @@ fn start_and_watch_port(
 /// Returns whether a socket is bound to this address. Otherwise the system reports an error for a
 /// datagram that is sent there.
 fn is_open(address: SocketAddr) -> bool {
+    /// On the loopback interface, the error for a closed port arrives at once.
+    const ERROR_WAIT: Duration = Duration::from_millis(200);
+
     let reply = UdpSocket::bind((address.ip(), 0)).and_then(|socket| {
         socket.connect(address)?;
-        socket.set_read_timeout(Some(Duration::from_millis(200)))?;
+        socket.set_read_timeout(Some(ERROR_WAIT))?;
         socket.send(&[0])?;
         socket.recv(&mut [0])
     });

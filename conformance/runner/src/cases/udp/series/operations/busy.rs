@@ -36,6 +36,12 @@ const TIME_FACTOR: u32 = 2;
 const MIN_TIME: Duration = Duration::from_secs(8);
 /// How often a datagram is sent before its loss no longer explains a missing effect.
 const COPIES: usize = 4;
+/// A retry slows its steps down like its timers, but by at most this factor.
+const MAX_PACE_FACTOR: u64 = 4;
+/// How many further entries test a neighbor that has missed a broadcast. It may miss [`COPIES`] of
+/// them through packet loss. A neighbor that has lost its place is only one of the random members,
+/// and so misses more.
+const FURTHER_ENTRIES: usize = 4 * COPIES;
 /// How many of the last steps a failure shows.
 const SHOWN_STEPS: usize = 6;
 /// How many members on each side of the node get every broadcast (MGP1-DIS-003).
@@ -155,7 +161,11 @@ impl<'a> BusyNode<'a> {
         let harness = self.run.harness;
         let began = Instant::now();
         // A retry must see the same timeouts expire, although its timers are slower.
-        let pace = if harness.is_retry() { PACE * harness.slowdown().min(4) as u32 } else { PACE };
+        let pace = if harness.is_retry() {
+            PACE * harness.slowdown().min(MAX_PACE_FACTOR) as u32
+        } else {
+            PACE
+        };
         let limit = MIN_TIME.max(PACE * steps * TIME_FACTOR) * harness.slowdown() as u32;
 
         if self.run.limits.is_none() {
@@ -498,8 +508,7 @@ impl<'a> BusyNode<'a> {
     /// Sends new entries, and returns whether a neighbor misses more of them than loss explains.
     fn misses_further_broadcasts(&self, neighbor: &UdpPeer) -> bool {
         let mut misses = 0;
-        // A neighbor that has lost its place can still be one of the random members.
-        for number in 0..4 * COPIES as u64 {
+        for number in 0..FURTHER_ENTRIES as u64 {
             let sent = entry(json!(1), wall_ms() + number, "w");
             self.run.senders.member.send_entries(json!({"ring entry": sent}));
             let wanted = json!(Entry::read(&sent).map(|entry| entry.to_value()));

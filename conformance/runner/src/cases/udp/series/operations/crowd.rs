@@ -162,9 +162,11 @@ fn restart(peer: &UdpPeer, new_id: &str, random: &mut ChaCha8Rng) {
     });
 }
 
-/// Sends a message three times, because the history expects a leave message to arrive.
 fn send_copies(peer: &UdpPeer, kind: &str) {
-    for _ in 0..3 {
+    /// The history expects a leave message to arrive, so one lost datagram must not matter.
+    const COPIES: usize = 3;
+
+    for _ in 0..COPIES {
         peer.send(kind, json!({}));
     }
 }
