@@ -21,12 +21,19 @@ const MARK: &str = "MARK";
 const VALUE_TEMPLATES: [&str; 8] =
     [r#""?""#, r#""\?""#, r#""\u004?""#, "[?]", "[1?]", "[-?]", "[0.?]", "[1e?1]"];
 
-/// The decoder gets messages with one borderline character, UTF-8 sequence or escape each. It must
-/// accept, reject and read them as the oracle does.
 pub(crate) fn characters_at_limits() -> Case {
     let case = declare(
         "MGP1-JSN-008/characters-at-limits",
         "misjudges the first or last character of a class, such as the digits or the surrogates",
+    )
+    .describe(
+        "The decoder gets PONGs whose metadata has one borderline string: a code point at an edge \
+         of UTF-8 or of the surrogates in its right form, an overlong or damaged form, or an \
+         escape, alone or beside a surrogate. It also gets each ASCII punctuation mark, and the \
+         control characters, digits and letters at the edges of their classes, inside a string, an \
+         escape, an array and a number. The same ASCII characters are tried as the `senderId` and \
+         the `prefix` of a SYNC. The decoder must return the meaning of each valid message, and \
+         reject every other with the right reason.",
     );
     case.through_adapter(Needs::Codec, |adapter| {
         let pong = message_from_peer("PONG", json!({"pingId": "a", "metadata": {}}));
@@ -117,12 +124,17 @@ fn escapes() -> Vec<Vec<u8>> {
     singles.chain(pairs).map(String::into_bytes).collect()
 }
 
-/// The node starts with metadata that is too deep, and gets a PING. It may refuse to start or
-/// answer with any valid metadata, because MGP1-MSG-004 obliges it to refuse only large metadata.
+/// MGP1-MSG-004 obliges a node to refuse only large metadata, so any valid answer passes.
 pub(crate) fn invalid_metadata() -> Case {
     let case = declare(
         "MGP1-JSN-009/invalid-metadata",
         "starts with metadata that is one level too deep, and sends answers that its peers reject",
+    )
+    .describe(
+        "The suite starts nodes whose metadata is nested 29, 30 and 31 levels deep, in arrays and \
+         in objects, and sends each a PING. A message adds two levels, so a PONG with the deepest \
+         metadata would exceed the limit of 32. A node may refuse to start, but every datagram \
+         that it sends must be valid. A node with shallow metadata must answer the PING.",
     );
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-JSN-009";

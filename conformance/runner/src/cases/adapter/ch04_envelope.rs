@@ -8,11 +8,20 @@ use crate::checks::expect;
 use crate::oracle::varying_bits;
 use crate::virtual_time::{SentDatagram, WALL};
 
-/// The decoder gets each message of the [grid](crate::cases::grid), in which one field has an
-/// unusual type or value. It must accept, reject and read them as the oracle does.
+/// The messages are those of the [grid](crate::cases::grid).
 pub(crate) fn awkward_values() -> Case {
-    let case =
-        declare("MGP1-ENV-005/awkward-values", "misreads an unusual type or value in some field");
+    let case = declare(
+        "MGP1-ENV-005/awkward-values",
+        "misreads an unusual type or value in some field",
+    )
+    .describe(
+        "The decoder gets valid PINGs, GOSSIPs, PONGs, SYNC requests and SYNC responses in which \
+         one field, or one name in `heartbeats`, `localData`, `metadata`, `digests` or `leases`, \
+         is replaced. The replacements are values of every JSON type, integers at the edges of \
+         common types, misleading strings such as `__proto__`, near misses of an address, and \
+         strings at the length limits. The decoder must reject each invalid message with the right \
+         reason, skip each invalid entry or heartbeat, and return the meaning of the rest.",
+    );
     case.through_adapter(Needs::Codec, |adapter| {
         let author = Author { address: ([127, 0, 0, 1], 9001).into(), updated: WALL, now: WALL };
         for cell in &author.cells() {
@@ -23,15 +32,19 @@ pub(crate) fn awkward_values() -> Case {
     })
 }
 
-/// The node runs twice, with different random seeds. The `pingId`s of its GOSSIPs must look random,
-/// and none may occur in both runs.
 pub(crate) fn restarted() -> Case {
     const RULE: &str = "MGP1-ENV-007";
     /// About 60 samples do not show every character in every place, so fewer than 64 bits vary on a
     /// correct node. A counter, or a random number of 32 bits, stays far below this bound.
     const MIN_VARYING_BITS: f64 = 48.0;
 
-    let case = declare("MGP1-ENV-007/restarted", "a pingId that comes again after a restart");
+    let case = declare("MGP1-ENV-007/restarted", "a pingId that comes again after a restart")
+    .describe(format!(
+        "A node with default settings and one member runs twice, with the random seeds 1 and 2. \
+         The suite collects the `pingId`s of its GOSSIPs from 3 s to 33 s, of which each run must \
+         have at least 20. No `pingId` may occur in both runs. At least {MIN_VARYING_BITS} bits \
+         must vary, as estimated from the number of different characters at each place."
+    ));
     case.through_adapter(Needs::Core, |adapter| {
         let ping_id = |gossip: &SentDatagram| gossip.message["data"]["pingId"].clone();
         // The two runs have the random seeds 1 and 2.

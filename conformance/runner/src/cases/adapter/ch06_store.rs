@@ -9,8 +9,6 @@ use crate::oracle::store::path;
 use crate::verdict::CaseError;
 use crate::virtual_time::claims;
 
-/// The nodes write and delete ten times `maxEntries` keys, and must accept each write. Then two
-/// keys are deleted while a node is partitioned. They must stay deleted when the partition heals.
 pub(crate) fn deleted_keys() -> Case {
     const MAX_ENTRIES: usize = 10;
     /// Far more keys than fit, so a node that counts tombstones soon refuses a write.
@@ -23,7 +21,16 @@ pub(crate) fn deleted_keys() -> Case {
         "MGP1-STO-011/deleted-keys-free-their-space",
         "counts deleted keys toward maxEntries, or takes them back from a node that was away",
     )
-    .also(&["MGP1-SYN-001"]);
+    .also(&["MGP1-SYN-001"])
+    .describe(format!(
+        "Three nodes whose timeouts and intervals are a tenth of the defaults have a `maxEntries` \
+         of {MAX_ENTRIES} and a `fanout` of 1. They take turns to write and delete {KEYS} keys, \
+         and must accept each write. Then three keys reach all nodes, and two of them are deleted \
+         while node 2 is partitioned for 800 ms. When the partition has healed, both keys must be \
+         deleted on all nodes and stay so, and the third must keep its value. Without the profile \
+         `membership`, the partition lasts 600 ms and `failureTimeout` is {TIMEOUT_FACTOR} times \
+         that, so that no member becomes DEAD."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut setup = Setup::of_nodes(3)
             .random_seed(3)
@@ -75,8 +82,6 @@ fn write_and_delete_keys(cluster: &mut Cluster<'_>, count: usize) -> Result<(), 
     Ok(())
 }
 
-/// Four isolated nodes each write `maxEntries` keys. When the partitions heal, all nodes must keep
-/// the same entries, twice `maxEntries` in number.
 pub(crate) fn full_stores() -> Case {
     const MAX_ENTRIES: usize = 20;
     const CAPACITY: usize = 2 * MAX_ENTRIES;
@@ -87,7 +92,14 @@ pub(crate) fn full_stores() -> Case {
         "MGP1-STO-012/full-stores-become-equal",
         "keeps other entries than its members when stores are full",
     )
-    .needs_profile("anti-entropy");
+    .needs_profile("anti-entropy")
+    .describe(format!(
+        "Four nodes whose timeouts and intervals are a tenth of the defaults have a `maxEntries` \
+         of {MAX_ENTRIES}. Each writes {MAX_ENTRIES} keys of its own while all links are cut, and \
+         the links heal in the same instant. The suite waits up to {SYNC_SECONDS} s for the \
+         entries to spread, cuts the links again, and waits a `gossipInterval`. All nodes must \
+         then hold the same {CAPACITY} entries."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let setup =
             Setup::of_nodes(4).random_seed(4).ten_times_faster().with("maxEntries", MAX_ENTRIES);
@@ -134,8 +146,6 @@ fn all_hold(cluster: &mut Cluster<'_>, keys: &[String]) -> Result<bool, CaseErro
     Ok(true)
 }
 
-/// Each of three nodes in turn registers a key, which its peers must hide during a partition
-/// and show afterward. Then the writer restarts without registering, and must delete the key.
 pub(crate) fn registrations() -> Case {
     const NODES: usize = 4;
 
@@ -144,7 +154,15 @@ pub(crate) fn registrations() -> Case {
         "shows registrations of a dead writer, or hides those of a live one",
     )
     .also(&["MGP1-STO-014"])
-    .needs_profile("anti-entropy");
+    .needs_profile("anti-entropy")
+    .describe(format!(
+        "A cluster has {NODES} nodes whose timeouts and intervals are a tenth of the defaults. \
+         Nodes 1, 2 and 3 in turn register a key, and are then partitioned from the rest. The \
+         other nodes must hide the registration within 800 ms, and show it again after the \
+         partition heals. Then the writer restarts without registering: node 1 after leaving, \
+         which must hide the registration too, and the others after being killed. Within 1.8 s of \
+         the restart, every node must hold a tombstone for the key."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster =
             Cluster::joined(adapter, Setup::of_nodes(NODES).random_seed(7).ten_times_faster())?;

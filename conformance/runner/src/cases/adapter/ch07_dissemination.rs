@@ -14,7 +14,6 @@ use crate::spec::fixtures::numbered_peers;
 use crate::spec::message::envelope;
 use crate::virtual_time::{WALL, run_timeline};
 
-/// The gaps between the node's GOSSIPs to its only peer must vary, within 10 % of a second.
 pub(crate) fn jitter() -> Case {
     /// The default `gossipInterval` ± 10%, and a millisecond on each side for rounding.
     const GAPS: RangeInclusive<u64> = 899..=1_101;
@@ -22,7 +21,13 @@ pub(crate) fn jitter() -> Case {
     /// if the node rounds its times.
     const MIN_DIFFERENT_GAPS: usize = 4;
 
-    let case = declare("MGP1-DIS-001/jitter", "rounds at an exact interval, in step for ever");
+    let case = declare("MGP1-DIS-001/jitter", "rounds at an exact interval, in step for ever")
+    .describe(format!(
+        "A node with default settings has one member. The suite records its GOSSIPs from 3 s to 33 \
+         s, of which there must be at least 20. Each gap between two of them must be 900 to 1,100 \
+         ms, give or take a millisecond. The gaps must have at least {MIN_DIFFERENT_GAPS} \
+         different lengths."
+    ));
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-DIS-001";
         let random_seed = 1;
@@ -39,11 +44,17 @@ pub(crate) fn jitter() -> Case {
     })
 }
 
-/// The node gossips with two members for a minute. If it chooses at random, as it must, it picks
-/// each member, and sometimes the same member twice in a row.
 pub(crate) fn order() -> Case {
-    let case =
-        declare("MGP1-DIS-001/order", "gossips with its members in the same order again and again");
+    let case = declare(
+        "MGP1-DIS-001/order",
+        "gossips with its members in the same order again and again",
+    )
+    .describe(
+        "A node has two members, a `suspectTimeout` of 200 s and a `failureTimeout` of 300 s, so \
+         it sends only its periodic probes. The suite records who gets each GOSSIP with a `pingId` \
+         from 3 s to 63 s. The node must choose at random, so both members must get one, and some \
+         member must get two in a row.",
+    );
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-DIS-001";
         let peers = numbered_peers(2);
@@ -67,8 +78,6 @@ pub(crate) fn order() -> Case {
     })
 }
 
-/// An attacker sends each of twelve nodes messages of each type that name hosts which never answer.
-/// In the next minute, no such victim may get more than ten times the bytes sent in its name.
 pub(crate) fn no_amplification() -> Case {
     const NODES: usize = 12;
     /// The most bytes that a victim may get for each forged byte. A correct node sends at most one
@@ -80,7 +89,14 @@ pub(crate) fn no_amplification() -> Case {
         "MGP1-DIS-006/no-amplification",
         "floods a third party because of forged datagrams",
     )
-    .also(&["MGP1-DIS-005", "MGP1-DIS-007"]);
+    .also(&["MGP1-DIS-005", "MGP1-DIS-007"])
+    .describe(format!(
+        "A simulated cluster has {NODES} nodes with default settings and 500 bytes of metadata. \
+         There are ten hosts that never answer, two for each type of message. Each node gets two \
+         messages of that type for each host, whose `address` names a new port of the host each \
+         time. For one host of each pair, the UDP source is that address too. In the next 60 s, no \
+         such host may get more than {MAX_FACTOR} times the bytes that were sent in its name."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         // Answers are nearly as large as they can be.
         let metadata = json!({"about": "x".repeat(488)});

@@ -10,16 +10,21 @@ use crate::spec::{message, parameters};
 use crate::verdict::CaseError;
 use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
 
-/// A node joins two nodes that hold more entries than a few datagrams can carry. It must report
-/// that it is synchronized, and hold all entries when it does.
 pub(crate) fn newcomer() -> Case {
     /// More entries than a few datagrams can carry, so that the exchange needs many requests.
     const ENTRIES: usize = 500;
     /// The exchange starts within one `syncInterval`, and may last for ten (MGP1-SYN-006).
     const SYNC_INTERVALS: u64 = 11;
 
-    let case =
-        declare("MGP1-SYN-007/newcomer", "reports that it is synchronized too early, or never");
+    let case = declare(
+        "MGP1-SYN-007/newcomer",
+        "reports that it is synchronized too early, or never",
+    )
+    .describe(format!(
+        "Two nodes with default settings write {ENTRIES} keys between them, and run for 10 s. Then \
+         a third node joins. It must report that it is synchronized within {SYNC_INTERVALS} \
+         `syncInterval`s plus 8 s. At that moment, all three nodes must hold the same entries."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::of_nodes(2).random_seed(9))?;
         for number in 0..ENTRIES {
@@ -45,10 +50,13 @@ pub(crate) fn newcomer() -> Case {
     })
 }
 
-/// A new node should start an exchange within a round of getting a member. The member responds with
-/// a new entry, so the node should start the next exchange within another round.
 pub(crate) fn syncs_soon() -> Case {
-    let case = declare("MGP1-SYN-008/soon", "newcomers that wait for their entries");
+    let case = declare("MGP1-SYN-008/soon", "newcomers that wait for their entries").describe(
+        "A node with default settings has one seed, which answers its probe at once. Within 1,250 \
+         ms, a `gossipInterval` and a tick, the node should send the seed a SYNC request for the \
+         empty prefix. The seed responds with one new entry and no `more`. The node should then \
+         start its next exchange within another 1,250 ms, instead of waiting for `syncInterval`.",
+    );
     case.through_adapter(Needs::Core, |adapter| {
         run_timeline(adapter, "MGP1-SYN-008", &Map::new(), WALL, &one_peer(), |runner| {
             wait_for_exchange(runner)?;

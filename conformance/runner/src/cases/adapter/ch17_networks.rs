@@ -32,16 +32,22 @@ fn runs_in_messages() -> [Case; 2] {
     );
     let with_keys = declare("MGP1-NET-001/sealed", "leaves the `run` out of sealed messages");
     [
-        same_run_everywhere(plain, Map::new()),
+        same_run_everywhere(plain, "default settings", Map::new()),
         same_run_everywhere(
             with_keys.needs_profile("sealed"),
+            "one key",
             config(json!({"keys": sealed::key_line(0)})),
         ),
     ]
 }
 
-/// Makes the node send every type of message, before and after its wall clock is stepped.
-fn same_run_everywhere(case: Declaration, settings: Map<String, Value>) -> Case {
+fn same_run_everywhere(case: Declaration, setup: &str, settings: Map<String, Value>) -> Case {
+    let case = case.describe(format!(
+        "A node with {setup} has one member. At 1 s and at 12 s, its wall clock jumps a minute \
+         ahead, it writes a key, and it gets a PING from a non-member, and a GOSSIP with a \
+         `pingId` and a SYNC request from the member. At 13 s it leaves. Every message that it \
+         sends must have the same `run`, of 11 to 36 characters of the node id alphabet."
+    ));
     case.through_adapter(Needs::Core, move |adapter| {
         let peers = one_peer();
         let member = peers[0].address;
@@ -81,7 +87,6 @@ fn check_same_run(runner: &TimelineRunner<'_>) -> Result<(), CaseError> {
     Ok(())
 }
 
-/// Starts many nodes that differ only in their random seed. Each must choose a new, random `run`.
 fn random_runs(seed: Seed) -> Case {
     const RULE: &str = "MGP1-NET-001";
     const STARTS: usize = 64;
@@ -95,7 +100,13 @@ fn random_runs(seed: Seed) -> Case {
     let case = declare(
         "MGP1-NET-001/random-bits",
         "repeats the `run` of an earlier start, or chooses it with too few random bits",
-    );
+    )
+    .describe(format!(
+        "The suite starts {STARTS} nodes that differ only in their `randomSeed`, and reads the \
+         `run` of each node's first message. Each `run` must be valid, and no two may be equal. At \
+         least {MIN_VARYING_BITS} bits must vary, as estimated from the number of different \
+         characters at each place."
+    ));
     case.through_adapter(Needs::Core, move |adapter| {
         let mut runs = BTreeSet::new();
         for start in 0..STARTS {
@@ -118,7 +129,14 @@ fn random_runs(seed: Seed) -> Case {
 }
 
 fn large_stores(seed: Seed) -> [Case; 4] {
-    let case_with = |case: Declaration, settings: Value, limit: usize| {
+    let case_with = |case: Declaration, setup: &str, settings: Value, limit: usize| {
+        let case = case.describe(format!(
+            "A node with {setup} has one member, which has a lease. Every 400 ms, 24 times, the \
+             member sends 12 new entries whose values are random strings of 20 to 404 characters, \
+             one of them a registration. Each time it also sends a GOSSIP with a `pingId`, and \
+             SYNC requests with empty `digests` for the empty prefix and for one digit. The node \
+             should send no datagram of more than {limit} bytes."
+        ));
         let settings = config(settings);
         case.through_adapter(Needs::Core, move |adapter| {
             check_large_store(adapter, seed, &settings, limit)
@@ -130,6 +148,7 @@ fn large_stores(seed: Seed) -> [Case; 4] {
                 "MGP1-NET-005/large-store",
                 "sends broadcasts, probes, answers or SYNC responses that some networks lose",
             ),
+            "default settings",
             json!({}),
             SAFE_SIZE,
         ),
@@ -138,6 +157,7 @@ fn large_stores(seed: Seed) -> [Case; 4] {
                 "MGP1-NET-005/configured-default",
                 "sends large datagrams if maxPacketSize is explicitly set to its default",
             ),
+            "`maxPacketSize` explicitly set to its default of 1400",
             json!({"maxPacketSize": 1_400}),
             SAFE_SIZE,
         ),
@@ -146,20 +166,21 @@ fn large_stores(seed: Seed) -> [Case; 4] {
                 "MGP1-NET-005/smallest-packet-size",
                 "uses 1,232 bytes although maxPacketSize is smaller",
             ),
+            "a `maxPacketSize` of 1150",
             json!({"maxPacketSize": 1_150}),
             1_150,
         ),
         case_with(
             declare("MGP1-NET-005/sealed", "does not count the bytes that sealing adds")
                 .needs_profile("sealed"),
+            "one key and the default `maxPacketSize`",
             json!({"keys": sealed::key_line(0)}),
             SAFE_SIZE,
         ),
     ]
 }
 
-/// A member sends entries of many sizes, probes and SYNC requests, so that some datagram of each
-/// type is nearly full. The node should send no datagram of more than `limit` bytes.
+/// The entries have so many sizes that some datagram of each type is nearly full.
 fn check_large_store(
     adapter: &mut dyn Adapter,
     seed: Seed,
@@ -196,11 +217,18 @@ fn check_large_store(
     })
 }
 
-/// Members join one by one, so that the heartbeats grow past the limit in small steps. The first
-/// member probes after each join. The node's datagrams should stay within `SAFE_SIZE`.
 fn many_members(seed: Seed) -> Case {
-    let case =
-        declare("MGP1-NET-005/many-members", "limits the size of entries but not of heartbeats");
+    let case = declare(
+        "MGP1-NET-005/many-members",
+        "limits the size of entries but not of heartbeats",
+    )
+    .describe(format!(
+        "A node has the default `maxPacketSize` and one seed. The seed and 89 more peers, all with \
+         random IPv6 addresses that hardly compress, each send a GOSSIP and answer the node's \
+         probes. After each, the seed sends a GOSSIP with a `pingId` and no heartbeats, so the \
+         heartbeats in the answers grow in small steps. Until 2.5 s, the node should send no \
+         datagram of more than {SAFE_SIZE} bytes."
+    ));
     case.through_adapter(Needs::Core, move |adapter| {
         let mut random = seed.rng("many members");
         let mut peers = numbered_peers(90);

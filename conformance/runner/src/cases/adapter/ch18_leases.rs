@@ -15,6 +15,11 @@ use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline};
 
 const RULE: &str = "MGP1-LEA-004";
 const LEASE: u64 = 5_000;
+const WRITTEN_AT: u64 = 1_000;
+/// A broadcast needs no `leases`, so it must be over before the datagrams are checked.
+const BROADCAST_OVER: u64 = 1_500;
+/// A periodic GOSSIP comes within 1,100 ms (MGP1-DIS-001), while the entries are still recent.
+const GOSSIP_SENT: u64 = BROADCAST_OVER + 1_200;
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     vec![named(), full_messages(), sealed(), single_entry(seed)]
@@ -24,7 +29,8 @@ fn named() -> Case {
     let case = declare(
         "MGP1-LEA-004/named",
         "does not tell a new node how long it shows the services of an agent",
-    );
+    )
+    .describe(describe_leases("A node with default settings has one member"));
     case.through_adapter(Needs::Core, |adapter| check_leases(adapter, &Map::new(), 1))
 }
 
@@ -33,7 +39,8 @@ fn full_messages() -> Case {
         "MGP1-LEA-004/full-messages",
         "leaves items out of a full message, or does not count them toward its size",
     )
-    .also(&["MGP1-FRM-002"]);
+    .also(&["MGP1-FRM-002"])
+    .describe(describe_leases("A node with default settings has 24 members"));
     case.through_adapter(Needs::Core, |adapter| check_leases(adapter, &Map::new(), 24))
 }
 
@@ -42,25 +49,30 @@ fn sealed() -> Case {
         "MGP1-LEA-004/sealed",
         "does not put `leases` into the GOSSIP that carries recent entries when it has keys",
     )
-    .needs_profile("sealed");
+    .needs_profile("sealed")
+    .describe(describe_leases("A node with one key has one member"));
     case.through_adapter(Needs::Core, |adapter| {
         check_leases(adapter, &config(json!({"keys": sealed::key_line(0)})), 1)
     })
 }
 
-/// The node gets a registration of each writer, and all writers have leases. Its answers, SYNC
-/// responses and probes must list in `leases` the writer of each registration that they carry.
+fn describe_leases(setup: &str) -> String {
+    format!(
+        "{setup}. Each member has an id of 64 characters and a `lease` of {LEASE} ms, and at \
+         {WRITTEN_AT} ms the node gets one registration of each. At {BROADCAST_OVER} ms a member \
+         sends a GOSSIP with a `pingId` and a SYNC request with empty `digests`, and the node runs \
+         until {GOSSIP_SENT} ms. The answer, the response and the node's next probe must each \
+         bring registrations, in a separate GOSSIP where MGP1-SEA-002 requires that. Each message \
+         with a registration must stay within `maxPacketSize`, and have an item in `leases` with \
+         the writer's whole `lease` and its `updated`."
+    )
+}
+
 fn check_leases(
     adapter: &mut dyn Adapter,
     settings: &Map<String, Value>,
     writer_count: u16,
 ) -> Result<(), CaseError> {
-    const WRITTEN_AT: u64 = 1_000;
-    /// A broadcast needs no `leases`, so it must be over before the datagrams are checked.
-    const BROADCAST_OVER: u64 = 1_500;
-    /// A periodic GOSSIP comes within 1,100 ms (MGP1-DIS-001), while the entries are still recent.
-    const GOSSIP_SENT: u64 = BROADCAST_OVER + 1_200;
-
     let mut writers = numbered_peers(writer_count);
     for writer in &mut writers {
         // A path is a hash, so the ids are long and hardly compress.
@@ -113,13 +125,17 @@ fn single_entry(seed: Seed) -> Case {
     let case = declare(
         "MGP1-LEA-004/single-entry",
         "never sends a large registration, because it does not fit beside `leases`",
+    )
+    .describe(
+        "A node has a `maxPacketSize` of 1150, an id of 64 characters, a cluster name of 32, a \
+         long IPv6 address and a wall clock of 16 digits, and does not compress if it accepts that \
+         setting. A member with an equally long id and a `lease` of 2^53−1 sends a registration of \
+         640 bytes. It then requests the first 63 digits of that key's path. Uncompressed, the \
+         response fits only without `leases`, and it must still contain the registration.",
     );
     case.through_adapter(Needs::Core, move |adapter| check_single_entry(adapter, seed))
 }
 
-/// A writer with a lease sends a registration, and requests it with a SYNC. Every field has its
-/// greatest length, so that without compression the entry fits only without `leases`. The node must
-/// still respond with the entry.
 fn check_single_entry(adapter: &mut dyn Adapter, seed: Seed) -> Result<(), CaseError> {
     /// A wall clock with 16 digits.
     const LATE: u64 = 1 << 52;

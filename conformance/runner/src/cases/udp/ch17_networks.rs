@@ -35,11 +35,15 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     ]
 }
 
-/// A member collects PINGs, PONGs, GOSSIPs and SYNC responses. All must have the same valid `run`.
 fn every_message() -> Case {
     let case = declare(
         "MGP1-NET-001/every-message",
         "leaves the `run` out of some type of message, or changes it while it runs",
+    )
+    .describe(
+        "A peer joins, sends an entry, requests it by SYNC, sends a PING, and waits for a GOSSIP \
+         with a `pingId`. Every message that the peer gets from the node must have a `run` of 11 \
+         to 36 characters of the node id alphabet. The `run` must be the same in all of them.",
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
@@ -54,8 +58,7 @@ fn every_message() -> Case {
     })
 }
 
-/// Two node processes must have clearly different `run`s. The second node also shows messages that
-/// the shared node need not send to one member: a broadcast, a SYNC request and the leave message.
+/// The second node shows messages that the shared node need not send to one member.
 fn each_start() -> Case {
     /// The fewest places in which the two `run`s must differ. The chance that two random `run`s
     /// differ in fewer is about one in a million. A counter, or 20 random bits in hex, differs in
@@ -65,7 +68,14 @@ fn each_start() -> Case {
     let case = declare(
         "MGP1-NET-001/each-start",
         "chooses the same `run`, or nearly the same, at each start",
-    );
+    )
+    .describe(format!(
+        "A peer joins a node and notes its `run`. The suite then starts a second node, whose \
+         member sends an entry, and stops that node with SIGTERM after a `gossipInterval`. All \
+         messages of the second node, including any broadcast, SYNC request and MEMBERSHIP \
+         message, must have one valid `run`. The two `run`s must differ in at least \
+         {MIN_DIFFERENCES} places."
+    ));
     case.over_udp(|harness| {
         let first =
             check_same_run(&harness.join_member("run", &*harness.shared_node()?)?.all_received())?;
@@ -107,12 +117,18 @@ fn check_same_run(messages: &[ReceivedDatagram]) -> Result<String, CaseError> {
     Ok(first.cloned().unwrap_or_default())
 }
 
-/// A peer answers a probe, writes an entry and leaves, all from another source address. The node
-/// must accept the PONG because of its `pingId`, and the other messages because of their `run`.
 fn behind_nat() -> Case {
     let case = declare(
         "MGP1-NET-002/behind-nat",
         "ignores the answers, entries or leave message of a member behind NAT",
+    )
+    .describe(
+        "A peer has a `run`, and a second socket that sends in the peer's name, as NAT would. The \
+         second socket answers the node's probe of the peer, which must make the peer a member \
+         because of the `pingId`. It then sends a GOSSIP with an entry, which the node must store \
+         because of the `run`. Finally it sends a MEMBERSHIP message while the peer answers no \
+         probes. That must make the member unverified, so the answers to its GOSSIPs have no \
+         `heartbeats`.",
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
@@ -153,12 +169,19 @@ fn behind_nat() -> Case {
     })
 }
 
-/// A forger sends entries in a member's name from another source address, without the `run` or
-/// `pingId` that would prove the message. The node must store none of the entries.
 fn without_proof() -> Case {
     let case = declare(
         "MGP1-NET-002/without-proof",
         "lets a host write as a member although it does not know the member's `run`",
+    )
+    .describe(
+        "A second socket sends entries in a member's name, in seven messages that do not prove \
+         their `address`. Five are GOSSIPs: without a `run` for a member without one, with the \
+         member's own invalid `run` of nine characters, without a `run` for a member that has one, \
+         with the member's `run` in upper case, and with another member's `run`. The sixth is a \
+         PONG with the right `run` and a `pingId` that the node never sent. The seventh is a \
+         GOSSIP with the member's earlier `run`, after the member has restarted and answered \
+         without one. The node must store none of the entries.",
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
@@ -203,8 +226,6 @@ fn check_ignored(member: &UdpPeer, nat: &UdpPeer, kind: &str, what: &str) -> Res
     expect("MGP1-NET-002", expected).that(is_ignored, "the node stored them")
 }
 
-/// A member sends probes and a SYNC request through NAT. A PONG without heartbeats or entries must
-/// go to the source address. Any other PONG and the SYNC response must go to the member's address.
 fn where_replies_go() -> Case {
     /// The SYNC request is repeated this often within the timeout, because datagrams can be lost.
     const REQUESTS: u32 = 20;
@@ -212,6 +233,14 @@ fn where_replies_go() -> Case {
     let case = declare(
         "MGP1-NET-003/where-replies-go",
         "sends a small reply to the member's address, or a large one to the source address",
+    )
+    .describe(
+        "A member has a second socket that sends in its name and with its `run`, as NAT would. \
+         That socket sends a PING, a GOSSIP with a `pingId` and a SYNC request, and then one \
+         GOSSIP with a `pingId` and a new `updated`, and one with a wrong `run` too. Each probe \
+         must get a PONG. A PONG without `heartbeats` or entries must go to the second socket, and \
+         any other PONG to the member's `address`. The GOSSIP with the right `updated` and `run` \
+         must get a PONG at the member's `address`, and the SYNC response must go there too.",
     );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
@@ -280,8 +309,7 @@ fn is_large(answer: &ReceivedDatagram) -> bool {
     !answer.get("data/heartbeats").is_null() || entries.is_some_and(|entries| !entries.is_empty())
 }
 
-/// A member stops answering, but keeps sending through NAT. Its heartbeat must keep aging. A
-/// heartbeat shows the last sign of life of a member long before the member is SUSPECT.
+/// A heartbeat shows the last sign of life of a member long before the member is SUSPECT.
 fn heartbeat_keeps_aging() -> Case {
     /// The tenths of a second by which the heartbeat must be older than the messages through NAT.
     /// The node rounds up and the suite rounds down, so a node that counts those messages stays
@@ -291,7 +319,16 @@ fn heartbeat_keeps_aging() -> Case {
     let case = declare(
         "MGP1-NET-004/heartbeat-keeps-aging",
         "counts a message through NAT as a sign of life",
-    );
+    )
+    .describe(format!(
+        "A node has two members, and ten times the usual `suspectTimeout` and `failureTimeout` if \
+         its command takes them. One member has a second socket that sends in its name and with \
+         its `run`, and the node must store an entry from that socket. Then that member stops \
+         answering, while the second socket keeps sending GOSSIPs, PINGs and SYNC requests. These \
+         are no signs of life. The member's heartbeat, which the other member reads from the \
+         node's answers, must therefore become more than {ROUNDING_MARGIN} tenths of a second \
+         older than the latest of those messages."
+    ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let watcher = harness.join_member("watcher", &node)?;
@@ -348,12 +385,17 @@ fn new_entry(sender: &UdpPeer, name: &str) -> (String, Value) {
 }
 
 fn full_datagrams(seed: Seed) -> Case {
-    let case = declare("MGP1-NET-005/full-datagrams", "sends datagrams that some networks lose");
+    let case = declare("MGP1-NET-005/full-datagrams", "sends datagrams that some networks lose")
+        .describe(describe_full_datagrams("A node has the default `maxPacketSize`."));
     case.over_udp(move |harness| check_full_datagrams(harness, NodeSettings::patient(), seed))
 }
 
 fn full_sealed_datagrams(seed: Seed) -> Case {
-    let case = declare("MGP1-NET-005/with-keys", "does not count the 37 bytes of a seal");
+    let case = declare("MGP1-NET-005/with-keys", "does not count the 37 bytes of a seal").describe(
+        describe_full_datagrams(
+            "A node has one key and the default `maxPacketSize`, which includes the seal.",
+        ),
+    );
     case.needs_profile("sealed").may_skip().over_udp(move |harness| {
         let settings =
             NodeSettings { key_file: Some(KeyFile::new(&[0])), ..NodeSettings::patient() };
@@ -361,8 +403,16 @@ fn full_sealed_datagrams(seed: Seed) -> Case {
     })
 }
 
-/// Gives the node entries of many sizes, so that some datagram of each type is nearly full. No
-/// datagram from the node should have more than 1,232 bytes.
+fn describe_full_datagrams(setup: &str) -> String {
+    format!(
+        "{setup} Its only member sends {BATCHES} GOSSIPs with {ENTRIES_PER_BATCH} new entries \
+         each, whose values are random strings of 20 to 404 characters. After each, the member \
+         sends a GOSSIP with a `pingId`, and SYNC requests with empty `digests` for the empty \
+         prefix and for one digit. The node should send no datagram of more than {SAFE_SIZE} \
+         bytes."
+    )
+}
+
 fn check_full_datagrams(
     harness: &UdpHarness<'_>,
     settings: NodeSettings,

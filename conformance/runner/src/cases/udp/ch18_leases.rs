@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 
 use crate::cases::udp::shared::entries::send_until_stored;
 use crate::cases::udp::shared::leases::{
-    ask_if_accepted, describe_item, fetch_item_for, node_and_reader, unsynchronized_node,
+    DEADLINE_INTERVALS, ask_if_accepted, describe_item, fetch_item_for, node_and_reader,
+    unsynchronized_node,
 };
 use crate::cases::udp::shared::timing::{HOUR, latest_time};
 use crate::cases::{Case, declare};
@@ -39,13 +40,19 @@ pub(crate) fn cases() -> Vec<Case> {
     ]
 }
 
-/// An agent with a lease writes a registration. When the node sends that registration in a SYNC
-/// response, an answer or a probe, it must add an item with the agent's whole lease and `updated`.
 fn live_writer() -> Case {
     let case = declare(
         "MGP1-LEA-004/live-writer",
         "does not name the lease of a live writer in its responses, answers or probes",
-    );
+    )
+    .describe(format!(
+        "A member announces a `lease` of an hour in its answers, and sends a registration that is \
+         dated at its `updated`. It requests the registration by SYNC, and then keeps renewing it, \
+         so that it is a recent entry in the node's answers and probes. The SYNC response, an \
+         answer and a probe that carry the registration must each have an item for the member's id \
+         in `leases`. That item must be the whole lease, {HOUR}, and the member's `updated`. With \
+         keys, the GOSSIP that follows with the entries stands for the answer and the probe."
+    ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
@@ -89,14 +96,21 @@ fn wait_for_item_in(
     Ok(found.as_ref().and_then(item))
 }
 
-/// Two agents leave, one with a long lease and one with a short lease. The long lease must keep
-/// counting down even after the node has removed the DEAD member, and the short lease must expire.
 fn countdown() -> Case {
     let case = declare(
         "MGP1-LEA-001/countdown",
         "ends a lease too early or never, or when it removes the DEAD member",
     )
-    .also(&["MGP1-LEA-004"]);
+    .also(&["MGP1-LEA-004"])
+    .describe(format!(
+        "A node with a `deadRetention` of 100 ms has two members with one registration each, and \
+         `lease`s of an hour and of {SHORT_LEASE_INTERVALS} `gossipInterval`s. Both send a \
+         MEMBERSHIP message and stop answering, and a third member keeps requesting their \
+         registrations by SYNC. The item in `leases` for the long lease must keep its writer's \
+         `updated` as the cutoff, and count down no faster than time passes, even after the node \
+         has removed the DEAD member. The item for the short lease must disappear, or have the \
+         time 0."
+    ));
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
         let timing = node.timing;
@@ -155,12 +169,19 @@ fn check_still_running(reader: &UdpPeer, agent: &Agent, left: u64) -> Result<u64
     Ok(running.time)
 }
 
-/// An agent sends a `lease` in a GOSSIP, and then restarts with various `lease`s in its answers.
-/// The node must use only the last answer, and count an absent or invalid `lease` as 0.
 fn last_answer() -> Case {
     let case = declare(
         "MGP1-LEA-001/last-answer",
         "keeps an earlier `lease`, takes one from a GOSSIP, or rejects or uses an invalid one",
+    )
+    .describe(
+        "A member announces a `lease` of an hour in its answers, and sends a registration that is \
+         dated at its `updated`. It then sends a GOSSIP with a `lease` of two hours, which the \
+         node must ignore. Next it restarts six times, and its answers have the `lease` 1800000, \
+         the string `\"5000\"`, 3600000, none, -1 and 0.5. It must become a verified member each \
+         time. When another member requests the registration by SYNC, the item in `leases` must \
+         have the time of the last answer, or be absent or have the time 0 if that `lease` was \
+         absent or invalid.",
     );
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
@@ -204,12 +225,19 @@ fn last_answer() -> Case {
     })
 }
 
-/// An agent restarts while it is live, within its lease, and after its lease. Only the restart
-/// after the lease raises the cutoff, to the agent's new `updated`, which hides its registration.
 fn cutoff_after_restart() -> Case {
     let case = declare(
         "MGP1-LEA-002/cutoff-after-restart",
         "does not carry registrations over a restart, or does so after the lease has expired",
+    )
+    .describe(
+        "A member announces a `lease` of an hour in its answers, and sends a registration that is \
+         dated at its `updated`. Another member reads the cutoff from the `leases` of SYNC \
+         responses. The writer restarts with a new `updated` while it is live, and again after it \
+         has left and its lease has begun to run, and neither restart may raise the cutoff. Then \
+         it restarts with a `lease` of one `gossipInterval`, leaves, and returns with the long \
+         `lease` after the short one has expired. The cutoff must now be its new `updated`, and \
+         stay so after one more restart.",
     );
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
@@ -262,14 +290,20 @@ fn cutoff_after_restart() -> Case {
     })
 }
 
-/// An agent restarts at a second address with a longer lease. The node must report the longer lease
-/// without raising the cutoff, both before and after the first address leaves.
 fn new_address() -> Case {
     let case = declare(
         "MGP1-LEA-002/new-address",
         "hides the registrations of an agent that restarts at another address",
     )
-    .also(&["MGP1-LEA-004"]);
+    .also(&["MGP1-LEA-004"])
+    .describe(
+        "A member announces a `lease` of an hour in its answers, and sends a registration that is \
+         dated at its `updated`. A second peer joins with the same id, a later `updated` and a \
+         `lease` of two hours. When a third member requests the registration by SYNC, the item in \
+         `leases` must have the time of two hours, and a cutoff no later than the first `updated`. \
+         The first peer then restarts with a `lease` of 1 ms and leaves. After `verifyTimeout` and \
+         two `gossipInterval`s, the same must still hold.",
+    );
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
@@ -302,8 +336,6 @@ fn new_address() -> Case {
     })
 }
 
-/// A node with a lease receives a registration of its previous run. With a long lease, the node
-/// must keep the registration. With a short lease, the node must soon delete the registration.
 fn own_lease() -> Case {
     /// For how many `gossipInterval`s the registration must stay. A node that ignores its lease
     /// deletes it within one (MGP1-STO-015).
@@ -314,7 +346,16 @@ fn own_lease() -> Case {
         "does not announce its lease, or deletes its previous registrations at once or never",
     )
     .also(&["MGP1-LEA-003", "MGP1-LEA-004"])
-    .may_skip();
+    .may_skip()
+    .describe(format!(
+        "The suite starts a node with a lease of an hour, and later one with a lease of \
+         {SHORT_LEASE_INTERVALS} `gossipInterval`s. Each must announce its `lease` in the answers \
+         to a PING and to a GOSSIP, and then gets a registration with its own id that is dated an \
+         hour back. After {KEPT_INTERVALS} intervals, the first node must still hold that \
+         registration, and its SYNC response must have an item for its own id with the cutoff 0 \
+         and a time of at most an hour. The second node must replace the registration with a \
+         tombstone."
+    ));
     case.over_udp(|harness| {
         let is_deleted = |member: &UdpPeer| {
             Ok(member.fetch_entry("previous")?.is_some_and(|entry| entry["deleted"] == true))
@@ -358,13 +399,20 @@ fn restarted_node(harness: &UdpHarness<'_>, lease: u64) -> Result<(Arc<Node>, Ud
     Ok((node, member))
 }
 
-/// An unsynchronized node must accept `leases` from its seed, but not from a non-member. Soon after
-/// the seed has responded to SYNC, the node must ignore the seed's `leases` too.
 fn new_node() -> Case {
     let case = declare(
         "MGP1-LEA-005/new-node",
         "ignores `leases` while it is new, or accepts them from any host or at any time",
-    );
+    )
+    .describe(format!(
+        "A node's only seed answers probes but ignores SYNC requests, so the node is not \
+         synchronized. After {DEADLINE_INTERVALS} `gossipInterval`s, the seed sends a registration \
+         of an absent writer, with an item of an hour in `leases` between two invalid items. The \
+         node must accept the item, and so name that writer in its own SYNC response with the \
+         registration. It must ignore such an item from a non-member. If the node claims \
+         `anti-entropy`, the seed then responds to SYNC requests, and the node must stop accepting \
+         the seed's items for further writers."
+    ));
     case.over_udp(|harness| {
         let (node, seed) = unsynchronized_node(harness)?;
         let is_accepted = ask_if_accepted(&harness.silent_peer("stranger", node.address)?, &seed)?;

@@ -16,14 +16,20 @@ const HOUR: i64 = 3_600_000;
 /// more.
 const SKEW_TOLERANCE: u64 = 1_000;
 
-/// One of six nodes is killed, and the cluster gets forged datagrams for ten rounds. Correct nodes
-/// list no forged member, mark only the killed node DEAD, and still spread a write.
 pub(crate) fn no_eviction() -> Case {
     let case = declare(
         "MGP1-LIV-003/forged-datagrams-evict-nobody",
         "removes a member because of forged heartbeats, leave messages, identities or answers",
     )
-    .also(&["MGP1-LIV-009", "MGP1-LIV-011"]);
+    .also(&["MGP1-LIV-009", "MGP1-LIV-011"])
+    .describe(
+        "A cluster has six nodes whose timeouts and intervals are a tenth of the defaults. One \
+         node is killed, and the cluster gets 5,000 forged datagrams within a second. They are \
+         GOSSIPs with false heartbeats or entries, probes that name invented addresses, and \
+         GOSSIPs, MEMBERSHIP messages and unsolicited PONGs in the names of members, some with a \
+         false `updated` or `timestamp`. The other five nodes must list no forged member, mark the \
+         killed node DEAD, and never mark each other DEAD. A write must then reach all five.",
+    );
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster =
             Cluster::joined(adapter, Setup::of_nodes(6).random_seed(1).ten_times_faster())?;
@@ -71,9 +77,13 @@ fn check_detected_as_dead(cluster: &Cluster<'_>, dead: usize) -> Result<(), Case
     cluster.expect_that(unaware.is_none(), "MGP1-LIV-009", "all call the killed node DEAD", &actual)
 }
 
-/// Twelve nodes run undisturbed for half a minute. No node may mark a member SUSPECT.
 pub(crate) fn idle_cluster() -> Case {
-    let case = declare("MGP1-LIV-012/calm-cluster", "calls healthy members SUSPECT");
+    let case = declare("MGP1-LIV-012/calm-cluster", "calls healthy members SUSPECT").describe(
+        "Twelve nodes with default settings form a cluster on a network without loss, with a \
+         median latency of 5 ms. They then run for 30 s without writes or faults. No node may mark \
+         a member SUSPECT at any time, because it must probe a silent member before \
+         `suspectTimeout`.",
+    );
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::of_nodes(12).random_seed(8))?;
         cluster.run_for(Micros::seconds(30))?;
@@ -84,8 +94,6 @@ pub(crate) fn idle_cluster() -> Case {
     })
 }
 
-/// A second process joins with the id of a node, and its slow clock makes it look older. Both must
-/// report the conflict and stay ALIVE.
 pub(crate) fn no_impersonation() -> Case {
     /// The first process is a seed of the second, so the two probe each other at once, and a report
     /// may wait for one tick. The limit only ends the wait for a node that never reports.
@@ -94,7 +102,14 @@ pub(crate) fn no_impersonation() -> Case {
     let case = declare(
         "MGP1-LIV-021/one-id-twice",
         "lets a second process with the same id replace the first",
-    );
+    )
+    .describe(format!(
+        "Five nodes with default settings form a cluster. A sixth joins with the id of node 1 and \
+         a clock that is an hour slow, so its `updated` is earlier. Within {REPORT_SECONDS} s, \
+         each of the two must report an id conflict with the other's address. All six must then \
+         list each other as ALIVE, a write must reach all of them, and no node may mark a member \
+         DEAD."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::of_nodes(5).random_seed(2))?;
         let first = 1;
@@ -129,8 +144,6 @@ fn has_reported_conflict(cluster: &Cluster<'_>, node: usize, address: &str) -> b
     cluster.reports_of(node, "idConflict").any(|event| event["address"] == address)
 }
 
-/// A node joins with a clock that is an hour slow, and another node's clock jumps a minute ahead.
-/// Each node must report every member whose clock is off by more than `clockWarning`.
 pub(crate) fn wrong_clocks() -> Case {
     /// Only an answer shows a clock, and a node probes one of its four members at random each
     /// second. The chance that a correct node misses a member for this long is below one in a
@@ -140,7 +153,14 @@ pub(crate) fn wrong_clocks() -> Case {
     let case = declare(
         "MGP1-LIV-023/wrong-clocks-are-named",
         "does not report the wrong clock of a member",
-    );
+    )
+    .describe(format!(
+        "Four nodes with default settings form a cluster. A fifth joins with a clock that is an \
+         hour slow, and the clock of node 1 jumps a minute ahead. Within {REPORT_SECONDS} s, each \
+         node must report the address of every member whose clock differs from its own. The \
+         reported difference, the member's clock minus the node's, must be off by less than \
+         {SKEW_TOLERANCE} ms."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::of_nodes(4).random_seed(5))?;
 

@@ -25,13 +25,19 @@ struct FirstDatagram {
     data: Value,
 }
 
-/// The node is paused for 20 s, and gets a datagram before its next tick. It must not count the
-/// pause toward its members' timeouts. Each datagram is tried on a new node.
 pub(crate) fn cases() -> Vec<Case> {
     let case = declare(
         "MGP1-LIV-013/datagram-before-the-tick",
         "notices a pause only if its tick comes before the datagrams that have been waiting",
-    );
+    )
+    .describe(format!(
+        "A node with default settings has three members. At {PAUSE_START} ms, p2 sends a GOSSIP \
+         and p3 a MEMBERSHIP message, both stop answering, and the node is paused until \
+         {PAUSE_END} ms. Before its next tick, it gets one datagram: a PING, a GOSSIP with an \
+         entry or an unsolicited PONG from p1, or a PING from a non-member, each tried on a new \
+         node. The pause must not count as silence, so p2 and p3 must still be ALIVE {WATCH_TIME} \
+         ms later, and the node must report no change of their states."
+    ));
     vec![case.through_adapter(Needs::Core, |adapter| {
         let peers = numbered_peers(3);
         let [member, healthy, unverified] = [0, 1, 2].map(|index| peers[index].address);

@@ -16,7 +16,6 @@ use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline};
 /// The id of the case that must pass before any cluster runs.
 pub(crate) const PREREQUISITE_OF_CLUSTERS: &str = "MGP1-LIV-002/time-in-transit";
 
-/// The node must probe its seed node, which answers, and list it as a member after two seconds.
 /// Nearly every other case needs a member, so the runner skips them if this case fails.
 pub(crate) fn first_member() -> Case {
     /// A node probes its seed every 500 ms (MGP1-LIV-014), and the seed answers at once.
@@ -24,7 +23,11 @@ pub(crate) fn first_member() -> Case {
 
     let case = declare("MGP1-LIV-003/first-member", "does not add a seed that answers its probe")
         .also(&["MGP1-LIV-014"])
-        .at_level(Level::Basic);
+        .at_level(Level::Basic)
+        .describe(format!(
+            "A node with default settings has one seed, which answers each probe at once. The node \
+             must probe the seed. After {JOIN_TIME} ms, it must list the seed as a member."
+        ));
     case.through_adapter(Needs::Core, |adapter| {
         let peers = one_peer();
         run_timeline(adapter, "MGP1-LIV-003", &Map::new(), WALL, &peers, |runner| {
@@ -41,9 +44,6 @@ pub(crate) fn first_member() -> Case {
     })
 }
 
-/// A peer learns the node's heartbeat of another peer, and repeats that number in a probe that was
-/// 500 ms in transit. The answer must omit the heartbeat, because the probe's number is not older.
-///
 /// A node that fails here violates MGP1-LIV-002 in every cluster, because datagrams take time
 /// there. The runner therefore skips the clusters if this case fails.
 pub(crate) fn time_in_transit() -> Case {
@@ -54,7 +54,14 @@ pub(crate) fn time_in_transit() -> Case {
     let case = declare(
         PREREQUISITE_OF_CLUSTERS,
         "adds a probe's time in transit to its heartbeats instead of comparing the numbers",
-    );
+    )
+    .describe(format!(
+        "A node with default settings has the members p1 and p2. At 2000 ms, p1 sends a GOSSIP \
+         with a `pingId` and no heartbeats, and reads the heartbeat of p2 from the answer. In the \
+         same millisecond, p1 sends a second probe with that same number for p2, and a `timestamp` \
+         that is {TRANSIT} ms old. The answer must have no heartbeat for p2, because the node \
+         compares only the numbers and does not add the time in transit."
+    ));
     case.through_adapter(Needs::Core, |adapter| {
         let peers = numbered_peers(2);
         let prober = peers[0].address;
@@ -101,11 +108,17 @@ fn exchange_heartbeats(
     Ok(answer.map_or(Value::Null, |pong| pong.message["data"]["heartbeats"].clone()))
 }
 
-/// The decoder gets heartbeats of borderline addresses, and must skip exactly the invalid ones.
 pub(crate) fn addresses_at_limits() -> Case {
     let case = declare(
         "MGP1-MSG-003/addresses-at-limits",
         "misjudges an address beside a forbidden range, or with some pattern of zeros",
+    )
+    .describe(
+        "The decoder gets GOSSIPs with up to 16 heartbeats each. Their addresses are the IPv4 \
+         hosts at and beside 0.0.0.0, 255.255.255.255 and both ends of the multicast range, and \
+         the 256 IPv6 hosts whose groups are 0 or 1, each in the form of RFC 5952 and with all \
+         eight groups. The decoder must skip exactly the heartbeats with invalid addresses, with \
+         the reason `heartbeat.invalid`, and keep the others.",
     );
     case.through_adapter(Needs::Codec, |adapter| {
         let mut addresses = Vec::from_iter(awkward::hosts().iter().map(|host| format!("{host}:1")));
@@ -126,9 +139,13 @@ pub(crate) fn addresses_at_limits() -> Case {
     })
 }
 
-/// The node must start with 512 bytes (not characters) of metadata, and refuse to start with more.
 pub(crate) fn metadata() -> Case {
-    let case = declare("MGP1-MSG-004/metadata", "a node whose every answer is rejected");
+    let case = declare("MGP1-MSG-004/metadata", "a node whose every answer is rejected").describe(
+        "A node must start with metadata of 512 bytes in canonical form, which is one field with a \
+         string of 504 times `x`. It must refuse to start with 505 times `x`, which makes 513 \
+         bytes. It must also refuse 253 times `é`, which makes 514 bytes but far fewer characters. \
+         The adapter shows a refusal with the error `bad-request`.",
+    );
     case.through_adapter(Needs::Core, |adapter| {
         const RULE: &str = "MGP1-MSG-004";
         const OVERHEAD: usize = r#"{"m":""}"#.len();

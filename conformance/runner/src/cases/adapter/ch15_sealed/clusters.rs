@@ -69,8 +69,6 @@ impl<'a> BusyCluster<'a> {
     }
 }
 
-/// A plaintext cluster enables encryption in three rolling restarts, one for each value of `plain`.
-/// No member may become SUSPECT, and no write may be lost.
 fn enable() -> Case {
     /// The longest wait for a restarted node to be synchronized, which takes about one
     /// `syncInterval`. Reaching this limit is no failure.
@@ -80,7 +78,16 @@ fn enable() -> Case {
         "MGP1-SEA-001/enabled-step-by-step",
         "loses members or writes while a running cluster changes to sealed datagrams",
     )
-    .needs_profile("anti-entropy");
+    .needs_profile("anti-entropy")
+    .describe(format!(
+        "A cluster of {NODES} nodes without keys runs on a network that loses 2% of the datagrams. \
+         Each node in turn is killed and restarts at once with a key, a `syncInterval` of 1 s and \
+         `plain` set to `send`, and two more such rounds follow with `accept` and `refuse`. After \
+         each restart, four nodes write one key each within a second, and the suite waits up to \
+         {SYNC_SECONDS} s for the restarted node to be synchronized. No node may mark a member \
+         SUSPECT, and within {CONVERGENCE_SECONDS} s of the last step, all nodes must hold all \
+         writes."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut busy = BusyCluster::new(adapter, 15, None)?;
         busy.cluster.configure("keys", key_line(0));
@@ -104,14 +111,20 @@ fn enable() -> Case {
     })
 }
 
-/// The nodes rotate their encryption key: they add the new key, move it to the front, and remove
-/// the old key. No node may reject a datagram for its key, suspect a member or lose a write.
 fn replace_keys() -> Case {
     let case = declare(
         "MGP1-SEA-005/keys-replaced-step-by-step",
         "loses members or writes while the keys of a running cluster are replaced",
     )
-    .also(&["MGP1-SEA-001", "MGP1-SEA-015"]);
+    .also(&["MGP1-SEA-001", "MGP1-SEA-015"])
+    .describe(format!(
+        "A cluster of {NODES} nodes with the key A runs on a network that loses 2% of the \
+         datagrams. Each node in turn gets the keys A and B, then each gets B and A, and then each \
+         gets B alone. After each change, four nodes write one entry each within a second. Every \
+         node must have counted datagrams under `seal.other-key`, and none under `seal.key`. No \
+         node may mark a member SUSPECT, and within {CONVERGENCE_SECONDS} s of the last step, all \
+         nodes must hold all writes."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let [old, new] = [0, 1].map(key_line);
         let mut busy = BusyCluster::new(adapter, 16, Some(&old))?;
@@ -134,13 +147,19 @@ fn replace_keys() -> Case {
     })
 }
 
-/// A sealed cluster gets forged plaintext datagrams. Its nodes must accept none of them, send
-/// nothing in reply, and keep their members and entries.
 fn attack_without_key() -> Case {
     let case = declare(
         "MGP1-SEA-003/attacks-change-nothing",
         "replies to datagrams from a host without the key, or lets them change members or entries",
-    );
+    )
+    .describe(format!(
+        "A simulated cluster of {NODES} nodes with one key gets {ATTACK_DATAGRAMS} unsealed \
+         datagrams, 5 ms apart. They are forged GOSSIPs, PINGs, PONGs and MEMBERSHIP messages, \
+         some in the names of members, and before each the node gets an empty JSON object from a \
+         non-member. A node must not accept a forged message, or send or report anything in \
+         reaction to it. Nothing may go to a host outside the cluster, and no member may become \
+         SUSPECT or DEAD. In the end, no node may have a forged member or entry."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         const RULE: &str = "MGP1-SEA-003";
         let setup = Setup::of_nodes(NODES).random_seed(17).with("keys", key_line(0));

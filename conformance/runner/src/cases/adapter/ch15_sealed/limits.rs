@@ -18,13 +18,19 @@ use crate::virtual_time::{AdapterNode, Now, WALL};
 /// The bytes of a sealed datagram that hold the salt, which ends the header.
 const SALT: std::ops::Range<usize> = 11..21;
 
-/// The adapter must use each key file that is at a limit, and refuse each that is beyond a limit.
 pub(crate) fn key_files_at_limits() -> Case {
     let case = declare(
         "MGP1-SEA-011/key-files-at-limits",
         "refuses a valid key file or accepts an invalid one, because of a count or a length",
     )
-    .also(&["MGP1-SEA-012"]);
+    .also(&["MGP1-SEA-012"])
+    .describe(
+        "The adapter gets key files with 0, 1, 2, 7, 8 and 9 keys, files with one line of 63, 64 \
+         and 65 hex digits, and a file of 8,193 bytes that has a long comment, eight keys and no \
+         final line feed. With a valid file, it must seal a PING with the first key, and open a \
+         PING that is sealed with any of the keys. It must refuse an invalid file with the error \
+         `bad-request`.",
+    );
     case.through_adapter(Needs::Codec, |adapter| {
         for text in &settings::key_files() {
             let is_valid = Keyring::read(text).is_some();
@@ -35,16 +41,19 @@ pub(crate) fn key_files_at_limits() -> Case {
     })
 }
 
-/// `sealWindow` is the longest that `tombstoneRetention` allows, or 1 ms less. The node must answer
-/// a PING that is as old as the window, and reject one that is 1 ms older.
-/// No requirement obliges a node to accept these settings, but a node that does must follow them.
 pub(crate) fn longest_window() -> Case {
     const LONGEST: u64 = 2_000;
 
     let case = declare(
         "MGP1-SEA-008/longest-window",
         "shortens a `sealWindow` that is a third of `tombstoneRetention`",
-    );
+    )
+    .describe(format!(
+        "A node has one key, and a `sealWindow` of {LONGEST} ms, which is a third of its \
+         `tombstoneRetention`. It must reject a sealed PING that is 1 ms older than the window, \
+         and accept and answer a PING that is exactly as old as the window. The suite also tries a \
+         window that is 1 ms shorter. A node may refuse to start with these settings."
+    ));
     case.may_skip().through_adapter(Needs::Core, |adapter| {
         let retention = WINDOWS_PER_RETENTION.most.unsigned_abs() * LONGEST;
         let peer = one_peer()[0].address;
@@ -79,10 +88,14 @@ pub(crate) fn longest_window() -> Case {
     })
 }
 
-/// The decoder gets a sealed PING with each byte of the header and the tag changed in turn, PINGs
-/// sealed with wrong salts, and tiny frames. It must reject each for the same reason as the oracle.
 pub(crate) fn each_byte() -> Case {
-    let case = declare("MGP1-SEA-007/each-byte", "does not check some byte of a seal");
+    let case = declare("MGP1-SEA-007/each-byte", "does not check some byte of a seal").describe(
+        "The decoder gets a sealed PING with the lowest bit flipped in each of the 21 bytes of the \
+         header and the 16 bytes of the tag in turn. For each byte of the salt, it also gets a \
+         PING that was sealed with the changed salt, so that the tag is right. Finally it gets \
+         correctly sealed frames of 0, 1 and 2 bytes. It must reject each datagram with the first \
+         reason that applies in the order of chapter 10.",
+    );
     case.through_adapter(Needs::Codec, |adapter| {
         let key = sealed::own_key(0);
         let datagrams = damaged_datagrams(&key);

@@ -24,8 +24,9 @@ const CONVERGENCE_SECONDS: u64 = 40;
 /// Declares a case that replays files of `scenarios/recovery`. In these files, a node that violates
 /// the case's requirement also violates `$invariant`.
 macro_rules! scenarios {
-    ($id:literal, $fault:literal, $invariant:expr, $($file:literal),+) => {{
-        let case = declare($id, $fault);
+    ($id:literal, $fault:literal, $story:literal, $invariant:expr, $($file:literal),+) => {{
+        let description = describe_scenarios(&[$($file),+], $story, $invariant);
+        let case = declare($id, $fault).describe(description);
         // Writes survive their writer only through the optional operation `stop`.
         let case = if $invariant == Invariant::Survival { case.may_skip() } else { case };
         case.through_adapter(Needs::Cluster, |adapter| {
@@ -49,36 +50,54 @@ fn scenario_cases() -> Vec<Case> {
         scenarios!(
             "MGP1-REC-001/partition-ends",
             "loses what a member wrote during a partition, if it stops soon after",
+            "Of four nodes, node 1 is partitioned from 14 s to 26 s. It writes a key at 15 s, and \
+             is told to stop at 30 s.",
             Invariant::Survival,
             "partition-ends"
         ),
         scenarios!(
             "MGP1-REC-002/write-and-stop",
             "leaves before others have its last write",
+            "Of two nodes, node 1 writes a new key every 10 s, ten times. It is told to stop \
+             directly after each write, so its MEMBERSHIP message can overtake the entry, and it \
+             restarts 5 s later.",
             Invariant::Survival,
             "write-and-stop"
         ),
         scenarios!(
             "MGP1-REC-003/full-lists",
             "sends old tombstones to others forever",
+            "Three nodes have a `maxTombstones` of 2. Node 0 writes six keys and deletes them \
+             together, and then writes four more and deletes them 300 ms apart. Afterward, the \
+             nodes may send at most 30 datagrams per node and second.",
             Invariant::Quiet,
             "full-lists"
         ),
         scenarios!(
             "MGP1-REC-005/two-writers",
             "deletes the registration of another node when it restarts",
+            "Of three nodes, node 0 registers a key at 3 s. Node 2 is partitioned from 50 s to 68 \
+             s, and registers the same key at 51 s. Node 0 is killed at 60 s, restarts 400 ms \
+             later and deletes its old registration, which must not delete that of node 2.",
             Invariant::Registration,
             "two-writers"
         ),
         scenarios!(
             "MGP1-REC-006/slow-clock",
             "reports that it is synchronized although its clock makes it skip all entries",
+            "Of three nodes, node 0 writes a key at 5 s. The clock of node 2 is two days slow from \
+             19 s to 40 s. That node is killed at 20 s and restarts at 22 s, so it skips the entry \
+             as future-dated.",
             Invariant::InitialSync,
             "slow-clock"
         ),
         scenarios!(
             "MGP1-REC-007/fast-clock",
             "keeps entries to itself that it wrote while its clock was fast",
+            "In the first, one of three nodes has a clock that is 25 hours fast from 5 s to 15 s, \
+             and writes a key at 10 s. In the second, node 1 is 41 hours fast from 13 s to 30 s, \
+             writes a key and stops at 15 s, and restarts at 18 s. Only node 0, which is 17 hours \
+             fast until 15.7 s, can accept that write.",
             Invariant::Convergence,
             "fast-clock",
             "fast-clock-restart"
@@ -86,12 +105,19 @@ fn scenario_cases() -> Vec<Case> {
         scenarios!(
             "MGP1-REC-012/two-fast-clocks",
             "keeps entries to itself that it received while its clock was fast",
+            "Of three nodes, nodes 0 and 2 get clocks that are 28 hours fast at 4 s. Node 2 writes \
+             a value and a registration at 6 s, which only node 0 accepts, and is killed at 8 s. \
+             The clock of node 0 is corrected at 10 s.",
             Invariant::Convergence,
             "two-fast-clocks"
         ),
         scenarios!(
             "MGP1-REC-010/short-partition",
             "loses writes for which its probes have no room, if it stops after a partition",
+            "In the first, one of two nodes writes 300 keys while it is partitioned from 1.6 s to \
+             4 s, and is told to stop at 6 s. In the second, 12 nodes have a `fanout` of 1 and \
+             lose 9% of their datagrams. Node 7 writes a key while it is partitioned from 2.2 s to \
+             5.2 s, node 5 writes 122 keys at 4.2 s, and node 7 is told to stop at 7.2 s.",
             Invariant::Survival,
             "many-writes",
             "displaced-write"
@@ -99,17 +125,35 @@ fn scenario_cases() -> Vec<Case> {
         scenarios!(
             "MGP1-REC-011/two-slow-clocks",
             "reports that it is synchronized without entries, if its partner has a slow clock too",
+            "Of four nodes, node 1 writes a key at 28 s, and the clock of node 0 is 47 hours slow \
+             from 30 s to 50 s. Node 3 stops at 30 s, and restarts at 40 s with a clock that is \
+             just over a day slow until 44 s. It therefore skips the entry, although the responses \
+             of node 0 are not future-dated.",
             Invariant::InitialSync,
             "two-slow-clocks"
         ),
         scenarios!(
             "MGP1-REC-014/last-holder",
             "loses the entries of the one member that was away while all others restarted",
+            "Three nodes have a `syncInterval` of 20 s, and node 1 writes a key at 0.9 s. Node 0 \
+             is paused from 6 s to 10 s while the other two restart with empty stores, and is told \
+             to stop at 13.5 s. In the second file, the clock of node 1 is also set back by 9 s \
+             before its restart.",
             Invariant::Survival,
             "last-holder",
             "last-holder-slow-clock"
         ),
     ]
+}
+
+fn describe_scenarios(names: &[&str], story: &str, invariant: Invariant) -> String {
+    let files = Vec::from_iter(names.iter().map(|name| format!("{name}.toml"))).join(" and ");
+    let statement = invariant.statement();
+    format!(
+        "The suite replays {files} from conformance/scenarios/recovery on a simulated cluster. \
+         {story} The cluster must keep all invariants of a scenario, and this one in particular: \
+         {statement}."
+    )
 }
 
 /// Runs a scenario, which must violate no invariant.
@@ -147,13 +191,17 @@ fn replay(
     expect(&tested, invariant.statement()).none(failed, |check| &check.actual)
 }
 
-/// Each node in turn writes and deletes while its clock is two days fast, so its peers skip both
-/// changes. Once the clock is corrected, the entry and the tombstone must reach all nodes.
 fn own_writes_arrive() -> Case {
     let case = declare(
         "MGP1-REC-007/values",
         "drops an entry or a tombstone that it wrote while its clock was fast",
-    );
+    )
+    .describe(format!(
+        "Three nodes with default settings form a cluster. Each in turn gets a clock that is two \
+         days fast, writes one key, and writes and deletes another, so its peers skip these \
+         entries. After 2 s, its clock is corrected. All nodes must have the value within \
+         {REWRITE_SECONDS} s, and then the tombstone within another {REWRITE_SECONDS} s."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, Setup::of_nodes(3).random_seed(1))?;
         cluster.run_for(Micros::seconds(2))?;
@@ -197,10 +245,20 @@ fn wait_for_tombstones(cluster: &mut Cluster<'_>, deleted: &str) -> Result<(), C
     cluster.expect_that(lacking.is_empty(), "MGP1-REC-007", &expected, &actual)
 }
 
-/// Two of four clocks are wrong for a while. All running nodes should converge on the last write.
 fn newest_value_stays() -> Case {
-    let case =
-        declare("MGP1-REC-012/values", "loses the newest value of a key when two clocks are wrong");
+    let case = declare(
+        "MGP1-REC-012/values",
+        "loses the newest value of a key when two clocks are wrong",
+    )
+    .describe(format!(
+        "In three clusters of four nodes, node 3 writes one key, and all running nodes should have \
+         its last value within {CONVERGENCE_SECONDS} s of the last fault. In the first, nodes 0 \
+         and 3 are two days fast during the write, node 3 is killed, and then the clock of node 0 \
+         is corrected. In the second, both are fast too, but node 0 is corrected first, and 12 s \
+         later is briefly partitioned while node 3 writes a newer value and is corrected. In the \
+         third, node 2 is partitioned and misses the second of two writes, node 3 is killed, and \
+         the clocks of nodes 0 and 1 are two days slow for 20 s, until the partition heals."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         for scenario in [writer_is_gone, writer_goes_on, clocks_are_slow] {
             let mut cluster = Cluster::new(adapter, Setup::of_nodes(4).random_seed(1))?;
@@ -277,8 +335,6 @@ fn step_clocks(cluster: &mut Cluster<'_>, nodes: &[usize], by: i64) -> Result<()
     cluster.run_for(Micros::ZERO)
 }
 
-/// A node joins two members, the older of which has a clock that is two days fast. The node should
-/// still become synchronized, by choosing the other member as its partner.
 fn oldest_is_fast() -> Case {
     /// Enough for two exchanges, even if each waits for a whole `syncInterval`. A node that keeps
     /// its first partner is never synchronized.
@@ -287,7 +343,13 @@ fn oldest_is_fast() -> Case {
     let case = declare(
         "MGP1-REC-013/oldest-is-fast",
         "is never synchronized, because it always asks the one member whose clock is fast",
-    );
+    )
+    .describe(format!(
+        "Two nodes with default settings run for 3 s, and then the clock of the node that started \
+         first jumps two days ahead. A third node joins with a correct clock. An exchange with the \
+         fast node is not complete, so the new node should choose the other member next. It should \
+         report that it is synchronized within {SYNC_SECONDS} s."
+    ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::new(adapter, Setup::of_nodes(2).random_seed(1))?;
         cluster.run_for(Micros::seconds(3))?;

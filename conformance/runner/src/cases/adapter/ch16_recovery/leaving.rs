@@ -28,12 +28,17 @@ pub(crate) fn cases() -> Vec<Case> {
     [rounds(), last_thousand(), one_round(), two_rounds()].map(conditional).into()
 }
 
-/// The node stops after 300 writes. Nobody answers, so it should rebroadcast them at least twice.
 fn rounds() -> Case {
     let case = declare(
         "MGP1-REC-010/rounds",
         "leaves without its last writes, if their first broadcasts are lost",
-    );
+    )
+    .describe(format!(
+        "A node with one member, a `suspectTimeout` of 20 s and a `failureTimeout` of 30 s writes \
+         300 keys at 1000 ms. At {STOP} ms, the member falls silent and the node is told to stop. \
+         The node should send all 300 entries again within {ROUND_TIME} ms. Nobody answers, so it \
+         should then send all of them once more within another {ROUND_TIME} ms."
+    ));
     case.through_adapter(Needs::Core, |adapter| {
         run_timeline(adapter, RULE, &long_timeouts(), WALL, &numbered_peers(1), |runner| {
             let keys = write_and_stop(runner, &["p1"], 300)?;
@@ -43,12 +48,17 @@ fn rounds() -> Case {
     })
 }
 
-/// A node that stops after 1,001 or 1,000 writes should rebroadcast the last 1,000.
 fn last_thousand() -> Case {
     let case = declare(
         "MGP1-REC-010/last-thousand",
         "repeats fewer than 1,000 writes, or the first ones instead of the last",
-    );
+    )
+    .describe(format!(
+        "A node with one member, a `suspectTimeout` of 20 s and a `failureTimeout` of 30 s writes \
+         1,001 keys at 1000 ms. At {STOP} ms, the member falls silent and the node is told to \
+         stop. The node should send the last 1,000 entries again within {ROUND_TIME} ms. The suite \
+         repeats this with exactly 1,000 writes."
+    ));
     case.through_adapter(Needs::Core, |adapter| {
         let limit = REPEATED_WRITES.size();
         for writes in [limit + 1, limit] {
@@ -79,24 +89,36 @@ fn wait_for_rebroadcast(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Res
     })
 }
 
-/// After ten writes, one answered round is enough to leave.
 fn one_round() -> Case {
-    let case =
-        declare("MGP1-REC-010/one-round", "needs more than one answered round for ten writes");
+    let case = declare(
+        "MGP1-REC-010/one-round",
+        "needs more than one answered round for ten writes",
+    )
+    .describe(format!(
+        "A node with two members, a `suspectTimeout` of 20 s and a `failureTimeout` of 30 s writes \
+         ten keys at 1000 ms. At {STOP} ms, it is told to stop, and it should not be ready to \
+         leave yet. The members answer only probes that directly follow a broadcast, with empty \
+         `heartbeats`. Such a round should come within {ROUND_TIME} ms, and {READY_TIME} ms after \
+         its answers the node should be ready to leave."
+    ));
     case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 10, 1))
 }
 
-/// After eleven writes, the node needs two answered rounds.
 fn two_rounds() -> Case {
     let case = declare(
         "MGP1-REC-010/two-rounds",
         "leaves after one round with eleven writes, or counts each answer as a round",
-    );
+    )
+    .describe(format!(
+        "A node with two members, a `suspectTimeout` of 20 s and a `failureTimeout` of 30 s writes \
+         eleven keys at 1000 ms. At {STOP} ms, it is told to stop, and the members answer only \
+         probes that directly follow a broadcast, with empty `heartbeats`. Each such round should \
+         come within {ROUND_TIME} ms. The node should not be ready to leave after the answers to \
+         the first round, but should be ready {READY_TIME} ms after the answers to the second."
+    ));
     case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 11, 2))
 }
 
-/// The node stops after `writes` writes, and its two members answer the probes that follow each
-/// broadcast. The node should be ready to leave after exactly `needed` answered rounds.
 fn check_leaves_after_rounds(
     adapter: &mut dyn Adapter,
     writes: usize,

@@ -25,10 +25,6 @@ const SYNC_INTERVAL: u64 = 2_000;
 const MIN_EXCHANGES: usize = 12;
 
 pub(crate) fn cases() -> Vec<Case> {
-    let case = |id: &str, fault: &str, from: u64, skew: Value| {
-        declare(id, fault)
-            .through_adapter(Needs::Core, move |adapter| check_alternates(adapter, from, &skew))
-    };
     let fast_clock = json!({"clock": TWO_DAYS, "sync": {}});
     let skipped = json!({"k": entry(json!(1), WALL + TWO_DAYS, "w")});
 
@@ -36,26 +32,43 @@ pub(crate) fn cases() -> Vec<Case> {
         case(
             "MGP1-REC-013/future-dated-responses",
             "asks the same member again after its response was future-dated",
+            "From the start, their clocks are two days ahead, and they send empty SYNC responses.",
             FROM_THE_START,
             fast_clock.clone(),
         ),
         case(
             "MGP1-REC-013/skipped-entries",
             "changes its partner after MGP1-REC-006 but not after MGP1-REC-011",
+            "From the start, their `updated` is two days ahead although their clocks are right, \
+             and their SYNC responses have an entry that is dated two days ahead, so the node \
+             should stay unsynchronized.",
             FROM_THE_START,
             json!({"updated": WALL + TWO_DAYS, "sync": {"": {"localData": skipped}}}),
         ),
         case(
             "MGP1-REC-013/already-synchronized",
             "changes its partner only until it is synchronized",
+            "They send empty SYNC responses, so the node becomes synchronized, and at 5 s their \
+             clocks jump two days ahead.",
             AFTER_INITIAL_SYNC,
             fast_clock,
         ),
     ]
 }
 
-/// At the time `from`, both members get the settings `skew`, so that no exchange with them is
-/// complete. The node should then ask them in turn.
+#[track_caller]
+fn case(id: &str, fault: &str, situation: &str, from: u64, skew: Value) -> Case {
+    let start = from + SETTLING_TIME;
+    let case = declare(id, fault).describe(format!(
+        "A node with a `syncInterval` of {SYNC_INTERVAL} ms has two members. {situation} No \
+         exchange with them is then complete. In the {WATCH_TIME} ms after {start} ms, the node \
+         must send at least {MIN_EXCHANGES} SYNC requests for the empty prefix, and should never \
+         send two in a row to the same member."
+    ));
+    case.through_adapter(Needs::Core, move |adapter| check_alternates(adapter, from, &skew))
+}
+
+/// At the time `from`, both members get the settings `skew`.
 fn check_alternates(adapter: &mut dyn Adapter, from: u64, skew: &Value) -> Result<(), CaseError> {
     let mut peers = numbered_peers(2);
     // A node can complete an exchange before the first step, so the members may not respond yet.

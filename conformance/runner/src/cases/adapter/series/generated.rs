@@ -37,9 +37,15 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     vec![decoding(seed), damaged(seed), encoding(seed), merging(seed), hashing(seed)]
 }
 
-/// The decoder gets valid messages, some of them compressed, and must read them as the oracle does.
 fn decoding(seed: Seed) -> Case {
-    let case = declare("MGP1-JSN-008/generated", "strings that one language reads otherwise");
+    let case = declare("MGP1-JSN-008/generated", "strings that one language reads otherwise")
+    .describe(format!(
+        "The decoder gets {MESSAGES} random messages of all types, as JSON text or as zlib streams \
+         of any level. They have unusual strings and numbers, nested values, and texts of up to \
+         16,384 bytes. The decoder must return the meaning of each message, and skip exactly the \
+         invalid entries. The random seed determines the inputs, and a failure shows the smallest \
+         that the suite could find."
+    ));
     case.through_adapter(Needs::Codec, move |adapter| {
         let zlib_level = proptest::option::of(0..10_u32);
         let seed = seed.number("generated: reads");
@@ -59,9 +65,15 @@ fn check_decoded(adapter: &mut dyn Adapter, (message, level): (Value, Option<u32
     check_match("MGP1-JSN-008", &message, found.map(|found| found.lines()))
 }
 
-/// The decoder gets messages with one byte replaced, and must accept exactly the valid ones.
 fn damaged(seed: Seed) -> Case {
-    let case = declare("MGP1-ERR-001/damaged", "damage that one language overlooks");
+    let case = declare("MGP1-ERR-001/damaged", "damage that one language overlooks")
+    .describe(format!(
+        "The decoder gets {MESSAGES} random messages as JSON text. In nearly all, one byte after \
+         the first is replaced by JSON punctuation, a part of a number or an escape, a space, or a \
+         control or non-ASCII byte. The decoder must return the meaning of each text that is still \
+         valid, and reject every other, with any reason. The random seed determines the inputs, \
+         and a failure shows the smallest that the suite could find."
+    ));
     case.through_adapter(Needs::Codec, move |adapter| {
         let seed = seed.number("generated: damaged");
         check_random_inputs(adapter, seed, MESSAGES, damaged_texts(), check_damaged)
@@ -109,10 +121,16 @@ fn check_damaged(adapter: &mut dyn Adapter, text: Vec<u8>) -> CodecResult {
     check_match("MGP1-ERR-001", &text, mismatch)
 }
 
-/// The encoder gets valid messages, and must return valid datagrams with the same meaning.
 fn encoding(seed: Seed) -> Case {
     let case = declare("MGP1-JSN-009/generated", "strings that other languages read otherwise")
-        .also(&["MGP1-JSN-014"]);
+        .also(&["MGP1-JSN-014"])
+    .describe(format!(
+        "The encoder gets the meanings of {MESSAGES} random messages of all types, with unusual \
+         strings and numbers and nested values. It must return a valid datagram with the same \
+         meaning under JSON equality. It may refuse a message only if the longest way to write it, \
+         plus {ROOM_FOR_OTHER_FIELDS} bytes, exceeds the default `maxPacketSize`. The random seed \
+         determines the inputs, and a failure shows the smallest that the suite could find."
+    ));
     case.through_adapter(Needs::Codec, move |adapter| {
         let meanings = messages().prop_filter_map("an invalid message", |message| {
             oracle::decode(message.to_string().as_bytes()).message().cloned()
@@ -169,9 +187,16 @@ fn longest_text(value: &Value) -> usize {
     }
 }
 
-/// A peer writes four keys repeatedly. The node must keep the greatest entry of each key.
 fn merging(seed: Seed) -> Case {
-    let case = declare("MGP1-STO-006/generated", "stores that depend on the order of arrival");
+    let case = declare("MGP1-STO-006/generated", "stores that depend on the order of arrival")
+    .describe(format!(
+        "In each of {STORES} runs, a new node with one member gets up to 40 GOSSIPs, each with one \
+         random value, registration or tombstone for one of four keys. All timestamps lie within \
+         20 ms, so many are equal. The node must end up with the valid entry of each key that has \
+         the greatest `timestamp`, or the greatest digest among equals. If the adapter offers \
+         `digest`, the digest of the empty prefix must be that of these entries. The random seed \
+         determines the inputs, and a failure shows the smallest that the suite could find."
+    ));
     case.through_adapter(Needs::Core, move |adapter| {
         let write = ((0..4).prop_map(|key| format!("key {key}")), entries());
         let seed = seed.number("generated: merges");
@@ -207,10 +232,16 @@ fn check_merged(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> Code
     })
 }
 
-/// A peer sends entries for different keys. The node's digest of each entry must be the oracle's.
 fn hashing(seed: Seed) -> Case {
     let case = declare("MGP1-SYN-003/generated", "computes a wrong digest for an unusual value")
-        .may_skip();
+        .may_skip()
+    .describe(format!(
+        "In each of {STORES} runs, a new node with one member gets up to 60 random entries with \
+         different keys, one per GOSSIP. Keys and values have unusual strings and numbers. After \
+         each entry, the suite asks the adapter for the digest of the first 16 digits of the key's \
+         path, which must be the digest of the entry's canonical form. The random seed determines \
+         the inputs, and a failure shows the smallest that the suite could find."
+    ));
     case.through_adapter(Needs::Core, move |adapter| {
         let stores = btree_map(names(), entries(), 0..=60);
         let seed = seed.number("generated: hashes");

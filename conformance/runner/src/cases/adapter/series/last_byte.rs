@@ -48,13 +48,12 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     ]
 }
 
-/// Peers make the node fill datagrams with entries and, under a small limit, with heartbeats. No
-/// datagram may exceed `maxPacketSize`, or the size of MGP1-NET-005 if that setting is absent.
 fn case(declaration: Declaration, seed: Seed, settings: Value) -> Case {
     let (rule, limit) = match settings["maxPacketSize"].as_u64() {
         Some(size) => ("MGP1-FRM-002", size as usize),
         None => ("MGP1-NET-005", SAFE_PACKET.size()),
     };
+    let declaration = declaration.describe(describe(&settings, limit));
     let settings = config(settings);
     let text = noise(&mut seed.rng("packing"), TEXT.size());
 
@@ -68,6 +67,37 @@ fn case(declaration: Declaration, seed: Seed, settings: Value) -> Case {
             Ok(())
         })
     })
+}
+
+fn describe(settings: &Value, limit: usize) -> String {
+    let packet_size = match settings["maxPacketSize"].as_u64() {
+        Some(size) => format!("a `maxPacketSize` of {size}"),
+        None => "the default `maxPacketSize`".to_owned(),
+    };
+    let keys = if settings["keys"].is_null() { "" } else { " and one key" };
+    let count = entry_count(limit);
+    let expected = if limit < TEXT.size() {
+        format!(
+            "Then a node with {MEMBERS} members gets probes with `pingId`s of 1 to 36 characters, \
+             so that the heartbeats in its answers meet the limit too. No datagram may have more \
+             than {limit} bytes."
+        )
+    } else {
+        format!("No text may have more than {} bytes.", TEXT.size())
+    };
+
+    format!(
+        "A node has {packet_size}{keys}, and does not compress if it accepts that setting. A \
+         member sends {count} entries, two of which are registrations of members with leases, and \
+         then a GOSSIP with a `pingId` and a SYNC request with empty `digests`. With a new node \
+         each time, the suite bisects the total length of the values, to find the greatest that \
+         the node still sends in one GOSSIP, PONG or SYNC response. {expected}"
+    )
+}
+
+/// Returns how many entries it takes to fill a message under this limit.
+fn entry_count(limit: usize) -> usize {
+    limit.min(TEXT.size()).div_ceil(LONGEST_VALUE)
 }
 
 /// The settings of one case, and the limit that the node's datagrams must keep.
@@ -85,7 +115,7 @@ impl Packing {
     /// one message of each type.
     fn check_largest_entries(&self, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
         let room = self.limit.min(TEXT.size());
-        let count = room.div_ceil(LONGEST_VALUE);
+        let count = entry_count(self.limit);
         let holds_all = |sent: &SentDatagram| {
             let entries = sent.message["data"]["localData"].as_object();
             entries.is_some_and(|entries| entries.len() == count)

@@ -19,11 +19,17 @@ use crate::verdict::CaseError;
 const HEADER_LENGTH: usize = 21;
 const SALT: Range<usize> = 11..HEADER_LENGTH;
 
-/// A member seals PINGs, and then flips a bit or changes the length. The node must answer none.
 pub(super) fn changed_datagrams() -> Case {
     let case = declare(
         "MGP1-SEA-006/changed-datagrams",
         "accepts a datagram that was changed, cut or extended on its way",
+    )
+    .describe(
+        "A member of a node with two keys seals valid PINGs with the first key, and then damages \
+         each datagram in one way. It flips one bit in each of the bytes 0 to 20, in every tenth \
+         byte from 21 to 141, or in the last byte. It cuts the datagram to 1, 5, 20, 21, 36, 37, \
+         38 or 100 bytes, removes the last byte, or appends a zero byte. The node must answer none \
+         of these PINGs, but must answer an intact PING afterward.",
     );
     case.over_udp(|harness| {
         let mut datagrams = Vec::new();
@@ -60,10 +66,16 @@ pub(super) fn changed_datagrams() -> Case {
     })
 }
 
-/// A member seals PINGs with a key that the node lacks. The node must answer none.
 pub(super) fn unknown_key() -> Case {
-    let case =
-        declare("MGP1-SEA-005/other-keys", "accepts a datagram that is sealed with another key");
+    let case = declare(
+        "MGP1-SEA-005/other-keys",
+        "accepts a datagram that is sealed with another key",
+    )
+    .describe(
+        "A member of a node with two keys sends two PINGs that are sealed with a third key. In the \
+         second datagram, the key id is then overwritten with that of the node's first key. The \
+         node must answer neither PING, but must answer a correctly sealed PING afterward.",
+    );
     case.over_udp(|harness| {
         let datagrams = [
             ping_as("a datagram that is sealed with an unknown key", |text| {
@@ -79,11 +91,16 @@ pub(super) fn unknown_key() -> Case {
     })
 }
 
-/// A member seals a PING with the right key but another frame's salt. The node must not answer.
 pub(super) fn one_header() -> Case {
     let case = declare(
         "MGP1-SEA-007/one-header-for-two-frames",
         "accepts datagrams of a node that uses a key and nonce twice",
+    )
+    .describe(
+        "A member of a node with two keys seals a PING with the first key and the current time, \
+         but with the salt that belongs to an empty JSON object at that time. The datagram \
+         decrypts and its tag is right, so only the check of the salt can reject it. The node must \
+         not answer that PING, but must answer a correctly sealed PING afterward.",
     );
     case.over_udp(|harness| {
         let second = ping_as("a datagram with the time and salt of another frame", |text| {
@@ -96,11 +113,16 @@ pub(super) fn one_header() -> Case {
     })
 }
 
-/// A member sends PINGs in invalid frames with valid seals. The node must answer none.
 pub(super) fn invalid_frames() -> Case {
     let case = declare(
         "MGP1-SEA-009/invalid-frames",
         "trusts what is sealed: a text that inflates to megabytes, invalid JSON, a second seal",
+    )
+    .describe(
+        "A member of a node with two keys sends four datagrams with valid seals and invalid \
+         frames. The frames are a zlib stream of a PING followed by 1,000,000 spaces, a PING \
+         without its last brace, a PING that is sealed already, and a PING after a line feed. The \
+         node must answer none of them, but must answer a valid PING afterward.",
     );
     case.over_udp(|harness| {
         let datagrams = [
@@ -143,8 +165,6 @@ pub(super) fn sealed(frame: &[u8]) -> Vec<u8> {
     seal(0, frame)
 }
 
-/// A non-member floods the node with datagrams that have the node's key id and a wrong tag. The
-/// node must keep its members ALIVE, and send nothing back.
 pub(super) fn flood() -> Case {
     const DATAGRAMS: usize = 20_000;
     const FRAME_SIZE: usize = 1_300;
@@ -163,7 +183,15 @@ pub(super) fn flood() -> Case {
         "loses members in a flood of datagrams with its key id and a wrong tag",
     )
     .also(&["MGP1-ERR-002"])
-    .at_level(Level::Flood);
+    .at_level(Level::Flood)
+    .describe(format!(
+        "A node with two keys has three members, which answer its probes. A non-member sends \
+         {DATAGRAMS} sealed datagrams with frames of {FRAME_SIZE} bytes, the id of the node's \
+         first key, and changed salts that make their tags wrong. After every {DATAGRAMS_PER_PING} \
+         datagrams, one member sends a PING and waits for the answer. The other two members must \
+         stay ALIVE and get no PING, which the suite checks after every {DATAGRAMS_PER_CHECK} \
+         datagrams. The node must send nothing to the non-member."
+    ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(with_keys(&[0, 1]))?;
         let members = harness.join_members(&["flood-1", "flood-2"], &node)?;

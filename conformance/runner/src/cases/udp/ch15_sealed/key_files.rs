@@ -20,13 +20,20 @@ use crate::spec::settings::largest_key_file;
 use crate::udp::{ReceivedDatagram, UdpHarness};
 use crate::verdict::CaseError;
 
-/// The node must start with a key file that uses all permitted syntax, and with a long key file.
 pub(super) fn key_file() -> Case {
     let case = declare(
         "MGP1-SEA-011/key-file",
         "does not understand a key file with comments and empty lines, or a long one",
     )
-    .also(&["MGP1-SEA-001"]);
+    .also(&["MGP1-SEA-001"])
+    .describe(
+        "The suite starts two nodes with unusual but valid key files. The first file has a comment \
+         line and an empty line that end in CR LF, an upper-case key with a space and a tab before \
+         it and a comment after it, and a second key without a final line feed. The second file \
+         has 8,193 bytes: a long comment line and then eight keys, again without a final line \
+         feed. Each node must start, seal with the first key of its file, and answer a member's \
+         PING that is sealed with the last key.",
+    );
     case.over_udp(|harness| {
         let keys = format!(
             "# second key\r\n\r\n \t{} # new\n{}",
@@ -56,11 +63,16 @@ fn check_accepted(harness: &UdpHarness<'_>, what: &str, text: &str) -> Result<()
     peer.ping_and_wait().map(drop)
 }
 
-/// The node must refuse to start with an invalid or missing key file.
 pub(super) fn invalid_key_files() -> Case {
     let case = declare(
         "MGP1-SEA-012/invalid-key-files",
         "starts without its key file, or with an invalid one",
+    )
+    .describe(
+        "The suite starts a node with each of six key files: only a comment, 32 hex digits, a key \
+         followed by the line `key`, the same key twice, nine keys, and a file that does not \
+         exist. If the command takes `plain`, it is `accept` for the first file and `send` for the \
+         last. Each time, the process must exit without answering a PING, and without crashing.",
     );
     case.over_udp(|harness| {
         // An exit counts as a refusal only if the node starts with a valid key file.
@@ -88,13 +100,17 @@ pub(super) fn invalid_key_files() -> Case {
     })
 }
 
-/// Version 0 is plaintext, so a node with keys and version 0 must exit if it refuses plaintext.
 pub(super) fn legacy() -> Case {
     let case = declare(
         "MGP1-SEA-018/legacy",
         "starts although it cannot receive version 0 with these settings",
     )
-    .needs_profile("legacy");
+    .needs_profile("legacy")
+    .describe(
+        "The suite starts a node that has one key and accepts version 0 messages. With `plain` set \
+         to `accept`, the node must start. With `plain` set to `refuse`, it could not receive \
+         version 0, so the process must exit without answering a PING.",
+    );
     case.over_udp(|harness| {
         let settings = || NodeSettings { legacy: true, ..with_keys(&[0]) };
         harness.start_node(NodeSettings { plain: Plain::Accept, ..settings() })?;
@@ -115,10 +131,16 @@ fn check_refused(
         .that(!is_started, "it started")
 }
 
-/// The key file gains a second key, swaps the two keys, and loses the old key. The node must follow
-/// each step within 5 s, keep its two members ALIVE, and print no key.
 pub(super) fn key_rotation() -> Case {
-    let case = declare("MGP1-SEA-013/key-rotation", "loses members while its keys change");
+    let case = declare("MGP1-SEA-013/key-rotation", "loses members while its keys change")
+    .describe(
+        "A node starts with the key A and gets two members, one of which keeps sending entries of \
+         over 300 bytes. The suite rewrites the key file three times: to A and B, to B and A, and, \
+         once the members seal with B, to B alone. Within 5.25 s of these changes, the node must \
+         in turn answer a PING that is sealed with B, seal its PONGs with B, and stop answering \
+         PINGs that are sealed with A. Both members must stay ALIVE throughout, entries must \
+         travel uncompressed and without heartbeats, and the node's output must contain no key.",
+    );
     let case = case.also(&["MGP1-SEA-001", "MGP1-SEA-002", "MGP1-SEA-005", "MGP1-SEA-016"]);
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
@@ -147,8 +169,6 @@ pub(super) fn key_rotation() -> Case {
     })
 }
 
-/// The key file is half written, then changes constantly, and is finally corrected. The node must
-/// warn, keep its old key meanwhile, and use the corrected file.
 pub(super) fn unusable_key_file() -> Case {
     /// How long each version of the changing file exists, in milliseconds. That is far less than
     /// the second of MGP1-SEA-013, because a busy machine delays the next version. A node whose two
@@ -159,7 +179,16 @@ pub(super) fn unusable_key_file() -> Case {
         "MGP1-SEA-014/unusable-key-file",
         "loses its keys while its key file is half written, or ignores the corrected file",
     )
-    .also(&["MGP1-SEA-013"]);
+    .also(&["MGP1-SEA-013"])
+    .describe(format!(
+        "A node starts with the key A, and gets two members that seal with A and must stay ALIVE \
+         throughout. Once the node's log is quiet, the suite appends 40 digits of a second key to \
+         the key file, and the node must log a line within 5.25 s. For the next 2.6 s, the suite \
+         replaces the file every {LIFETIME} ms with a valid file that has only a third key and a \
+         new comment. The node must keep A, because no two reads that are a second apart are \
+         equal. Finally the file gets the keys A and B, and within 5.25 s the node must answer a \
+         PING that is sealed with B."
+    ));
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
         let half_written = format!("{}{}", key_line(0), &key_line(1)[..40]);
@@ -178,14 +207,20 @@ pub(super) fn unusable_key_file() -> Case {
     })
 }
 
-/// The key file is deleted and written again. The node must warn, keep its key meanwhile, and use
-/// the new file. The node is not shared, because a node may limit the rate of its warnings.
+/// The node is not shared, because a node may limit the rate of its warnings.
 pub(super) fn missing_key_file() -> Case {
     let case = declare(
         "MGP1-SEA-014/missing-key-file",
         "loses its keys or stays silent while its key file is missing, or ignores the new file",
     )
-    .also(&["MGP1-SEA-013"]);
+    .also(&["MGP1-SEA-013"])
+    .describe(
+        "A node starts with the key A, and gets two members that seal with A and must stay ALIVE \
+         throughout. Once the node's log is quiet, the suite deletes the key file. The node must \
+         log a line within 5.25 s, and keep A for another 2.6 s. Then the suite writes a new file \
+         with the keys A and B, and within 5.25 s the node must answer a PING that is sealed with \
+         B.",
+    );
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
         let delete_file = || rotation.node.key_file.iter().for_each(KeyFile::delete);
@@ -196,8 +231,6 @@ pub(super) fn missing_key_file() -> Case {
     })
 }
 
-/// A key is replaced in a file that keeps its size and is dated an hour back, like a backup. The
-/// node must answer a PING with the new key, and keep gossiping while it reads the file.
 pub(crate) fn restored_key_file() -> Case {
     /// The longest gap between two GOSSIPs, in milliseconds. A correct node needs 110. A node that
     /// stands still between the two reads of MGP1-SEA-013 needs at least 1,000.
@@ -206,7 +239,14 @@ pub(crate) fn restored_key_file() -> Case {
     let case = declare(
         "MGP1-SEA-013/restored-key-file",
         "notices a changed key file only by its size or a later date, or stands still between two reads",
-    );
+    )
+    .describe(format!(
+        "A node with two keys and one member has a `gossipInterval` of 100 ms, and otherwise the \
+         default timeouts. The suite replaces the second key in the key file, which keeps its \
+         size, and dates the file an hour back, like a restored backup. The node has 5.25 s, plus \
+         the suite's usual timeout, to answer a PING that is sealed with the new key. Meanwhile, \
+         no two of its probes to the member may be more than {MAX_GAP} ms apart."
+    ));
     case.may_skip().over_udp(|harness| {
         let file = KeyFile::new(&[0, 1]);
         // A slower node could spend that second between two of its GOSSIPs.

@@ -7,15 +7,14 @@ mod replays;
 mod warnings;
 
 use crate::cases::Case;
-use crate::oracle::Plain;
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![
         key_files::key_rotation(),
         key_files::unusable_key_file(),
         key_files::missing_key_file(),
-        warnings::plain_warning("MGP1-SEA-017/warning", Plain::Accept),
-        warnings::plain_warning("MGP1-SEA-017/warning-while-sending-plain", Plain::Send),
+        warnings::warning_while_accepting_plain(),
+        warnings::warning_while_sending_plain(),
         key_files::invalid_key_files(),
         key_files::key_file(),
         key_files::legacy(),

@@ -12,9 +12,15 @@ use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, excused_if_members_get_pings};
 use crate::verdict::CaseError;
 
-/// Messages from a member, one of each type, have no effect if they are plain.
 pub(super) fn message_types() -> Case {
-    let case = declare("MGP1-SEA-003/message-types", "accepts a plain message of some type");
+    let case = declare("MGP1-SEA-003/message-types", "accepts a plain message of some type")
+    .describe(
+        "A member of a node with keys sends unsealed messages: a PING, a GOSSIP with a `pingId` \
+         and an entry, a SYNC request, a SYNC response with an entry, and a MEMBERSHIP message. \
+         The node must reply to none of them, store no entry, and keep the member verified. Then a \
+         new peer sends a sealed PING, and answers the node's probe with an unsealed PONG. That \
+         peer must not become a member.",
+    );
     case.over_udp(|harness| {
         let node = shared_node(harness)?;
         let peer = harness.join_member("plain-types", &node)?;
@@ -74,13 +80,21 @@ fn check_plain_pong_is_ignored(harness: &UdpHarness<'_>, node: &Node) -> Result<
     expect("MGP1-SEA-003", "no member after a plain PONG").that(!is_member, "a member")
 }
 
-/// Sends the forgeries of `shared/forgery.rs` in plaintext, so they must have no effect.
+/// The forgeries are those of `shared/forgery.rs`.
 pub(super) fn forged_datagrams() -> Case {
     let case = declare(
         "MGP1-SEA-003/forged-datagrams",
         "answers a host without the key, or loses members because of its datagrams",
     )
-    .at_level(Level::Flood);
+    .at_level(Level::Flood)
+    .describe(
+        "Three peers join a node with keys. The suite forges 13 unsealed messages in the name of \
+         one member: probes, a PONG, a SYNC request, MEMBERSHIP messages, and GOSSIPs with false \
+         heartbeats, a large entry, or another id, `address`, `updated` or `timestamp`. It sends \
+         each from that member's address and from two non-members, and waits for `failureTimeout` \
+         plus a `gossipInterval`. The node must send nothing to any non-member. The impersonated \
+         member, and the member that the false heartbeats name, must stay ALIVE and get no PING.",
+    );
     case.over_udp(excused_if_members_get_pings(|harness| {
         let attacked = AttackedNode::new(harness, shared_node(harness)?)?;
 
@@ -99,14 +113,18 @@ pub(super) fn forged_datagrams() -> Case {
     }))
 }
 
-/// With `plain` set to `send` or `accept`, a node with keys must answer a plain PING. The traffic
-/// checker checks whether the node seals its own datagrams.
 pub(super) fn plain() -> Case {
     let case = declare(
         "MGP1-SEA-003/plain",
         "does not send and accept what its setting for plain datagrams says",
     )
-    .also(&["MGP1-SEA-001"]);
+    .also(&["MGP1-SEA-001"])
+    .describe(
+        "The suite starts a node with two keys and `plain` set to `send`, and then another with \
+         `accept`. A member of each node sends an unsealed PING, which the node must answer. With \
+         `send`, the node's own datagrams must be plain. With `accept`, they must be sealed with \
+         its first key.",
+    );
     case.over_udp(|harness| {
         for (plain, name) in [(Plain::Send, "send"), (Plain::Accept, "accept")] {
             let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0, 1]) })?;

@@ -24,11 +24,18 @@ const PAUSE_INTERVALS: u64 = 2;
 /// probes every half interval sends eight probes in that time, which is more than [`RECORDED`].
 const WATCH_INTERVALS: u64 = 4;
 
-/// A member sends the node's own sealed probe back unchanged. The node must not answer that probe.
 pub(super) fn reflected_datagram() -> Case {
-    let case =
-        declare("MGP1-SEA-009/reflected-datagram", "answers its own probe when it is sent back")
-            .also(&["MGP1-ENV-006"]);
+    let case = declare(
+        "MGP1-SEA-009/reflected-datagram",
+        "answers its own probe when it is sent back",
+    )
+    .also(&["MGP1-ENV-006"])
+    .describe(
+        "A member of a node with keys waits for a probe, and sends that sealed datagram back to \
+         the node unchanged. The seal is valid, but the message has the node's own `address`. The \
+         node must send no PONG with the `pingId` of that probe, and must still answer the \
+         member's next PING.",
+    );
     case.over_udp(|harness| {
         let peer = harness.join_member("mirror", &*shared_node(harness)?)?;
         let probe = peer.wait_for_next(ReceivedDatagram::is_probe);
@@ -52,15 +59,23 @@ pub(super) fn reflected_datagram() -> Case {
     })
 }
 
-/// An attacker replays recorded datagrams: at once and later, from their sender's address and from
-/// its own, and at a node that did not get them before. Later writes must remain, and non-members
-/// must get only a few PINGs and PONGs.
 pub(super) fn replayed_datagrams() -> Case {
     let case = declare(
         "MGP1-SEA-009/replayed-datagrams",
         "lets a host without the key change entries or flood a host by repeating datagrams",
     )
-    .also(&["MGP1-STO-006", "MGP1-DIS-006"]);
+    .also(&["MGP1-STO-006", "MGP1-DIS-006"])
+    .describe(format!(
+        "A member of a node with keys sends {RECORDED} sealed messages: a PING, a GOSSIP with a \
+         `pingId` and one without, a PONG, a SYNC response, a SYNC request and a MEMBERSHIP \
+         message. The GOSSIPs and the response have two entries, and the member then overwrites \
+         one of them and deletes the other. The same datagrams arrive again from the member and \
+         from a non-member, at once and after {PAUSE_INTERVALS} `gossipInterval`s, and must not \
+         undo the later writes. A second node with the same keys gets such messages once from a \
+         non-member, in the name of a silent peer that is not a member either. Non-members may get \
+         only PINGs and PONGs: at most {RECORDED_PROBES} for each replay that they send, and \
+         {RECORDED} for the silent peer."
+    ));
     case.over_udp(|harness| {
         let node = shared_node(harness)?;
         let other_node = harness.start_node(with_keys(&[0, 1]))?;

@@ -40,15 +40,20 @@ const SOURCES: u8 = 10;
 /// datagram makes 20.
 const TOO_MANY_LINES: usize = REPETITIONS / 4;
 
-/// A member seals PINGs with times outside and inside `sealWindow`. The node must answer only the
-/// PINGs inside. Non-members send PINGs from seven hours ago, and the node must warn of the time
-/// difference, but not again for each PING or source.
 pub(super) fn time_window() -> Case {
     let case = declare(
         "MGP1-SEA-008/time-window",
         "accepts old datagrams for ever, or warns of a wrong clock never, or for each datagram or source",
     )
-    .also(&["MGP1-SEA-010"]);
+    .also(&["MGP1-SEA-010"])
+    .describe(format!(
+        "A node with keys has the default `sealWindow` of 300 s. It must not answer a member's \
+         PINGs whose seals are dated seven hours ago, 301 s ago or 320 s ahead, and must answer \
+         those dated 280 s ago or 299 s ahead. A non-member sends PINGs that are sealed seven \
+         hours ago, and the node must log that difference, for example as 25200 s or 7 h. Then \
+         {SOURCES} further non-members send {REPETITIONS} such PINGs within about five \
+         `gossipInterval`s. Fewer than {TOO_MANY_LINES} further lines may mention the difference."
+    ));
     case.over_udp(|harness| {
         let node = harness.start_node(with_keys(&[0, 1]))?;
         let peer = harness.join_member("clock", &node)?;
@@ -128,16 +133,29 @@ fn mentions_seven_hours(log: &str) -> bool {
     log.contains("25200") || forms.iter().any(has_form)
 }
 
-/// A peer keeps sending plain PINGs to a node that has keys but accepts plaintext. The node must
-/// warn within a minute, but not of each PING. MGP1-SEA-017 leaves the wording to the node, so any
-/// output counts.
-pub(super) fn plain_warning(id: &str, plain: Plain) -> Case {
+pub(super) fn warning_while_accepting_plain() -> Case {
+    plain_warning("MGP1-SEA-017/warning", Plain::Accept, "accept")
+}
+
+pub(super) fn warning_while_sending_plain() -> Case {
+    plain_warning("MGP1-SEA-017/warning-while-sending-plain", Plain::Send, "send")
+}
+
+#[track_caller]
+fn plain_warning(id: &str, plain: Plain, mode: &str) -> Case {
     /// The time in milliseconds for a warning that is due to be written and to reach the suite.
     const LOG_DELAY: u64 = 1_000;
     /// The longest wait for a periodic line. Such a line only causes a notice, and never a failure.
     const LONGEST_WATCH: Duration = Duration::from_secs(5);
 
-    let case = declare(id, "accepts plain datagrams without a warning, or warns of each one");
+    let case = declare(id, "accepts plain datagrams without a warning, or warns of each one")
+    .describe(format!(
+        "A node has one key, and `plain` is `{mode}`. A non-member sends sealed PINGs for a while, \
+         and then an unsealed PING every 100 ms. The node must log a line within a minute, plus a \
+         `gossipInterval` and a second. Any line counts, because the wording is free. The suite \
+         then counts the lines during {REPETITIONS} sealed PINGs and during {REPETITIONS} unsealed \
+         PINGs, and the second count must be less than twice the first plus {TOO_MANY_LINES}."
+    ));
     case.over_udp(move |harness| {
         let node = harness.start_node(NodeSettings { plain, ..with_keys(&[0]) })?;
         // This peer never becomes a member, so the node has nothing else to log.

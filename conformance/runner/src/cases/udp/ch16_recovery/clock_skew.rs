@@ -17,8 +17,6 @@ use crate::verdict::CaseError;
 
 const TWO_DAYS: u64 = 48 * HOUR;
 
-/// Two seeds respond to SYNC with clocks that are two days ahead, so no exchange is complete. The
-/// node should alternate between the seeds.
 pub(super) fn fast_partners() -> Case {
     /// Enough exchanges that a node which chooses at random stays within `MAX_REPEATS` in only 2%
     /// of the runs.
@@ -35,7 +33,14 @@ pub(super) fn fast_partners() -> Case {
     let case = declare(
         "MGP1-REC-013/fast-partners",
         "asks the same member again after its response was future-dated",
-    );
+    )
+    .describe(format!(
+        "A node has two seeds, and a `syncInterval` of {SYNC_INTERVALS} `gossipInterval`s. Both \
+         seeds answer its probes and send empty SYNC responses, but their clocks are two days \
+         ahead, so no exchange is complete. The node must start {EXCHANGES} exchanges within \
+         {TIME_FACTOR} times as many `syncInterval`s. It should alternate between the seeds, and \
+         may choose the same partner twice in a row at most {MAX_REPEATS} times."
+    ));
     case.over_udp(|harness| {
         let listen = harness.free_address()?;
         let partners = [harness.peer("one", listen)?, harness.peer("other", listen)?];
@@ -93,13 +98,21 @@ fn exchange_partners(partners: &[UdpPeer], seen: &[usize], interval: u64) -> Vec
     requests.into_iter().map(|(_, partner)| partner).collect()
 }
 
-/// The only seed responds with a clock that is two days ahead. The node must stay unsynchronized.
 pub(super) fn fast_partner() -> Case {
     let case = declare(
         "MGP1-REC-006/fast-partner",
         "is synchronized after an exchange whose last response is future-dated",
     )
-    .needs_profile("leases");
+    .needs_profile("leases")
+    .describe(format!(
+        "A node has one seed, which answers probes but at first ignores SYNC requests. Then the \
+         seed's clock jumps two days ahead, and it sends an empty response to each request. The \
+         node must not regard such an exchange as complete. No message shows whether a node is \
+         synchronized, so {DEADLINE_INTERVALS} `gossipInterval`s after the next SYNC request, the \
+         seed sends a registration of an absent writer with an item of `leases`. A node that is \
+         not synchronized accepts the item (MGP1-LEA-005), and so names that writer in its own \
+         SYNC response."
+    ));
     case.over_udp(|harness| {
         let cause = "a future-dated response";
         check_stays_unsynchronized(harness, "MGP1-REC-006", cause, respond_with_fast_clock)
@@ -111,14 +124,22 @@ fn respond_with_fast_clock(behaviour: &mut Behaviour) {
     behaviour.sync = Some(json!({}));
 }
 
-/// The only seed's clock was set back, so its `updated` and the entry in its response are two days
-/// ahead. The node skips the entry, and should stay unsynchronized.
 pub(super) fn slow_partner() -> Case {
     let case = declare(
         "MGP1-REC-011/slow-partner",
         "is synchronized although it skipped the entries of a partner that started in its future",
     )
-    .needs_profile("leases");
+    .needs_profile("leases")
+    .describe(format!(
+        "A node has one seed, which answers probes but at first ignores SYNC requests. Then the \
+         seed's `updated` moves two days ahead while its clock stays right, and each of its SYNC \
+         responses has an entry that is dated at that `updated`. The node skips the entry, and \
+         should not regard the exchange as complete. No message shows whether a node is \
+         synchronized, so {DEADLINE_INTERVALS} `gossipInterval`s after the next SYNC request, the \
+         seed sends a registration of an absent writer with an item of `leases`. A node that is \
+         not synchronized accepts the item (MGP1-LEA-005), and so names that writer in its own \
+         SYNC response."
+    ));
     case.over_udp(|harness| {
         check_stays_unsynchronized(harness, "MGP1-REC-011", "skipping a future entry", |seed| {
             seed.updated += TWO_DAYS;

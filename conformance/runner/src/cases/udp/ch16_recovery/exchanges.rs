@@ -28,13 +28,20 @@ const FIRST_EXCHANGE_INTERVALS: u64 = 2;
 /// for `syncInterval` still fails.
 const EXCHANGE_INTERVALS: u64 = 6;
 
-/// One member sends a SYNC request whose digests differ from the node's. Two more members become
-/// DEAD and answer again. The node should promptly start an exchange with each of the three.
 pub(super) fn both_triggers() -> Case {
     let case = declare(
         "MGP1-REC-001/both-triggers",
         "does not sync with a DEAD member that answers, or with one whose digests differ",
-    );
+    )
+    .describe(format!(
+        "A node without seeds has {MEMBERS} members that send empty SYNC responses, and a \
+         `syncInterval` of {SYNC_INTERVALS} `gossipInterval`s if its command takes one. One member \
+         requests the empty prefix with digests that differ from the node's. Then two other \
+         members in turn send a MEMBERSHIP message, stay silent until they are DEAD, and answer \
+         probes again. After each of these three events, the node should send that member a SYNC \
+         request for the empty prefix. The suite waits up to {EXCHANGE_INTERVALS} \
+         `gossipInterval`s for each request."
+    ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let cluster = QuietCluster::start(harness, Patience::Long)?;
         let requester = &cluster.members[4];
@@ -59,11 +66,18 @@ pub(super) fn both_triggers() -> Case {
     }))
 }
 
-/// Two members in turn stay silent until they are SUSPECT, and then answer a probe. The node should
-/// promptly start an exchange with each.
 pub(super) fn suspect_answers() -> Case {
     let case =
-        declare("MGP1-REC-009/suspect-answers", "does not sync with a SUSPECT member that answers");
+        declare("MGP1-REC-009/suspect-answers", "does not sync with a SUSPECT member that answers")
+            .describe(format!(
+                "A node without seeds has {MEMBERS} members that send empty SYNC responses, and a \
+                 `syncInterval` of {SYNC_INTERVALS} `gossipInterval`s if its command takes one. \
+                 Its `failureTimeout` is ten times as long as usual, if the command takes that \
+                 too. Two members in turn stay silent until the node's answers have no heartbeat \
+                 for them, and then answer a probe while they are SUSPECT. After each answer, the \
+                 node should send that member a SYNC request for the empty prefix. The suite waits \
+                 up to {EXCHANGE_INTERVALS} `gossipInterval`s for each request."
+            ));
     case.over_udp(|harness| {
         let cluster = QuietCluster::start(harness, Patience::LongWhileSuspect)?;
         let watcher = &cluster.members[0];
@@ -87,13 +101,20 @@ pub(super) fn suspect_answers() -> Case {
     })
 }
 
-/// A peer joins that has been running for an hour. A second has been running for two, although its
-/// fast clock gives it the greatest `updated`. The node should start an exchange with each.
 pub(super) fn older_newcomer() -> Case {
     let case = declare(
         "MGP1-REC-014/older-newcomer",
         "does not sync with a new member that has been running the longest",
-    );
+    )
+    .describe(format!(
+        "A node without seeds has {MEMBERS} members that send empty SYNC responses, and a \
+         `syncInterval` of {SYNC_INTERVALS} `gossipInterval`s if its command takes one. A peer \
+         joins whose `updated` is an hour before its `timestamp`. Then a peer joins whose clock is \
+         three hours fast and whose `updated` is two hours before its `timestamp`, so it has the \
+         greatest `updated` but has been running the longest. The node should send each newcomer a \
+         SYNC request for the empty prefix. The suite waits up to {EXCHANGE_INTERVALS} \
+         `gossipInterval`s for each request."
+    ));
     case.over_udp(|harness| {
         let cluster = QuietCluster::start(harness, Patience::Long)?;
         let mut newcomers = Vec::new();
@@ -159,7 +180,6 @@ impl QuietCluster {
     }
 }
 
-/// A member leaves and becomes DEAD. The node should probe it every three `gossipInterval`s.
 pub(super) fn probes_after_a_death() -> Case {
     const PROBES: u64 = 5;
     /// The `gossipInterval`s between two probes (MGP1-REC-008).
@@ -176,7 +196,14 @@ pub(super) fn probes_after_a_death() -> Case {
     let case = declare(
         "MGP1-REC-008/probes-after-a-death",
         "probes a member that has just died only every reconnectInterval",
-    );
+    )
+    .describe(format!(
+        "A node has two members. One stays ALIVE, and the other sends a MEMBERSHIP message and \
+         answers no more probes, so it becomes DEAD. The node should then probe the DEAD member \
+         every {PERIOD} `gossipInterval`s. The suite expects {PROBES} probes within \
+         {MAX_INTERVALS} intervals, with at least {MIN_INTERVALS} intervals from the first to the \
+         last."
+    ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
         let interval = node.timing.gossip_interval;

@@ -26,14 +26,20 @@ const LATEST_EXIT: u64 = 3 * LEAVE_TIMEOUT;
 /// only a round has a reason to send it.
 const INTERVALS_BEFORE_SIGNAL: u64 = 4;
 
-/// The node gets SIGTERM, and its only member never confirms its last write. The node waits about
-/// five seconds, sends a MEMBERSHIP message, and exits with status 0.
 pub(super) fn unanswered() -> Case {
     let case = declare(
         "MGP1-REC-002/unanswered",
         "leaves before a member has confirmed its last write, or waits forever",
     )
-    .also(&["MGP1-LIV-019", "MGP1-LIV-020"]);
+    .also(&["MGP1-LIV-019", "MGP1-LIV-020"])
+    .describe(format!(
+        "A node writes the key `last` at its start, and gets SIGTERM {INTERVALS_BEFORE_SIGNAL} \
+         `gossipInterval`s after its only member has joined. That member answers every probe, but \
+         without `heartbeats`, so it confirms nothing. The node should wait five seconds, so the \
+         suite expects its MEMBERSHIP message {EARLIEST_LEAVE} to {LATEST_LEAVE} ms after the \
+         signal. However long it waits, the node must send that message and exit with status 0, \
+         for which the suite waits at least {LATEST_EXIT} ms."
+    ));
     case.over_udp(|harness| {
         let leaving = LeavingNode::start(harness)?;
 
@@ -45,8 +51,6 @@ pub(super) fn unanswered() -> Case {
     })
 }
 
-/// The node gets SIGTERM. It should broadcast its last write in repeated rounds, and stop once its
-/// member confirms the write with an answer that has `heartbeats`.
 pub(super) fn repeats_until_answered() -> Case {
     /// For how many `gossipInterval`s the suite counts rounds, before the answer and again after
     /// it.
@@ -64,7 +68,16 @@ pub(super) fn repeats_until_answered() -> Case {
         "MGP1-REC-010/repeats-until-answered",
         "does not repeat its writes before it leaves, or ignores the answer",
     )
-    .also(&["MGP1-REC-002"]);
+    .also(&["MGP1-REC-002"])
+    .describe(format!(
+        "A node writes the key `last` at its start, and gets SIGTERM {INTERVALS_BEFORE_SIGNAL} \
+         `gossipInterval`s after its only member has joined. That member answers every probe, but \
+         without `heartbeats`, so it confirms nothing. The node should stay, and send the write in \
+         at least {MIN_ROUNDS} broadcasts within {WATCH_INTERVALS} intervals. Then the member adds \
+         empty `heartbeats` to its answers. After {ANSWER_INTERVALS} more intervals, or \
+         {ANSWER_INTERVALS_WITH_KEYS} with keys, the node should not broadcast the write again for \
+         {WATCH_INTERVALS} intervals, whether or not it has left."
+    ));
     case.over_udp(|harness| {
         let leaving = LeavingNode::start(harness)?;
         let interval = leaving.node.timing.gossip_interval;

@@ -18,13 +18,19 @@ use crate::verdict::CaseError;
 
 const MAX_TOMBSTONES: u8 = 2;
 
-/// A member fills the node's tombstone list, and then sends two older tombstones. The tombstone for
-/// `replaced` must still delete that key's value, and the one for `dropped` must not be passed on.
 pub(super) fn dropped_at_once() -> Case {
     let case = declare(
         "MGP1-REC-003/dropped-at-once",
         "passes on a tombstone that it has dropped at once",
-    );
+    )
+    .describe(format!(
+        "A node with a `maxTombstones` of {MAX_TOMBSTONES} has two members. One member sends two \
+         tombstones with the current time, and a value for the key `replaced` that is dated 2 s \
+         earlier. Then it sends tombstones for `replaced` and `dropped` that are dated 1 s \
+         earlier, which the node has to drop at once. The value of `replaced` must still be \
+         deleted. The other member must get the broadcast of a later entry, but no message with \
+         `dropped`."
+    ));
     case.over_udp(|harness| {
         let node = small_store(harness)?;
         let _exclusive = node.exclusive();
@@ -62,13 +68,17 @@ fn store(sender: &UdpPeer, key: &str, entry: &Value) -> Result<(), CaseError> {
     send_until_stored(sender, key, || sender.send_entries(json!({key: entry}))).map(drop)
 }
 
-/// A member sends eight tombstones with one timestamp to a node with room for two. The node must
-/// keep the two whose keys have the greatest paths.
 pub(super) fn equal_timestamps() -> Case {
     let case = declare(
         "MGP1-REC-004/equal-timestamps",
         "breaks a tie between tombstones by key or by arrival",
-    );
+    )
+    .describe(format!(
+        "A member sends tombstones for `key-0` to `key-7` to a node with a `maxTombstones` of \
+         {MAX_TOMBSTONES}. Each comes in a GOSSIP of its own, and all have the same `timestamp`. \
+         The member then requests each key by SYNC. The node must hold exactly the \
+         {MAX_TOMBSTONES} tombstones whose keys have the greatest paths."
+    ));
     case.over_udp(|harness| {
         let node = small_store(harness)?;
         let _exclusive = node.exclusive();
@@ -111,12 +121,16 @@ fn small_store(harness: &UdpHarness<'_>) -> Result<Arc<Node>, CaseError> {
     harness.shared_node_with("two tombstones", NodeSettings { limits, ..NodeSettings::patient() })
 }
 
-/// A member sends registrations in the node's name, dated an hour back and an hour ahead. The node
-/// must delete each with a tombstone that is dated 1 ms after the registration.
 pub(super) fn backdated_tombstone() -> Case {
     let case = declare(
         "MGP1-REC-005/backdated-tombstone",
         "dates the deletion of a previous registration with its wall clock",
+    )
+    .describe(
+        "A member sends two registrations whose `sourceNode` is the node's own id, as if they came \
+         from a previous run. One is dated an hour back, and the other an hour ahead. The node \
+         must delete each, and the member reads the tombstones by SYNC. Each tombstone must have \
+         the `timestamp` of its registration plus one.",
     );
     case.over_udp(|harness| {
         let (_node, member) = node_and_reader(harness)?;

@@ -13,15 +13,19 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![plain_ping(), plain_pong(), plain_sync(), plain_gossip()]
 }
 
-/// A stranger sends a PING, and another peer sends a PING whose `address` names a third socket. The
-/// node must answer each PING at its UDP source address.
 fn plain_ping() -> Case {
     let case = declare(
         "MGP1-LIV-001/plain-ping",
         "answers no PING, or from another port, or to its `address` instead of its source",
     )
     .also(&["MGP1-ENV-002"])
-    .at_level(Level::Basic);
+    .at_level(Level::Basic)
+    .describe(
+        "A peer that never answers probes sends a PING. A second peer sends a PING whose `address` \
+         names a third socket. The node must answer each with a PONG that has the same `pingId`. \
+         The PONG must go to the UDP source address of the PING, and come from the node's own \
+         address.",
+    );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         // A sender that never becomes a member must get an answer too.
@@ -45,18 +49,26 @@ fn plain_ping() -> Case {
     })
 }
 
-/// A new peer sends a GOSSIP and answers the node's probe. The node must make the peer a member.
 fn plain_pong() -> Case {
     let case = declare("MGP1-LIV-003/plain-pong", "does not add a peer that answers its probe")
         .also(&["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-LIV-005"])
-        .at_level(Level::Basic);
+        .at_level(Level::Basic)
+    .describe(
+        "A new peer sends a GOSSIP with a `pingId`, which the node must answer. The node must also \
+         probe the peer, and the peer answers that probe. That makes the peer a member, so the \
+         answer to one of its next GOSSIPs must have `heartbeats`.",
+    );
     case.over_udp(|harness| harness.join_member("pong", &*harness.shared_node()?).map(drop))
 }
 
-/// A member requests a key that nobody wrote. The node must respond, without an entry for the key.
 fn plain_sync() -> Case {
     let case = declare("MGP1-SYN-002/plain-sync", "does not respond to SYNC")
-        .basic_for(Scope::SyncRequests);
+        .basic_for(Scope::SyncRequests)
+    .describe(
+        "A member sends a SYNC request with empty `digests`. Its prefix is the first 16 or more \
+         digits of the path of the key `nothing`, which nobody wrote. The node must send a \
+         response for the same prefix, without an entry for that key.",
+    );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let held = harness.join_member("sync", &node)?.fetch_entry("nothing")?;
@@ -65,15 +77,20 @@ fn plain_sync() -> Case {
     })
 }
 
-/// A member sends an entry and then a tombstone, each in a GOSSIP. The node must store them, and
-/// return them when the member requests their keys by SYNC.
 fn plain_gossip() -> Case {
     let case = declare(
         "MGP1-STO-006/plain-gossip",
         "ignores the entries of a member, or leaves them out of its SYNC responses",
     )
     .also(&["MGP1-SYN-003", "MGP1-SYN-004"])
-    .basic_for(Scope::Entries);
+    .basic_for(Scope::Entries)
+    .describe(
+        "A member sends an entry for the key `plain`, and then a tombstone for the key `deleted`, \
+         each in a GOSSIP without a `pingId`. After each, it sends a SYNC request with empty \
+         `digests` for the first 16 or more digits of that key's path. The response must contain \
+         the entry, and not merely name its digit in `more`. A node that ignores the tombstone \
+         altogether passes, because other cases report that.",
+    );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let peer = harness.join_member("gossip", &node)?;

@@ -36,15 +36,20 @@ pub(crate) fn cases() -> Vec<Case> {
     vec![reconnect_interval(), sync_interval(), failure_detection()]
 }
 
-/// One seed answers and another stays silent. Once the node has joined, it should probe the silent
-/// seed every `reconnectInterval`, within 25%.
 fn reconnect_interval() -> Case {
     let case = declare(
         "MGP1-LIV-017/default-interval",
         "has another default for reconnectInterval than chapter 11",
     )
     .tolerating_load()
-    .may_skip_or_warn();
+    .may_skip_or_warn()
+    .describe(format!(
+        "A node starts without timing flags, and with two seeds. One seed answers probes, and the \
+         other stays silent. Once the node has joined, it should probe the silent seed every 10 s, \
+         the default `reconnectInterval`. Within {WATCHED_INTERVALS} such intervals, some two \
+         consecutive probes have to be that far apart, give or take {TOLERANCE_PERCENT}%. A \
+         different default is only a warning."
+    ));
     case.over_udp(only_warning(|harness| {
         let listen = harness.free_address()?;
         let live = harness.peer("live", listen)?;
@@ -80,14 +85,20 @@ fn reconnect_interval() -> Case {
     }))
 }
 
-/// The node should start an exchange with its only member every `syncInterval`, within 25%.
 fn sync_interval() -> Case {
     let case = declare(
         "MGP1-SYN-001/default-interval",
         "has another default for syncInterval than chapter 11",
     )
     .tolerating_load()
-    .may_skip_or_warn();
+    .may_skip_or_warn()
+    .describe(format!(
+        "A node starts without timing flags, and gets one member that sends empty SYNC responses. \
+         The suite ignores the first {START_INTERVALS} s. The node should then request the empty \
+         prefix every 10 s, the default `syncInterval`. Within {WATCHED_INTERVALS} such intervals, \
+         some two consecutive requests have to be that far apart, give or take \
+         {TOLERANCE_PERCENT}%. A different default is only a warning."
+    ));
     case.over_udp(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;
         let member = harness.peer("member", node.address)?;
@@ -104,8 +115,6 @@ fn sync_interval() -> Case {
     }))
 }
 
-/// A member should get a GOSSIP every `gossipInterval`. Then a second member falls silent, and a
-/// third leaves. The node should give them up after the default timeouts.
 fn failure_detection() -> Case {
     let case = declare(
         "MGP1-LIV-009/default-timeouts",
@@ -113,7 +122,15 @@ fn failure_detection() -> Case {
     )
     .also(&["MGP1-DIS-001", "MGP1-LIV-008", "MGP1-LIV-010"])
     .tolerating_load()
-    .may_skip_or_warn();
+    .may_skip_or_warn()
+    .describe(format!(
+        "A node starts without timing flags, and some two consecutive GOSSIP probes to its first \
+         member should be 1 s apart, give or take {TOLERANCE_PERCENT}%. Then a second member falls \
+         silent, and a third sends a MEMBERSHIP message and falls silent too. The node's answers \
+         should have a heartbeat for the second member for 3.5 s, and that member should get \
+         GOSSIP probes for 6 s. The third member should get them for 2 s. Each of these three \
+         times may be off by less than a second, and a different default is only a warning."
+    ));
     case.over_udp(excused_if_members_get_pings(only_warning(|harness| {
         let node = harness.start_with_default_timing(NodeSettings::default())?;
         let watcher = Watcher::new(harness.join_member("watcher", &node)?);

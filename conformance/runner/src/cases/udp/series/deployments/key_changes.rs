@@ -27,8 +27,20 @@ pub(super) struct KeyChanges {
 }
 
 impl KeyChanges {
-    /// Installs an invalid key file, adds the key 1 as the first key, and removes it again. The key
-    /// 0 is valid throughout, and it is the only key at the start and at the end.
+    pub(super) fn describe(&self) -> String {
+        let Self { replacement, invalid: (invalid, _), .. } = self;
+        format!(
+            "By {replacement}, the suite makes the file {invalid}, then puts a new key in upper \
+             case and with comments before the old key, and then removes the new key. The node \
+             must log a line about the invalid file and keep its key, and must follow the other \
+             two changes within 5.25 s each. After each change, the settings must still have their \
+             effects, and the node must accept unsealed messages if and only if `plain` allows \
+             them."
+        )
+    }
+
+    /// The key 0 is valid throughout, and it is the only key at the start and at the end, so the
+    /// repeated cases can use it.
     pub(super) fn check(&self, deployed: &Deployed<'_>) -> Result<(), CaseError> {
         let rotation = Rotation::of(deployed.harness, &deployed.node)?;
         // This comes first, because the peers that check the settings die afterward. Log lines

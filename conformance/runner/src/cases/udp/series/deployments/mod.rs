@@ -9,7 +9,7 @@ mod settings;
 mod start;
 
 use self::key_changes::KeyChanges;
-use self::settings::Deployed;
+use self::settings::{Deployed, describe_settings};
 use self::start::Network;
 use crate::cases::seed::Seed;
 use crate::cases::udp::ch10_errors::{self, BATCHES, DUTIES};
@@ -18,7 +18,7 @@ use crate::cases::udp::{
     ch04_envelope, ch05_members, ch06_store, ch07_dissemination, ch08_sync, ch15_sealed,
     ch17_networks, ch18_leases, series,
 };
-use crate::cases::{Case, Procedure, declare};
+use crate::cases::{Case, Description, Procedure, declare};
 use crate::implementation::node::key_file::Replacement;
 use crate::oracle::Plain;
 use crate::oracle::sealed::key_line;
@@ -29,6 +29,8 @@ use crate::verdict::CaseError;
 struct Deployment {
     id: &'static str,
     fault: &'static str,
+    /// The first sentence of the description, which says what is special about this deployment.
+    situation: &'static str,
     /// Further requirements of the case.
     also: &'static [&'static str],
     network: Network,
@@ -44,6 +46,7 @@ struct Deployment {
 const USUAL: Deployment = Deployment {
     id: "",
     fault: "",
+    situation: "",
     also: &[],
     network: Network::Loopback,
     keys: None,
@@ -57,6 +60,7 @@ const DEPLOYMENTS: [Deployment; 7] = [
     Deployment {
         id: "MGP1-SEA-013/renamed-key-file",
         fault: "misses a key file that a rename replaces, or loses a setting when it reloads its keys",
+        situation: "The node has one key, and `plain` is `refuse`.",
         keys: Some(KeyChanges {
             replacement: Replacement::Rename,
             plain: Plain::Refuse,
@@ -68,6 +72,8 @@ const DEPLOYMENTS: [Deployment; 7] = [
     Deployment {
         id: "MGP1-SEA-013/swapped-link",
         fault: "misses a key file behind a swapped link, or neglects a rule while `plain` is accept",
+        situation: "The node has one key, and `plain` is `accept` if its command takes that \
+            setting.",
         keys: Some(KeyChanges {
             replacement: Replacement::SwappedLink,
             plain: Plain::Accept,
@@ -78,6 +84,7 @@ const DEPLOYMENTS: [Deployment; 7] = [
     Deployment {
         id: "MGP1-SEA-013/while-sending-plain",
         fault: "does not follow its key file, or neglects a rule, while `plain` is send",
+        situation: "The node has one key, and `plain` is `send`.",
         keys: Some(KeyChanges {
             replacement: Replacement::InPlace,
             plain: Plain::Send,
@@ -90,12 +97,16 @@ const DEPLOYMENTS: [Deployment; 7] = [
     Deployment {
         id: "MGP1-NET-003/node-behind-nat",
         fault: "cannot send, or neglects a duty, if its host lacks the address that it advertises",
+        situation: "The node listens on 0.0.0.0, and advertises 203.0.113.5, which its host lacks, \
+            so the peers reach it at 127.0.0.1.",
         network: Network::Nat,
         ..USUAL
     },
     Deployment {
         id: "MGP1-ENV-006/forwarded-port",
         fault: "confuses the address on which it listens with the address that it advertises",
+        situation: "The node listens on one port of 127.0.0.1, where the peers reach it, and \
+            advertises another port, which a socket of the suite occupies.",
         network: Network::ForwardedPort,
         is_legacy: true,
         extra_cases: &[OWN_ADDRESS],
@@ -104,6 +115,8 @@ const DEPLOYMENTS: [Deployment; 7] = [
     Deployment {
         id: "MGP1-ENV-002/wildcard",
         fault: "listens on all addresses, and lets the system choose another source than the advertised address",
+        situation: "The node listens on 0.0.0.0 and advertises 127.0.0.2, so it must send from \
+            that address to its peers on 127.0.0.1.",
         network: Network::Wildcard,
         extra_cases: &[OWN_ADDRESS],
         ..USUAL
@@ -111,6 +124,7 @@ const DEPLOYMENTS: [Deployment; 7] = [
     Deployment {
         id: "MGP1-LIV-001/ipv6",
         fault: "listens on an IPv6 address, but cannot send to one or writes it in another form",
+        situation: "The node and its peers listen on the IPv6 address ::1.",
         also: &["MGP1-LIV-002", "MGP1-LIV-015", "MGP1-DIS-003"],
         network: Network::Ipv6,
         extra_cases: &[OWN_ADDRESS, BATCHES],
@@ -142,8 +156,12 @@ const WITH_KEYS: [&str; 4] = [
 const LAST: &str = "MGP1-LIV-019/sigterm";
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
+    let repeatable = repeatable_cases(seed);
     let case = |deployment: &'static Deployment| {
-        let case = declare(deployment.id, deployment.fault).also(deployment.also).may_skip();
+        let case = declare(deployment.id, deployment.fault)
+            .also(deployment.also)
+            .describe(deployment.describe(&repeatable))
+            .may_skip();
         case.over_udp(move |harness| deployment.check(harness, &repeatable_cases(seed)))
     };
     DEPLOYMENTS.iter().map(case).collect()
@@ -178,14 +196,34 @@ impl Deployment {
         [&COMMON, self.extra_cases, with_keys, &[LAST]].concat()
     }
 
+    fn repeated<'c>(&self, cases: &'c [Case]) -> impl Iterator<Item = &'c Case> {
+        let find =
+            |id| cases.iter().find(|case| case.id == id).expect("a unit test checks the ids");
+        self.case_ids().into_iter().map(find)
+    }
+
+    /// Returns one paragraph about the deployment, and then one for each case that it repeats.
+    fn describe(&self, cases: &[Case]) -> String {
+        let mut sentences = vec![self.situation.to_owned(), describe_settings(self)];
+        sentences.extend(self.keys.as_ref().map(KeyChanges::describe));
+        sentences.push(
+            "The suite then repeats other cases, as far as the node claims their profiles, on this \
+             node instead of the node that each case would start."
+                .to_owned(),
+        );
+
+        let mut paragraphs = vec![sentences.join(" ")];
+        paragraphs.extend(self.repeated(cases).map(describe_repeated));
+        paragraphs.join("\n")
+    }
+
     /// Starts the node, which must join, follow its settings and pass each repeated case.
     fn check(&self, harness: &UdpHarness<'_>, cases: &[Case]) -> Result<(), CaseError> {
         let deployed = Deployed::start(harness, self)?;
         self.check_setup(&deployed).map_err(|error| skip_if_unrelated(harness, error, cases))?;
 
         let mut result = Ok(());
-        for id in self.case_ids() {
-            let case = cases.iter().find(|case| case.id == id).expect("a unit test checks the ids");
+        for case in self.repeated(cases) {
             if !harness.applies(&case.requirements[0]) {
                 continue;
             }
@@ -198,6 +236,7 @@ impl Deployment {
                 }
                 Err(CaseError::Violated(mut violation)) => {
                     let step = "the node passes this check with its usual settings";
+                    violation.steps.push(describe_repeated(case));
                     violation.steps.push(step.to_owned());
                     return Err(CaseError::Violated(violation));
                 }
@@ -213,6 +252,13 @@ impl Deployment {
             Some(key_changes) => key_changes.check(deployed),
             None => deployed.check_settings(),
         }
+    }
+}
+
+fn describe_repeated(case: &Case) -> String {
+    match &case.description {
+        Description::Prose(prose) => format!("Repeats {}: {prose}", case.id),
+        Description::None | Description::Script(_) => format!("Repeats {}.", case.id),
     }
 }
 

@@ -182,6 +182,22 @@ impl<'a> Deployed<'a> {
     }
 }
 
+/// Describes [`add_offered_options`], and the checks of [`Deployed`].
+pub(super) fn describe_settings(deployment: &Deployment) -> String {
+    let cluster = if deployment.is_legacy {
+        "version 0 turned on or else a cluster name"
+    } else {
+        "a cluster name"
+    };
+    format!(
+        "As far as its command and profiles allow, it also gets a seed, metadata, an entry, a \
+         registration, a lease of an hour, and {cluster}. It must probe the seed and an address in \
+         the seed's heartbeats, send the seed a SYNC request if it claims `anti-entropy`, hold its \
+         entries, announce its lease, ignore a PING of another cluster, and answer a PING of \
+         version 0 only if that version is on."
+    )
+}
+
 /// Sets each option that the node's command offers and that suits the deployment.
 fn add_offered_options(
     harness: &UdpHarness<'_>,

@@ -48,6 +48,7 @@ const SHOWN_STEPS: usize = 6;
 const NEIGHBORS: usize = 2;
 /// The number of members that never leave: the `member`, `agent` and `answerer` of the senders.
 const SENDERS: usize = 3;
+const SMALL_LIMITS: Limits = Limits { max_entries: 3, max_tombstones: 4 };
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Setup {
@@ -58,33 +59,76 @@ enum Setup {
     Keys,
 }
 
-/// Peers send entries, SYNC requests and invalid datagrams at random, while members come and go.
-/// The node must keep storing, broadcasting and answering correctly. See [`BusyNode::play`].
+impl Setup {
+    /// The number of members that come and go.
+    fn crowd_size(self) -> usize {
+        if self == Self::Usual { 10 } else { 3 }
+    }
+
+    fn describe(self, steps: u32) -> String {
+        let crowd = self.crowd_size();
+        let Limits { max_entries, max_tombstones } = SMALL_LIMITS;
+        let broadcasts = if self == Self::SmallLimits { "" } else { "broadcast new entries, " };
+        let special = match self {
+            Self::Usual => String::new(),
+            Self::SmallLimits => format!(
+                "It also has a `maxEntries` of {max_entries}, a `maxTombstones` of \
+                 {max_tombstones} and, if its command takes one, a `maxMembers` of {}. ",
+                SENDERS + crowd
+            ),
+            Self::Keys => {
+                "It also has two keys, and some invalid datagrams have a bad seal. ".into()
+            }
+        };
+        format!(
+            "A node has a `syncInterval` of two `gossipInterval`s, a `deadRetention` of 2 s, a \
+             `rememberedRetention` of 1 s, and ten times the usual `suspectTimeout` and \
+             `failureTimeout`, as far as its command takes them. {special}The random seed \
+             determines {steps} steps, about {} ms apart, in which peers send competing entries, \
+             SYNC requests, invalid datagrams and late datagrams, while {crowd} members join, \
+             leave, crash, restart and move. The node must hold the entries that chapter 6 \
+             prescribes, {broadcasts}answer no invalid probe, admit each peer that answers, and \
+             have heartbeats for its ALIVE members. All that it sends must be consistent with what \
+             it has received.",
+            PACE.as_millis()
+        )
+    }
+}
+
 pub(crate) fn cases(seed: Seed, steps: u32) -> Vec<Case> {
-    let case = |id: &'static str, fault: &str, setup: Setup| {
-        let steps = if setup == Setup::Usual { steps } else { steps / 2 };
-        declare(id, fault).tolerating_load().over_udp(move |harness| {
-            let mut node = BusyNode::start(harness, setup, seed, id)?;
-            harness.in_any_order(|| node.play(steps)).map_err(|error| node.explain(error))
-        })
-    };
     vec![
         case(
+            seed,
+            steps,
             "MGP1-STO-006/busy-node",
             "makes a rare mistake with entries or members under load",
             Setup::Usual,
         ),
         case(
+            seed,
+            steps,
             "MGP1-STO-012/busy-node",
             "miscounts its full store or member list after a while",
             Setup::SmallLimits,
         ),
         case(
+            seed,
+            steps,
             "MGP1-SEA-001/busy-node",
             "makes a rare mistake under load only if it has keys",
             Setup::Keys,
         ),
     ]
+}
+
+#[track_caller]
+fn case(seed: Seed, steps: u32, id: &'static str, fault: &str, setup: Setup) -> Case {
+    let steps = if setup == Setup::Usual { steps } else { steps / 2 };
+    let case = declare(id, fault).describe(setup.describe(steps)).tolerating_load();
+    case.over_udp(move |harness| {
+        let mut node = BusyNode::start(harness, setup, seed, id)?;
+        harness.in_any_order(|| node.play(steps)).map_err(|error| node.explain(error))
+    })
 }
 
 /// A node under load, and what its peers have done to it so far.
@@ -124,13 +168,13 @@ impl<'a> BusyNode<'a> {
             ..NodeSettings::patient()
         };
 
-        let crowd_size = if setup == Setup::Usual { 10 } else { 3 };
+        let crowd_size = setup.crowd_size();
         let mut limits = None;
         settings.limits.push(("remembered_retention_ms", 1_000));
         match setup {
             Setup::Usual => {}
             Setup::SmallLimits => {
-                limits = Some(Limits { max_entries: 3, max_tombstones: 4 });
+                limits = Some(SMALL_LIMITS);
                 settings.limits.push(("max_members", (SENDERS + crowd_size) as u64));
             }
             Setup::Keys => settings.key_file = Some(KeyFile::new(&[0, 1])),

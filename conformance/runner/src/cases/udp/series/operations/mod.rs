@@ -34,15 +34,23 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
     vec![any_messages(seed), full_store(seed)]
 }
 
-/// Peers send random entries, valid or not, in each kind of message ([`Carrier`]). The node must
-/// merge only the valid entries of verified members, and only from messages that carry entries.
 fn any_messages(seed: Seed) -> Case {
     const MESSAGES: usize = 120;
     let case = declare(
         "MGP1-STO-006/generated-messages",
         "merges, hashes or relays some kind of entry wrongly, or takes it from the wrong message",
     )
-    .also(&["MGP1-SYN-003", "MGP1-DIS-003"]);
+    .also(&["MGP1-SYN-003", "MGP1-DIS-003"])
+    .describe(format!(
+        "Peers send {MESSAGES} messages that the random seed determines, each with up to four \
+         entries: values, tombstones and registrations, many of which compete for a key, and some \
+         of which are invalid, expired or future-dated. The node must merge the valid entries of a \
+         verified member's GOSSIP, answer or SYNC response. It must ignore entries in a PING or a \
+         SYNC request, and those of an unverified sender. After each message, a member checks by \
+         SYNC the entry of each key, its digest, the `leases` of a registration, and the digests \
+         of one prefix. Each new entry must be broadcast to another member, unless it came in a \
+         SYNC response."
+    ));
     case.over_udp(move |harness| {
         let mut generator = Generator::new(seed, "generated messages");
         let mut run = Run::start(harness, NodeSettings::patient(), None)?;
@@ -53,19 +61,29 @@ fn any_messages(seed: Seed) -> Case {
     })
 }
 
-/// A member sends entries and tombstones, one at a time, for more keys than the store can hold. The
-/// node must drop exactly the entries that MGP1-STO-012 and MGP1-STO-013 name.
 fn full_store(seed: Seed) -> Case {
     const MESSAGES: usize = 100;
     const KEYS: usize = 14;
+    const MAX_ENTRIES: usize = 2;
+    const MAX_TOMBSTONES: usize = 3;
+
     let case = declare(
         "MGP1-STO-012/generated-messages",
         "drops the wrong entry from a full store, or miscounts entries that replace each other",
     )
-    .also(&["MGP1-STO-013"]);
+    .also(&["MGP1-STO-013"])
+    .describe(format!(
+        "A node has a `maxEntries` of {MAX_ENTRIES} and a `maxTombstones` of {MAX_TOMBSTONES}. A \
+         member sends {MESSAGES} messages that the random seed determines, each with one value, \
+         registration or tombstone for one of {KEYS} keys, and reads the store by SYNC after each. \
+         Beyond twice `maxEntries` entries, the node must drop the entry whose key has the \
+         greatest path. Beyond `maxTombstones` tombstones, it must drop the oldest, and timestamps \
+         are equal only for a node that claims `recovery`. It must keep every other entry, and \
+         hash and broadcast new entries as usual."
+    ));
     case.over_udp(move |harness| {
         let mut generator = Generator::new(seed, "generated messages for a full store");
-        let limits = Limits { max_entries: 2, max_tombstones: 3 };
+        let limits = Limits { max_entries: MAX_ENTRIES, max_tombstones: MAX_TOMBSTONES };
         let mut run = Run::start(harness, NodeSettings::patient(), Some(limits))?;
         // Only this profile says which of two equally old tombstones is dropped (MGP1-REC-004).
         let has_ties = harness.claims("recovery");
