@@ -38,7 +38,10 @@ pub(crate) fn restarted() -> Case {
     /// correct node. A counter, or a random number of 32 bits, stays far below this bound.
     const MIN_VARYING_BITS: f64 = 48.0;
 
-    let case = declare("MGP1-ENV-007/restarted", "a pingId that comes again after a restart")
+    let case = declare(
+        "MGP1-ENV-007/restarted",
+        "repeats a pingId after a restart, or gives it too few random bits",
+    )
     .describe(format!(
         "A node with default settings and one member runs twice, with the random seeds 1 and 2. \
          The suite collects the `pingId`s of its GOSSIPs from 3 s to 33 s, of which each run must \
@@ -52,11 +55,13 @@ pub(crate) fn restarted() -> Case {
         let second = Vec::from_iter(watch_gossips(adapter, RULE, 2)?.iter().map(ping_id));
 
         let repeated = second.iter().find(|id| first.contains(id));
-        expect(RULE, "other pingIds in each run").none(repeated, |id| format!("{id} in two"))?;
+        expect(RULE, "other pingIds in each run").none(repeated, |id| format!("{id} in both"))?;
 
         let ids: Vec<&str> = first.iter().chain(&second).filter_map(|id| id.as_str()).collect();
         let bits = varying_bits(&ids);
-        expect(RULE, "pingIds with 64 random bits")
-            .that(bits >= MIN_VARYING_BITS, format!("only {bits:.0} bits vary in 30 s"))
+        expect(RULE, "pingIds with 64 random bits").that(
+            bits >= MIN_VARYING_BITS,
+            format!("only {bits:.0} bits vary in {} pingIds", ids.len()),
+        )
     })
 }

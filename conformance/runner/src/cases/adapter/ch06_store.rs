@@ -130,8 +130,11 @@ pub(crate) fn full_stores() -> Case {
             sizes.push(entries.as_object().map_or(0, serde_json::Map::len));
         }
         let expected = format!("all nodes hold the same {CAPACITY} entries");
-        let holds = cluster.all_equal()? && sizes.iter().all(|size| *size == CAPACITY);
-        cluster.expect_that(holds, "MGP1-STO-012", &expected, &format!("{sizes:?} entries"))
+        let are_equal = cluster.all_equal()?;
+        let holds = are_equal && sizes.iter().all(|size| *size == CAPACITY);
+        let stores = if are_equal { "equal" } else { "different" };
+        let actual = format!("{stores} stores with {sizes:?} entries");
+        cluster.expect_that(holds, "MGP1-STO-012", &expected, &actual)
     })
 }
 
@@ -221,5 +224,5 @@ fn wait_until_deleted(cluster: &mut Cluster<'_>, key: &str) -> Result<(), CaseEr
     })?;
 
     let expected = "the writer deletes its registration of an earlier start";
-    cluster.expect_that(deleted.is_some(), "MGP1-STO-015", expected, "some node still holds it")
+    cluster.expect_that(deleted.is_some(), "MGP1-STO-015", expected, "some node has no tombstone")
 }

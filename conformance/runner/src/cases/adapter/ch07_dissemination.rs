@@ -21,7 +21,10 @@ pub(crate) fn jitter() -> Case {
     /// if the node rounds its times.
     const MIN_DIFFERENT_GAPS: usize = 4;
 
-    let case = declare("MGP1-DIS-001/jitter", "rounds at an exact interval, in step for ever")
+    let case = declare(
+        "MGP1-DIS-001/jitter",
+        "gossips at a fixed interval, or more than 10% early or late",
+    )
     .describe(format!(
         "A node with default settings has one member. The suite records its GOSSIPs from 3 s to 33 \
          s, of which there must be at least 20. Each gap between two of them must be 900 to 1,100 \
@@ -40,7 +43,7 @@ pub(crate) fn jitter() -> Case {
         let is_random = gaps.len() >= MIN_DIFFERENT_GAPS;
         let is_in_range = gaps.iter().all(|gap| GAPS.contains(gap));
         let expected = "rounds 900 to 1,100 ms apart, at random";
-        expect(RULE, expected).that(is_random && is_in_range, format!("{gaps:?} ms"))
+        expect(RULE, expected).that(is_random && is_in_range, format!("gaps of {gaps:?} ms"))
     })
 }
 
@@ -72,8 +75,10 @@ pub(crate) fn order() -> Case {
             let changes = recipients.windows(2).any(|pair| pair[0] != pair[1]);
 
             let expected = "a random member in each round";
-            runner.expect(expected).that(repeats, "two members strictly in turn")?;
-            runner.expect(expected).that(changes, "always the same member")
+            let probes = format!("{} GOSSIPs with a `pingId`", recipients.len());
+            let in_turn = format!("{probes}, and never two in a row to one member");
+            runner.expect(expected).that(repeats, in_turn)?;
+            runner.expect(expected).that(changes, format!("{probes}, all to the same member"))
         })
     })
 }

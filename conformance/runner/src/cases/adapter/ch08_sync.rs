@@ -51,7 +51,11 @@ pub(crate) fn newcomer() -> Case {
 }
 
 pub(crate) fn syncs_soon() -> Case {
-    let case = declare("MGP1-SYN-008/soon", "newcomers that wait for their entries").describe(
+    let case = declare(
+        "MGP1-SYN-008/soon",
+        "waits for syncInterval before its first exchange, or after one with new entries",
+    )
+    .describe(
         "A node with default settings has one seed, which answers its probe at once. Within 1,250 \
          ms, a `gossipInterval` and a tick, the node should send the seed a SYNC request for the \
          empty prefix. The seed responds with one new entry and no `more`. The node should then \

@@ -145,7 +145,8 @@ fn behind_nat() -> Case {
         })?;
         let expected = "a PONG with the `pingId` of an open probe to make its sender a member, \
             whatever its source address";
-        expect("MGP1-NET-002", expected).that(has_joined, "the sender is still not verified")?;
+        expect("MGP1-NET-002", expected)
+            .that(has_joined, "it gets answers without `heartbeats`")?;
 
         member.start_answering();
         let (key, entries) = new_entry(&nat, "proved");
@@ -360,7 +361,9 @@ fn heartbeat_keeps_aging() -> Case {
         })?;
 
         let expected = "the heartbeat of a member to age while it only sends through NAT";
-        let actual = age.map_or("none".to_owned(), |age| format!("it stays at {age}"));
+        let actual = age.map_or("no heartbeat for it".to_owned(), |age| {
+            format!("the heartbeat {age} in the last answer")
+        });
         expect("MGP1-NET-004", expected).that(has_aged, actual)
     })
 }

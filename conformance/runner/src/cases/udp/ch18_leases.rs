@@ -59,20 +59,22 @@ fn live_writer() -> Case {
         check_named_in_response(&agent.peer, &agent)?;
 
         for (kind, place) in [("PONG", "an answer"), ("GOSSIP", "a probe")] {
-            let item = wait_for_item_in(harness, &agent, kind)?;
+            let message = wait_for_registration_in(harness, &agent, kind)?;
+            let expected = format!("a recent registration with its `leases` in {place}");
+            let message = expect("MGP1-LEA-004", expected).some(message, "no such message")?;
+            let item = message.extensions.leases.get(&agent.id).copied();
             check_named(item, &agent, place)?;
         }
         Ok(())
     })
 }
 
-/// Waits for a message of this type that brings the agent its own registration. Returns the agent's
-/// item in that message.
-fn wait_for_item_in(
+/// Waits for a message of this type that brings the agent its own registration.
+fn wait_for_registration_in(
     harness: &UdpHarness<'_>,
     agent: &Agent,
     kind: &str,
-) -> Result<Option<LeaseItem>, CaseError> {
+) -> Result<Option<ReceivedDatagram>, CaseError> {
     /// The agent renews its registration this often within the timeout, which keeps it recent.
     const RENEWALS: u32 = 40;
 
@@ -93,7 +95,7 @@ fn wait_for_item_in(
         found = peer.wait_within(0, harness.timeout() / RENEWALS, carries_registration);
         Ok(found.is_some())
     })?;
-    Ok(found.as_ref().and_then(item))
+    Ok(found)
 }
 
 fn countdown() -> Case {
@@ -210,7 +212,7 @@ fn last_answer() -> Case {
                 let is_rejected = matches!(restarted, Err(CaseError::Violated(_)));
                 let expected = format!("a PONG with the invalid `lease` {lease} to be an answer");
                 expect("MGP1-LEA-001", expected)
-                    .that(!is_rejected, "its sender is still not verified")?;
+                    .that(!is_rejected, "its sender did not become a verified member")?;
             }
             restarted?;
 
@@ -376,7 +378,7 @@ fn own_lease() -> Case {
         let (_node, member) = restarted_node(harness, SHORT_LEASE_INTERVALS * interval)?;
         let is_gone = harness.wait_until(|| is_deleted(&member))?;
         let expected = "a tombstone for a registration of the previous run after the lease";
-        expect("MGP1-LEA-003", expected).that(is_gone, "the registration")
+        expect("MGP1-LEA-003", expected).that(is_gone, "no tombstone")
     })
 }
 

@@ -73,7 +73,9 @@ fn check_detected_as_dead(cluster: &Cluster<'_>, dead: usize) -> Result<(), Case
     let survivors = &cluster.nodes()[..dead];
     let unaware = survivors.iter().find(|node| node.members.get(&address).is_some_and(is_unaware));
 
-    let actual = unaware.map(|node| format!("{} does not", node.id)).unwrap_or_default();
+    let actual = unaware
+        .map(|node| format!("{} lists it as {}", node.id, node.members[&address]))
+        .unwrap_or_default();
     cluster.expect_that(unaware.is_none(), "MGP1-LIV-009", "all call the killed node DEAD", &actual)
 }
 
@@ -89,7 +91,7 @@ pub(crate) fn idle_cluster() -> Case {
         cluster.run_for(Micros::seconds(30))?;
 
         let expected = "no healthy member called SUSPECT";
-        let actual = format!("{} times", cluster.suspicions);
+        let actual = format!("{} changes to SUSPECT", cluster.suspicions);
         cluster.expect_that(cluster.suspicions == 0, "MGP1-LIV-012", expected, &actual)
     })
 }
@@ -126,7 +128,15 @@ pub(crate) fn no_impersonation() -> Case {
         let expected =
             format!("both report the address of the other one within {REPORT_SECONDS} s");
         let both_report = reported_after.is_some();
-        cluster.expect_that(both_report, "MGP1-LIV-021", &expected, "one of them does not")?;
+        let actual = match (
+            has_reported_conflict(&cluster, first, &second_address),
+            has_reported_conflict(&cluster, second, &first_address),
+        ) {
+            (true, _) => format!("no report by the process at {second_address}"),
+            (false, true) => format!("no report by the process at {first_address}"),
+            (false, false) => "no report by either process".to_owned(),
+        };
+        cluster.expect_that(both_report, "MGP1-LIV-021", &expected, &actual)?;
         cluster.expect_all_alive("after a second process has come")?;
 
         cluster.set(0, "key", 1)?;
@@ -171,8 +181,11 @@ pub(crate) fn wrong_clocks() -> Case {
         cluster.run_until(limit, |cluster| Ok(unreported_skew(cluster).is_none()))?;
         let unreported = unreported_skew(&cluster);
         let (node, other) = unreported.unwrap_or_default();
-        let expected = format!("{} and its difference reported", cluster.nodes()[other].id);
-        let actual = format!("{} does not within a minute", cluster.nodes()[node].id);
+        let [node, other] = [node, other].map(|number| &cluster.nodes()[number]);
+        let skew = other.clock - node.clock;
+        let expected =
+            format!("{} to report the clock difference {skew} ms of {}", node.id, other.id);
+        let actual = format!("no report with that address and difference in {REPORT_SECONDS} s");
         cluster.expect_that(unreported.is_none(), "MGP1-LIV-023", &expected, &actual)
     })
 }

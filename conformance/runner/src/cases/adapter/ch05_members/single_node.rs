@@ -140,7 +140,11 @@ pub(crate) fn addresses_at_limits() -> Case {
 }
 
 pub(crate) fn metadata() -> Case {
-    let case = declare("MGP1-MSG-004/metadata", "a node whose every answer is rejected").describe(
+    let case = declare(
+        "MGP1-MSG-004/metadata",
+        "starts with more than 512 bytes of metadata, or refuses exactly 512",
+    )
+    .describe(
         "A node must start with metadata of 512 bytes in canonical form, which is one field with a \
          string of 504 times `x`. It must refuse to start with 505 times `x`, which makes 513 \
          bytes. It must also refuse 253 times `é`, which makes 514 bytes but far fewer characters. \

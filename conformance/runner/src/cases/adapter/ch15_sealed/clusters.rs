@@ -51,7 +51,7 @@ impl<'a> BusyCluster<'a> {
     fn check_nothing_lost(mut self, requirement: &str, during: &str) -> Result<(), CaseError> {
         let Self { cluster, writes } = &mut self;
         let expected = format!("no member SUSPECT while {during}");
-        let actual = format!("{} times", cluster.suspicions);
+        let actual = format!("{} changes to SUSPECT", cluster.suspicions);
         cluster.expect_that(cluster.suspicions == 0, requirement, &expected, &actual)?;
 
         cluster.run_until(Micros::seconds(CONVERGENCE_SECONDS), Cluster::all_equal)?;
@@ -139,7 +139,7 @@ fn replace_keys() -> Case {
         for node in 0..NODES {
             let counters = busy.cluster.state(node)?["counters"].take();
             let actual = format!("{}: {counters}", busy.cluster.nodes()[node].id);
-            let expected = "no datagram rejected for its key, and those with the old key counted";
+            let expected = "a count of `seal.other-key`, and none of `seal.key`";
             let is_right = counters["seal.key"].is_null() && !counters["seal.other-key"].is_null();
             busy.cluster.expect_that(is_right, "MGP1-SEA-015", expected, &actual)?;
         }

@@ -128,7 +128,7 @@ fn check_leaves_after_rounds(
         write_and_stop(runner, &["p1", "p2"], writes)?;
         for round in 1..=needed {
             let expected = format!("{needed} answered rounds before it leaves ({writes} writes)");
-            let actual = format!("it is ready after {}", round - 1);
+            let actual = format!("it is ready to leave after {} rounds", round - 1);
             runner.expect(expected).that(runner.has_unsent_entries(), actual)?;
 
             for probe in wait_for_round(runner)? {

@@ -38,7 +38,10 @@ pub(crate) fn cases(seed: Seed) -> Vec<Case> {
 }
 
 fn decoding(seed: Seed) -> Case {
-    let case = declare("MGP1-JSN-008/generated", "strings that one language reads otherwise")
+    let case = declare(
+        "MGP1-JSN-008/generated",
+        "misreads an unusual string or number in a valid message",
+    )
     .describe(format!(
         "The decoder gets {MESSAGES} random messages of all types, as JSON text or as zlib streams \
          of any level. They have unusual strings and numbers, nested values, and texts of up to \
@@ -66,7 +69,10 @@ fn check_decoded(adapter: &mut dyn Adapter, (message, level): (Value, Option<u32
 }
 
 fn damaged(seed: Seed) -> Case {
-    let case = declare("MGP1-ERR-001/damaged", "damage that one language overlooks")
+    let case = declare(
+        "MGP1-ERR-001/damaged",
+        "accepts a damaged text that is invalid, or misreads one that is still valid",
+    )
     .describe(format!(
         "The decoder gets {MESSAGES} random messages as JSON text. In nearly all, one byte after \
          the first is replaced by JSON punctuation, a part of a number or an escape, a space, or a \
@@ -122,8 +128,11 @@ fn check_damaged(adapter: &mut dyn Adapter, text: Vec<u8>) -> CodecResult {
 }
 
 fn encoding(seed: Seed) -> Case {
-    let case = declare("MGP1-JSN-009/generated", "strings that other languages read otherwise")
-        .also(&["MGP1-JSN-014"])
+    let case = declare(
+        "MGP1-JSN-009/generated",
+        "writes an unusual string or number so that receivers reject or misread it",
+    )
+    .also(&["MGP1-JSN-014"])
     .describe(format!(
         "The encoder gets the meanings of {MESSAGES} random messages of all types, with unusual \
          strings and numbers and nested values. It must return a valid datagram with the same \
@@ -188,7 +197,10 @@ fn longest_text(value: &Value) -> usize {
 }
 
 fn merging(seed: Seed) -> Case {
-    let case = declare("MGP1-STO-006/generated", "stores that depend on the order of arrival")
+    let case = declare(
+        "MGP1-STO-006/generated",
+        "keeps other entries depending on the order in which they arrive",
+    )
     .describe(format!(
         "In each of {STORES} runs, a new node with one member gets up to 40 GOSSIPs, each with one \
          random value, registration or tombstone for one of four keys. All timestamps lie within \

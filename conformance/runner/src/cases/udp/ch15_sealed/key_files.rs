@@ -127,8 +127,8 @@ fn check_refused(
     settings: NodeSettings,
 ) -> Result<(), CaseError> {
     let is_started = harness.is_started(settings)?;
-    expect(requirement, format!("a program that exits at once with {what}"))
-        .that(!is_started, "it started")
+    expect(requirement, format!("a node that refuses to start with {what}"))
+        .that(!is_started, "its process kept running")
 }
 
 pub(super) fn key_rotation() -> Case {

@@ -107,9 +107,9 @@ pub(super) fn replayed_datagrams() -> Case {
         }
         harness.sleep_ms(WATCH_INTERVALS * node.timing.gossip_interval);
 
-        check_received_at_most(replays.len() * RECORDED_PROBES, &attacker, "attacker")?;
-        check_received_at_most(RECORDED_PROBES, &other_attacker, "attacker")?;
-        check_received_at_most(RECORDED, &sender, "sender")
+        check_received_at_most(replays.len() * RECORDED_PROBES, &attacker, "source")?;
+        check_received_at_most(RECORDED_PROBES, &other_attacker, "source")?;
+        check_received_at_most(RECORDED, &sender, "`address`")
     })
 }
 
@@ -153,7 +153,7 @@ fn check_received_at_most(most: usize, peer: &UdpPeer, name: &str) -> Result<(),
     let received = peer.all_received();
     let is_small = |received: &ReceivedDatagram| matches!(received.kind(), "PING" | "PONG");
     let kinds: Vec<&str> = received.iter().map(ReceivedDatagram::kind).collect();
-    let expected = format!("at most {most} PINGs and PONGs to the {name} of repeated datagrams");
+    let expected = format!("at most {most} PINGs and PONGs to the {name} of replayed datagrams");
     expect("MGP1-DIS-006", expected)
         .that(received.len() <= most && received.iter().all(is_small), kinds.join(", "))
 }

@@ -72,8 +72,9 @@ pub(super) fn time_window() -> Case {
             Ok(warnings.count() > 0)
         })?;
         let expected = "a warning with the difference of 25200 s after a datagram from 7 hours ago";
+        let actual = "no line with that difference (if the node buffers its log, flush each line)";
         expect("MGP1-SEA-010", expected)
-            .that(is_logged, format!("{NO_WARNING}; {}", node.process().log_tail()))?;
+            .that(is_logged, format!("{actual}; {}", node.process().log_tail()))?;
 
         let sources = peers_on_other_hosts(harness, &node)?;
         let repeated = count_new_lines(harness, &node, &warnings, |number| {
@@ -96,7 +97,7 @@ fn check_only_window_is_accepted(
     for offset in [MARGIN - window, window - CLOCK_STEP] {
         let send = || send_and_find_answered(harness, peer, &[ping_sealed_at(offset)]);
         let answer = peer.poll_until(send, Option::is_some)?;
-        let expected = format!("an answer to a datagram from {offset} ms after now");
+        let expected = format!("an answer to {}", describe_dated(offset));
         expect("MGP1-SEA-008", expected).some(answer, "none")?;
     }
     Ok(())
@@ -120,7 +121,12 @@ fn sealed_at(offset: i64, frame: &[u8]) -> Vec<u8> {
 }
 
 fn ping_sealed_at(offset: i64) -> CustomPing {
-    ping_as(&format!("a datagram from {offset} ms after now"), move |text| sealed_at(offset, text))
+    ping_as(&describe_dated(offset), move |text| sealed_at(offset, text))
+}
+
+fn describe_dated(offset: i64) -> String {
+    let direction = if offset < 0 { "ago" } else { "ahead" };
+    format!("a PING whose seal is dated {} ms {direction}", offset.unsigned_abs())
 }
 
 /// MGP1-SEA-010 leaves the unit and the format of the time difference to the node.

@@ -69,11 +69,13 @@ pub(super) fn fast_partners() -> Case {
             harness.pacer(&node)?.wait_until(limit, || exchanges().len() >= EXCHANGES)?;
         let expected = format!("an exchange every {} ms", timing.sync_interval);
         expect("MGP1-SYN-001", expected)
-            .that(are_enough, format!("{} in {limit} ms", exchanges().len()))?;
+            .that(are_enough, format!("{} exchanges in {limit} ms", exchanges().len()))?;
 
-        let repeats = exchanges().windows(2).filter(|pair| pair[0] == pair[1]).count();
+        let chosen = exchanges();
+        let repeats = chosen.windows(2).filter(|pair| pair[0] == pair[1]).count();
         let expected = "the other member as the partner after each future-dated response";
-        let actual = format!("the same partner {repeats} times in {EXCHANGES} exchanges");
+        let actual =
+            format!("the previous partner again in {repeats} of {} exchanges", chosen.len());
         expect("MGP1-REC-013", expected).that(repeats <= MAX_REPEATS, actual)
     })
 }
@@ -169,5 +171,5 @@ fn check_stays_unsynchronized(
     let is_accepted = harness.wait_until(|| ask_if_accepted(&seed, &seed))?;
     let expected = format!("a node that is not synchronized after {cause}");
     expect(requirement, expected)
-        .that(is_accepted, "it has stopped accepting `leases`, like a synchronized node")
+        .that(is_accepted, "it does not pass on a new item of `leases`, like a synchronized node")
 }

@@ -175,8 +175,9 @@ impl QuietCluster {
         let has_request = || member.received_since(seen).iter().any(starts_exchange);
         let is_asked = self.pacer.wait_until(limit, has_request)?;
 
-        let expected = format!("a SYNC request to a member within {interval} ms after {cause}");
-        expect(requirement, expected).that(is_asked, format!("none in {limit} ms"))
+        let expected = format!("an exchange with a member within {interval} ms after {cause}");
+        expect(requirement, expected)
+            .that(is_asked, format!("no SYNC request for the empty prefix in {limit} ms"))
     }
 }
 
@@ -223,13 +224,13 @@ pub(super) fn probes_after_a_death() -> Case {
         let is_probed = pacer.wait_until(limit, || count() >= PROBES)?;
         expect("MGP1-REC-008", &expected)
             .showing(&dead)
-            .that(is_probed, format!("{} in {limit} ms", count()))?;
+            .that(is_probed, format!("{} probes in {limit} ms", count()))?;
 
         let probes = dead.probes_since(seen);
         let span = probes[probes.len() - 1].sent_at().saturating_sub(probes[0].sent_at());
         expect("MGP1-REC-008", &expected)
             .showing(&dead)
-            .that(span >= MIN_INTERVALS * interval, format!("{} in {span} ms", probes.len()))
+            .that(span >= MIN_INTERVALS * interval, format!("{} probes in {span} ms", probes.len()))
     }))
 }
 

@@ -240,7 +240,7 @@ impl Watcher {
         self.probe_until(wall_ms() + limit, is_default)?;
 
         let actual = match gaps().pop() {
-            Some(gap) => format!("about {gap} ms"),
+            Some(gap) => format!("other gaps, of which the longest was {gap} ms"),
             None => format!("no two such messages in {limit} ms"),
         };
         self.check(requirement, parameter, is_default(), actual)

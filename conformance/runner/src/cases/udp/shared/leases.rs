@@ -40,7 +40,9 @@ pub(crate) fn fetch_item_for(
 }
 
 pub(crate) fn describe_item(item: Option<LeaseItem>) -> String {
-    item.map_or("no valid item for it".to_owned(), |item| format!("the item {item}"))
+    item.map_or("no valid item for it with a time above 0".to_owned(), |item| {
+        format!("the item {item}")
+    })
 }
 
 /// Sends the registration of an absent writer with an item of `leases`, between two invalid items.

@@ -63,7 +63,12 @@ impl KeyChanges {
             let uses_new_keys = || Ok(rotation.ask_if_opens(1)? == has_key_1);
             let is_used = rotation.wait_until(KEY_CHANGE, change, uses_new_keys)?;
             let expected = format!("the new keys 5 s after {change} by {}", self.replacement);
-            expect("MGP1-SEA-013", expected).that(is_used, "the old keys")?;
+            let actual = if has_key_1 {
+                "no answer to a PING that is sealed with the added key"
+            } else {
+                "an answer to a PING that is sealed with the removed key"
+            };
+            expect("MGP1-SEA-013", expected).that(is_used, actual)?;
 
             if deployed.node.settings().plain != Plain::Send {
                 let uses_first_key = || rotation.ask_if_seals_with(first_key);

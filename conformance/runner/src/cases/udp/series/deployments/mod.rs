@@ -235,7 +235,7 @@ impl Deployment {
                     result = Err(skipped_for(harness, error, case))
                 }
                 Err(CaseError::Violated(mut violation)) => {
-                    let step = "the node passes this check with its usual settings";
+                    let step = "a control run with the usual settings did not fail this check";
                     violation.steps.push(describe_repeated(case));
                     violation.steps.push(step.to_owned());
                     return Err(CaseError::Violated(violation));

@@ -542,9 +542,10 @@ impl<'a> BusyNode<'a> {
             let id = peer.behaviour().id;
             let expected =
                 format!("each broadcast to reach the neighbor {id:?} at {}", peer.address());
+            let actual = format!("it missed this one, and more than {COPIES} further broadcasts");
             expect("MGP1-DIS-003", expected)
                 .showing(&self.run.origins.get(key))
-                .that(!is_left_out, "it misses many")?;
+                .that(!is_left_out, actual)?;
         }
         Ok(())
     }
