@@ -9,12 +9,12 @@ const CHECKSUM_BITS: u16 = 0x1f;
 
 pub(crate) fn each_bit() -> Case {
     let case = declare("MGP1-FRM-007/each-bit", "does not check some bit of a zlib header")
-    .describe(
-        "The decoder gets a PING as a zlib stream, with each of the 16 bits of its header flipped \
-         in turn. Each changed header is tried as it is, and with its five check bits recomputed \
-         so that it is a multiple of 31. The decoder must accept the PING if the header satisfies \
-         MGP1-FRM-007, and otherwise reject it with `frame.unknown`.",
-    );
+        .describe(
+            "The decoder gets a PING as a zlib stream, with each of the 16 bits of its header \
+             flipped in turn. Each changed header is tried as it is, and with its five check bits \
+             recomputed so that it is a multiple of 31. The decoder must accept the PING if the \
+             header satisfies MGP1-FRM-007, and otherwise reject it with `frame.unknown`.",
+        );
     case.through_adapter(Needs::Codec, |adapter| {
         let stream = frame::deflate(&ping_text(), 6);
         let valid_header = u16::from_be_bytes([stream[0], stream[1]]);

@@ -247,13 +247,14 @@ fn check_merged(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> Code
 fn hashing(seed: Seed) -> Case {
     let case = declare("MGP1-SYN-003/generated", "computes a wrong digest for an unusual value")
         .may_skip()
-    .describe(format!(
-        "In each of {STORES} runs, a new node with one member gets up to 60 random entries with \
-         different keys, one per GOSSIP. Keys and values have unusual strings and numbers. After \
-         each entry, the suite asks the adapter for the digest of the first 16 digits of the key's \
-         path, which must be the digest of the entry's canonical form. The random seed determines \
-         the inputs, and a failure shows the smallest that the suite could find."
-    ));
+        .describe(format!(
+            "In each of {STORES} runs, a new node with one member gets up to 60 random entries \
+             with different keys, one per GOSSIP. Keys and values have unusual strings and \
+             numbers. After each entry, the suite asks the adapter for the digest of the first 16 \
+             digits of the key's path, which must be the digest of the entry's canonical form. The \
+             random seed determines the inputs, and a failure shows the smallest that the suite \
+             could find."
+        ));
     case.through_adapter(Needs::Core, move |adapter| {
         let stores = btree_map(names(), entries(), 0..=60);
         let seed = seed.number("generated: hashes");

@@ -133,14 +133,15 @@ fn check_refused(
 
 pub(super) fn key_rotation() -> Case {
     let case = declare("MGP1-SEA-013/key-rotation", "loses members while its keys change")
-    .describe(
-        "A node starts with the key A and gets two members, one of which keeps sending entries of \
-         over 300 bytes. The suite rewrites the key file three times: to A and B, to B and A, and, \
-         once the members seal with B, to B alone. Within 5.25 s of these changes, the node must \
-         in turn answer a PING that is sealed with B, seal its PONGs with B, and stop answering \
-         PINGs that are sealed with A. Both members must stay ALIVE throughout, entries must \
-         travel uncompressed and without heartbeats, and the node's output must contain no key.",
-    );
+        .describe(
+            "A node starts with the key A and gets two members, one of which keeps sending entries \
+             of over 300 bytes. The suite rewrites the key file three times: to A and B, to B and \
+             A, and, once the members seal with B, to B alone. Within 5.25 s of these changes, the \
+             node must in turn answer a PING that is sealed with B, seal its PONGs with B, and \
+             stop answering PINGs that are sealed with A. Both members must stay ALIVE throughout, \
+             entries must travel uncompressed and without heartbeats, and the node's output must \
+             contain no key.",
+        );
     let case = case.also(&["MGP1-SEA-001", "MGP1-SEA-002", "MGP1-SEA-005", "MGP1-SEA-016"]);
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;

@@ -14,13 +14,13 @@ use crate::verdict::CaseError;
 
 pub(super) fn message_types() -> Case {
     let case = declare("MGP1-SEA-003/message-types", "accepts a plain message of some type")
-    .describe(
-        "A member of a node with keys sends unsealed messages: a PING, a GOSSIP with a `pingId` \
-         and an entry, a SYNC request, a SYNC response with an entry, and a MEMBERSHIP message. \
-         The node must reply to none of them, store no entry, and keep the member verified. Then a \
-         new peer sends a sealed PING, and answers the node's probe with an unsealed PONG. That \
-         peer must not become a member.",
-    );
+        .describe(
+            "A member of a node with keys sends unsealed messages: a PING, a GOSSIP with a \
+             `pingId` and an entry, a SYNC request, a SYNC response with an entry, and a \
+             MEMBERSHIP message. The node must reply to none of them, store no entry, and keep the \
+             member verified. Then a new peer sends a sealed PING, and answers the node's probe \
+             with an unsealed PONG. That peer must not become a member.",
+        );
     case.over_udp(|harness| {
         let node = shared_node(harness)?;
         let peer = harness.join_member("plain-types", &node)?;

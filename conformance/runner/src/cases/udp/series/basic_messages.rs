@@ -53,22 +53,22 @@ fn plain_pong() -> Case {
     let case = declare("MGP1-LIV-003/plain-pong", "does not add a peer that answers its probe")
         .also(&["MGP1-LIV-001", "MGP1-LIV-002", "MGP1-LIV-005"])
         .at_level(Level::Basic)
-    .describe(
-        "A new peer sends a GOSSIP with a `pingId`, which the node must answer. The node must also \
-         probe the peer, and the peer answers that probe. That makes the peer a member, so the \
-         answer to one of its next GOSSIPs must have `heartbeats`.",
-    );
+        .describe(
+            "A new peer sends a GOSSIP with a `pingId`, which the node must answer. The node must \
+             also probe the peer, and the peer answers that probe. That makes the peer a member, \
+             so the answer to one of its next GOSSIPs must have `heartbeats`.",
+        );
     case.over_udp(|harness| harness.join_member("pong", &*harness.shared_node()?).map(drop))
 }
 
 fn plain_sync() -> Case {
     let case = declare("MGP1-SYN-002/plain-sync", "does not respond to SYNC")
         .basic_for(Scope::SyncRequests)
-    .describe(
-        "A member sends a SYNC request with empty `digests`. Its prefix is the first 16 or more \
-         digits of the path of the key `nothing`, which nobody wrote. The node must send a \
-         response for the same prefix, without an entry for that key.",
-    );
+        .describe(
+            "A member sends a SYNC request with empty `digests`. Its prefix is the first 16 or \
+             more digits of the path of the key `nothing`, which nobody wrote. The node must send \
+             a response for the same prefix, without an entry for that key.",
+        );
     case.over_udp(|harness| {
         let node = harness.shared_node()?;
         let held = harness.join_member("sync", &node)?.fetch_entry("nothing")?;
