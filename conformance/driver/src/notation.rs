@@ -2,12 +2,13 @@
 //! mark, a time and a sentence.
 //!
 //! ```text
-//!         1000 ms  p1 sends its last GOSSIP, and goes silent
-//!   ok    7000 ms  expect that p1 is SUSPECT
-//!   FAIL  7300 ms  expect that p1 is DEAD
+//!         1000 ms  p1 stops answering
+//!   ok    7000 ms  expect that the member p1 is SUSPECT
+//!   FAIL  7300 ms  expect that the member p1 is DEAD
 //! ```
 
 mod shortening;
+pub mod values;
 
 pub use shortening::shorten;
 

@@ -2,75 +2,125 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Sighting, TimelineRunner, check_sent, flattened};
+use super::sent_patterns::{check_unwanted, check_wanted};
+use super::{Claim, Miss, Playback, Sighting, TimelineRunner};
 use crate::checks::{self, expect_no_mismatch, note_missing_field};
 use crate::oracle::pattern::{self, short};
+use crate::oracle::reasons::requirement_of;
 use crate::spec::fixtures::Expect;
+use crate::spec::requirements::RequirementId;
 use crate::verdict::CaseError;
 
 impl TimelineRunner<'_> {
     /// Checks the expectations, and then forgets the datagrams and events so far.
     pub fn check(&mut self, expect: &Expect) -> Result<(), CaseError> {
         let state = self.ask("state", json!({}))?;
-        self.check_state(expect, &state)?;
-        self.check_counters(expect, &state)?;
-        self.check_reads(expect)?;
-        self.check_outcome(expect)?;
-        self.check_unsent(expect)?;
-        self.check_events(expect)?;
-        self.check_sent(expect, &state)?;
+        let claims = Claim::all(expect);
+        let sent = std::mem::take(&mut self.sent);
+        let has_patterns = !expect.sent.is_empty() || !expect.not_sent.is_empty();
+        let sightings = Vec::from_iter(sent.iter().filter(|_| has_patterns).map(Sighting::exact));
 
-        self.events.clear();
-        self.sent.clear();
-        Ok(())
+        let mut held = 0;
+        let result = claims.iter().try_for_each(|claim| {
+            self.check_claim(*claim, &state, &sightings)?;
+            held += 1;
+            Ok(())
+        });
+        self.note_claims(held, &result);
+
+        match result {
+            Ok(()) => self.events.clear(),
+            // The step may still wait for its expectations.
+            Err(_) => self.sent = sent,
+        }
+        result
     }
 
-    fn check_reads(&mut self, expect: &Expect) -> Result<(), CaseError> {
-        for (key, wanted) in &expect.reads {
-            let entry = self.ask("get", json!({"key": key}))?;
-            let subject = format!("the entry {key:?} that readers see");
-            note_missing_field(self.holds(wanted, entry.get("entry"), &subject), &entry, "entry")?;
+    /// Notes that the first `held` claims of the current step hold, and that the next one does not.
+    fn note_claims(&mut self, held: usize, result: &Result<(), CaseError>) {
+        let at_ms = self.now().mono;
+        let Playback { steps, misses, .. } = &mut self.playback;
+        let Some(step) = steps.len().checked_sub(1) else { return };
+        steps[step].held = (0..held).collect();
+
+        misses.clear();
+        match result {
+            Ok(()) => steps[step].checked_ms = Some(at_ms),
+            Err(CaseError::Violated(violation)) => {
+                misses.push(Miss {
+                    step,
+                    claim: held,
+                    at_ms,
+                    expected: violation.expected.clone(),
+                });
+            }
+            Err(_) => {}
         }
-        Ok(())
     }
 
-    /// Checks how the node took the datagram or the write of this step.
-    fn check_outcome(&self, expect: &Expect) -> Result<(), CaseError> {
-        if let Some(wanted) = with_sorted_items(&expect.outcome) {
-            let actual = with_sorted_items(&self.outcome);
-            self.holds(&wanted, actual.as_ref(), "the outcome of the datagram")?;
-        }
-        if let Some(wanted) = &expect.refused {
-            self.holds(wanted, self.refused.as_ref(), "the reason for refusing the write")?;
-        }
-        Ok(())
-    }
-
-    fn check_unsent(&self, expect: &Expect) -> Result<(), CaseError> {
-        match expect.unsent {
-            Some(true) => self
+    fn check_claim(
+        &mut self,
+        claim: Claim<'_>,
+        state: &Value,
+        sightings: &[Sighting<'_>],
+    ) -> Result<(), CaseError> {
+        match claim {
+            Claim::Outcome(wanted) => self.check_outcome(wanted),
+            Claim::Member(address, wanted) => {
+                self.holds(wanted, state["members"].get(address), &format!("the member {address}"))
+            }
+            Claim::Entry(key, wanted) => {
+                self.holds(wanted, state["entries"].get(key), &format!("the stored entry {key:?}"))
+            }
+            Claim::Count(table, wanted) => {
+                let size = json!(state[table].as_object().map_or(0, Map::len));
+                self.holds(wanted, Some(&size), &format!("the number of {table}"))
+            }
+            Claim::Synchronized(wanted) => self.check_synchronized(wanted, state),
+            Claim::Counter(reason, wanted) => self.check_counter(reason, wanted, state),
+            Claim::Read(key, wanted) => {
+                let entry = self.ask("get", json!({"key": key}))?;
+                let subject = format!("the entry {key:?} that readers see");
+                note_missing_field(
+                    self.holds(wanted, entry.get("entry"), &subject),
+                    &entry,
+                    "entry",
+                )
+            }
+            Claim::Refused(wanted) => {
+                self.holds(wanted, self.refused.as_ref(), "the reason for refusing the write")
+            }
+            Claim::Unsent(true) => self
                 .expect("the node to keep waiting for a member before it leaves")
                 .that(self.has_unsent_entries(), "effects without `\"unsent\":true`"),
-            Some(false) => self
+            Claim::Unsent(false) => self
                 .expect("the node to be ready to leave")
                 .that(!self.has_unsent_entries(), "effects with `\"unsent\":true`"),
-            None => Ok(()),
+            Claim::Event(wanted) => self.check_event(wanted),
+            Claim::NoEvent(unwanted) => self
+                .expect(format!("no event where {}", describe_event(unwanted)))
+                .none(self.find_event(unwanted), short),
+            Claim::Sent(wanted) => check_wanted(&self.requirement, wanted, sightings),
+            Claim::NotSent(unwanted) => {
+                check_unwanted(&self.requirement, unwanted, sightings, state)
+            }
         }
     }
 
-    fn check_state(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
-        for (address, wanted) in &expect.members {
-            self.holds(wanted, state["members"].get(address), &format!("the member {address}"))?;
-        }
-        for (key, wanted) in &expect.entries {
-            self.holds(wanted, state["entries"].get(key), &format!("the stored entry {key:?}"))?;
-        }
-        for (table, wanted) in &expect.counts {
-            let size = json!(state[table].as_object().map_or(0, Map::len));
-            self.holds(wanted, Some(&size), &format!("the number of {table}"))?;
-        }
+    /// Checks how the node took the datagram of this step.
+    fn check_outcome(&self, wanted: &Value) -> Result<(), CaseError> {
+        let wanted = with_sorted_items(wanted);
+        let actual = self.outcome.as_ref().map(with_sorted_items);
+        let mut result = self.holds(&wanted, actual.as_ref(), "the outcome of the datagram");
 
-        let Some(wanted) = expect.synchronized else { return Ok(()) };
+        if let (Err(CaseError::Violated(violation)), Some(actual)) = (&mut result, &actual) {
+            violation.requirement =
+                RequirementId::new(rule_for_outcome(&self.requirement, &wanted, actual));
+        }
+        result
+    }
+
+    fn check_synchronized(&self, wanted: bool, state: &Value) -> Result<(), CaseError> {
         let name =
             |is_synchronized| if is_synchronized { "synchronized" } else { "not synchronized" };
         let result = self
@@ -79,18 +129,16 @@ impl TimelineRunner<'_> {
         note_missing_field(result, state, "synchronized")
     }
 
-    fn check_counters(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
-        for (reason, wanted) in &expect.counters {
-            let count = state["counters"].get(reason).cloned().unwrap_or(json!(0));
-            let given = self.reason_counts.get(reason).copied().unwrap_or_default();
-            let expected =
-                format!("the counter {reason} to be {given}, as often as it gave this reason");
-            checks::expect("MGP1-ERR-003", expected)
-                .that(count.as_u64() >= Some(given), count.to_string())?;
+    fn check_counter(&self, reason: &str, wanted: &Value, state: &Value) -> Result<(), CaseError> {
+        let count = state["counters"].get(reason).cloned().unwrap_or(json!(0));
+        let given = self.reason_counts.get(reason).copied().unwrap_or_default();
+        let expected = format!(
+            "the counter {reason} to be at least {given}, as often as the node gave this reason"
+        );
+        checks::expect("MGP1-ERR-003", expected)
+            .that(count.as_u64() >= Some(given), count.to_string())?;
 
-            self.holds(wanted, Some(&count), &format!("the counter {reason}"))?;
-        }
-        Ok(())
+        self.holds(wanted, Some(&count), &format!("the counter {reason}"))
     }
 
     /// Asserts that a value matches a pattern. `subject` names the value in the report.
@@ -122,45 +170,44 @@ impl TimelineRunner<'_> {
         }
     }
 
-    fn check_events(&self, expect: &Expect) -> Result<(), CaseError> {
-        let found = |wanted: &Value| {
-            self.events.iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
-        };
-        let describe = |wanted: &Value| pattern::list(&pattern::conditions(wanted));
-
-        for wanted in &expect.events {
-            let actual = match self.events.as_slice() {
-                [] => "no events".to_owned(),
-                events => format!("only the events {}", short(&json!(events))),
-            };
-            let result = self
-                .expect(format!("an event where {}", describe(wanted)))
-                .some(found(wanted), actual);
-
-            let near_miss =
-                self.events.iter().find_map(|event| Some((event, sole_difference(wanted, event)?)));
-            match near_miss {
-                Some((event, name)) => note_missing_field(result, event, &name)?,
-                None => result?,
-            };
-        }
-
-        for unwanted in &expect.not_events {
-            self.expect(format!("no event where {}", describe(unwanted)))
-                .none(found(unwanted), short)?;
-        }
-        Ok(())
+    fn find_event(&self, wanted: &Value) -> Option<&Value> {
+        self.events.iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
     }
 
-    fn check_sent(&self, expect: &Expect, state: &Value) -> Result<(), CaseError> {
-        if expect.sent.is_empty() && expect.not_sent.is_empty() {
-            return Ok(());
-        }
+    fn check_event(&self, wanted: &Value) -> Result<(), CaseError> {
+        let actual = match self.events.as_slice() {
+            [] => "no events".to_owned(),
+            events => format!("only the events {}", short(&json!(events))),
+        };
+        let result = self
+            .expect(format!("an event where {}", describe_event(wanted)))
+            .that(self.find_event(wanted).is_some(), actual);
 
-        let sighting =
-            |datagram| Sighting { datagram, readings: vec![flattened(datagram)], is_certain: true };
-        let sightings = Vec::from_iter(self.sent.iter().map(sighting));
-        check_sent(&self.requirement, expect, &sightings, state)
+        let near_miss =
+            self.events.iter().find_map(|event| Some((event, sole_difference(wanted, event)?)));
+        match near_miss {
+            Some((event, name)) => note_missing_field(result, event, &name),
+            None => result,
+        }
+    }
+}
+
+fn describe_event(wanted: &Value) -> String {
+    pattern::list(&pattern::conditions(wanted))
+}
+
+/// Returns the requirement that a wrong outcome violates, in a step that tests `rule`.
+fn rule_for_outcome<'a>(rule: &'a str, wanted: &Value, actual: &Value) -> &'a str {
+    let Some(gives_reason) = wanted["reason"].as_str().and_then(requirement_of) else {
+        return rule;
+    };
+    match actual["verdict"].as_str() {
+        _ if gives_reason == rule => rule,
+        // The node has rejected the datagram, as `rule` demands, so only its reason is wrong.
+        Some("rejected") if actual["reason"].is_string() => "MGP1-ERR-001",
+        // That rule is only about the datagrams that a node rejects.
+        Some("accepted") if rule == "MGP1-ERR-002" => gives_reason,
+        _ => rule,
     }
 }
 
@@ -183,10 +230,26 @@ fn sole_difference(wanted: &Value, event: &Value) -> Option<String> {
 }
 
 /// Sorts the skipped items of an outcome, which an adapter may list in any order.
-fn with_sorted_items(outcome: &Option<Value>) -> Option<Value> {
-    let mut outcome = outcome.clone()?;
+fn with_sorted_items(outcome: &Value) -> Value {
+    let mut outcome = outcome.clone();
     if let Some(Value::Array(items)) = outcome.get_mut("skipped") {
         items.sort_by_key(|item| (item["name"].to_string(), item["reason"].to_string()));
     }
-    Some(outcome)
+    outcome
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_outcome_is_blamed_on_the_rule_that_it_violates() {
+        let wanted = json!({"verdict": "rejected", "reason": "envelope.updated"});
+        let other_reason = json!({"verdict": "rejected", "reason": "envelope.timestamp"});
+        let accepted = json!({"verdict": "accepted", "skipped": []});
+
+        assert_eq!(rule_for_outcome("MGP1-ERR-002", &wanted, &other_reason), "MGP1-ERR-001");
+        assert_eq!(rule_for_outcome("MGP1-ERR-002", &wanted, &accepted), "MGP1-ENV-005");
+        assert_eq!(rule_for_outcome("MGP1-ENV-005", &wanted, &other_reason), "MGP1-ENV-005");
+    }
 }

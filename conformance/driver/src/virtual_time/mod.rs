@@ -1,16 +1,25 @@
 //! Runs the nodes of an adapter in virtual time.
 //!
 //! An [`AdapterNode`] is one node, and the oracle checks every datagram that it sends. A
-//! [`TimelineRunner`] surrounds one node with the scripted peers of `fixtures/README.md`.
+//! [`TimelineRunner`] surrounds one node with the scripted peers of `fixtures/README.md`. It notes
+//! its progress in a [`Playback`], which a [`Narrator`] puts into words.
 
+mod claim;
 mod expect;
+mod narration;
 mod node;
 mod peers;
+mod playback;
+mod script;
 mod sent_patterns;
 mod timeline;
 
+pub use claim::Claim;
+pub use narration::{Medium, Narrator, Process, key_file};
 pub use node::{AdapterNode, Effects, Now, SentDatagram};
 pub use peers::TimelinePeers;
+pub use playback::{FirstProbes, Miss, Playback, PlayedStep};
+pub use script::{crash_as_violation, run_script};
 pub use sent_patterns::{Sighting, check_sent, flattened};
 pub use timeline::{TimelineRunner, claims, config, run_timeline};
 

@@ -26,6 +26,11 @@ impl TimelinePeers {
         Self { peers: peers.to_vec(), created, probes: Vec::new() }
     }
 
+    /// Returns the peers as they are now.
+    pub(super) fn all(&self) -> &[PeerSpec] {
+        &self.peers
+    }
+
     /// Returns the peer with this address.
     pub fn get(&self, address: SocketAddr) -> Option<&PeerSpec> {
         self.peers.iter().find(|peer| peer.address == address)
@@ -138,11 +143,13 @@ impl TimelinePeers {
 
         match place.and_then(|place| probes_to_it.get(place)) {
             Some(&id) => Ok(id.clone()),
-            None => Err(CaseError::violated(
-                requirement,
-                format!("probe {} to {to}", reference[1]),
-                format!("{} probes to it", probes_to_it.len()),
-            )),
+            None => {
+                let needed = place.unwrap_or_default() + 1;
+                let expected = format!(
+                    "the number of probes to {to} to be at least {needed}, for a PONG to name"
+                );
+                Err(CaseError::violated(requirement, expected, probes_to_it.len().to_string()))
+            }
         }
     }
 }

@@ -25,6 +25,13 @@ pub struct Sighting<'a> {
     pub is_certain: bool,
 }
 
+impl<'a> Sighting<'a> {
+    /// Returns the sighting of a datagram in virtual time.
+    pub(super) fn exact(datagram: &'a SentDatagram) -> Self {
+        Self { datagram, readings: vec![flattened(datagram)], is_certain: true }
+    }
+}
+
 /// Checks the patterns of a step. A pattern fails only if it fails however the doubts about the
 /// datagrams are resolved. `state` is the node's state, or null if that is unknown.
 pub fn check_sent(
@@ -42,7 +49,7 @@ pub fn check_sent(
     Ok(())
 }
 
-fn check_wanted(
+pub(super) fn check_wanted(
     requirement: &str,
     wanted: &Value,
     sightings: &[Sighting<'_>],
@@ -67,7 +74,7 @@ fn check_wanted(
     checks::expect(requirement, expected).showing(&certain).none(wrong_count, actual)
 }
 
-fn check_unwanted(
+pub(super) fn check_unwanted(
     requirement: &str,
     unwanted: &Value,
     sightings: &[Sighting<'_>],
@@ -169,12 +176,12 @@ fn describe_sent(sent: &Value, conditions: &[&Condition]) -> String {
     if values.is_empty() { text } else { format!("{text}, where {}", values.join(" and ")) }
 }
 
-/// Names the cause if an unwanted datagram is a PING to a live member (MGP1-LIV-012).
+/// Adds the member's state if an unwanted datagram is a PING to a live member (MGP1-LIV-012).
 fn hint(sent: &Value, state: &Value) -> String {
     let member = &state["members"][sent["to"].as_str().unwrap_or_default()];
     match (sent["type"].as_str(), member["state"].as_str()) {
         (Some("PING"), Some(state @ ("ALIVE" | "SUSPECT"))) => {
-            format!("; that member is {state}, so its probes must be GOSSIPs with a `pingId`")
+            format!("; that member is now {state}, and live members get GOSSIPs as their probes")
         }
         _ => String::new(),
     }
@@ -192,18 +199,19 @@ fn closest(conditions: &[Condition], sent: &[Value]) -> Option<String> {
 fn summary(sightings: &[Sighting<'_>]) -> String {
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
     for Sighting { datagram: sent, .. } in sightings {
-        let kind = sent.message["type"].as_str().unwrap_or_default();
+        let kind = sent.message["type"].as_str().unwrap_or("datagram");
         *counts.entry(format!("{kind} to {}", sent.to)).or_default() += 1;
     }
 
-    let parts: Vec<String> = counts
-        .into_iter()
-        .take(MAX_SUMMARY_PARTS)
-        .map(|(what, count)| format!("{count} {what}"))
-        .collect();
+    let listed = counts.iter().take(MAX_SUMMARY_PARTS);
+    let mut parts = Vec::from_iter(listed.map(|(what, count)| format!("{count} {what}")));
+    let unlisted: usize = counts.values().skip(MAX_SUMMARY_PARTS).sum();
+    if unlisted > 0 {
+        parts.push(format!("and {unlisted} more"));
+    }
     match parts.as_slice() {
-        [] => "none; the node sent nothing".to_owned(),
-        parts => format!("none; the node sent {}", parts.join(", ")),
+        [] => "none; in that period, the node sent nothing".to_owned(),
+        parts => format!("none; in that period, the node sent {}", parts.join(", ")),
     }
 }
 

@@ -5,11 +5,15 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
+use super::narration::{note_changes, note_peers};
 use super::node::{keyring, parameter};
-use super::{AdapterNode, Effects, Now, SentDatagram, TimelinePeers, WALL};
+use super::{
+    AdapterNode, Effects, FirstProbes, Now, Playback, PlayedStep, SentDatagram, TimelinePeers, WALL,
+};
 use crate::adapter::{Adapter, AdapterError};
 use crate::blame::blame_acceptance;
 use crate::checks::{Evidence, Expectation, expect};
+use crate::journal;
 use crate::oracle::Key;
 use crate::spec::fixtures::{
     Arrival, Expect, LocalWrite, PeerSpec, TimelineStep, WaitingTimeline, one_peer,
@@ -53,6 +57,7 @@ pub struct TimelineRunner<'a> {
     pub(super) outcome: Option<Value>,
     /// Why the node refused the write of the current step.
     pub(super) refused: Option<Value>,
+    pub(super) playback: Playback,
 }
 
 /// Converts a JSON object into the `config` of [`run_timeline`].
@@ -78,6 +83,22 @@ pub fn run_timeline(
     peers: &[PeerSpec],
     body: impl FnOnce(&mut TimelineRunner<'_>) -> Result<(), CaseError>,
 ) -> Result<(), CaseError> {
+    run_recorded(adapter, requirement, config, wall, peers, &mut Playback::default(), |runner| {
+        note_peers(peers, wall);
+        body(runner)
+    })
+}
+
+/// Works like [`run_timeline`], and fills in `playback` however that ends.
+pub(super) fn run_recorded(
+    adapter: &mut dyn Adapter,
+    requirement: &str,
+    config: &Map<String, Value>,
+    wall: u64,
+    peers: &[PeerSpec],
+    playback: &mut Playback,
+    body: impl FnOnce(&mut TimelineRunner<'_>) -> Result<(), CaseError>,
+) -> Result<(), CaseError> {
     if config.contains_key("lease") && !claims(adapter, "capabilities", "lease")? {
         return Err(CaseError::Skipped("the adapter does not have the capability lease".into()));
     }
@@ -87,13 +108,14 @@ pub fn run_timeline(
     let result = body(&mut runner).map_err(|error| runner.with_evidence(error));
 
     let at = runner.now.mono;
+    *playback = Playback { ended_ms: Some(at), ..runner.playback };
     let has_probed = runner.peers.probed().next().is_some();
     // If the adapter has failed, the next case reports it.
     let destroyed = runner.machine.destroy(runner.adapter);
     result.map_err(|error| at_time(error, at))?;
     destroyed?;
 
-    if has_probed || probes_its_seed(adapter) {
+    if has_probed || journal::unlisted(|| probes_its_seed(adapter)) {
         return Ok(());
     }
     Err(CaseError::inconclusive(
@@ -151,11 +173,15 @@ impl<'a> TimelineRunner<'a> {
             reason_counts: BTreeMap::new(),
             outcome: None,
             refused: None,
+            playback: Playback::default(),
         };
 
         runner.absorb(effects)?;
         runner.run_due_timers()?;
         runner.wait_for_first_probes(full_config["seeds"].as_array().map_or(&[], Vec::as_slice))?;
+
+        let to = runner.peers.probed().collect();
+        runner.playback.first_probes = Some(FirstProbes { at_ms: runner.now.mono, to });
         Ok(runner)
     }
 
@@ -204,20 +230,44 @@ impl<'a> TimelineRunner<'a> {
         Ok(())
     }
 
+    /// Runs the steps of a vector one right after the other, with ticks only while a step waits.
+    #[doc(hidden)]
+    pub fn run_at_once(&mut self, vector: &WaitingTimeline) -> Result<(), CaseError> {
+        let mut steps = vector.timeline.steps.iter().zip(&vector.waits);
+        steps.try_for_each(|(step, within)| self.step_now(step, *within))
+    }
+
+    /// Notes a check that has held after the steps of a vector, as in "expect that …".
+    #[doc(hidden)]
+    pub fn note_check(&mut self, claim: String) {
+        self.playback.further_checks.push(claim);
+    }
+
     /// Runs one step of a script.
     pub fn step(&mut self, step: &TimelineStep) -> Result<(), CaseError> {
         self.step_at(step.at, step, 0)
     }
 
     fn step_at(&mut self, at: u64, step: &TimelineStep, within: u64) -> Result<(), CaseError> {
+        if step.paused {
+            self.pause_until(at);
+        } else {
+            self.advance(at)?;
+            self.tick(at)?;
+        }
+        self.step_now(step, within)
+    }
+
+    fn step_now(&mut self, step: &TimelineStep, within: u64) -> Result<(), CaseError> {
         self.outcome = None;
         self.refused = None;
-
-        if !step.paused {
-            self.advance(at)?;
+        self.playback.steps.push(PlayedStep { at_ms: self.now.mono, ..PlayedStep::default() });
+        if step.paused {
+            // The step begins with the tick that ends the pause.
+            self.tick(self.now.mono)?;
         }
-        self.tick(at)?;
 
+        note_changes(self.peers.all(), self.created, step);
         self.peers.change(step)?;
         self.now.wall = self.now.wall.saturating_add_signed(step.step_wall);
         self.act(step)?;
@@ -363,6 +413,7 @@ impl<'a> TimelineRunner<'a> {
             bytes: bytes.to_vec(),
         };
         push(&mut self.delivered, logged);
+        self.note_call();
 
         let effects = self.machine.datagram(self.adapter, self.now, from, bytes)?;
         self.outcome.clone_from(&effects.outcome);
@@ -401,9 +452,16 @@ impl<'a> TimelineRunner<'a> {
 
     /// Writes, deletes or leaves, as [`AdapterNode::command`].
     pub fn command(&mut self, op: &str, body: Value) -> Result<(), CaseError> {
+        self.note_call();
         let effects = self.machine.command(self.adapter, self.now, op, body)?;
         self.refused = effects.refused.clone().map(Value::from);
         self.absorb(effects)
+    }
+
+    fn note_call(&mut self) {
+        if let Some(step) = self.playback.steps.last_mut() {
+            step.calls += 1;
+        }
     }
 
     /// Tells the node that it will leave. Skips the case if the adapter lacks this operation.
@@ -464,7 +522,8 @@ impl<'a> TimelineRunner<'a> {
                     return Err(self.failed("a node that comes to rest", actual));
                 }
                 let reply = self.datagram(&reply);
-                queue.push_back(self.machine.datagram(self.adapter, self.now, from, &reply)?);
+                let deliver = || self.machine.datagram(self.adapter, self.now, from, &reply);
+                queue.push_back(journal::unlisted(deliver)?);
             }
         }
         Ok(())

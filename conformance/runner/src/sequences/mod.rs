@@ -10,7 +10,6 @@
 //! and possibly more. The model checks a trial under one candidate at a time.
 
 mod edit;
-mod excerpt;
 mod generator;
 mod peers;
 mod player;

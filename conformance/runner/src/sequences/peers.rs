@@ -342,7 +342,7 @@ fn pad_value(fields: &mut Map<String, Value>, key: &str, size: usize) {
 impl Running {
     /// The peer in words.
     pub fn describe(&self) -> String {
-        let Peer { id, address, clock, lease, is_behind_nat, spelling, .. } = &self.peer;
+        let Peer { id, address, clock, lease, has_run, is_behind_nat, spelling, .. } = &self.peer;
         let metadata_size = self.metadata.to_string().len();
 
         let mut details = vec![format!("updated {}", self.updated)];
@@ -352,8 +352,11 @@ impl Running {
         if *clock != 0 {
             details.push(format!("clock {clock:+} ms"));
         }
+        if *has_run {
+            details.push("with a `run`".to_owned());
+        }
         if *is_behind_nat {
-            details.push("behind NAT".to_owned());
+            details.push(format!("behind NAT, so it sends from {}", other_port(address)));
         }
         if metadata_size > "{}".len() {
             details.push(format!("{metadata_size} bytes of metadata"));

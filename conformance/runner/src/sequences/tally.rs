@@ -4,11 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use super::excerpt::{abridge, clip};
 use super::{Detail, Played, Sequence, Subject, generate};
+use crate::notation::{self, Mark};
 use crate::oracle::model::{Check, Finding};
 use crate::spec::requirements::RequirementId;
+use crate::text::shorten;
 use crate::verdict::{CaseError, Violation};
+
+/// The characters that remain of a long line in `expected` or `actual`, which can list a whole store.
+const MAX_LINE: usize = 400;
 
 /// What the sequences so far have exercised and found.
 #[derive(Debug, Default)]
@@ -59,7 +63,7 @@ pub struct Counterexample {
     pub finding: Finding,
     /// The sequence.
     pub sequence: Sequence,
-    /// The sequence in words, one line per action. The middle of a long sequence is left out.
+    /// The sequence in words, one line per action. The last line is the finding.
     pub steps: Vec<String>,
 }
 
@@ -68,7 +72,14 @@ impl Counterexample {
     pub(crate) fn new(finding: &Finding, sequence: &Sequence, played: &Played) -> Self {
         let mut sequence = sequence.clone();
         sequence.actions.truncate(played.actions);
-        let steps = abridge(&played.steps, &sequence.actions);
+        let mut steps = played.steps.clone();
+        if played.ending != Some(finding.check) {
+            // A warning does not end its sequence, so its time is not known.
+            steps.pop_if(|_| played.ending.is_some());
+            let sentence = format!("expect, during these steps, {}", finding.expected);
+            steps.push(notation::line(Mark::Failed, "", &sentence));
+        }
+
         let expected = clip(&finding.expected);
         let actual = clip(&finding.actual);
         Self { finding: Finding { expected, actual, ..finding.clone() }, sequence, steps }
@@ -88,12 +99,16 @@ impl Counterexample {
     }
 }
 
+fn clip(text: &str) -> String {
+    Vec::from_iter(text.split('\n').map(|line| shorten(line, MAX_LINE))).join("\n")
+}
+
 /// Describes a finding and the steps that led to it.
 pub fn describe(finding: &Finding, steps: &[String]) -> String {
     let Finding { check, expected, actual, .. } = finding;
     let mut text = format!("{check}: {}\n", check.requirement().requirement().sentence);
-    for step in steps {
-        let _ = writeln!(text, "    {step}");
+    for step in notation::shorten(steps, "a replay shows") {
+        let _ = writeln!(text, "  {step}");
     }
     format!("{text}  expected: {expected}\n  actual:   {actual}\n")
 }

@@ -20,7 +20,7 @@ pub use self::trial::Played;
 pub(crate) use self::trial::{End, Trial};
 use super::Subject;
 use super::peers::{Datagram, Peers};
-use super::sequence::{Body, Sequence};
+use super::sequence::{Action, Body, Sequence};
 use crate::implementation::AdapterError;
 use crate::oracle::model::{Input, Model, Reads, Response, Time};
 use crate::verdict::CaseError;
@@ -73,6 +73,8 @@ struct Player<'a, 'b> {
     detail: Detail,
     /// What has happened so far, in words.
     steps: Vec<String>,
+    /// The monotonic time of the last of these steps.
+    noted_at: Time,
 }
 
 impl Subject<'_> {
@@ -90,6 +92,7 @@ impl Subject<'_> {
             calls: 0,
             work: 0,
             steps: Vec::new(),
+            ending: None,
         };
 
         let flow = self.play_into(implemented, sequence, detail, &mut played);
@@ -130,7 +133,7 @@ impl Subject<'_> {
         let wall = WALL.cast_signed();
         let now = Now { wall: WALL, mono: START.unsigned_abs() };
         if detail > Detail::None {
-            played.steps.push(format!("{:>6} ms  the node starts at {wall} with {config}", 0));
+            played.steps = narration::start(wall, &config);
         }
 
         let (node, effects) = AdapterNode::create_unchecked(self.adapter, &config, now)
@@ -154,6 +157,7 @@ impl Subject<'_> {
             just_read: BTreeSet::new(),
             has_digest: true,
             detail,
+            noted_at: START,
             steps: std::mem::take(&mut played.steps),
         };
 
@@ -164,8 +168,10 @@ impl Subject<'_> {
                 player.act(action)
             })
         });
-        if matches!(end, Err(End::Violated(_))) {
-            player.note(Detail::Actions, |_| "the node violates the requirement".to_owned());
+        let mut ending = None;
+        if let Err(End::Violated(finding)) = &end {
+            player.note_failure(finding);
+            ending = Some(finding.check);
         }
 
         let Player { node, model, calls, work, steps, .. } = player;
@@ -176,6 +182,7 @@ impl Subject<'_> {
             calls,
             work,
             steps,
+            ending,
         };
 
         // After a crash or an error, the adapter may no longer know the node.
@@ -320,7 +327,11 @@ impl Player<'_, '_> {
     fn leave_if_done(&mut self) -> Flow {
         let Some(since) = self.stopped else { return Ok(()) };
         let is_waiting = self.node.has_unsent_entries && self.mono - since < MAX_WAIT;
-        if is_waiting { Ok(()) } else { self.leave() }
+        if is_waiting {
+            return Ok(());
+        }
+        self.note(Detail::Actions, |player| player.describe(&Action::Leave));
+        self.leave()
     }
 
     /// Lets the node leave, checks that it stays silent, and ends the sequence.
@@ -338,6 +349,9 @@ impl Player<'_, '_> {
         // A node that has left must send nothing, whatever it receives and however long it waits.
         let ping = self.peers.plain(0, &Body::Ping, &self.model);
         self.set_time(self.mono + MAX_WAIT);
+        self.note(Detail::Actions, |_| {
+            format!("{}, and the node gets a tick", ping.describe(None))
+        });
         let datagram = json!({"from": ping.from, "datagram": hex::encode(ping.bytes())});
         for (op, body) in [("datagram", datagram), ("tick", json!({}))] {
             match self.ask(op, body) {

@@ -1,13 +1,19 @@
 //! Puts the steps of a sequence into words for the report.
 
+use serde_json::Value;
+
 use super::{Player, START};
+use crate::notation::{Mark, line};
 use crate::oracle::beginning;
-use crate::sequences::excerpt::clip;
+use crate::oracle::model::{Finding, Time};
 use crate::sequences::sequence::Action;
 use crate::virtual_time::Effects;
 
 /// Starts a further line of a step, indented past the step's time.
-const NEXT_LINE: &str = "\n               ";
+const NEXT_LINE: &str = "\n                    ";
+/// What the peers do without an action.
+const PEERS: &str = "a peer that has joined answers each probe at once, and responds to each SYNC \
+    request with no entries; no other address answers";
 
 /// How much of a sequence is put into words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,13 +26,32 @@ pub enum Detail {
     Datagrams,
 }
 
+/// Returns the first lines of a sequence.
+pub(super) fn start(wall: Time, config: &Value) -> Vec<String> {
+    let node = format!("the node starts at {wall} with {config}, and otherwise default settings");
+    vec![line(Mark::None, "0 ms", &node), line(Mark::None, "", PEERS)]
+}
+
 impl Player<'_, '_> {
     /// Adds a line to the steps if this much detail is wanted.
     pub(super) fn note(&mut self, detail: Detail, text: impl FnOnce(&Self) -> String) {
         if self.detail >= detail {
-            let line = format!("{:>6} ms  {}", self.mono - START, text(self));
-            self.steps.push(if self.detail == Detail::Datagrams { line } else { clip(&line) });
+            self.add_line(Mark::None, &text(self));
         }
+    }
+
+    /// Adds the line of the finding that ends the sequence.
+    pub(super) fn note_failure(&mut self, finding: &Finding) {
+        if self.detail >= Detail::Actions {
+            self.add_line(Mark::Failed, &format!("expect {}", finding.expected));
+        }
+    }
+
+    fn add_line(&mut self, mark: Mark, sentence: &str) {
+        let is_new_time = self.mono != self.noted_at;
+        let time = if is_new_time { format!("{} ms", self.mono - START) } else { String::new() };
+        self.noted_at = self.mono;
+        self.steps.push(line(mark, &time, sentence));
     }
 
     pub(super) fn describe(&self, action: &Action) -> String {
@@ -38,7 +63,10 @@ impl Player<'_, '_> {
 
         match action {
             Action::Join { peer } => {
-                format!("{} joins, and answers from now on", self.peers.get(*peer).describe())
+                format!(
+                    "{} joins: it sends a PING, and answers from now on",
+                    self.peers.get(*peer).describe()
+                )
             }
             Action::Restart { peer, pings: true, .. } => {
                 format!("{} restarts and sends a PING", name(peer))
@@ -54,19 +82,24 @@ impl Player<'_, '_> {
                 let datagram = self.peers.compose(message, &self.model);
                 datagram.summarized().describe(message.oddity.as_ref())
             }
-            Action::Replay { ago } => {
-                let datagram = self.earlier(*ago).map_or("none".into(), |it| it.describe(None));
-                format!("a duplicate arrives: {datagram}")
-            }
+            Action::Replay { ago } => match self.earlier(*ago) {
+                Some(datagram) => format!("a duplicate arrives: {}", datagram.describe(None)),
+                None => "nothing arrives, because there is no datagram to duplicate".to_owned(),
+            },
             Action::Set { key, value, registered } => {
                 format!("the node {} {key:?} = {value}", verb(registered))
             }
             Action::SetSized { key, size, registered } => {
                 format!("the node {} {key:?} as an entry of {size} bytes", verb(registered))
             }
-            Action::Burst { count } => format!("the node writes {count} new keys"),
+            Action::Burst { count } => {
+                format!("the node writes \"n0\" = 0, \"n1\" = 1 and so on, {count} keys in all")
+            }
             Action::Delete { key } => format!("the node deletes {key:?}"),
-            Action::Wait { ms } => format!("{ms} ms pass"),
+            Action::Wait { ms } if self.max_ticks == usize::MAX => format!("{ms} ms pass"),
+            Action::Wait { ms } => {
+                format!("{ms} ms pass, or {} ticks if that is sooner", self.max_ticks)
+            }
             Action::TickAfter { ms } => format!("{ms} ms pass, and only then the node gets a tick"),
             Action::AwaitRequest { ms } => {
                 format!("up to {ms} ms pass, until the node sends a SYNC request")
@@ -82,8 +115,8 @@ impl Player<'_, '_> {
                     if *with_peers { "all wall clocks are" } else { "the node's wall clock is" };
                 format!("{whose} stepped by {:+} ms", ms.unwrap_or(-self.clock))
             }
-            Action::Stop => "the node is stopped".to_owned(),
-            Action::Leave => "the node leaves".to_owned(),
+            Action::Stop => "the node is told to stop, as by SIGTERM".to_owned(),
+            Action::Leave => "the node is told to leave".to_owned(),
         }
     }
 

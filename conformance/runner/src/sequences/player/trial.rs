@@ -26,6 +26,8 @@ pub struct Played {
     pub(in crate::sequences) work: usize,
     /// What happened, in words.
     pub steps: Vec<String>,
+    /// The check at which the sequence ended, if any. The last of the steps is about that check.
+    pub(in crate::sequences) ending: Option<Check>,
 }
 
 impl Played {

@@ -23,13 +23,14 @@ use serde_json::json;
 use self::windows::{Mark, Window};
 use super::clock::{Clock, Punctuality};
 use super::eligibility::is_wholly_visible;
+use super::narration::{Narration, medium};
 use super::reading;
 use super::script::Script;
 use super::stage::{self, HANDLING, Stage};
 use super::{Layout, Link, Play, PlayOptions};
 use crate::spec::fixtures::{Expect, PeerSpec, WaitingTimeline, one_peer};
 use crate::verdict::CaseError;
-use crate::virtual_time::{SentDatagram, TimelinePeers};
+use crate::virtual_time::{Claim, FirstProbes, Playback, Process, SentDatagram, TimelinePeers};
 
 /// An expectation may hold this many milliseconds before or after its time.
 const SLACK: u64 = 100;
@@ -55,6 +56,7 @@ pub(super) fn play(
         has_failed_regardless: false,
         checks: 0,
         clock_lag: 0,
+        narration: None,
     })
 }
 
@@ -70,7 +72,10 @@ fn play_from_first_datagram(
     let first = first_datagram(layout, link)?;
     let updated = first.message["updated"].as_u64().unwrap_or_default();
     let origin = first.message["timestamp"].as_u64().unwrap_or_default();
-    let vector = script.at_time(updated, origin).parse()?;
+    let mut vector = script.at_time(updated, origin).parse()?;
+    vector.timeline.wall = updated;
+    let first_step_at = origin + options.clock_lag;
+    let log_offset = link.log_start().map_or(0, |start| first_step_at.saturating_sub(start));
 
     // A runtime such as the JVM is slow at first, which is harmless long before the first step.
     let first_step = vector.timeline.steps.first().map_or(0, |step| step.at);
@@ -106,20 +111,37 @@ fn play_from_first_datagram(
         confirmed: 0,
         step: 0,
         failed_window: None,
+        playback: Playback::default(),
+        held: Vec::new(),
     };
     let played = player.run(warm_up, options.is_patient);
+    player.note_end();
 
     let has_failed_regardless = matches!(played, Err(Halt::DespiteDelays(_)));
     let result = played
         .map_err(|(Halt::Ordinary(error) | Halt::DespiteDelays(error))| player.explain(error));
-    Ok(Play {
+    let mut play = Play {
         result,
         step: player.step,
         punctuality: player.stage.clock().punctuality(),
         has_failed_regardless,
         checks: player.checks,
         clock_lag: player.stage.further_lag.unwrap_or_default(),
-    })
+        narration: None,
+    };
+
+    let process = Process { address: layout.node, first_timestamp: origin };
+    let narration = Narration {
+        rule: requirement.to_owned(),
+        medium: medium(script, Some(process)),
+        playback: player.playback,
+        script: vector,
+        log_offset,
+    };
+    if let Err(CaseError::Violated(violation)) = &mut play.result {
+        violation.steps = narration.own_failure(violation);
+    }
+    Ok(Play { narration: Some(narration), ..play })
 }
 
 /// Returns the node's first datagram, whose `timestamp` is the time of the first step.
@@ -185,6 +207,9 @@ struct Player<'a> {
     step: usize,
     /// The times of the window whose check has failed.
     failed_window: Option<Range<u64>>,
+    playback: Playback,
+    /// The index of the step and of the claim, for each claim that a peer has seen hold.
+    held: Vec<(usize, usize)>,
 }
 
 impl Player<'_> {
@@ -219,6 +244,8 @@ impl Player<'_> {
         let are_probed =
             |stage: &Stage<'_>| seeds.iter().all(|seed| stage.peers.probed().any(|to| to == *seed));
         self.stage.run_until(self.stage.layout.tick, are_probed);
+        let to = self.stage.peers.probed().collect();
+        self.playback.first_probes = Some(FirstProbes { at_ms: self.stage.now(), to });
         self.stage.settle()?;
         if is_patient && !self.stage.answers.is_empty() {
             self.stage.repeat_answers()?;
@@ -264,6 +291,7 @@ impl Player<'_> {
 
         let waited = self.wait_for(expect, pending, at, within)?;
         self.postponed += waited;
+        self.note_checked(at + waited);
         let start = self.checked;
         self.checked = Mark { place: self.stage.seen.len(), time: at + waited };
         self.add_window(expect.clone(), start, self.checked);
@@ -282,12 +310,16 @@ impl Player<'_> {
     }
 
     fn check_still_waiting(&mut self) -> Result<(), CaseError> {
+        let is_meant = |claim: &Claim<'_>| matches!(claim, Claim::Unsent(_));
         self.checks += 1;
         if self.stage.is_gone() {
             let expected = "a node that is still waiting for an answer after SIGTERM";
             let requirement = self.requirement_of(self.step);
-            return Err(CaseError::violated(requirement, expected, "it has left"));
+            let error = CaseError::violated(requirement, expected, "it has left or exited");
+            self.note_miss(self.stage.now(), &error, is_meant);
+            return Err(error);
         }
+        self.note_held(self.step, is_meant);
         Ok(())
     }
 

@@ -12,9 +12,11 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::stage::{SentQuestion, Stage};
+use crate::blame::has_invalid_part;
 use crate::checks::Evidence;
 use crate::oracle::pattern::{self, short};
 use crate::oracle::store::path;
+use crate::oracle::{self, Decoded, frame, sealed};
 use crate::spec::fixtures::Expect;
 use crate::verdict::{CaseError, LoggedDatagram};
 use crate::virtual_time::SentDatagram;
@@ -66,6 +68,8 @@ pub(super) fn expectations(expect: &Expect) -> Vec<(Subject, Value)> {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Observation {
     Holds,
+    /// The member is as expected, unless it is in another state that no peer can tell from that.
+    HoldsAsFarAsVisible,
     /// The node may or may not be in the expected state.
     Open,
     /// No peer could ask.
@@ -78,6 +82,11 @@ pub(super) enum Observation {
 }
 
 impl Observation {
+    /// Returns whether no further reading could confirm the expectation any better.
+    pub(super) fn is_settled(&self) -> bool {
+        matches!(self, Self::Holds | Self::HoldsAsFarAsVisible)
+    }
+
     pub(super) fn contradicts(&self) -> bool {
         matches!(self, Self::Contradicts { .. })
     }
@@ -296,18 +305,19 @@ impl Reading {
                 Some(state) => format!("{} to be {state}", subject.name()),
                 None => format!("{} to be {}", subject.name(), pattern::describe(wanted)),
             };
-            return Observation::Contradicts {
-                expected,
-                actual: describe(subject, &possible),
-                evidence,
-            };
+            let actual =
+                invalid_item(subject, &evidence).unwrap_or_else(|| describe(subject, &possible));
+            return Observation::Contradicts { expected, actual, evidence };
+        }
+        if possible.iter().all(is_match) {
+            return Observation::Holds;
         }
 
         // Nothing shows whether a member that gets no GOSSIP is still listed.
         let is_member = matches!(subject, Subject::Member(_));
-        let is_exact =
-            possible.iter().all(|value| is_match(value) || (is_member && !is_live(value)));
-        if is_exact { Observation::Holds } else { Observation::Open }
+        let is_settled =
+            is_member && possible.iter().all(|value| is_match(value) || !is_live(value));
+        if is_settled { Observation::HoldsAsFarAsVisible } else { Observation::Open }
     }
 
     /// Returns the values that a subject can have, or `None` if the reading does not show it.
@@ -322,7 +332,10 @@ impl Reading {
                     .iter()
                     .filter_map(|response| response.message["data"]["localData"].as_object());
                 let count: usize = entries.map(|entries| entries.len()).sum();
-                Some(Possibilities { values: vec![json!(count)], evidence: Vec::new() })
+                let has_invalid_entry =
+                    |response: &&SentDatagram| has_invalid_part(&response.bytes);
+                let evidence = responses.into_iter().find(has_invalid_entry).datagrams();
+                Some(Possibilities { values: vec![json!(count)], evidence })
             }
             Subject::StoredEntry(key) | Subject::VisibleEntry(key) => {
                 let response = self.whole_responses(subject)?.pop()?;
@@ -427,31 +440,77 @@ impl Subject {
     }
 }
 
+/// Describes the invalid heartbeat or entry that the node has sent about a subject, if it has. A
+/// reading skips that item, so the subject only seems to be missing.
+fn invalid_item(subject: &Subject, evidence: &[LoggedDatagram]) -> Option<String> {
+    let (field, wanted_name) = match subject {
+        Subject::Member(address) => ("heartbeats", Some(address.to_string())),
+        Subject::MemberCount => ("heartbeats", None),
+        Subject::StoredEntry(key) | Subject::VisibleEntry(key) => ("localData", Some(key.clone())),
+        Subject::EntryCount => ("localData", None),
+    };
+    let datagram = sealed::readable(&evidence.first()?.bytes);
+    let Decoded::Accepted { skipped, .. } = oracle::decode(&datagram) else { return None };
+    let sent: Value = serde_json::from_slice(&frame::text_of(&datagram).ok()?.1).ok()?;
+
+    skipped.iter().find_map(|item| {
+        let name = item["name"].as_str()?;
+        let value = short(sent["data"][field].get(name)?);
+        let reason = item["reason"].as_str()?;
+        let is_meant = wanted_name.as_ref().is_none_or(|wanted| wanted == name);
+        is_meant.then(|| {
+            format!(
+                "the node sends {name:?}: {value} in `{field}`, which a peer skips with {reason}"
+            )
+        })
+    })
+}
+
 /// Says what the node did, which is all that a peer knows. For a member, the first possible state
 /// and the number of states tell which arm of [`Reading::member_states`] has applied.
 fn describe(subject: &Subject, possible: &[Value]) -> String {
     let first = possible.first().unwrap_or(&Value::Null);
     match (subject, first["state"].as_str(), possible.len()) {
         (Subject::Member(_), Some("ALIVE"), 1) => {
-            "ALIVE, because the node sends its heartbeat".to_owned()
+            "the node sends its heartbeat, as for an ALIVE member".to_owned()
         }
         (Subject::Member(_), Some("ALIVE"), _) => {
-            "live, because its SYNC request gets a response".to_owned()
+            "the node responds to its SYNC request, as for a live member".to_owned()
         }
         (Subject::Member(_), Some("SUSPECT"), 1) => {
-            "SUSPECT, because it gets a SYNC response but is not among the heartbeats".to_owned()
+            "the node responds to its SYNC request but sends no heartbeat for it, as for a SUSPECT member".to_owned()
         }
         (Subject::Member(_), Some("SUSPECT"), _) => {
-            "not ALIVE, because it is not among the heartbeats".to_owned()
+            "the node sends no heartbeat for it, as for an address that is not ALIVE".to_owned()
         }
         (Subject::Member(_), ..) => {
-            "not a live member, because its SYNC request gets no response".to_owned()
+            "the node ignores its SYNC request, as for an address that is no verified member".to_owned()
         }
-        (Subject::MemberCount, ..) => format!("{first} heartbeats"),
+        (Subject::MemberCount, ..) => format!("the node sends heartbeats for {first} of the timeline's addresses"),
         (Subject::VisibleEntry(_), ..) if first.is_null() => {
             "a SYNC response by which readers see no entry".to_owned()
         }
-        _ if first.is_null() => "there is none".to_owned(),
+        (Subject::EntryCount, ..) => format!("the node's SYNC responses have {first} in total"),
+        _ if first.is_null() => "the node's SYNC response has no such entry".to_owned(),
         _ => short(first),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::spec::message::envelope;
+    use crate::verdict::Direction;
+
+    #[test]
+    fn an_invalid_heartbeat_is_shown_instead_of_being_called_missing() {
+        let [member, other] = [9_001, 9_002].map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
+        let data = json!({"pingId": "q", "heartbeats": {member.to_string(): -5}});
+        let bytes = envelope("PONG", "iut", other, 1, 1, data).to_string().into_bytes();
+        let answer = [LoggedDatagram { at_ms: 0, direction: Direction::Sent, peer: None, bytes }];
+
+        let shown = invalid_item(&Subject::Member(member), &answer).unwrap();
+        assert!(shown.contains(r#""127.0.0.1:9001": -5 in `heartbeats`"#), "{shown}");
+        assert_eq!(invalid_item(&Subject::Member(other), &answer), None);
     }
 }

@@ -184,6 +184,8 @@ struct Sockets {
     buffer: Vec<u8>,
     /// A datagram that arrived before the player began.
     early: Option<(SocketAddr, Vec<u8>)>,
+    /// See [`Link::log_start`].
+    log_start: Option<u64>,
 }
 
 impl Sockets {
@@ -199,6 +201,7 @@ impl Sockets {
             sockets: BTreeMap::new(),
             buffer: vec![0; 65_536],
             early: None,
+            log_start: None,
         })
     }
 
@@ -242,18 +245,20 @@ impl Link for Sockets {
     }
 
     fn signal(&mut self, signal: Signal) {
-        let Some(mut process) = self.process.wait().as_ref().map(|node| node.process()) else {
-            return;
-        };
+        let Some(node) = self.process.wait() else { return };
         match signal {
-            Signal::Terminate => _ = process.terminate(Duration::ZERO),
-            Signal::Pause => process.suspend(),
-            Signal::Resume => process.resume(),
+            Signal::Terminate => _ = node.process().terminate(Duration::ZERO),
+            Signal::Pause => node.process().suspend(),
+            Signal::Resume => node.resume(),
         }
     }
 
     fn is_blocked(&self) -> bool {
         self.log.blocker().is_some()
+    }
+
+    fn log_start(&self) -> Option<u64> {
+        self.log_start
     }
 
     fn has_exited(&self) -> bool {
@@ -268,7 +273,9 @@ impl Link for Sockets {
         loop {
             if let Some((to, datagram)) = self.next_datagram() {
                 let decoded = oracle::decode(&sealed::readable(&datagram));
-                self.log.sent(self.node, to, &datagram, &decoded);
+                let now = wall_ms();
+                let logged = self.log.sent(self.node, to, &datagram, &decoded);
+                self.log_start.get_or_insert(now.saturating_sub(logged.at_ms));
                 return Some((to, datagram));
             }
 

@@ -385,3 +385,22 @@ fn a_node_cannot_void_a_wrong_entry_by_stalling() {
         assert!(matches!(result, Err(CaseError::Violated(_))), "{stall}: {result:?}");
     }
 }
+
+#[test]
+fn a_failure_marks_only_what_a_peer_has_seen() {
+    let mut vector = timeline("MGP1-LIV-008/suspect");
+    let member = |state: &str| json!({"127.0.0.1:9001": {"state": state}});
+    vector.data.json["steps"] = json!([
+        {"at": 1_000, "expect": {"members": member("ALIVE"), "counters": {"json.syntax": 0}}},
+        {"at": 2_000, "expect": {"members": member("SUSPECT")}},
+    ]);
+    let play = play(&vector, NO_DELAY, Fault::None, PlayOptions::default());
+
+    let Err(CaseError::Violated(violation)) = play.result else { panic!("{:?}", play.result) };
+    let expected = [
+        "ok     1000 ms  expect that the member p1 is ALIVE",
+        "                expect that the counter json.syntax is 0 [not checked, because no peer can see it]",
+        "FAIL   2000 ms  expect that the member p1 is SUSPECT",
+    ];
+    assert!(violation.steps.ends_with(&expected.map(str::to_owned)), "{:#?}", violation.steps);
+}

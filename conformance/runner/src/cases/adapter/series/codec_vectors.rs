@@ -1,10 +1,11 @@
 //! Runs each golden vector through an adapter's decoder and encoder, as plain JSON and with zlib.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cases::adapter::shared::codec::{
     CodecResult, Decoder, check_key_file, encoded_datagram, message_from_peer, ping, with_keys,
 };
+use crate::cases::adapter::shared::codec_scripts::CodecScript;
 use crate::cases::adapter::shared::vectors::{vector_case, vectors};
 use crate::cases::{Case, Needs};
 use crate::checks::{expect, expect_no_mismatch};
@@ -12,7 +13,7 @@ use crate::implementation::Adapter;
 use crate::oracle::pattern::{difference, short};
 use crate::oracle::{self, Keyring, Sender};
 use crate::spec::fixtures::{Decode, Encode, KeyFileVector, Kind, Legacy, Vector};
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, Direction, LoggedDatagram};
 
 /// Accepted datagrams come before rejected ones, because some parsers cache names.
 pub(crate) fn cases() -> Vec<Case> {
@@ -57,15 +58,22 @@ fn plain_messages() -> impl Iterator<Item = Case> {
         let rule = "MGP1-MSG-001".to_owned();
         let id = format!("{rule}/plain-{}", kind.to_lowercase());
         let fault = "rejects an ordinary message".to_owned();
-        case(Vector { id, requirements: vec![rule], fault, data: vector }, check_decode_vector)
+        let file = file!().to_owned();
+        case(
+            Vector { id, requirements: vec![rule], fault, file, data: vector },
+            check_decode_vector,
+        )
     })
 }
 
-fn case<D: Kind + Send + Sync + 'static>(
+fn case<D: Kind + CodecScript + Send + Sync + 'static>(
     vector: Vector<D>,
     check: fn(&str, &D, &mut dyn Adapter) -> CodecResult,
 ) -> Case {
-    vector_case(Needs::Codec, vector, check)
+    let plan = |_: &str, vector: &D| vector.plan();
+    vector_case(Needs::Codec, vector, plan, move |rule, vector, adapter| {
+        vector.narrate(check(rule, vector, adapter))
+    })
 }
 
 fn check_decode_vector(rule: &str, vector: &Decode, adapter: &mut dyn Adapter) -> CodecResult {
@@ -97,11 +105,17 @@ fn check_decoder(
     let rule = rule_to_blame(rule, vector, reason);
     let must_accept = wanted["verdict"] == "accepted";
 
-    if must_accept {
-        expect(rule, "accepted")
-            .that(response["verdict"] != "rejected", format!("rejected with {reason}"))?;
-    }
-    expect_no_mismatch(rule, difference(&wanted, &response, "answer").map(|found| found.lines()))?;
+    let compare = || {
+        if must_accept {
+            expect(rule, "accepted")
+                .that(response["verdict"] != "rejected", format!("rejected with {reason}"))?;
+        }
+        expect_no_mismatch(
+            rule,
+            difference(&wanted, &response, "answer").map(|found| found.lines()),
+        )
+    };
+    compare().map_err(|error| showing(error, Direction::Received, &vector.datagram))?;
     if !must_accept {
         decoder.check_accepts_a_ping(adapter)?;
     }
@@ -135,8 +149,23 @@ fn check_encode_vector(rule: &str, vector: &Encode, adapter: &mut dyn Adapter) -
         )));
     }
 
+    let result = check_encoded(rule, vector, datagram.as_deref(), &response["refused"], adapter);
+    match datagram {
+        Some(datagram) => result.map_err(|error| showing(error, Direction::Sent, &datagram)),
+        None => result,
+    }
+}
+
+/// Checks the encoder's datagram, or its `refusal` if it has returned none.
+fn check_encoded(
+    rule: &str,
+    vector: &Encode,
+    datagram: Option<&[u8]>,
+    refusal: &Value,
+    adapter: &mut dyn Adapter,
+) -> CodecResult {
     if vector.expect["refused"] == true {
-        let length = datagram.map(|datagram| datagram.len());
+        let length = datagram.map(<[u8]>::len);
         let is_too_long = length > Some(Sender::default().max_packet_size);
         let rule = if is_too_long { "MGP1-FRM-002" } else { rule };
         expect(rule, "refused").none(length, |length| format!("a datagram of {length} bytes"))?;
@@ -151,10 +180,9 @@ fn check_encode_vector(rule: &str, vector: &Encode, adapter: &mut dyn Adapter) -
         return Err(CaseError::Skipped(reason.to_owned()));
     }
 
-    let datagram = expect(rule, "a datagram")
-        .some(datagram, format!("refused with {}", response["refused"]))?;
+    let datagram = expect(rule, "a datagram").some(datagram, format!("refused with {refusal}"))?;
     let seal_times = if vector.keys.is_some() { Some(vector.wall..=vector.wall) } else { None };
-    let decoded = oracle::check_datagram(&datagram, &sender(vector), seal_times)?;
+    let decoded = oracle::check_datagram(datagram, &sender(vector), seal_times)?;
     let found = difference(&vector.message, &decoded.message, "message");
     expect_no_mismatch(rule, found.map(|found| found.lines()))?;
 
@@ -182,6 +210,15 @@ fn check_encodes_a_ping(vector: &Encode, adapter: &mut dyn Adapter) -> CodecResu
         "the encoder refuses a valid PING too",
         "get the other encode cases to pass first",
     ))
+}
+
+/// Makes a datagram the evidence of a violation.
+fn showing(mut error: CaseError, direction: Direction, bytes: &[u8]) -> CaseError {
+    if let CaseError::Violated(violation) = &mut error {
+        let datagram = LoggedDatagram { at_ms: 0, direction, peer: None, bytes: bytes.to_vec() };
+        violation.evidence = vec![datagram];
+    }
+    error
 }
 
 fn sender(vector: &Encode) -> Sender {

@@ -24,7 +24,13 @@ pub(crate) fn cases() -> Vec<Case> {
 fn case(batch: Batch) -> Case {
     let fault = "departs from the model of the specification in a generated sequence of inputs";
     // A warning of the model must not keep a profile from being conformant.
-    let case = declare(&batch.case_id(), fault).may_skip_or_warn();
+    let case = declare(&batch.case_id(), fault).may_skip_or_warn().describe(
+        "Plays a fixed batch of generated sequences, each on a new node in virtual time. In a \
+         sequence, peers join, restart, fall silent and send valid and invalid messages, the node \
+         writes and deletes keys, and time passes or clocks step. After each input and each timer, \
+         expects the node's datagrams, events, members and entries to be what the specification \
+         permits. A sequence that fails is shortened before it is shown.",
+    );
     case.through_adapter(Needs::Core, move |adapter| check_batch(adapter, batch))
 }
 

@@ -1,26 +1,30 @@
 //! The protocol without I/O, in virtual time: one case for each merge, digest and timeline vector.
 
 use rand::seq::SliceRandom;
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
-use crate::cases::adapter::shared::timelines::{read_digest, send_entries};
+use crate::cases::adapter::shared::timelines::read_digest;
 use crate::cases::adapter::shared::vectors::{vector_case, vector_case_checking, vectors};
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Needs};
 use crate::implementation::Adapter;
+use crate::notation::{self, Mark, values};
 use crate::oracle::MAX_INTEGER;
 use crate::spec::fixtures::{Digest, Expect, Merge, Timeline, Vector, WaitingTimeline, one_peer};
+use crate::spec::parameters;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, run_timeline};
+use crate::virtual_time::{Medium, Narrator, run_script};
 
-/// The most orders in which the messages of a merge vector are sent.
+/// The most orders in which the messages of a merge vector are sent. Four messages have this many.
 const ORDERS: usize = 24;
+/// The `randomSeed` for merge and digest vectors, whose results do not depend on it.
+const FIXED_RANDOM_SEED: u64 = 1;
 
 /// Each timeline runs `repetitions` times, with different random seeds.
 pub(crate) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
     let mut cases = Vec::new();
     for vector in vectors::<Merge>() {
-        cases.push(vector_case(Needs::Core, vector, move |rule, vector, adapter| {
+        cases.push(vector_case(Needs::Core, vector, plan_merge, move |rule, vector, adapter| {
             check_merge(rule, vector, seed, adapter)
         }));
     }
@@ -28,7 +32,7 @@ pub(crate) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
         cases.push(timeline_case(vector, seed, repetitions));
     }
     for vector in vectors::<Digest>() {
-        let case = vector_case(Needs::Core, vector, check_digests);
+        let case = vector_case(Needs::Core, vector, plan_digests, check_digests);
         cases.push(Case { is_conditional: true, ..case });
     }
     cases
@@ -40,9 +44,10 @@ fn timeline_case(vector: Vector<WaitingTimeline>, seed: Seed, repetitions: usize
     let has_keys = vector.data.timeline.config.contains_key("keys");
     let profiles = if has_keys { vec!["sealed"] } else { Vec::new() };
 
-    let case = vector_case_checking(to_check, Needs::Core, vector, move |rule, vector, adapter| {
-        check_timeline(rule, vector, seed, repetitions, adapter)
-    });
+    let case =
+        vector_case_checking(to_check, Needs::Core, vector, plan, move |rule, vector, adapter| {
+            check_timeline(rule, vector, seed, repetitions, adapter)
+        });
     Case { is_conditional, profiles, ..case }
 }
 
@@ -55,24 +60,53 @@ fn check_merge(
     adapter: &mut dyn Adapter,
 ) -> Result<(), CaseError> {
     for order in orders(vector.local_data.len(), seed) {
-        let send_twice = |runner: &mut TimelineRunner<'_>| {
-            for _ in 0..2 {
-                for &index in &order {
-                    send_entries(runner, &vector.local_data[index])?;
-                }
-                // A node may apply the limits of its store in its next tick.
-                runner.check_within(runner.tolerance(), &vector.expect)?;
-            }
-            Ok(())
-        };
-
-        let result =
-            run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), send_twice);
-        result.map_err(|error| {
-            error.map_actual(|actual| format!("{actual} (messages in the order {order:?})"))
+        let script = merge_script(vector, &order);
+        run_script(adapter, rule, &script, FIXED_RANDOM_SEED, |runner| {
+            runner.run_at_once(&script)
         })?;
     }
     Ok(())
+}
+
+/// Returns the steps of a merge vector, with its messages in this order.
+fn merge_script(vector: &Merge, order: &[usize]) -> WaitingTimeline {
+    let interval = vector.config.get("gossipInterval").and_then(Value::as_u64);
+    // A node may apply the limits of its store in its next tick.
+    let tick = interval.unwrap_or_else(|| parameters::default("gossipInterval")).div_ceil(4);
+
+    let mut steps = Vec::from_iter(order.iter().map(|index| gossip(&vector.local_data[*index])));
+    steps.push(json!({"at": 0, "within": tick}));
+    steps.extend_from_within(..);
+
+    let mut script = script_of(&vector.config, vector.wall, &steps);
+    for step in script.timeline.steps.iter_mut().filter(|step| step.receive.is_none()) {
+        step.expect = Some(vector.expect.clone());
+    }
+    script
+}
+
+/// Returns the step in which the peer sends these entries.
+fn gossip(entries: &Value) -> Value {
+    let message = json!({"type": "GOSSIP", "data": {"localData": entries}});
+    json!({"at": 0, "receive": {"from": one_peer()[0].address, "message": message}})
+}
+
+fn script_of(config: &Map<String, Value>, wall: u64, steps: &[Value]) -> WaitingTimeline {
+    let timeline = json!({"config": config, "wall": wall, "steps": steps});
+    WaitingTimeline::try_from(timeline).expect("the steps have the form of a timeline")
+}
+
+fn plan(rule: &str, script: &WaitingTimeline) -> Vec<String> {
+    Narrator { rule, script, medium: Medium::Adapter { random_seed: None } }.plan()
+}
+
+fn plan_merge(rule: &str, vector: &Merge) -> Vec<String> {
+    let given_order = Vec::from_iter(0..vector.local_data.len());
+    let mut lines = plan(rule, &merge_script(vector, &given_order));
+    let sentence =
+        format!("all this is repeated on new nodes, with the GOSSIPs in up to {ORDERS} orders");
+    lines.push(notation::line(Mark::None, "", &sentence));
+    lines
 }
 
 /// Returns the given order, its reverse, and random orders, without duplicates.
@@ -100,11 +134,8 @@ fn check_timeline(
     adapter: &mut dyn Adapter,
 ) -> Result<(), CaseError> {
     let seeds = [seed.number("timeline"), seed.number("timeline again"), MAX_INTEGER];
-    let Timeline { config, wall, peers, .. } = &vector.timeline;
     for seed in seeds.into_iter().take(repetitions) {
-        let mut config = config.clone();
-        config.insert("randomSeed".to_owned(), json!(seed));
-        run_timeline(adapter, rule, &config, *wall, peers, |runner| runner.run(vector))?;
+        run_script(adapter, rule, vector, seed, |runner| runner.run(vector))?;
     }
     Ok(())
 }
@@ -126,19 +157,18 @@ fn needs_optional_feature(timeline: &Timeline) -> bool {
 /// A peer sends the vector's entries. The node must then have the expected digest for each prefix.
 fn check_digests(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Result<(), CaseError> {
     let mut is_offered = true;
-    let result = run_timeline(adapter, rule, &vector.config, vector.wall, &one_peer(), |runner| {
-        // One entry at a time always fits into a datagram.
-        for (key, entry) in &vector.local_data {
-            send_entries(runner, &json!({key: entry}))?;
-        }
+    let script = digest_script(vector);
+    let result = run_script(adapter, rule, &script, FIXED_RANDOM_SEED, |runner| {
+        runner.run_at_once(&script)?;
 
         for (prefix, wanted) in &vector.digests {
             let Some(digest) = read_digest(runner, prefix)? else {
                 is_offered = false;
                 return Ok(());
             };
-            let expected = format!("{wanted} for the prefix {prefix:?}");
+            let expected = format!("the digest of the prefix {prefix:?} to be {wanted}");
             runner.expect(expected).that(digest == *wanted, digest.to_string())?;
+            runner.note_check(digest_claim(prefix, wanted));
         }
         Ok(())
     });
@@ -147,4 +177,28 @@ fn check_digests(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Resu
         return Err(CaseError::Skipped("its adapter does not offer digest".to_owned()));
     }
     result
+}
+
+/// Returns the steps that fill the store. One entry at a time always fits into a datagram.
+fn digest_script(vector: &Digest) -> WaitingTimeline {
+    let steps = vector.local_data.iter().map(|(key, entry)| gossip(&json!({key: entry})));
+    script_of(&vector.config, vector.wall, &Vec::from_iter(steps))
+}
+
+/// Completes the sentence "expect that …".
+fn digest_claim(prefix: &str, digest: &Value) -> String {
+    let prefix = values::string(prefix);
+    match digest {
+        Value::Null => format!("the prefix {prefix} has no entry below it, and so no digest"),
+        _ => format!("the digest of the prefix {prefix} is {digest}"),
+    }
+}
+
+fn plan_digests(rule: &str, vector: &Digest) -> Vec<String> {
+    let mut lines = plan(rule, &digest_script(vector));
+    for (prefix, digest) in &vector.digests {
+        let sentence = format!("expect that {}", digest_claim(prefix, digest));
+        lines.push(notation::line(Mark::None, "", &sentence));
+    }
+    lines
 }

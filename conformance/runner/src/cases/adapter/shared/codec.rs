@@ -76,7 +76,7 @@ pub(crate) fn check_key_file(rule: &str, text: &str, adapter: &mut dyn Adapter) 
 
     let Some(Keyring { keys, .. }) = keyring else {
         expect(rule, "the error bad-request for an invalid key file")
-            .that(encoded.is_err(), "a datagram that is sealed with a key of it")?;
+            .none(encoded.ok(), |response| format!("the response {}", short(&response)))?;
         let valid = sealed::key_line(0);
         return Decoder::with_keys(&valid, WALL).check_accepts_a_ping(adapter);
     };

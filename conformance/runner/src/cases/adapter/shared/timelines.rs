@@ -13,6 +13,9 @@ use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
 pub(crate) const JOINED_AT: u64 = 3_000;
 /// How long a case watches the periodic GOSSIPs of a node that has joined.
 pub(crate) const WATCH_TIME: u64 = 30_000;
+/// The fewest GOSSIPs in that time. A correct node sends at least 27, even if every round is 10 %
+/// longer (MGP1-DIS-001). A node that skips every other round sends about 15.
+const MIN_GOSSIPS: usize = 20;
 
 /// Starts a node with one peer, and returns its GOSSIPs in the half minute after it has joined.
 /// Fails unless the node gossips in most of these 30 rounds.
@@ -29,7 +32,9 @@ pub(crate) fn watch_gossips(
         gossips.retain(|sent| sent.at > JOINED_AT && sent.kind() == "GOSSIP");
 
         let expected = "a probe in each round";
-        runner.expect(expected).that(gossips.len() >= 20, format!("{} in 30 s", gossips.len()))
+        runner
+            .expect(expected)
+            .that(gossips.len() >= MIN_GOSSIPS, format!("{} in 30 s", gossips.len()))
     })?;
     Ok(gossips)
 }

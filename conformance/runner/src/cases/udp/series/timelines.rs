@@ -1,23 +1,32 @@
 //! The timelines that peers can play over UDP.
 
+use std::sync::LazyLock;
+
 use crate::cases::{Case, Level, Needs, OVER_UDP, Procedure, UdpTimeline, declare};
 use crate::spec::fixtures::Vector;
-use crate::udp::timeline::{Script, playable};
+use crate::udp::timeline::{Script, plan, playable};
 
 /// Returns a case for each timeline that a peer can play. The timeline's own id selects it too.
 pub(crate) fn cases() -> Vec<Case> {
     playable().into_iter().map(timeline_case).collect()
 }
 
-/// The steps are in `fixtures/`, under the case's id without `/over-udp`.
+/// Looks the timeline up again, because a copy in each case would slow down every run.
+fn plan_of(id: &str) -> Vec<String> {
+    static TIMELINES: LazyLock<Vec<Vector<Script>>> = LazyLock::new(playable);
+    TIMELINES.iter().find(|vector| vector.id == id).map(plan).unwrap_or_default()
+}
+
 fn timeline_case(vector: Vector<Script>) -> Case {
     let fault = if vector.data.is_wholly_visible() {
-        vector.fault.as_str()
+        vector.fault.clone()
     } else {
-        "fails the part of this timeline that a peer can see"
+        format!("{}, if a peer can see that", vector.fault)
     };
 
-    let mut case = declare(&format!("{}{OVER_UDP}", vector.id), fault)
+    let id = vector.id.clone();
+    let mut case = declare(&format!("{id}{OVER_UDP}"), &fault)
+        .with_script(vector.file.clone(), move || plan_of(&id))
         .of_vector(vector.requirements.clone(), Vec::new())
         .at_level(Level::Timeline)
         .may_skip();

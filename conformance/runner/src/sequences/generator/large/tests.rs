@@ -79,7 +79,9 @@ fn a_large_failure_gets_fewer_attempts_and_a_short_report() {
     assert!(nodes < ATTEMPTS, "{nodes}");
     let report = describe(&found.finding, &found.steps);
     assert!(report.lines().count() < 24, "{report}");
-    assert!(report.contains("peers: 101"), "{report}");
+    assert!(report.contains(" steps, which a replay shows"), "{report}");
+    assert!(found.steps.len() > 101, "{report}");
+    assert!(found.steps.last().unwrap().starts_with("FAIL"), "{report}");
 }
 
 #[test]

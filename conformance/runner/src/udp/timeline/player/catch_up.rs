@@ -20,6 +20,7 @@ impl Player<'_> {
 
             self.step = index;
             self.stage.run_until(step.at, |_| false);
+            self.note_step(step.at);
             self.give_input(step, step.at)?;
             self.check_entries_once_caught_up()?;
         }
@@ -36,11 +37,18 @@ impl Player<'_> {
             return Ok(());
         }
 
-        for observation in self.read_once_caught_up(&entries)? {
+        let observations = self.read_once_caught_up(&entries)?;
+        self.note_checked(self.stage.now());
+        for ((subject, _), observation) in entries.iter().zip(observations) {
+            if observation == Observation::Holds {
+                self.note_held(self.step, |claim| subject.is_in(claim));
+            }
             if let Observation::Contradicts { expected, actual, evidence } = observation {
                 let actual = format!("{actual}, even after the node had time to catch up");
                 let violation = Violation::new(self.requirement_of(self.step), expected, actual);
-                return Err(Halt::DespiteDelays(Violation { evidence, ..violation }.into()));
+                let error = Violation { evidence, ..violation }.into();
+                self.note_miss(self.stage.now(), &error, |claim| subject.is_in(claim));
+                return Err(Halt::DespiteDelays(error));
             }
         }
         Ok(())

@@ -26,6 +26,10 @@ impl Player<'_> {
             self.pause_until(at)?;
         }
         self.stage.wait_until(at);
+        self.note_step(at);
+        if step.paused {
+            self.stage.settle()?;
+        }
 
         let changes_peers =
             !(step.silence.is_empty() && step.speak.is_empty() && step.change.is_empty());
@@ -33,7 +37,8 @@ impl Player<'_> {
             self.give_input(step, at)?;
         }
 
-        if step.stop || step.leave {
+        for _ in [step.stop, step.leave].into_iter().filter(|is_set| *is_set) {
+            self.note_call();
             self.stage.signal(Signal::Terminate);
         }
         if step.leave {
@@ -52,7 +57,7 @@ impl Player<'_> {
         if has_run {
             return Err(CaseError::Skipped("SIGSTOP does not reach the node".to_owned()));
         }
-        self.stage.settle()
+        Ok(())
     }
 
     /// Waits for the first leave message, and postpones the later steps. Returns how long it waited.
@@ -90,6 +95,7 @@ impl Player<'_> {
 
         self.stage.sender = Some(arrival.from);
         let datagram = self.datagram(step, arrival)?;
+        self.note_call();
         self.stage.deliver(arrival.from, datagram);
         if !self.continues_greetings(self.step + 1) {
             self.stage.settle()?;
@@ -110,7 +116,7 @@ impl Player<'_> {
         }
 
         let member = [(Subject::Member(sender), json!({"state": "ALIVE"}))];
-        if self.read_once_caught_up(&member)? != [Observation::Holds] {
+        if !self.read_once_caught_up(&member)?.iter().all(Observation::is_settled) {
             self.untimed_steps = 0;
         }
         Ok(())

@@ -86,7 +86,10 @@ impl Player<'_> {
                     Some(Observation::Contradicts { expected, actual, evidence }) if is_over => {
                         let violation =
                             Violation::new(self.requirement_of(self.step), expected, actual);
-                        return Err(Violation { evidence, ..violation }.into());
+                        let error = Violation { evidence, ..violation }.into();
+                        // Only contradicted expectations are pending now, and this one is the first.
+                        self.note_miss(at + within, &error, |claim| pending[0].0.is_in(claim));
+                        return Err(error);
                     }
                     // The node still has time to correct the contradiction.
                     Some(_) => {}
@@ -117,10 +120,15 @@ impl Player<'_> {
         let intrusion = self.intrusion();
         let mut observations = reading::read(&mut self.stage, pending, intrusion)?;
         self.checks += observations.iter().filter(|seen| **seen != Observation::Invisible).count();
-        self.confirmed += observations.iter().filter(|seen| **seen == Observation::Holds).count();
+        self.confirmed += observations.iter().filter(|seen| seen.is_settled()).count();
+        for ((subject, _), seen) in pending.iter().zip(&observations) {
+            if *seen == Observation::Holds {
+                self.note_held(self.step, |claim| subject.is_in(claim));
+            }
+        }
 
-        keep_where(pending, &observations, |seen| *seen != Observation::Holds);
-        observations.retain(|seen| *seen != Observation::Holds);
+        keep_where(pending, &observations, |seen| !seen.is_settled());
+        observations.retain(|seen| !seen.is_settled());
         Ok(observations)
     }
 

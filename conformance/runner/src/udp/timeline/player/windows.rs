@@ -15,7 +15,7 @@ use crate::spec::message::without;
 use crate::udp::timeline::reading::{self, Subject};
 use crate::udp::timeline::stage::HANDLING;
 use crate::verdict::CaseError;
-use crate::virtual_time::{SentDatagram, Sighting, check_sent, flattened};
+use crate::virtual_time::{Claim, SentDatagram, Sighting, check_sent, flattened};
 
 /// The unit of a heartbeat's age, in milliseconds.
 const AGE_UNIT: i64 = 100;
@@ -97,12 +97,38 @@ impl Player<'_> {
             if let Err(error) = self.check_window(&window) {
                 self.step = window.step;
                 self.failed_window = Some(window.times.clone());
+                self.note_failed_window(&window, &error);
                 return Err(
                     error.map_actual(|actual| format!("{actual}{}", self.nearest_miss(&window)))
                 );
             }
+            let claims = Claim::all(&window.expect);
+            self.note_held(window.step, |claim| {
+                is_about_datagrams(claim) && claims.contains(claim)
+            });
         }
         Ok(())
+    }
+
+    /// Notes which patterns of a window have held, and which one has failed with `error`.
+    fn note_failed_window(&mut self, window: &Window, error: &CaseError) {
+        for claim in Claim::all(&window.expect) {
+            let expect = match claim {
+                Claim::Sent(wanted) => Expect { sent: vec![wanted.clone()], ..Expect::default() },
+                Claim::NotSent(unwanted) => {
+                    Expect { not_sent: vec![unwanted.clone()], ..Expect::default() }
+                }
+                _ => continue,
+            };
+            let Window { step, places, times, .. } = window;
+            let alone =
+                Window { step: *step, expect, places: places.clone(), times: times.clone() };
+            if self.check_window(&alone).is_err() {
+                self.note_miss(times.end, error, |other| *other == claim);
+                return;
+            }
+            self.note_held(*step, |other| *other == claim);
+        }
     }
 
     /// Matches a window's patterns against the node's datagrams.
@@ -150,6 +176,10 @@ impl Player<'_> {
             format!("; the last match was sent at {} ms", self.stage.seen[place].datagram.at)
         })
     }
+}
+
+fn is_about_datagrams(claim: &Claim<'_>) -> bool {
+    matches!(claim, Claim::Sent(_) | Claim::NotSent(_))
 }
 
 /// Returns a datagram, followed by copies whose ages and countdowns differ by up to `slack`.

@@ -1,12 +1,14 @@
 //! The golden vectors, sent to a node: all that decode datagrams, and those that merge entries.
 //!
 //! This file selects the vectors of each case from `fixtures/`, and sends them in batches.
-//! `sender.rs` says what the node must do with each kind of vector.
+//! `sender.rs` says what the node must do with each kind of vector, and `script.rs` puts that
+//! into words.
 //!
 //! Most vectors are probes, so an answer shows whether the node accepted them. Many vectors have
 //! the same `pingId`, so each vector of a batch comes from a socket of its own, which identifies
 //! the answer. A PING follows each vector, so that a silent node does not pass.
 
+mod script;
 mod sender;
 mod sent;
 
@@ -15,11 +17,13 @@ use std::sync::Arc;
 
 use serde_json::json;
 
+use self::script::UdpScript;
 use self::sender::{LaterCheck, Reads, VectorSender, unique_time};
 use self::sent::SentVector;
-use crate::cases::{Case, Level, OVER_UDP, declare};
+use crate::cases::{Case, Declaration, Level, OVER_UDP, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
+use crate::journal;
 use crate::oracle::frame;
 use crate::oracle::sealed::OVERHEAD;
 use crate::spec::fixtures::{self, Decode, Merge, Vector};
@@ -31,13 +35,16 @@ use crate::verdict::{CaseError, Violation};
 const MAX_UDP_PAYLOAD: usize = 65_507;
 /// Requirements about rejection reasons and the `decode` command, which a peer cannot observe.
 const NOT_VISIBLE: [&str; 2] = ["MGP1-ERR-001", "MGP1-ERR-005"];
-/// Vectors that are sent without waiting for answers in between.
+/// Vectors that are sent without waiting for answers in between. The size only saves time: a vector
+/// fails only when it is sent alone.
 const BATCH_SIZE: usize = 6;
 /// How many further failing vectors a failure names. The case ends there, because each
 /// failure can take a timeout.
 const MAX_NAMED: usize = 20;
 /// The start of the `pingId` of each PING that follows a vector in [`next_datagram`].
 const NEXT_PREFIX: &str = "next-";
+/// The default level of zlib. Any level needs the node's inflater.
+const ZLIB_LEVEL: u32 = 6;
 
 /// One case for each requirement that has vectors, and one for what follows a rejected vector.
 pub(crate) fn cases() -> Vec<Case> {
@@ -50,7 +57,9 @@ pub(crate) fn cases() -> Vec<Case> {
         let count = vectors.decode.len() + vectors.merge.len();
         let fault = format!("decides differently about one of {count} golden vectors");
         if count > 0 {
-            cases.push(vectors.into_case(&format!("{}/datagrams", rule.id), &fault, rule));
+            let case =
+                declare(&format!("{}/datagrams", rule.id), &fault).describe(vectors.description());
+            cases.push(vectors.into_case(case, rule));
         }
     }
     cases.push(next_datagram(decode));
@@ -66,28 +75,38 @@ pub(crate) fn single_vectors() -> Vec<Case> {
     for rule in visible_rules() {
         let all = Vectors::of(rule, &decode, &merge);
         for vector in all.decode {
-            let single = Vectors { decode: vec![vector.clone()], merge: Vec::new() };
-            cases.push(single.into_case(&format!("{}{OVER_UDP}", vector.id), &vector.fault, rule));
+            let case = declare_single(&vector);
+            cases.push(Vectors { decode: vec![vector], merge: Vec::new() }.into_case(case, rule));
         }
         for vector in all.merge {
-            let single = Vectors { decode: Vec::new(), merge: vec![vector.clone()] };
-            cases.push(single.into_case(&format!("{}{OVER_UDP}", vector.id), &vector.fault, rule));
+            let case = declare_single(&vector);
+            cases.push(Vectors { decode: Vec::new(), merge: vec![vector] }.into_case(case, rule));
         }
     }
     cases
+}
+
+fn declare_single<D: UdpScript + Clone + Send + Sync + 'static>(vector: &Vector<D>) -> Declaration {
+    let data = vector.data.clone();
+    declare(&format!("{}{OVER_UDP}", vector.id), &vector.fault)
+        .with_script(vector.file.clone(), move || data.plan())
 }
 
 fn visible_rules() -> impl Iterator<Item = &'static Requirement> {
     requirements::all().iter().filter(|rule| !NOT_VISIBLE.contains(&rule.id.as_str()))
 }
 
-/// A member sends invalid vectors, each followed by one compressed PING that the node must answer.
 /// The other cases repeat a probe that gets no answer, so they forgive the loss of one datagram.
 fn next_datagram(vectors: Vec<Vector<Decode>>) -> Case {
     let vectors = distinct_rejections(vectors);
     let case = declare(
         "MGP1-ERR-004/next-datagram",
         "does not reset its inflater or its parser after a rejected datagram",
+    )
+    .describe(
+        "A member sends invalid golden vectors: each one that fails to inflate, and one for each \
+         other reason to reject a datagram. Right after each vector, it sends one compressed PING, \
+         which it does not repeat. Expects an answer to every PING, and to none of the vectors.",
     );
     case.may_skip().over_udp(move |harness| {
         // A datagram of another case would meet the stale state first.
@@ -145,7 +164,7 @@ fn is_compressed_ping_answered(peer: &UdpPeer) -> bool {
     let id = format!("{NEXT_PREFIX}{}", unique_time());
     let seen = peer.received_count();
     let ping = peer.build_message("PING", json!({"pingId": id})).to_string();
-    peer.send_frame(&frame::deflate(ping.as_bytes(), 6));
+    peer.send_frame(&frame::deflate(ping.as_bytes(), ZLIB_LEVEL));
     peer.wait_since(seen, |answer| answer.get("data/pingId") == &*id).is_some()
 }
 
@@ -211,8 +230,41 @@ impl Vectors {
         }
     }
 
-    fn into_case(self, id: &str, fault: &str, rule: &Requirement) -> Case {
-        declare(id, fault).at_level(level(rule)).over_udp(move |harness| {
+    fn description(&self) -> String {
+        let mut sentences = Vec::new();
+        if let Some(first) = self.decode.first() {
+            sentences.push(format!(
+                "Peers send the datagrams of the requirement's decode vectors, each followed by a \
+                 valid probe or question. Expects a valid datagram to have its effect: a PONG for a \
+                 probe, a response to a SYNC request, a new member after an answer, an unverified \
+                 member after a leave message, and its valid entries in the store. Expects an \
+                 invalid datagram to have no effect, and the node to go on answering. \
+                 `explain {}{OVER_UDP}` shows the first of these vectors.",
+                first.id
+            ));
+        }
+        if let Some(first) = self.merge.first() {
+            sentences.push(format!(
+                "A member sends the entries of the requirement's merge vectors in GOSSIPs, in their \
+                 order and backward, with new keys. Expects the node's SYNC responses to have the \
+                 winning entry of each key. `explain {}{OVER_UDP}` shows the first of these vectors.",
+                first.id
+            ));
+        }
+        sentences.join(" ")
+    }
+
+    /// Offers the steps of a case that has passed, if it has sent only one vector.
+    fn offer_steps(&self, node: &Node) {
+        match (&self.decode[..], &self.merge[..]) {
+            ([vector], []) => journal::offer(|| vector.data.pass(node)),
+            ([], [vector]) => journal::offer(|| vector.data.pass(node)),
+            _ => {}
+        }
+    }
+
+    fn into_case(self, case: Declaration, rule: &Requirement) -> Case {
+        case.at_level(level(rule)).over_udp(move |harness| {
             let node = vectors_node(harness)?;
             // These cases use the same keys.
             let _exclusive = node.exclusive();
@@ -222,7 +274,9 @@ impl Vectors {
             run.send_all(&self.merge, |sender, vector| {
                 Ok(Box::new(|| sender.check_merge(vector)))
             })?;
-            run.finish()
+            run.finish()?;
+            self.offer_steps(&node);
+            Ok(())
         })
     }
 }
@@ -246,7 +300,11 @@ struct VectorRun<'a> {
 impl VectorRun<'_> {
     /// Sends the vectors in batches until one fails. A node can lose datagrams of a batch, so only
     /// the failure of a vector that is sent alone counts.
-    fn send_all<D>(&mut self, vectors: &[Vector<D>], send: SendVector<D>) -> Result<(), CaseError> {
+    fn send_all<D: UdpScript>(
+        &mut self,
+        vectors: &[Vector<D>],
+        send: SendVector<D>,
+    ) -> Result<(), CaseError> {
         let mut senders = Vec::new();
         for batch in vectors.chunks(BATCH_SIZE) {
             if self.harness.is_retry() || !self.failures.is_empty() {
@@ -271,7 +329,7 @@ impl VectorRun<'_> {
     }
 
     /// Gives each vector a new peer, so that a failure cannot come from an earlier vector.
-    fn send_each_alone<D>(
+    fn send_each_alone<D: UdpScript>(
         &mut self,
         vectors: &[Vector<D>],
         send: SendVector<D>,
@@ -284,7 +342,8 @@ impl VectorRun<'_> {
             let reads = if self.failures.is_empty() { Reads::UntilDeadline } else { Reads::Once };
             let sender = VectorSender::join(self.harness, reads)?;
             match send(&sender, vector).and_then(|check| check()) {
-                Err(CaseError::Violated(violation)) => {
+                Err(CaseError::Violated(mut violation)) => {
+                    violation.steps = vector.data.failure(&vector.id, &sender.node, &violation);
                     self.failures.push((vector.id.clone(), violation));
                     sender.node.kill_if_hung(self.harness.timeout());
                     self.has_lost_node = !sender.node.process().is_running();

@@ -25,6 +25,9 @@ use crate::verdict::CaseError;
 /// Address and time of the peer `p1` in all vectors.
 const P1_ADDRESS: &str = "127.0.0.1:9001";
 const P1_TIME: u64 = 1_760_000_000_000;
+/// How long ago the results of [`unique_time`] begin. Each result adds a millisecond, and a run needs
+/// far fewer than this, so no entry is dated in the future. None is old enough to have expired.
+const UNIQUE_TIME_AGE: u64 = HOUR / 2;
 /// Tells [`VectorSender::wait_for_effect`] that a correct node shows the effect.
 const EXPECTED: bool = true;
 
@@ -37,6 +40,51 @@ pub(super) enum Reads {
     UntilDeadline,
     /// The case has failed already, and a deadline for each further vector could add up to minutes.
     Once,
+}
+
+/// How a decode vector is sent, so that its effect shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Treatment {
+    /// It is not sent. A node probes the sender of what it accepts, and that must not leave this host.
+    Withheld,
+    /// A new peer sends it as the answer to a probe.
+    Answer,
+    /// A new member sends it, because it would change the state of its sender.
+    FromNewMember,
+    /// The member sends it as it is.
+    Probe,
+    /// The member then sends it again, with new timestamps in the entries that begin at `offset`.
+    ProbeWithEntries { offset: usize },
+}
+
+/// Returns the treatment that suits the type of a datagram's message.
+pub(super) fn treatment(datagram: &[u8]) -> Treatment {
+    let decoded = oracle::decode(datagram);
+    let message = decoded.message().unwrap_or(&Value::Null);
+    let address = message["address"].as_str().and_then(oracle::address);
+    if address.is_some_and(|address| !address.ip().is_loopback()) {
+        return Treatment::Withheld;
+    }
+
+    let text = String::from_utf8_lossy(datagram);
+    // A rejected datagram has no message, so only its text shows its type.
+    let has_type = |kind: &str| {
+        let is_rejected_of_kind =
+            message.is_null() && text.contains(&format!("\"type\":\"{kind}\""));
+        message["type"] == kind || is_rejected_of_kind
+    };
+    if has_type("PONG") {
+        return Treatment::Answer;
+    }
+    if has_type("SYNC") || has_type("MEMBERSHIP") {
+        return Treatment::FromNewMember;
+    }
+
+    let is_from_p1 = message["updated"] == P1_TIME && message["address"] == P1_ADDRESS;
+    match text.find("\"localData\"") {
+        Some(offset) if is_from_p1 && datagram[0] == b'{' => Treatment::ProbeWithEntries { offset },
+        _ => Treatment::Probe,
+    }
 }
 
 /// Sends vectors as the peer `p1`, which is a member.
@@ -87,38 +135,19 @@ impl<'a> VectorSender<'a> {
             return Ok(Box::new(|| Ok(())));
         }
 
-        let decoded = oracle::decode(datagram);
-        let message = decoded.message().unwrap_or(&Value::Null);
-
-        // A node probes the sender of what it accepts. That must not leave this host.
-        let address = message["address"].as_str().and_then(oracle::address);
-        if address.is_some_and(|address| !address.ip().is_loopback()) {
-            return Ok(Box::new(|| Ok(())));
-        }
-
-        let text = String::from_utf8_lossy(datagram);
-        // A rejected datagram has no message, so only its text shows its type.
-        let has_type = |kind: &str| {
-            let is_rejected_of_kind =
-                message.is_null() && text.contains(&format!("\"type\":\"{kind}\""));
-            message["type"] == kind || is_rejected_of_kind
-        };
-        if has_type("PONG") {
-            return self.send_pong(vector);
-        }
-        if has_type("SYNC") || has_type("MEMBERSHIP") {
-            return self.send_as_new_member(vector);
-        }
-
-        let check_answer = self.send_probe(vector)?;
-        let is_from_p1 = message["updated"] == P1_TIME && message["address"] == P1_ADDRESS;
-        match text.find("\"localData\"") {
-            // The vectors share their keys, so their entries cannot be sent in a batch.
-            Some(offset) if is_from_p1 && datagram[0] == b'{' => Ok(Box::new(move || {
-                check_answer()?;
-                self.check_entries(vector, offset)
-            })),
-            _ => Ok(check_answer),
+        match treatment(datagram) {
+            Treatment::Withheld => Ok(Box::new(|| Ok(()))),
+            Treatment::Answer => self.send_pong(vector),
+            Treatment::FromNewMember => self.send_as_new_member(vector),
+            Treatment::Probe => self.send_probe(vector),
+            Treatment::ProbeWithEntries { offset } => {
+                let check_answer = self.send_probe(vector)?;
+                // The vectors share their keys, so their entries cannot be sent in a batch.
+                Ok(Box::new(move || {
+                    check_answer()?;
+                    self.check_entries(vector, offset)
+                }))
+            }
         }
     }
 
@@ -226,7 +255,7 @@ impl<'a> VectorSender<'a> {
 /// A time within the last hour, later than all earlier results.
 pub(super) fn unique_time() -> u64 {
     static COUNT: AtomicU64 = AtomicU64::new(0);
-    wall_ms() - HOUR / 2 + COUNT.fetch_add(1, Ordering::Relaxed)
+    wall_ms() - UNIQUE_TIME_AGE + COUNT.fetch_add(1, Ordering::Relaxed)
 }
 
 /// Adds an entry that shows whether the node accepts the datagram, if that is a SYNC response.

@@ -23,7 +23,7 @@ impl<'t, D> SentVector<'t, D> {
     }
 
     fn description(&self) -> String {
-        format!("vector {}: a node that {}", self.vector.id, self.vector.fault)
+        format!("vector {}, which detects a node that {}", self.vector.id, self.vector.fault)
     }
 
     /// Begins an assertion about the requirement of the vector.

@@ -12,7 +12,11 @@ use crate::spec::message::wall_ms;
 use crate::udp::ReceivedDatagram;
 use crate::verdict::{CaseError, LoggedDatagram, Violation};
 
+/// The longest valid key (MGP1-STO-001). No SYNC response can show a longer one.
 const MAX_KEY_BYTES: usize = 256;
+/// A later timestamp in a vector is meant relative to its wall clock. The vectors' other timestamps
+/// are tiny numbers, so any limit between the two would do.
+const MIN_REALISTIC_TIME: u64 = P1_TIME / 2;
 
 impl VectorSender<'_> {
     /// Sends the vector again with the member's address, and with new timestamps from `offset` on.
@@ -156,7 +160,7 @@ struct Change<'k> {
 fn moved_in_time(entry: &Value, vector_wall: u64, now: u64) -> Value {
     let mut entry = entry.clone();
     let time = entry["timestamp"].as_u64().unwrap_or(0);
-    if time > P1_TIME / 2 {
+    if time > MIN_REALISTIC_TIME {
         entry["timestamp"] = json!(now + time - vector_wall);
     }
     entry

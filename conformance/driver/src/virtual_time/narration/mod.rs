@@ -1,0 +1,208 @@
+//! Puts a timeline into the [notation](crate::notation), as it is planned or as it was played.
+//!
+//! The lines must be enough to rebuild the timeline from the specification alone, so they also say
+//! what the players do by themselves. `start` introduces the node and its peers, `inputs` has the
+//! actions of a step, `expectations` has its claims, and `rows` holds the lines.
+
+mod expectations;
+mod inputs;
+mod patterns;
+mod rows;
+mod start;
+#[cfg(test)]
+mod tests;
+mod unscripted;
+
+use std::net::SocketAddr;
+
+use serde_json::Value;
+
+use self::rows::{Moment, Period, Row};
+pub use self::start::key_file;
+pub(super) use self::unscripted::{note_changes, note_peers};
+use super::{Claim, Miss, Playback, PlayedStep};
+use crate::notation::{self, Mark, Step, values};
+use crate::spec::fixtures::{TimelineStep, WaitingTimeline};
+use crate::verdict::Violation;
+
+/// How the player reaches the node.
+#[derive(Debug, Clone)]
+pub enum Medium {
+    /// In virtual time. A plan has no random seed.
+    Adapter { random_seed: Option<u64> },
+    /// In real time, with a node that needs these further profiles. A plan has no process.
+    Udp { profiles: Vec<&'static str>, process: Option<Process> },
+}
+
+/// The node of one play over UDP.
+#[derive(Debug, Clone, Copy)]
+pub struct Process {
+    pub address: SocketAddr,
+    /// The `timestamp` of its first datagram, with which the script begins.
+    pub first_timestamp: u64,
+}
+
+/// Puts one script into words.
+pub struct Narrator<'a> {
+    /// The requirement that the script tests, unless a step names another.
+    pub rule: &'a str,
+    pub script: &'a WaitingTimeline,
+    pub medium: Medium,
+}
+
+/// When one step happens, and how much of it.
+struct Visit<'a> {
+    at: Moment,
+    /// When its expectations are checked, if the play got that far.
+    checked: Option<Moment>,
+    /// What the player has noted, unless this is a plan.
+    played: Option<&'a PlayedStep>,
+    /// The index of the claim that has ended the play.
+    failed_claim: Option<usize>,
+}
+
+impl Narrator<'_> {
+    /// Returns the lines of the whole script. The times after a wait are relative to its end.
+    pub fn plan(&self) -> Vec<String> {
+        let mut visits = Vec::new();
+        let mut anchor = Moment::at(0);
+        let mut anchor_ms = 0;
+        for (step, within) in self.steps().iter().zip(&self.script.waits) {
+            let at = Moment { ms: step.at.saturating_sub(anchor_ms), ..anchor };
+            let mut checked = at;
+            if *within > 0 {
+                anchor = anchor.end_of_next_wait();
+                anchor_ms = step.at;
+                checked = anchor;
+            }
+            visits.push(Visit { at, checked: Some(checked), played: None, failed_claim: None });
+        }
+
+        let mut rows = self.start(None);
+        rows.extend(self.rows(&visits));
+        rows::lines(&rows)
+    }
+
+    /// Returns the steps of a play that has passed.
+    pub fn pass(&self, playback: &Playback) -> Vec<Step> {
+        rows::steps(self.played_rows(playback, None))
+    }
+
+    /// Returns the lines of a play up to its violation.
+    pub fn failure(&self, playback: &Playback, violation: &Violation) -> Vec<String> {
+        let miss = playback.misses.iter().rfind(|miss| miss.expected == violation.expected);
+        let mut rows = self.played_rows(playback, miss);
+        if miss.is_none() {
+            let mut sentence = format!("expect {}", violation.expected);
+            if violation.requirement != self.rule {
+                sentence += &format!(" ({})", violation.requirement);
+            }
+            rows.push(Row::new(Mark::Failed, playback.ended_ms.map(Moment::at), sentence));
+        }
+
+        let shown = miss.map_or(playback.steps.len(), |miss| miss.step + 1);
+        let later = self.steps().len().saturating_sub(shown);
+        if later > 0 {
+            let steps = if later == 1 { "step" } else { "steps" };
+            rows.push(Row::new(Mark::None, None, format!("(the script has {later} more {steps})")));
+        }
+        notation::lines(&rows::steps(rows))
+    }
+
+    fn played_rows(&self, playback: &Playback, miss: Option<&Miss>) -> Vec<Row> {
+        let shown = miss.map_or(playback.steps.len(), |miss| miss.step + 1);
+        let mut visits = Vec::new();
+        // In real time, an input can be a little later than the planned time of what follows it.
+        let mut latest = playback.first_probes.as_ref().map_or(0, |probes| probes.at_ms);
+        let mut in_order = |ms: u64| {
+            latest = latest.max(ms);
+            Moment::at(latest)
+        };
+        for (index, played) in playback.steps.iter().enumerate().take(shown) {
+            let miss = miss.filter(|miss| miss.step == index);
+            let at = in_order(played.at_ms);
+            let checked = miss.map(|miss| miss.at_ms).or(played.checked_ms).map(&mut in_order);
+            let failed_claim = miss.map(|miss| miss.claim);
+            visits.push(Visit { at, checked, played: Some(played), failed_claim });
+        }
+
+        let mut rows = self.start(Some(playback));
+        rows.extend(self.rows(&visits));
+        for check in &playback.further_checks {
+            rows.push(Row::new(Mark::Held, None, format!("expect that {check}")));
+        }
+        rows
+    }
+
+    /// Returns the rows of the steps that have a visit.
+    fn rows(&self, visits: &[Visit<'_>]) -> Vec<Row> {
+        let mut rows: Vec<Row> = Vec::new();
+        let mut period = Period::SinceStart;
+        for (index, (step, visit)) in self.steps().iter().zip(visits).enumerate() {
+            let previous = index.checked_sub(1).map_or(Moment::at(0), |before| visits[before].at);
+            let calls = visit.played.map_or(usize::MAX, |played| played.calls);
+            let action = |sentence| Row::new(Mark::None, Some(visit.at), sentence);
+            rows.extend(self.inputs(index, previous, calls).into_iter().map(action));
+
+            let (Some(expect), Some(checked)) = (&step.expect, visit.checked) else { continue };
+            let claims = Claim::all(expect);
+            let within = self.script.waits[index];
+            if within > 0 {
+                rows.push(action(wait(within, checked)));
+            }
+
+            if !claims.is_empty() {
+                rows.extend(self.expectations(step, &claims, visit, period));
+                period = Period::SinceCheck(checked);
+                continue;
+            }
+            // An empty `expect` only begins a period, which is clear unless inputs have its time.
+            if rows.last().is_some_and(|row| row.at == Some(checked)) {
+                let sentence = "what the node has sent or reported up to here no longer counts";
+                rows.push(Row::new(Mark::None, Some(checked), sentence.to_owned()));
+            }
+            period = Period::Since(checked);
+        }
+        rows::fold_repeats(rows)
+    }
+
+    fn steps(&self) -> &[TimelineStep] {
+        &self.script.timeline.steps
+    }
+
+    fn is_over_udp(&self) -> bool {
+        matches!(self.medium, Medium::Udp { .. })
+    }
+
+    /// Returns a value as JSON, with timestamps relative to T.
+    fn json(&self, value: &Value) -> String {
+        values::json(value, Some(self.script.timeline.wall))
+    }
+
+    fn node_id(&self) -> &str {
+        self.script.timeline.config.get("nodeId").and_then(Value::as_str).unwrap_or("iut")
+    }
+
+    /// Returns the id of the peer at an address if that id names only this peer throughout the
+    /// script, and otherwise the address.
+    fn name(&self, address: &str) -> String {
+        let peers = &self.script.timeline.peers;
+        let Some(peer) = peers.iter().find(|peer| peer.address.to_string() == address) else {
+            return address.to_owned();
+        };
+
+        let is_shared = peer.id == self.node_id()
+            || peers.iter().any(|other| other.id == peer.id && other.address != peer.address);
+        let mut changes = self.steps().iter().flat_map(|step| &step.change);
+        let is_reassigned = changes.any(|(changed, fields)| {
+            fields.get("id").is_some_and(|id| *changed == peer.address || *id == *peer.id)
+        });
+        let is_word = peer.id.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-');
+        if is_word && !is_shared && !is_reassigned { peer.id.clone() } else { address.to_owned() }
+    }
+}
+
+fn wait(within: u64, end: Moment) -> String {
+    let sentence = format!("wait until the next expectations hold, for at most {within} ms");
+    if end.is_relative() { format!("{sentence}; {end} is the end of this wait") } else { sentence }
+}

@@ -1,0 +1,338 @@
+//! The first lines of a script: the node, its settings, its peers, and what the player does by itself.
+
+use std::net::SocketAddr;
+
+use serde_json::{Map, Value, json};
+
+use super::rows::{Moment, Row};
+use super::{Medium, Narrator};
+use crate::journal::wording;
+use crate::notation::{Mark, values};
+use crate::oracle::sealed;
+use crate::spec::fixtures::{Arrival, PeerSpec, Timeline, one_peer};
+use crate::spec::{parameters, requirements};
+use crate::virtual_time::{FirstProbes, Playback, config};
+
+/// The node's address, unless it is a process.
+const NODE: &str = "127.0.0.1:9000";
+/// The fewest numbered peers that are named as a range.
+const MIN_RANGE: usize = 4;
+
+impl Narrator<'_> {
+    /// Returns the rows before the first step. `playback` is absent for a plan.
+    pub(super) fn start(&self, playback: Option<&Playback>) -> Vec<Row> {
+        let mut sentences = vec![self.introduction(), self.settings()];
+        sentences.extend(self.writes_at_start());
+        sentences.extend(self.peers());
+        sentences.extend(self.envelope());
+        sentences.push(self.conduct());
+
+        let began = Moment::at(playback.map_or(0, |playback| playback.began_ms));
+        let row = |sentence| Row::new(Mark::None, Some(began), sentence);
+        let mut rows = Vec::from_iter(sentences.into_iter().map(row));
+
+        if self.seeds().is_empty() {
+            return rows;
+        }
+        match playback {
+            None => rows.push(row("the steps begin once the node has probed its seeds".to_owned())),
+            Some(Playback { first_probes: Some(probes), .. }) => {
+                let at = Some(Moment::at(probes.at_ms));
+                rows.push(Row::new(Mark::None, at, self.first_probes(probes)));
+            }
+            Some(_) => {}
+        }
+        rows
+    }
+
+    fn introduction(&self) -> String {
+        let id = values::string(self.node_id());
+        let t = self.script.timeline.wall;
+        let start = match &self.medium {
+            Medium::Adapter { .. } => {
+                format!("the node {id} starts at {NODE}; its wall clock and `updated` are T = {t}")
+            }
+            Medium::Udp { process: None, .. } => format!(
+                "the node {id} starts as a process; T is its `updated`, and each run replaces its \
+                 address {NODE} and all others with free ones"
+            ),
+            Medium::Udp { process: Some(process), .. } => format!(
+                "the node {id} at {} sends its first datagram; its `updated` is T = {t}, and its \
+                 wall clock shows {}",
+                process.address,
+                values::timestamp(process.first_timestamp, t)
+            ),
+        };
+        format!("{start}; the case needs {}", self.profiles())
+    }
+
+    fn profiles(&self) -> String {
+        let mut profiles = vec!["core"];
+        profiles.extend(requirements::find(self.rule).map(|rule| rule.profile.as_str()));
+        if self.script.timeline.config.contains_key("keys") {
+            profiles.push("sealed");
+        }
+        if let Medium::Udp { profiles: further, .. } = &self.medium {
+            profiles.extend(further);
+        }
+
+        profiles.sort_unstable();
+        profiles.dedup();
+        let noun = if profiles.len() == 1 { "profile" } else { "profiles" };
+        format!("the {noun} {}", profiles.join(", "))
+    }
+
+    fn settings(&self) -> String {
+        let config = &self.script.timeline.config;
+        let seeds = self.seeds();
+        let mut settings = vec![match &seeds[..] {
+            [] => "no seeds".to_owned(),
+            _ => format!("seeds [{}]", self.names(&seeds)),
+        }];
+        for (name, value) in config {
+            match (name.as_str(), value) {
+                ("seeds" | "nodeId", _) => {}
+                ("keys", Value::String(text)) => {
+                    settings.push(format!("key file {}", key_file(text)));
+                }
+                _ => settings.push(format!("{name} {}", values::json(value, None))),
+            }
+        }
+        if let Medium::Adapter { random_seed: Some(seed) } = self.medium {
+            settings.push(format!("randomSeed {seed}"));
+        }
+
+        let mut sentence = format!("settings: {}; the rest are defaults", settings.join(", "));
+        let defaults = self.named_defaults();
+        if !defaults.is_empty() {
+            sentence += &format!(", so {}", defaults.join(" and "));
+        }
+        sentence
+    }
+
+    /// Returns the values of the parameters that the rule names and the script does not set.
+    fn named_defaults(&self) -> Vec<String> {
+        let sentence = requirements::find(self.rule).map_or("", |rule| rule.sentence.as_str());
+        let mut defaults = Vec::new();
+        for parameter in parameters::all() {
+            let is_named = sentence.contains(&format!("`{}`", parameter.name));
+            if is_named && !self.script.timeline.config.contains_key(parameter.name) {
+                defaults.push(format!("{} is {}", parameter.name, parameter.default));
+            }
+        }
+        defaults
+    }
+
+    fn seeds(&self) -> Vec<String> {
+        let Timeline { config, peers, .. } = &self.script.timeline;
+        match config.get("seeds").and_then(Value::as_array) {
+            Some(seeds) => seeds.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
+            None => peers.iter().map(|peer| peer.address.to_string()).collect(),
+        }
+    }
+
+    /// A process takes its writes from its command line.
+    fn writes_at_start(&self) -> Option<String> {
+        let writes = self.steps().iter().filter_map(|step| step.set.as_ref());
+        let writes = Vec::from_iter(writes.map(super::inputs::write));
+        (self.is_over_udp() && !writes.is_empty())
+            .then(|| format!("by its command line, the node {} at its start", writes.join(", ")))
+    }
+
+    /// Says what every peer does, and then how some peers differ.
+    pub(super) fn peers(&self) -> Vec<String> {
+        let peers = &self.script.timeline.peers;
+        if peers.is_empty() {
+            return vec!["no address answers the node".to_owned()];
+        }
+
+        let usual = config(json!(one_peer()[0]));
+        let differences = |peer: &PeerSpec| {
+            let mut fields = config(json!(peer));
+            fields.retain(|name, value| {
+                !["id", "address"].contains(&name.as_str()) && usual.get(name) != Some(value)
+            });
+            fields
+        };
+
+        let mut sentences = vec![
+            format!("peers: {}; no other address answers", roster(peers)),
+            "by default, a peer answers each probe at once with PONG {\"pingId\":…,\"metadata\":{}}, \
+             plus \"heartbeats\":{} for a GOSSIP, ignores SYNC requests, and sends nothing else"
+                .to_owned(),
+        ];
+        for alike in peers.chunk_by(|one, next| differences(one) == differences(next)) {
+            let fields = differences(&alike[0]);
+            if !fields.is_empty() {
+                let addresses = Vec::from_iter(alike.iter().map(|peer| peer.address.to_string()));
+                let each = if alike.len() == 1 { "" } else { "each of " };
+                let names = self.names(&addresses);
+                sentences.push(format!("but {each}{names} {}", self.traits(&fields)));
+            }
+        }
+        sentences
+    }
+
+    /// Says what these fields make a peer do.
+    pub(super) fn traits(&self, fields: &Map<String, Value>) -> String {
+        let traits = fields.iter().map(|(name, value)| self.one_trait(name, value));
+        Vec::from_iter(traits).join(", and ")
+    }
+
+    fn one_trait(&self, name: &str, value: &Value) -> String {
+        let shown = self.json(value);
+        match (name, value) {
+            ("id", _) => format!("has the id {shown}"),
+            ("updated", _) => format!("has `updated` {shown}"),
+            ("metadata", _) => format!("has the metadata {shown} in its automatic PONGs"),
+            ("answers", Value::Bool(true)) => "answers probes".to_owned(),
+            ("answers", _) => "answers nothing by itself".to_owned(),
+            ("clock", _) => match value.as_i64().unwrap_or_default() {
+                0 => "has the same wall clock as the node".to_owned(),
+                ms @ 1.. => format!("has a wall clock {ms} ms ahead of the node's"),
+                ms => format!("has a wall clock {} ms behind the node's", ms.unsigned_abs()),
+            },
+            ("run" | "lease", Value::Null) => format!("has no `{name}` in its automatic replies"),
+            ("run", _) => format!("has \"run\":{shown} in the envelope of its automatic replies"),
+            ("lease", _) => format!("has \"lease\":{shown} in the envelope of its automatic PONGs"),
+            ("source", Value::String(source)) => {
+                format!("sends its automatic replies from the UDP source address {source}")
+            }
+            ("sync", Value::Null) => "ignores SYNC requests".to_owned(),
+            ("sync", Value::Object(responses)) => {
+                let mut sentence =
+                    "responds to each SYNC request at once with its prefix".to_owned();
+                for (prefix, data) in responses {
+                    let prefix = values::string(prefix);
+                    sentence += &format!(", plus {} for the prefix {prefix}", self.json(data));
+                }
+                sentence + if responses.is_empty() { " and no entries" } else { "" }
+            }
+            _ => format!("{} {name}", values::UNKNOWN),
+        }
+    }
+
+    /// Says what the messages of the script and the replies of the peers have in common.
+    fn envelope(&self) -> Option<String> {
+        let Timeline { config, peers, steps, .. } = &self.script.timeline;
+        let has_message = |arrival: &Arrival| arrival.message.is_some();
+        if peers.is_empty()
+            && !steps.iter().filter_map(|step| step.receive.as_ref()).any(has_message)
+        {
+            return None;
+        }
+
+        let mut sentence =
+            "by default, an envelope has only protocolVersion 1, the sender's id and \
+            address, `updated` T, and as timestamp the sender's wall clock, which equals the node's"
+                .to_owned();
+        if config.contains_key("keys") {
+            sentence += "; each message is sealed with the first key at its timestamp, but bytes \
+                are sent as they are";
+        }
+        Some(sentence)
+    }
+
+    /// Says what the player does between the lines.
+    fn conduct(&self) -> String {
+        let sentence = match self.medium {
+            Medium::Adapter { .. } => {
+                "time is virtual: the node's due timers and the peers' replies finish before the \
+                 next line"
+            }
+            Medium::Udp { .. } => {
+                "time is real: between the lines, the suite reads the node's state with its own \
+                 probes and SYNC requests, whose replies no expectation counts"
+            }
+        };
+        sentence.to_owned()
+    }
+
+    fn first_probes(&self, probes: &FirstProbes) -> String {
+        let names = |addresses: &[&SocketAddr]| {
+            self.names(&Vec::from_iter(addresses.iter().map(ToString::to_string)))
+        };
+        let peers = &self.script.timeline.peers;
+        let answers = |address: &&SocketAddr| {
+            peers.iter().any(|peer| peer.address == **address && peer.answers)
+        };
+        let (answered, unanswered): (Vec<_>, Vec<_>) = probes.to.iter().partition(answers);
+
+        let mut sentence = match (&answered[..], &unanswered[..]) {
+            ([], []) => "the node has probed no seed yet".to_owned(),
+            (_, []) => format!("the node has probed {}, and has been answered", names(&answered)),
+            ([], _) => format!("the node has probed {}, without an answer", names(&unanswered)),
+            _ => format!(
+                "the node has probed {}, and has been answered; it has probed {} without an answer",
+                names(&answered),
+                names(&unanswered)
+            ),
+        };
+        if probes.at_ms > 0 && !self.is_over_udp() {
+            sentence += "; its wall clock has stood still at T until now";
+        }
+        sentence
+    }
+
+    /// Returns the names of addresses.
+    pub(super) fn names(&self, addresses: &[String]) -> String {
+        list(&Vec::from_iter(addresses.iter().map(|address| self.name(address))))
+    }
+}
+
+/// Quotes a key file. Its keys are hidden if it has even half of one of the suite's own keys. Any
+/// other key is public test data, whose digits can be what a vector is about.
+pub fn key_file(text: &str) -> String {
+    let lower_case = text.to_lowercase();
+    let has_own_key = (0..sealed::OWN_KEYS).map(sealed::key_line).any(|line| {
+        let (first, second) = line.trim().split_at(line.len() / 2);
+        lower_case.contains(first) || lower_case.contains(second)
+    });
+    if has_own_key { values::text(&wording::key_file(text)) } else { values::string(text) }
+}
+
+/// Joins names with commas, and shortens `p1, p2, p3, p4` to `p1 to p4`.
+pub(super) fn list(names: &[String]) -> String {
+    let mut parts = Vec::new();
+    for run in names.chunk_by(|one, next| are_consecutive(one, next)) {
+        match run {
+            [first, .., last] if run.len() >= MIN_RANGE => parts.push(format!("{first} to {last}")),
+            _ => parts.extend_from_slice(run),
+        }
+    }
+    parts.join(", ")
+}
+
+/// Returns whether two names differ only in their final numbers, the second of which is one more.
+fn are_consecutive(one: &str, next: &str) -> bool {
+    let split = |name: &str| {
+        let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
+        Some((stem.to_owned(), name[stem.len()..].parse::<u32>().ok()?))
+    };
+    let Some(((stem, number), following)) = split(one).zip(split(next)) else { return false };
+    following == (stem, number + 1)
+}
+
+/// Returns the id and the address of each peer.
+fn roster(peers: &[PeerSpec]) -> String {
+    let follows = |one: &PeerSpec, next: &PeerSpec| {
+        are_consecutive(&one.id, &next.id)
+            && are_consecutive(&one.address.to_string(), &next.address.to_string())
+    };
+    let id = |peer: &PeerSpec| values::string(&peer.id);
+
+    let mut parts = Vec::new();
+    for run in peers.chunk_by(follows) {
+        match run {
+            [first, .., last] if run.len() >= MIN_RANGE => parts.push(format!(
+                "{} to {} at {} to {}",
+                id(first),
+                id(last),
+                first.address,
+                last.address
+            )),
+            _ => parts.extend(run.iter().map(|peer| format!("{} at {}", id(peer), peer.address))),
+        }
+    }
+    parts.join(", ")
+}

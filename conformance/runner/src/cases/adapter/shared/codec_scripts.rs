@@ -1,0 +1,168 @@
+//! Puts the vectors for decoders, encoders and key files into words.
+
+use serde_json::Value;
+
+use crate::journal;
+use crate::notation::values::{self, UNKNOWN};
+use crate::notation::{self, Mark, Step};
+use crate::oracle::Sender;
+use crate::spec::fixtures::{Decode, Encode, KeyFileVector, Legacy};
+use crate::verdict::CaseError;
+use crate::virtual_time::{self, crash_as_violation};
+
+/// A vector that gives the node some inputs, and then expects one result.
+pub(crate) trait CodecScript {
+    fn inputs(&self) -> Vec<String>;
+
+    /// Completes the sentence "expect that …".
+    fn expectation(&self) -> String;
+
+    fn steps(&self, mark: Mark) -> Vec<Step> {
+        let input = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
+        let mut steps = Vec::from_iter(self.inputs().into_iter().map(input));
+        steps.push(Step { mark, ..input(format!("expect that {}", self.expectation())) });
+        steps
+    }
+
+    /// Returns the lines for `explain`.
+    fn plan(&self) -> Vec<String> {
+        notation::lines(&self.steps(Mark::None))
+    }
+
+    /// Adds the steps to the result of checking this vector.
+    fn narrate(&self, result: Result<(), CaseError>) -> Result<(), CaseError> {
+        match result.map_err(crash_as_violation) {
+            Ok(()) => {
+                journal::offer(|| self.steps(Mark::Held));
+                Ok(())
+            }
+            Err(CaseError::Violated(mut violation)) => {
+                violation.steps = notation::lines(&self.steps(Mark::Failed));
+                Err(CaseError::Violated(violation))
+            }
+            Err(error) => Err(error),
+        }
+    }
+}
+
+/// Says which keys the decoder or the encoder has.
+fn keys(owner: &str, keys: Option<&str>, wall: u64) -> Option<String> {
+    let file = virtual_time::key_file(keys?);
+    Some(format!("the {owner} has the key file {file}, and its wall clock shows T = {wall}"))
+}
+
+/// Returns a marker for the fields of an expected result that have no words.
+fn unknown_fields(expect: &Value, known: &[&str]) -> String {
+    let names = expect.as_object().into_iter().flat_map(|fields| fields.keys());
+    let unknown = names.filter(|name| !known.contains(&name.as_str()));
+    unknown.map(|name| format!(" {UNKNOWN} {name}")).collect()
+}
+
+impl CodecScript for Decode {
+    fn inputs(&self) -> Vec<String> {
+        // The datagram's line shows the frame. Every field is named, so that none is left out.
+        let Self { datagram, keys: key_file, wall, frame: _, expect: _, or_reasons: _ } = self;
+        let key_file = key_file.as_deref();
+        let datagram = values::datagram(datagram, key_file, key_file.map(|_| *wall));
+
+        let mut inputs = Vec::from_iter(keys("decoder", key_file, *wall));
+        inputs.push(format!("the decoder gets {datagram}"));
+        inputs
+    }
+
+    fn expectation(&self) -> String {
+        let expect = &self.expect;
+        let unknown = unknown_fields(expect, &["verdict", "reason", "message", "skipped"]);
+        if let Some(reason) = expect["reason"].as_str() {
+            let others: String =
+                self.or_reasons.iter().map(|other| format!(" or {other}")).collect();
+            return format!("it rejects the datagram with {reason}{others}{unknown}");
+        }
+
+        let skipped = match &expect["skipped"] {
+            Value::Array(items) if items.is_empty() => "nothing".to_owned(),
+            items => values::json(items, None),
+        };
+        let meaning = values::json(&expect["message"], None);
+        format!(
+            "it accepts the datagram, skips {skipped}, and reports the meaning {meaning}{unknown}"
+        )
+    }
+}
+
+impl CodecScript for Legacy {
+    fn inputs(&self) -> Vec<String> {
+        let setting = "the decoder is set to accept version 0 too".to_owned();
+        [vec![setting], self.0.inputs()].concat()
+    }
+
+    fn expectation(&self) -> String {
+        self.0.expectation()
+    }
+}
+
+impl CodecScript for Encode {
+    fn inputs(&self) -> Vec<String> {
+        let Self { message, keys: key_file, wall, expect: _ } = self;
+        let size = message.to_string().len();
+        let meaning = values::json(message, None);
+
+        let mut inputs = Vec::from_iter(keys("encoder", key_file.as_deref(), *wall));
+        inputs.push(format!("the encoder gets a meaning of {size} bytes as JSON: {meaning}"));
+        inputs
+    }
+
+    fn expectation(&self) -> String {
+        let unknown = unknown_fields(&self.expect, &["frame", "refused"]);
+        let frame = match self.expect["frame"].as_str() {
+            None => return format!("it refuses the message{unknown}"),
+            Some("any") => String::new(),
+            Some(frame) => format!(", in a {frame} frame"),
+        };
+        let seal = if self.keys.is_some() { ", sealed with the first key at T" } else { "" };
+        let limit = Sender::default().max_packet_size;
+        format!(
+            "it returns a valid datagram of at most {limit} bytes with that meaning{frame}{seal}{unknown}"
+        )
+    }
+}
+
+impl CodecScript for KeyFileVector {
+    fn inputs(&self) -> Vec<String> {
+        let Self { keys, expect: _ } = self;
+        vec![format!("the node gets the key file {}", virtual_time::key_file(keys))]
+    }
+
+    fn expectation(&self) -> String {
+        let unknown = unknown_fields(&self.expect, &["ids", "invalid"]);
+        match self.expect.get("ids") {
+            None => format!("it refuses the file{unknown}"),
+            Some(ids) => format!(
+                "it finds keys with the ids {ids}, seals a PING with the first, and opens a PING \
+                 that is sealed with any of them{unknown}"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cases::{self, Description};
+    use crate::oracle::sealed::without_keys;
+
+    #[test]
+    fn every_vector_has_a_script_with_words_for_all_its_fields_and_without_the_suites_keys() {
+        for case in cases::all(1).into_iter().chain(cases::single_vectors()) {
+            let Description::Script(render) = &case.description else {
+                assert!(!case.is_golden_vector, "{} has no script", case.id);
+                continue;
+            };
+
+            let script = render().join("\n");
+            assert!(script.contains("expect "), "{}:\n{script}", case.id);
+            assert!(!script.contains(UNKNOWN), "{}:\n{script}", case.id);
+            assert_eq!(without_keys(&script), script, "{}", case.id);
+        }
+    }
+}

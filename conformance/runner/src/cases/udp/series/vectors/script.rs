@@ -1,0 +1,147 @@
+//! Says how a golden vector is sent over UDP, and what the node must do with it.
+
+use super::sender::{Treatment, treatment};
+use crate::notation::{self, Mark, Step, values};
+use crate::spec::fixtures::{Decode, Merge};
+use crate::udp::Node;
+use crate::verdict::Violation;
+
+/// What each case does before it sends a vector.
+const PEER: &str =
+    "a peer with the id \"p1\" and `updated` 1760000000000 becomes a verified member";
+
+/// A kind of vector that can be sent to a node.
+pub(super) trait UdpScript {
+    /// Returns what the peers do.
+    fn inputs(&self) -> Vec<String>;
+
+    /// Completes the sentence "expect that …".
+    fn expectation(&self) -> String;
+
+    /// Returns the lines for `explain`.
+    fn plan(&self) -> Vec<String> {
+        let start = "the node runs without seeds, and with shortened timers".to_owned();
+        notation::lines(&steps(start, self.inputs(), Mark::None, &self.expectation()))
+    }
+
+    /// Returns the steps after the vector has passed on this node.
+    fn pass(&self, node: &Node) -> Vec<Step> {
+        steps(introduction(node), self.inputs(), Mark::Held, &self.expectation())
+    }
+
+    /// Returns the lines of the vector with this id, which has failed on this node.
+    fn failure(&self, id: &str, node: &Node, violation: &Violation) -> Vec<String> {
+        let start = format!("{}; the vector is {id}", introduction(node));
+        let mut steps = steps(start, self.inputs(), Mark::None, &self.expectation());
+        steps.push(step(Mark::Failed, format!("expect {}", violation.expected)));
+        notation::lines(&steps)
+    }
+}
+
+fn step(mark: Mark, sentence: String) -> Step {
+    Step { mark, at_ms: None, sentence }
+}
+
+fn steps(start: String, inputs: Vec<String>, mark: Mark, expectation: &str) -> Vec<Step> {
+    let actions = [vec![start, PEER.to_owned()], inputs].concat();
+    let mut steps = Vec::from_iter(actions.into_iter().map(|action| step(Mark::None, action)));
+    steps.push(step(mark, format!("expect that {expectation}")));
+    steps
+}
+
+fn introduction(node: &Node) -> String {
+    let timing = &node.timing;
+    let keys =
+        if node.key_file.is_some() { ", and with a key that seals each datagram" } else { "" };
+    format!(
+        "the node runs at {} without seeds, with gossipInterval {}, suspectTimeout {} and \
+         failureTimeout {}{keys}; earlier vectors may have left entries in it",
+        node.address, timing.gossip_interval, timing.suspect_timeout, timing.failure_timeout
+    )
+}
+
+impl UdpScript for Decode {
+    fn inputs(&self) -> Vec<String> {
+        let datagram = values::datagram(&self.datagram, None, None);
+        let sends = |how: &str| format!("{how} {datagram}");
+        match treatment(&self.datagram) {
+            Treatment::Withheld => {
+                vec![sends("nothing is sent, because the node would probe another host after")]
+            }
+            Treatment::Probe => vec![sends("p1 sends"), "p1 sends a PING".to_owned()],
+            Treatment::ProbeWithEntries { .. } => vec![
+                sends("p1 sends"),
+                "p1 sends a PING".to_owned(),
+                "p1 sends that datagram again, with its real address, and with a recent time in \
+                 place of 1760000000000 after \"localData\", except in `updated`"
+                    .to_owned(),
+            ],
+            Treatment::Answer => vec![
+                "a second peer with that id, which answers nothing, sends a PING".to_owned(),
+                sends(
+                    "once it is probed, it sends these bytes, with its real address and the probe's \
+                     pingId in place of 127.0.0.1:9001 and \"q\":",
+                ),
+            ],
+            Treatment::FromNewMember => vec![
+                "a second peer with that id becomes a verified member, and stops answering"
+                    .to_owned(),
+                sends(
+                    "it sends these bytes, with its real address in place of 127.0.0.1:9001, and \
+                     with one more entry if they are a SYNC response:",
+                ),
+                "it sends a GOSSIP with a pingId".to_owned(),
+            ],
+        }
+    }
+
+    fn expectation(&self) -> String {
+        let message = &self.expect["message"];
+        let treatment = treatment(&self.datagram);
+        if treatment == Treatment::Withheld {
+            return "the node has let p1 join".to_owned();
+        }
+        if message["cluster"] != "" {
+            let reason = self.expect["reason"].as_str().unwrap_or("cluster.mismatch");
+            return format!(
+                "the node rejects the datagram ({reason}), so it sends no reply to it and changes \
+                 no member or entry, but still handles the next valid message"
+            );
+        }
+
+        let effect = match (treatment, message["type"].as_str()) {
+            (Treatment::Answer, _) => "makes the second peer a member",
+            (_, Some("MEMBERSHIP")) => "treats the second peer as unverified",
+            (_, Some("SYNC")) => "sends a SYNC response only if the datagram is a request",
+            (Treatment::ProbeWithEntries { .. }, _) => {
+                "answers it only if it has a pingId, and merges exactly its valid entries"
+            }
+            _ => "answers it only if it has a pingId",
+        };
+        format!("the node accepts the datagram, and {effect}")
+    }
+}
+
+impl UdpScript for Merge {
+    fn inputs(&self) -> Vec<String> {
+        let mut inputs = vec![
+            "T is the current time, and each key but \"\" gets a suffix that makes it new"
+                .to_owned(),
+        ];
+        for entries in &self.local_data {
+            let entries = values::json(entries, Some(self.wall));
+            inputs.push(format!("p1 sends GOSSIP {{\"localData\":{entries}}}"));
+        }
+        inputs.push(
+            "between those, p1 sends the same GOSSIPs in reverse order, with another suffix"
+                .to_owned(),
+        );
+        inputs
+    }
+
+    fn expectation(&self) -> String {
+        "the node's SYNC responses have the valid entry that wins for each key, or none if there is \
+         no valid entry"
+            .to_owned()
+    }
+}
