@@ -157,7 +157,8 @@ fn usual_setup_over_udp() -> String {
         "Unless the case says otherwise, the node has no seeds, and these times in milliseconds: \
          {}. The times are longer on a busy machine, and a time without a placeholder in the \
          node's command keeps its default. A member is a peer of the suite that answers every \
-         probe. The suite also checks each datagram that the node sends.",
+         probe. With keys, entries follow a probe or an answer in a separate GOSSIP \
+         (MGP1-SEA-002). The suite also checks each datagram that the node sends.",
         times.join(", ")
     )
 }
