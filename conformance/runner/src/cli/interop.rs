@@ -1,5 +1,6 @@
 //! `interop`: runs real nodes of different implementations in one cluster.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ use super::recorder::Recorder;
 use super::times;
 use crate::cases::glob::matches;
 use crate::cases::seed;
-use crate::implementation::build::checkout;
+use crate::implementation::build::{checkout, choose_checkout};
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::implementation::reference::Reference;
 use crate::implementation::{Implementation, built_in};
@@ -69,6 +70,10 @@ pub(super) struct Interop {
     /// Start no more scenarios after this long, and exit with status 3 [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = times::run_timeout)]
     run_timeout: Option<u64>,
+    /// Take the Java and Python nodes from this checkout. The GitHub action needs this option,
+    /// because the user's node would inherit `MUMBAI_CONFORMANCE_CHECKOUT`
+    #[arg(long, value_name = "DIR", hide = true)]
+    checkout: Option<PathBuf>,
     #[command(flatten)]
     output: Output,
 }
@@ -97,6 +102,10 @@ fn skip_pattern(text: &str) -> Result<String, String> {
 }
 
 pub(super) fn main(options: &Interop) -> Result<u8, String> {
+    if let Some(root) = &options.checkout {
+        choose_checkout(root);
+    }
+
     let selected = options.select()?;
     let all = selected.iter().map(|selected| &selected.implementation);
     let own = Vec::from_iter(all.filter(|node| node.reference.is_none()).cloned());
