@@ -135,9 +135,10 @@ final class ValueMapper {
             String type = e.getType() == null
                     ? value.getClass().getName()
                     : e.getType().toCanonical();
-            throw refusal(
-                    type + " is not JSON serializable; pass an ObjectMapper that supports it to Builder.objectMapper",
-                    e);
+            String opening =
+                    ModuleAdvice.after(e).map(advice -> advice + ", or ").orElse("");
+            String remedy = opening + "pass an ObjectMapper that supports it to Builder.objectMapper";
+            throw refusal(type + " is not JSON serializable; " + remedy, e);
         } catch (IOException e) {
             throw refusal(value.getClass().getName() + " is not JSON serializable: " + describe(e), e);
         } catch (StackOverflowError e) {
@@ -223,7 +224,9 @@ final class ValueMapper {
             try {
                 return reader.readValue(entry.valueText());
             } catch (IOException e) {
-                throw new ValueTypeException(entry.key(), type.getTypeName(), describe(e), e);
+                String remedy =
+                        ModuleAdvice.after(e).map(advice -> "; " + advice).orElse("");
+                throw new ValueTypeException(entry.key(), type.getTypeName(), describe(e) + remedy, e);
             } catch (Exception e) {
                 // Jackson does not wrap what the application's deserializer throws for the top level of a value.
                 // In Kotlin, that can be a checked exception too.

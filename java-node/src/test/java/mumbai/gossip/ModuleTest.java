@@ -1,7 +1,9 @@
 package mumbai.gossip;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.File;
 import java.io.IOException;
@@ -48,6 +50,39 @@ class ModuleTest {
             }
             """;
 
+    /** Prints the outcome of storing a record, of reading one, and of storing a class of the JDK. */
+    private static final String RECORDS = """
+            package consumer;
+
+            import java.time.Instant;
+            import java.util.List;
+            import java.util.Map;
+            import mumbai.gossip.MumbaiGossipProtocol;
+
+            public class Consumer {
+                record Flag(boolean enabled) {}
+
+                public static void main(String[] arguments) {
+                    MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0);
+                    node.setLocalData("flag", Map.of("enabled", true));
+                    report(() -> node.setLocalData("flags", List.of(new Flag(true))));
+                    report(() -> node.get("flag", Flag.class));
+                    report(() -> node.setLocalData("time", Instant.EPOCH));
+                }
+
+                private static void report(Runnable call) {
+                    try {
+                        call.run();
+                        System.out.println("done");
+                    } catch (RuntimeException e) {
+                        System.out.println(e.getMessage());
+                    }
+                }
+            }
+            """;
+
+    private static final String OPENS = "opens consumer to com.fasterxml.jackson.databind;";
+
     /** The module and what it needs, without the reader of TOML. */
     private static String modulePath() {
         return Arrays.stream(System.getProperty("java.class.path").split(File.pathSeparator))
@@ -62,7 +97,24 @@ class ModuleTest {
 
     @Test
     void aModuleCanUseTheLibrary(@TempDir Path folder) throws Exception {
-        compileConsumer(folder);
+        assertEquals(
+                List.of("KeyChange[key=k, oldValue=null, newValue={n=1}, deleted=false] [] 1 module mumbai.gossip"),
+                run(folder, PROGRAM, /* directive= */ ""));
+    }
+
+    @Test
+    void writesAndReadsOfAModulesRecordNameTheDirectiveThatTheyNeed(@TempDir Path folder) throws Exception {
+        List<String> closed = run(folder, RECORDS, /* directive= */ "");
+        assertTrue(closed.get(0).contains(OPENS), closed.get(0));
+        assertTrue(closed.get(1).contains(OPENS), closed.get(1));
+        assertFalse(closed.get(2).contains("`opens"), closed.get(2));
+
+        assertEquals(List.of("done", "done"), run(folder, RECORDS, OPENS).subList(0, 2));
+    }
+
+    /** Runs a program as a module with an additional directive, and returns the lines that it prints. */
+    private static List<String> run(Path folder, String source, String directive) throws Exception {
+        compileConsumer(folder, source, directive);
 
         Process process = new ProcessBuilder(
                         Path.of(System.getProperty("java.home"), "bin", "java").toString(),
@@ -74,19 +126,16 @@ class ModuleTest {
                 .start();
         String output = new String(process.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
 
-        assertEquals(
-                "KeyChange[key=k, oldValue=null, newValue={n=1}, deleted=false] [] 1 module mumbai.gossip\n",
-                output,
-                Files.readString(folder.resolve("errors")));
-        assertEquals(0, process.waitFor());
+        assertEquals(0, process.waitFor(), Files.readString(folder.resolve("errors")));
+        return output.lines().toList();
     }
 
-    /** Compiles {@link #PROGRAM} as a module, into the directory {@code out}. */
-    private static void compileConsumer(Path folder) throws IOException {
+    /** Compiles a program as a module, into the directory {@code out}. */
+    private static void compileConsumer(Path folder, String source, String directive) throws IOException {
         Path module = Files.writeString(
-                folder.resolve("module-info.java"), "module consumer {\n    requires mumbai.gossip;\n}\n");
+                folder.resolve("module-info.java"), "module consumer { requires mumbai.gossip; " + directive + " }");
         Path program = Files.writeString(
-                Files.createDirectory(folder.resolve("consumer")).resolve("Consumer.java"), PROGRAM);
+                Files.createDirectories(folder.resolve("consumer")).resolve("Consumer.java"), source);
 
         List<String> arguments = new ArrayList<>(List.of(
                 "-Xlint:all",
