@@ -19,8 +19,8 @@ PLUGINS = Path(__file__).with_name("plugins")
 NOTHING_TO_RUN = "the checkout or an earlier release has all of these tests"
 # These files test the repository and its packaging, or only internal modules.
 OTHER_PYTHON_TESTS = ("package", "faults", "examples", "vectors", "cluster", "leases", "rules", "shutdown", "time")
-# These classes test an internal class and the packaging.
-OTHER_JAVA_TESTS = ("ChangeQueueTest", "ModuleTest")
+# These classes test an internal class and the packaging, or fail on purpose when a public method is added.
+OTHER_JAVA_TESTS = ("ChangeQueueTest", "ModuleTest", "VirtualThreadsTest")
 
 
 def assert_all_pass(run_tests, tests, machine_share):

@@ -9,6 +9,7 @@ import java.util.concurrent.Flow;
 import java.util.function.Supplier;
 import mumbai.gossip.runtime.RateLimitedLog;
 import mumbai.gossip.runtime.ShutdownSafeLogger;
+import mumbai.gossip.runtime.Standby;
 import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
@@ -16,8 +17,9 @@ import org.jspecify.annotations.Nullable;
  * Delivers changes to one listener, in order. A slow listener delays no other thread. It misses the
  * oldest changes instead, and is told how many.
  *
- * <p>At most one delivery task exists at a time. It reports missed changes first, then delivers the
- * requested changes, and reports a failure last.
+ * <p>At most one delivery task runs at a time. It reports missed changes first, then delivers the
+ * requested changes, and reports a failure last. No monitor is held while the listener runs, because a
+ * virtual thread that blocked there would keep its carrier.
  */
 @NullMarked
 final class ChangeQueue<T> {
@@ -29,17 +31,29 @@ final class ChangeQueue<T> {
     private final Executor executor;
     private final ChangeListener<? super T> listener;
     private final Queue<Supplier<T>> waiting = new ArrayDeque<>();
+    private final Runnable starting = this::startIfDue;
 
     /** How many more changes the listener has asked for. */
     private long requested;
     /** How many changes were dropped since the listener was last told. */
     private long missed;
 
-    private @Nullable IllegalStateException failure;
-    /** Whether a delivery task has been submitted and has not finished. */
-    private boolean delivering;
+    /** The last call to the listener, or null until the queue has failed. */
+    private @Nullable Runnable ending;
 
+    private Delivery delivery = Delivery.IDLE;
     private boolean cancelled;
+
+    private enum Delivery {
+        /** Nothing may be delivered until {@link ChangeQueue#resume}. */
+        PAUSED,
+        /** Nothing is due, or no thread or executor has accepted the task yet. */
+        IDLE,
+        /** The task is on its way to the executor, or waits there. */
+        SUBMITTED,
+        /** The task is calling the listener. */
+        RUNNING
+    }
 
     /**
      * Creates a queue that delivers nothing until changes are requested.
@@ -74,7 +88,24 @@ final class ChangeQueue<T> {
 
     /** Ends the queue with an error, after the changes that were requested. */
     synchronized void fail(IllegalStateException reason) {
-        failure = reason;
+        ending = () -> listener.failed(reason);
+        deliverIfDue();
+    }
+
+    /** Ends the queue with a last call, instead of the changes that were requested. */
+    private synchronized void abort(Runnable last) {
+        requested = 0;
+        ending = last;
+        deliverIfDue();
+    }
+
+    /** Call this before anything is due. */
+    private synchronized void pause() {
+        delivery = Delivery.PAUSED;
+    }
+
+    private synchronized void resume() {
+        delivery = Delivery.IDLE;
         deliverIfDue();
     }
 
@@ -84,33 +115,72 @@ final class ChangeQueue<T> {
     }
 
     private boolean isDue() {
-        return !cancelled && (missed > 0 || failure != null || hasRequestedChange());
+        return !cancelled && (missed > 0 || ending != null || hasRequestedChange());
     }
 
     private boolean hasRequestedChange() {
         return requested > 0 && !waiting.isEmpty();
     }
 
+    private boolean needsTask() {
+        return delivery == Delivery.IDLE && isDue();
+    }
+
     private void deliverIfDue() {
-        if (!delivering && isDue()) {
-            // This throws if no thread can be started, so the flag is set afterward.
+        if (needsTask()) {
+            Standby.startOrRetry(starting);
+        }
+    }
+
+    private synchronized void startIfDue() {
+        if (needsTask()) {
+            // This throws if no thread can be started, so the state changes afterward.
             threads.execute(this::submit);
-            delivering = true;
+            delivery = Delivery.SUBMITTED;
         }
     }
 
     private void submit() {
         try {
-            executor.execute(this::deliver);
-        } catch (Throwable e) {
-            synchronized (this) {
-                delivering = false;
+            while (isAwaitingExecutor() && !offerTask()) {
+                Standby.pause();
             }
+        } catch (Throwable e) {
+            leaveSubmitted(Delivery.IDLE);
             rejections.warn(() -> "the executor rejected a listener, so its changes wait for the next change: " + e);
         }
     }
 
+    private synchronized boolean isAwaitingExecutor() {
+        return delivery == Delivery.SUBMITTED && !cancelled;
+    }
+
+    /** Returns false if the executor was refused a thread. */
+    private boolean offerTask() {
+        try {
+            executor.execute(this::deliver);
+            return true;
+        } catch (OutOfMemoryError e) {
+            return false;
+        }
+    }
+
+    /** Moves on to the next state if a task is submitted, and returns whether one was. */
+    private synchronized boolean leaveSubmitted(Delivery next) {
+        boolean isSubmitted = delivery == Delivery.SUBMITTED;
+        if (isSubmitted) {
+            delivery = next;
+        }
+        return isSubmitted;
+    }
+
     private void deliver() {
+        // An executor that was refused a thread may have queued the task anyway, so a task can be a duplicate.
+        boolean isFirst = leaveSubmitted(Delivery.RUNNING);
+        if (!isFirst) {
+            return;
+        }
+
         boolean wasInterrupted = false;
         for (Runnable call = next(); call != null; call = next()) {
             // An interrupt that one callback leaves behind must not abort the next callback.
@@ -130,8 +200,8 @@ final class ChangeQueue<T> {
 
     /** Returns the next call to the listener, or null to end the delivery task. */
     private synchronized @Nullable Runnable next() {
-        delivering = isDue();
-        if (!delivering) {
+        if (!isDue()) {
+            delivery = Delivery.IDLE;
             return null;
         }
 
@@ -144,8 +214,7 @@ final class ChangeQueue<T> {
         if (!hasRequestedChange()) {
             // Only the failure is left to report.
             cancel();
-            IllegalStateException reason = requireNonNull(failure);
-            return () -> listener.failed(reason);
+            return requireNonNull(ending);
         }
 
         requested--;
@@ -164,7 +233,7 @@ final class ChangeQueue<T> {
         listener.changed(converted);
     }
 
-    /** Hands changes to a subscriber. The methods are synchronized, because signals must not overlap. */
+    /** Hands changes to a subscriber. Signals must not overlap, so the queue makes all but the first. */
     static final class ForSubscriber<T> implements ChangeListener<T>, Flow.Subscription {
         private final Flow.Subscriber<? super T> subscriber;
         private final ChangeQueue<T> queue;
@@ -173,13 +242,14 @@ final class ChangeQueue<T> {
         ForSubscriber(Flow.Subscriber<? super T> subscriber, Executor threads, Executor executor) {
             this.queue = new ChangeQueue<>(this, threads, executor);
             this.subscriber = subscriber;
+            queue.pause();
         }
 
         ChangeQueue<T> queue() {
             return queue;
         }
 
-        synchronized void start(Runnable atEnd) {
+        void start(Runnable atEnd) {
             unsubscribe = atEnd;
             try {
                 subscriber.onSubscribe(this);
@@ -187,6 +257,7 @@ final class ChangeQueue<T> {
                 cancel();
                 throw e;
             }
+            queue.resume();
         }
 
         @Override
@@ -194,7 +265,9 @@ final class ChangeQueue<T> {
             if (changes > 0) {
                 queue.request(changes);
             } else {
-                fail(new IllegalArgumentException("a subscriber must request at least 1 change, not " + changes));
+                RuntimeException reason =
+                        new IllegalArgumentException("a subscriber must request at least 1 change, not " + changes);
+                queue.abort(() -> fail(reason));
             }
         }
 
@@ -205,7 +278,7 @@ final class ChangeQueue<T> {
         }
 
         @Override
-        public synchronized void changed(T change) {
+        public void changed(T change) {
             try {
                 subscriber.onNext(change);
             } catch (Throwable e) {
@@ -224,7 +297,7 @@ final class ChangeQueue<T> {
             fail(reason);
         }
 
-        private synchronized void fail(RuntimeException reason) {
+        private void fail(RuntimeException reason) {
             cancel();
             subscriber.onError(reason);
         }

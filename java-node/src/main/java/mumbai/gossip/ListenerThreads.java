@@ -19,15 +19,17 @@ final class ListenerThreads implements Executor {
             0, Integer.MAX_VALUE, IDLE_MILLIS, TimeUnit.MILLISECONDS, new SynchronousQueue<>(), this::newThread);
 
     private Thread newThread(Runnable work) {
-        threads.removeIf(thread -> thread.getState() == Thread.State.TERMINATED);
         Thread thread = new Thread(work, "mumbai-gossip-changes");
         thread.setDaemon(true);
         threads.add(thread);
         return thread;
     }
 
+    /** Throws {@link OutOfMemoryError} if the system refuses a thread. */
     @Override
-    public void execute(Runnable task) {
+    public synchronized void execute(Runnable task) {
+        // This also removes the threads that were refused. The monitor ensures that none is about to start.
+        threads.removeIf(thread -> !thread.isAlive());
         pool.execute(task);
     }
 

@@ -21,6 +21,7 @@ import mumbai.gossip.runtime.AdvertisedName;
 import mumbai.gossip.runtime.BackgroundLogger;
 import mumbai.gossip.runtime.KeyFile;
 import mumbai.gossip.runtime.Seeds;
+import mumbai.gossip.runtime.Standby;
 import mumbai.gossip.runtime.StateFile;
 import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
@@ -55,6 +56,8 @@ final class NodeLifecycle {
     private final Subscriptions subscriptions;
     /** The current or most recent run, or null before the first start. */
     private volatile @Nullable UdpNode node;
+    /** The standby of that run. Guarded by the lock. */
+    private @Nullable Standby standby;
 
     NodeLifecycle(
             Object lock,
@@ -92,23 +95,31 @@ final class NodeLifecycle {
                 previous.awaitStop();
             }
 
-            startRun(previous);
+            Standby next = Standby.start();
+            try {
+                startRun(previous, next);
+            } catch (Throwable e) {
+                next.release();
+                throw e;
+            }
+
             LOGGER.log(System.Logger.Level.INFO, nodeId + ": started at " + Address.of(localAddress()));
         }
     }
 
     /** Must be called with the lock, after the previous run has ended. */
-    private void startRun(@Nullable UdpNode previous) throws IOException {
+    private void startRun(@Nullable UdpNode previous, Standby next) throws IOException {
         KeyFile keyFile = config.keyFile == null ? null : new KeyFile(config.keyFile, config.plain);
         StateFile stateFile = config.stateDir == null ? null : new StateFile(config.stateDir, config.cluster);
 
         UdpNode started = null;
         try {
             StartingPoint from = new StartingPoint(earlierSnapshot(previous, stateFile), previous, queued);
-            RunObserver observer = new RunObserver(nodeId, subscriptions, from.events());
+            RunObserver observer = new RunObserver(nodeId, subscriptions, next, from.events());
             started = launch(from, observer, keyFile, stateFile);
 
             node = started;
+            standby = next;
             queued.clear();
             observer.release();
         } finally {
@@ -176,19 +187,25 @@ final class NodeLifecycle {
     private void endRun(boolean leave, Duration timeout) {
         long begin = System.nanoTime();
         UdpNode current;
+        Standby ending;
         boolean wasActive;
         synchronized (lock) {
             current = node;
             if (current == null) {
                 return;
             }
+            ending = requireNonNull(standby);
             wasActive = isActive(current);
             current.requestStop(leave, timeout);
         }
 
-        current.awaitStop();
-        if (wasActive) {
-            LOGGER.log(System.Logger.Level.INFO, nodeId + ": stopped");
+        try {
+            current.awaitStop();
+            if (wasActive) {
+                LOGGER.log(System.Logger.Level.INFO, nodeId + ": stopped");
+            }
+        } finally {
+            ending.release();
         }
 
         long remaining = TimeUnit.NANOSECONDS.convert(timeout) - (System.nanoTime() - begin);

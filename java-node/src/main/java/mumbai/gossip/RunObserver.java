@@ -3,6 +3,7 @@ package mumbai.gossip;
 import java.util.ArrayList;
 import java.util.List;
 import mumbai.gossip.protocol.Event;
+import mumbai.gossip.runtime.Standby;
 import mumbai.gossip.runtime.UdpNode;
 import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
@@ -15,13 +16,15 @@ import org.jspecify.annotations.Nullable;
 final class RunObserver implements UdpNode.Observer {
     private final String nodeId;
     private final Subscriptions subscriptions;
+    private final Standby standby;
     /** Null once the events have been released. */
     private @Nullable List<Event> held;
 
     /** {@code first} is published before the run's own events, and is not logged. */
-    RunObserver(String nodeId, Subscriptions subscriptions, List<Event> first) {
+    RunObserver(String nodeId, Subscriptions subscriptions, Standby standby, List<Event> first) {
         this.nodeId = nodeId;
         this.subscriptions = subscriptions;
+        this.standby = standby;
         this.held = new ArrayList<>(first);
     }
 
@@ -46,5 +49,7 @@ final class RunObserver implements UdpNode.Observer {
     @Override
     public void failed(Throwable cause) {
         subscriptions.fail(cause);
+        // The application need not stop a node that has failed.
+        standby.release();
     }
 }

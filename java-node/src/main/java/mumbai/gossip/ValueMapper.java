@@ -6,6 +6,7 @@ import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.core.json.DupDetector;
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.ObjectReader;
@@ -23,6 +24,7 @@ import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.math.BigDecimal;
 import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Function;
 import mumbai.gossip.wire.CanonicalJson;
 import mumbai.gossip.wire.Entry;
@@ -58,6 +60,27 @@ final class ValueMapper {
                 .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
                 .addModule(NumberRanges.module())
                 .build();
+
+        private static final Map<JavaType, ObjectReader> READERS = new ConcurrentHashMap<>();
+
+        static final ObjectReader TREES = reader(JsonNode.class);
+        static final ObjectReader UNTYPED = reader(Object.class);
+
+        /**
+         * Jackson takes a lock to prepare a type, so this happens once and inside a monitor. {@link
+         * mumbai.gossip.runtime.UdpNode#call} explains why virtual threads need that.
+         */
+        static ObjectReader reader(java.lang.reflect.Type type) {
+            JavaType resolved = MAPPER.constructType(type);
+            ObjectReader reader = READERS.get(resolved);
+            if (reader == null) {
+                synchronized (READERS) {
+                    reader = MAPPER.readerFor(resolved);
+                }
+                READERS.put(resolved, reader);
+            }
+            return reader;
+        }
     }
 
     /** Collects what Jackson writes, without losing anything that a write must check. */
@@ -130,7 +153,7 @@ final class ValueMapper {
         try (TokenBuffer tokens = new LosslessTokens(mapper())) {
             mapper().writeValue(tokens, value);
             // The application's settings for reading must not change the numbers that it wrote.
-            return Default.MAPPER.readTree(tokens.asParser());
+            return Default.TREES.readTree(tokens.asParser());
         } catch (InvalidDefinitionException e) {
             String type = e.getType() == null
                     ? value.getClass().getName()
@@ -219,7 +242,8 @@ final class ValueMapper {
 
     /** Returns a function that reads an entry's value as a type, or throws {@link ValueTypeException}. */
     <T> Function<Entry, @Nullable T> reader(java.lang.reflect.Type type) {
-        ObjectReader reader = mapper().readerFor(mapper().constructType(requireNonNull(type, "type")));
+        requireNonNull(type, "type");
+        ObjectReader reader = custom == null ? Default.reader(type) : custom.readerFor(custom.constructType(type));
         return entry -> {
             try {
                 return reader.readValue(entry.valueText());
@@ -247,7 +271,7 @@ final class ValueMapper {
     /** Returns a value as maps, lists, strings, numbers and booleans, which is the same on every node. */
     static @Nullable Object untyped(@Nullable Entry entry) {
         try {
-            return entry == null ? null : Default.MAPPER.readValue(entry.valueText(), Object.class);
+            return entry == null ? null : Default.UNTYPED.readValue(entry.valueText());
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }
@@ -256,7 +280,7 @@ final class ValueMapper {
     /** Returns a JSON object as a map of untyped values. */
     static Map<String, Object> toMap(JsonNode object) {
         try {
-            return Default.MAPPER.readValue(CanonicalJson.bytes(object), JSON_OBJECT);
+            return Default.reader(JSON_OBJECT.getType()).readValue(CanonicalJson.bytes(object));
         } catch (IOException e) {
             throw new UncheckedIOException(e);
         }

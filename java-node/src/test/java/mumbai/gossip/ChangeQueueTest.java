@@ -130,6 +130,27 @@ class ChangeQueueTest {
         assertCalls("changed 1", "changed 2");
     }
 
+    @Test
+    void aTaskThatTheExecutorKeptWithoutAThreadDoesNotOverlapItsRetry() throws Exception {
+        BlockingQueue<Runnable> kept = new LinkedBlockingQueue<>();
+        Executor keepsFirstTask = task -> {
+            if (kept.isEmpty()) {
+                kept.add(task);
+                throw new OutOfMemoryError("unable to create native thread");
+            }
+            task.run();
+        };
+        ChangeListener<Integer> listener = change -> {
+            kept.forEach(Runnable::run);
+            calls.add("changed " + change);
+        };
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, keepsFirstTask);
+
+        List.of(1, 2).forEach(change -> queue.add(() -> change));
+        queue.request(2);
+        assertCalls("changed 1", "changed 2");
+    }
+
     /** A subscription that requests one change. */
     private ChangeQueue.ForSubscriber<Integer> subscribe() {
         return subscribe(change -> calls.add("next " + change));
@@ -162,6 +183,12 @@ class ChangeQueueTest {
                 new ChangeQueue.ForSubscriber<>(subscriber, threads, Runnable::run);
         subscription.start(() -> calls.add("unsubscribed"));
         return subscription;
+    }
+
+    @Test
+    void aSubscriberThatRequestsNoChangeGetsAnError() throws Exception {
+        subscribe().request(0);
+        assertCalls("unsubscribed", "a subscriber must request at least 1 change, not 0");
     }
 
     @Test

@@ -1,58 +1,49 @@
 package mumbai.gossip.runtime;
 
 import java.util.ResourceBundle;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.TimeUnit;
-import java.util.concurrent.TimeoutException;
-import java.util.concurrent.atomic.AtomicLong;
 
 /**
  * A log that is written in a thread of its own, because a handler can block and the protocol must
  * not wait for it.
  */
 public final class BackgroundLogger implements System.Logger {
-    private static final int CAPACITY = 10_000;
-    private static final long IDLE_MILLIS = 20;
-    /** The number of lines that found the queue full, and have not been reported yet. */
-    private static final AtomicLong DROPPED = new AtomicLong();
-    /** All nodes share this thread, which exits when there is nothing to write. */
-    private static final ThreadPoolExecutor THREAD = new ThreadPoolExecutor(
-            1,
-            1,
-            IDLE_MILLIS,
-            TimeUnit.MILLISECONDS,
-            new LinkedBlockingQueue<>(CAPACITY),
-            BackgroundLogger::thread,
-            (line, full) -> DROPPED.incrementAndGet());
-
-    static {
-        THREAD.allowCoreThreadTimeOut(true);
-    }
+    /** All nodes share this thread. */
+    private static final LogThread THREAD = new LogThread();
 
     private final System.Logger logger;
+    private final Caller caller;
+
+    /** What the thread that logs a line does until the line is written. */
+    private enum Caller {
+        CONTINUES,
+        WAITS
+    }
 
     /** A log with the name of a class. */
     public BackgroundLogger(Class<?> of) {
-        this.logger = new ShutdownSafeLogger(of);
+        this(of, Caller.CONTINUES);
     }
 
-    private static Thread thread(Runnable lines) {
-        Thread thread = new Thread(lines, "mumbai-gossip-log");
-        thread.setDaemon(true);
-        return thread;
+    private BackgroundLogger(Class<?> of, Caller caller) {
+        this.logger = new ShutdownSafeLogger(of);
+        this.caller = caller;
+    }
+
+    /**
+     * Returns a log whose caller waits up to a second for each line. It suits a start, whose warnings must be written
+     * even if the process then exits. A start holds the node's monitor, so calling a handler directly could deadlock.
+     */
+    static BackgroundLogger awaited(Class<?> of) {
+        return new BackgroundLogger(of, Caller.WAITS);
     }
 
     /** Waits up to a second for the queued lines to be written, and briefly for the thread to exit. */
     public static void flush() {
         try {
-            Thread writer = THREAD.submit(Thread::currentThread).get(1, TimeUnit.SECONDS);
-            writer.join(10 * IDLE_MILLIS);
+            THREAD.awaitWritten();
+            THREAD.awaitExit();
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
-        } catch (ExecutionException | TimeoutException e) {
-            // The handler is blocked, and the lines stay in the queue.
         }
     }
 
@@ -76,9 +67,18 @@ public final class BackgroundLogger implements System.Logger {
         write(new Line(logger, level, bundle, format, null, parameters));
     }
 
-    private static void write(Line line) {
-        if (line.logger().isLoggable(line.level())) {
-            THREAD.execute(line);
+    private void write(Line line) {
+        if (!logger.isLoggable(line.level())) {
+            return;
+        }
+
+        THREAD.add(line);
+        if (caller == Caller.WAITS) {
+            try {
+                THREAD.awaitWritten();
+            } catch (InterruptedException e) {
+                Thread.currentThread().interrupt();
+            }
         }
     }
 
@@ -93,9 +93,11 @@ public final class BackgroundLogger implements System.Logger {
             implements Runnable {
         @Override
         public void run() {
-            long dropped = DROPPED.getAndSet(0);
+            long dropped = THREAD.takeDropped();
             if (dropped > 0) {
-                logger.log(Level.WARNING, "dropped " + dropped + " log lines because the log handler was too slow");
+                logger.log(
+                        Level.WARNING,
+                        "dropped " + dropped + " log lines because the log handler was too slow or had no thread");
             }
 
             if (thrown == null) {

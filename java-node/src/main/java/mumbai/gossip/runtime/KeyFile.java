@@ -15,7 +15,7 @@ import mumbai.gossip.wire.Keyring;
 
 /** The file with the keys of a node, which can change while the node runs (chapter 15). */
 public final class KeyFile {
-    private static final System.Logger LOGGER = new ShutdownSafeLogger(KeyFile.class);
+    private static final System.Logger LOGGER = BackgroundLogger.awaited(KeyFile.class);
     /** Half a key is enough to suspect that a key was passed in place of its file's path. */
     private static final Pattern HALF_KEY = Pattern.compile("[0-9a-fA-F]{32}");
 

@@ -1,6 +1,6 @@
 package mumbai.gossip.runtime;
 
-/** A thread that exits only when its node stops. */
+/** A thread of the library, which the application cannot interrupt. */
 final class NodeThread extends Thread {
     private static final long PAUSE_AFTER_ERROR_MILLIS = 20;
 

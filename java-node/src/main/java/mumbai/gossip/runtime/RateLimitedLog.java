@@ -22,15 +22,21 @@ public final class RateLimitedLog {
         warn(message, null);
     }
 
-    synchronized void warn(Supplier<String> message, Throwable cause) {
-        if (System.nanoTime() - lastLogged < pauseNanos) {
-            omitted++;
-            return;
+    void warn(Supplier<String> message, Throwable cause) {
+        String line;
+        synchronized (this) {
+            if (System.nanoTime() - lastLogged < pauseNanos) {
+                omitted++;
+                return;
+            }
+
+            String more = omitted == 0 ? "" : " (" + omitted + " similar warnings were omitted)";
+            line = message.get() + more;
+            lastLogged = System.nanoTime();
+            omitted = 0;
         }
 
-        String more = omitted == 0 ? "" : " (" + omitted + " similar warnings were omitted)";
-        logger.log(System.Logger.Level.WARNING, message.get() + more, cause);
-        lastLogged = System.nanoTime();
-        omitted = 0;
+        // Outside the monitor, because the application's log handler can block.
+        logger.log(System.Logger.Level.WARNING, line, cause);
     }
 }

@@ -1,8 +1,8 @@
 package mumbai.gossip.wire;
 
+import java.util.ArrayDeque;
 import java.util.Arrays;
 import java.util.Queue;
-import java.util.concurrent.ArrayBlockingQueue;
 import java.util.zip.DataFormatException;
 import java.util.zip.Deflater;
 import java.util.zip.Inflater;
@@ -12,8 +12,13 @@ final class Frame {
     /** The longest text that is sent or inflated, in bytes (MGP1-FRM-002, MGP1-FRM-010). */
     static final int MAX_TEXT = 16_384;
 
-    /** The pool of instances. A ThreadLocal would pin the class loader to every thread that has written a key. */
-    private static final Queue<Frame> IDLE = new ArrayBlockingQueue<>(8);
+    private static final int MAX_IDLE = 8;
+
+    /**
+     * The pool of instances. A ThreadLocal would pin the class loader to every thread that has written a key. Its
+     * monitor guards it, because a blocking queue's lock can deadlock virtual threads before JDK 24.
+     */
+    private static final Queue<Frame> IDLE = new ArrayDeque<>();
 
     private final Inflater inflater = new Inflater();
     private final Deflater deflater = new Deflater();
@@ -23,15 +28,23 @@ final class Frame {
     private Frame() {}
 
     private static Frame borrow() {
-        Frame frame = IDLE.poll();
+        Frame frame;
+        synchronized (IDLE) {
+            frame = IDLE.poll();
+        }
         return frame == null ? new Frame() : frame;
     }
 
     private void release() {
-        if (!IDLE.offer(this)) {
-            inflater.end();
-            deflater.end();
+        synchronized (IDLE) {
+            if (IDLE.size() < MAX_IDLE) {
+                IDLE.add(this);
+                return;
+            }
         }
+
+        inflater.end();
+        deflater.end();
     }
 
     /** Returns the JSON text in a datagram. */

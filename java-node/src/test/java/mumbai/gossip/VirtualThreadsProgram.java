@@ -1,0 +1,244 @@
+package mumbai.gossip;
+
+import com.fasterxml.jackson.core.type.TypeReference;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Flow;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.logging.Level;
+import java.util.logging.Logger;
+import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
+import mumbai.gossip.MumbaiGossipProtocol.Subscription;
+
+/** An application on virtual threads. {@link VirtualThreadsTest} runs it in a JVM that has two carriers. */
+final class VirtualThreadsProgram {
+    static final int CARRIERS = 2;
+
+    private static final long DEADLINE_SECONDS = 90;
+    private static final int ROUNDS = 150;
+    /** Starts and stops are slow, and other calls should mostly find the node running. */
+    private static final int ROUNDS_PER_RESTART = 50;
+
+    private static final Logger LIBRARY_LOG = Logger.getLogger("mumbai.gossip");
+    private static final TypeReference<List<Price>> PRICES = new TypeReference<>() {};
+
+    /** A call of each method that starts or stops a node, by signature. */
+    static final Map<String, Use> LIFECYCLE = lifecycle();
+    /** A call of each other public method, by signature. */
+    static final Map<String, Use> OTHERS = others();
+
+    private final ExecutorService virtual;
+    private final MumbaiGossipProtocol peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0);
+    private final MumbaiGossipProtocol node;
+
+    record Price(int rupees) {}
+
+    @FunctionalInterface
+    interface Use {
+        void on(MumbaiGossipProtocol node) throws Exception;
+    }
+
+    private VirtualThreadsProgram() throws ReflectiveOperationException, IOException {
+        // Reflection lets this class compile for JDK 17.
+        virtual = (ExecutorService)
+                Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+
+        peer.start();
+        GossipConfig config = GossipConfig.builder()
+                .seed("127.0.0.1", peer.getLocalAddress().getPort())
+                .executor(virtual)
+                .build();
+        node = new MumbaiGossipProtocol("node", "127.0.0.1", 0, config);
+        node.start();
+    }
+
+    private static Map<String, Use> lifecycle() {
+        Map<String, Use> uses = new LinkedHashMap<>();
+        uses.put("stop(Duration)", node -> node.stop(Duration.ZERO));
+        uses.put("stop()", MumbaiGossipProtocol::stop);
+        uses.put("close()", MumbaiGossipProtocol::close);
+        uses.put("kill()", MumbaiGossipProtocol::kill);
+        uses.put("start()", MumbaiGossipProtocol::start);
+        return uses;
+    }
+
+    private static Map<String, Use> others() {
+        Map<String, Use> uses = new LinkedHashMap<>();
+        uses.put("get(String, Class)", node -> node.get("one", Price.class));
+        uses.put("get(String, TypeReference)", node -> node.get("many", PRICES));
+        uses.put("getAll(String)", node -> node.getAll(""));
+        uses.put("getAll(String, Class)", node -> node.getAll("one", Price.class));
+        uses.put("getAll(String, TypeReference)", node -> node.getAll("many", PRICES));
+        uses.put("getAllReadable(String, Class)", node -> node.getAllReadable("", Price.class));
+        uses.put("getAllReadable(String, TypeReference)", node -> node.getAllReadable("", PRICES));
+        uses.put("getClusterData(String)", node -> node.getClusterData("one"));
+        uses.put("getClusterEntry(String)", node -> node.getClusterEntry("one"));
+
+        uses.put("setLocalData(String, Object)", node -> node.setLocalData("one", new Price(20)));
+        uses.put("pingNode(String)", node -> node.pingNode("peer"));
+        uses.put("register(String, Object)", node -> node.register("many", List.of(new Price(20))));
+        uses.put("awaitLoaded(Duration)", VirtualThreadsProgram::checkLoaded);
+        uses.put("deleteLocalData(String)", node -> node.deleteLocalData("one"));
+        uses.put("addNode(String, String, int)", VirtualThreadsProgram::addPeerAsSeed);
+
+        uses.put("isRunning()", MumbaiGossipProtocol::isRunning);
+        uses.put("isSynchronized()", MumbaiGossipProtocol::isSynchronized);
+        uses.put("isStopConfirmed()", MumbaiGossipProtocol::isStopConfirmed);
+        uses.put("getLocalAddress()", MumbaiGossipProtocol::getLocalAddress);
+        uses.put("members()", MumbaiGossipProtocol::members);
+        uses.put("getMembers()", MumbaiGossipProtocol::getMembers);
+        uses.put("statistics()", MumbaiGossipProtocol::statistics);
+        uses.put("failedSaves()", MumbaiGossipProtocol::failedSaves);
+        uses.put("getClusterStatus()", MumbaiGossipProtocol::getClusterStatus);
+
+        uses.put("watchKeys(String, ChangeListener)", node -> end(node.watchKeys("", change -> {})));
+        uses.put(
+                "watchKeys(String, Class, ChangeListener)",
+                node -> end(node.watchKeys("one", Price.class, change -> {})));
+        uses.put(
+                "watchKeys(String, TypeReference, ChangeListener)",
+                node -> end(node.watchKeys("many", PRICES, change -> {})));
+        uses.put("watchMembers(ChangeListener)", node -> end(node.watchMembers(change -> {})));
+        uses.put("keyChanges(String)", node -> node.keyChanges("").subscribe(new FirstChange(() -> null)));
+        uses.put("memberChanges()", node -> node.memberChanges().subscribe(new FirstChange(() -> null)));
+        return uses;
+    }
+
+    private static void checkLoaded(MumbaiGossipProtocol node) throws InterruptedException {
+        try {
+            node.awaitLoaded(Duration.ZERO);
+        } catch (IllegalStateException stopped) {
+            // Another thread is restarting the node.
+        }
+    }
+
+    private static void addPeerAsSeed(MumbaiGossipProtocol node) {
+        node.getMembers().values().forEach(member -> node.addNode(member.nodeId, member.host, member.port));
+    }
+
+    private static void end(Subscription subscription) {
+        Thread.yield();
+        subscription.close();
+    }
+
+    /** Runs an action for the first change, and then cancels its subscription. */
+    private static final class FirstChange implements Flow.Subscriber<Object> {
+        private final Callable<?> action;
+        private Flow.Subscription subscription;
+
+        FirstChange(Callable<?> action) {
+            this.action = action;
+        }
+
+        @Override
+        public void onSubscribe(Flow.Subscription given) {
+            subscription = given;
+            given.request(1);
+        }
+
+        @Override
+        public void onNext(Object change) {
+            subscription.cancel();
+            try {
+                action.call();
+            } catch (Exception e) {
+                throw new IllegalStateException(e);
+            }
+        }
+
+        @Override
+        public void onError(Throwable error) {
+            throw new IllegalStateException(error);
+        }
+
+        @Override
+        public void onComplete() {}
+    }
+
+    /** Calls the node outside monitors, inside the node's monitor and another one, and from listeners and the log. */
+    private void callEverything() throws Exception {
+        LIBRARY_LOG.setLevel(Level.ALL);
+        LIBRARY_LOG.setUseParentHandlers(false);
+        LIBRARY_LOG.addHandler(new RecordedLog(MumbaiGossipProtocol.class, () -> node.pingNode("peer")));
+        node.watchKeys("one", change -> node.setLocalData("echo", change.deleted()));
+        node.watchKeys("", change -> node.pingNode("peer"));
+
+        List<Future<?>> callers = new ArrayList<>();
+        for (Object monitor : List.of(node, new Object())) {
+            callers.add(repeat(use -> use.on(node)));
+            callers.add(repeat(use -> use.on(node)));
+            callers.add(repeat(use -> {
+                synchronized (monitor) {
+                    use.on(node);
+                }
+            }));
+        }
+
+        for (Future<?> caller : callers) {
+            caller.get(DEADLINE_SECONDS, TimeUnit.SECONDS);
+        }
+    }
+
+    @FunctionalInterface
+    private interface Caller {
+        void make(Use use) throws Exception;
+    }
+
+    private Future<?> repeat(Caller caller) {
+        return virtual.submit(() -> {
+            for (int round = 1; round <= ROUNDS; round++) {
+                for (Use use : OTHERS.values()) {
+                    caller.make(use);
+                    Thread.yield();
+                }
+                if (round % ROUNDS_PER_RESTART == 0) {
+                    for (Use use : LIFECYCLE.values()) {
+                        caller.make(use);
+                    }
+                }
+            }
+            return null;
+        });
+    }
+
+    /** Lets more subscribers than there are carriers wait for each other. */
+    private void blockSubscribers() throws InterruptedException {
+        CountDownLatch called = new CountDownLatch(CARRIERS + 1);
+        for (int i = 0; i <= CARRIERS; i++) {
+            node.keyChanges("").subscribe(new FirstChange(() -> {
+                called.countDown();
+                called.await();
+                return null;
+            }));
+        }
+
+        node.setLocalData("k", 1);
+        if (!called.await(DEADLINE_SECONDS, TimeUnit.SECONDS)) {
+            throw new IllegalStateException("the subscribers that wait have kept their carriers");
+        }
+    }
+
+    public static void main(String[] arguments) {
+        try {
+            VirtualThreadsProgram program = new VirtualThreadsProgram();
+            switch (arguments[0]) {
+                case "call-everything" -> program.callEverything();
+                case "block-subscribers" -> program.blockSubscribers();
+                default -> throw new IllegalArgumentException(arguments[0]);
+            }
+            Runtime.getRuntime().halt(0);
+        } catch (Throwable e) {
+            e.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        }
+    }
+}
