@@ -7,9 +7,20 @@ import sys
 import threading
 from collections.abc import Callable
 
+from .errors import StartError
+
+
+class ThreadRefused(StartError, RuntimeError):
+    """The system has refused a thread. Programs may catch this as the RuntimeError that Python itself raises."""
+
+    @classmethod
+    def after(cls, why: RuntimeError) -> ThreadRefused:
+        """Adds advice to Python's error."""
+        return cls(f"cannot start a thread: {why}; check the process's limits on threads and memory")
+
 
 def start_thread(name: str, function: Callable[..., None], *arguments: object) -> threading.Thread:
-    """Calls a function in a new daemon thread, and returns that thread.
+    """Calls a function in a new daemon thread, and returns that thread. Raises ThreadRefused.
 
     The function is called again if a signal handler interrupts it, which can happen only in a green thread.
     """
@@ -22,7 +33,10 @@ def start_thread(name: str, function: Callable[..., None], *arguments: object) -
             threading.Event().wait()
 
     thread = threading.Thread(target=run, name=f"gossip-{name}", daemon=True)
-    thread.start()
+    try:
+        thread.start()
+    except RuntimeError as why:
+        raise ThreadRefused.after(why) from why
     return thread
 
 

@@ -82,34 +82,32 @@ class Startup:
         """The listen address as `host:port`, with the actual port once the node has started."""
         return address_of(self.host.strip("[]"), self.port)
 
-    def _prepare_run(self) -> tuple[Machine, Sockets, EventLog, KeyFile | None, StateFile | None]:
-        """Opens everything that a run needs. After an exception, nothing stays open."""
+    def _prepare_run(
+        self, on_failure: contextlib.ExitStack
+    ) -> tuple[Machine, Sockets, EventLog, KeyFile | None, StateFile | None]:
+        """Opens everything that a run needs, and tells `on_failure` how to close it."""
         key_path = arguments.anchored(self._key_file)
         state_path = arguments.anchored(self._state_dir)
 
-        with contextlib.ExitStack() as on_failure:
-            sockets = self._listen()
-            on_failure.callback(sockets.close)
-            event_log = EventLog(self.node_id, names_flags=self._logs_flags)
-            on_failure.callback(event_log.close)
+        sockets = self._listen()
+        on_failure.callback(sockets.close)
+        event_log = EventLog(self.node_id, names_flags=self._logs_flags)
+        on_failure.callback(event_log.close)
 
-            key_file = self._open_key_file(key_path, event_log)
-            config = self._config(sockets.port, key_file, event_log)
-            sockets.advertise(config.address)
+        key_file = self._open_key_file(key_path, event_log)
+        config = self._config(sockets.port, key_file, event_log)
+        sockets.advertise(config.address)
 
-            state_file = self._open_state_file(state_path, event_log)
-            if state_file is not None:
-                on_failure.callback(state_file.close)
+        state_file = self._open_state_file(state_path, event_log)
+        if state_file is not None:
+            on_failure.callback(state_file.close)
 
-            # The system's random source, because an attacker must not be able to predict a `pingId`.
-            machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
-            if state_file is not None:
-                state_file.write_first(machine.snapshot())
-            self._apply_queued_writes(machine)
-            on_failure.pop_all()
+        # The system's random source, because an attacker must not be able to predict a `pingId`.
+        machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
+        if state_file is not None:
+            state_file.write_first(machine.snapshot())
+        self._apply_queued_writes(machine)
 
-        event_log.started(config.address)
-        self.port = sockets.port
         self._key_file = key_path
         self._state_dir = state_path
         return machine, sockets, event_log, key_file, state_file
