@@ -55,7 +55,23 @@ pub enum StateError {
     },
 }
 
+impl StateError {
+    /// The error for a state directory whose thread the system has refused.
+    pub(crate) fn thread_refused(directory: &Path, why: io::Error) -> Self {
+        let why = io::Error::new(why.kind(), ThreadRefused(why));
+        Self::Access { path: directory.to_owned(), why }
+    }
+}
+
+#[derive(Debug, Error)]
+#[error("cannot start a thread for the state directory: {0}")]
+struct ThreadRefused(io::Error);
+
 fn remedy(why: &io::Error) -> &'static str {
+    if why.get_ref().is_some_and(|cause| cause.is::<ThreadRefused>()) {
+        return "check the process's limits on threads and memory";
+    }
+
     match why.kind() {
         io::ErrorKind::InvalidData => "upgrade the node, or use another state directory",
         _ => "check that the state directory is writable and the disk is not full",

@@ -6,12 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::mpsc as std_mpsc;
+use std::thread;
 use std::time::Duration;
 
 use mumbai_gossip_proto::internal::canonical_address;
 use thiserror::Error;
-use tokio::sync::mpsc;
-use tokio::task::spawn_blocking;
+use tokio::sync::{mpsc, oneshot};
 
 use super::calls::Call;
 use super::node::{Node, absolute, milliseconds};
@@ -39,7 +39,7 @@ pub enum StartError {
     /// The configuration is invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The state directory cannot be used.
+    /// The state directory cannot be used, or the system has refused a thread for it.
     #[error(transparent)]
     State(#[from] StateError),
 }
@@ -167,7 +167,7 @@ impl NodeBuilder {
         let has_keys = config.keyring.is_some();
         let seeds = Seeds::new(config.seeds.clone(), names, resolver, address.is_ipv6());
         let clocks = Clocks::new();
-        let (mut machine, file) = create_machine(config, clocks, state_dir).await?;
+        let (mut machine, file) = create_machine(config, clocks, state_dir.clone()).await?;
         if !lease.is_zero() {
             machine.inherit_registrations(milliseconds(lease));
         }
@@ -181,13 +181,16 @@ impl NodeBuilder {
         let (finished, running) = mpsc::channel(1);
         let running = Arc::new(running);
 
+        let saver = file.zip(state_dir).map(|(file, directory)| {
+            let failures = Arc::clone(&reports.failed_saves);
+            spawn_saver(file, &workers, &calls, failures, Arc::clone(&running))
+                .map_err(|why| StateError::thread_refused(&directory, why))
+        });
+        let last_state = saver.transpose()?;
+        // This comes after the last step that can fail, which therefore leaves no thread behind.
         if seeds.has_names() {
             workers.spawn(&calls, move |worker| seeds::follow(seeds, worker));
         }
-        let last_state = file.map(|file| {
-            let failures = Arc::clone(&reports.failed_saves);
-            spawn_saver(file, &workers, &calls, failures, Arc::clone(&running))
-        });
 
         let task = Task::new(
             machine,
@@ -203,7 +206,10 @@ impl NodeBuilder {
 
         tokio::spawn(async move {
             // The threads are joined no matter whether the task left, was killed or panicked.
-            let _ = task.await;
+            tokio::select! {
+                _ = task => {}
+                never = workers.retry_delayed() => match never {},
+            }
             workers.join().await;
             drop(running);
         });
@@ -224,10 +230,19 @@ async fn create_machine(
     };
 
     let path = directory.clone();
-    // A file system can block.
-    let restarted = spawn_blocking(move || restart(config, clocks, &directory)).await;
-    let aborted = |why| StateError::Access { path, why: io::Error::from(why) };
-    let (machine, file) = restarted.map_err(aborted)??;
+    let (running, finished) = oneshot::channel::<()>();
+    // A file system can block. Tokio's blocking pool would panic or wait if it is refused a thread.
+    let spawned = thread::Builder::new().spawn(move || {
+        let restarted = restart(config, clocks, &directory);
+        drop(running);
+        restarted
+    });
+    let loader = spawned.map_err(|why| StateError::thread_refused(&path, why))?;
+
+    // The channel also closes after a panic, so the join blocks only briefly.
+    let _ = finished.await;
+    let panicked = |_| StateError::Access { path, why: io::Error::other("loading it panicked") };
+    let (machine, file) = loader.join().map_err(panicked)??;
     Ok((machine, Some(file)))
 }
 
@@ -239,14 +254,14 @@ fn spawn_saver(
     calls: &mpsc::Sender<Call>,
     failures: Arc<AtomicU64>,
     running: Arc<mpsc::Receiver<()>>,
-) -> std_mpsc::Sender<Snapshot> {
+) -> io::Result<std_mpsc::Sender<Snapshot>> {
     let (last_state, last) = std_mpsc::channel();
-    workers.spawn(calls, move |worker| {
+    workers.try_spawn(calls, move |worker| {
         state_file::follow(file, worker, &last, &failures);
         // `stopped` must wait for the directory's lock even if the runtime has shut down.
         drop(running);
-    });
-    last_state
+    })?;
+    Ok(last_state)
 }
 
 /// Creates a machine from the state in a directory. The new state is saved before anything is sent,

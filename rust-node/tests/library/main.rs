@@ -3,6 +3,8 @@
 mod isolation;
 mod process;
 mod shutdown;
+#[cfg(target_os = "linux")]
+mod thread_shortage;
 mod values;
 
 use std::net::UdpSocket;

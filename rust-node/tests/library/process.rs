@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::{config, soon, start, start_with_silent_seed, until};
 
 /// Runs the current test again in a child process, in an empty directory, and runs `test` there.
-fn in_own_process(test: impl AsyncFnOnce()) {
+pub(crate) fn in_own_process(test: impl AsyncFnOnce()) {
     const IS_CHILD: &str = "LIBRARY_TEST_CHILD";
     if env::var_os(IS_CHILD).is_some() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -31,7 +31,7 @@ fn in_own_process(test: impl AsyncFnOnce()) {
 }
 
 /// Prepares a node that uses the key in the file `keys` and the state directory `state`.
-fn with_files() -> NodeBuilder {
+pub(crate) fn with_files() -> NodeBuilder {
     fs::write("keys", "1".repeat(64)).unwrap();
     let mut config = config("a");
     config.keyring = Some(Keyring::from_file("keys").unwrap());
