@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::LazyLock;
 
 use crate::oracle::{Keyring, Plain, sealed};
+use crate::verdict::Violation;
 
 /// The state of a datagram that has the first byte of a sealed one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,6 +48,15 @@ impl Seal {
             Self::UnknownKey { .. } => Some("seal.key"),
             Self::Short => Some("seal.short"),
         }
+    }
+}
+
+/// Corrects the violation that a check without keys has found in a datagram. Such a check takes a
+/// seal that the suite's keys do not open for an unknown frame.
+pub fn name_broken_seal(datagram: &[u8], violation: Violation) -> Violation {
+    match Seal::of(datagram).filter(|seal| seal.reason().is_some()) {
+        Some(seal) => Violation { actual: format!("a datagram that is {seal}"), ..violation },
+        None => violation,
     }
 }
 

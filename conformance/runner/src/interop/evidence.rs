@@ -9,6 +9,7 @@ use super::failure::StepFailure;
 use super::node::ProcessNode;
 use super::relay::{Record, Role};
 use super::{Blame, ClusterEvidence};
+use crate::journal::seal::name_broken_seal;
 use crate::observe::capture::Capture;
 use crate::observe::writer::pcap_of_packets;
 use crate::observe::{ObservedViolation, observe};
@@ -37,7 +38,7 @@ pub fn invalid_messages(cluster: &ProcessCluster<'_>) -> Vec<Blame> {
             let Err(violation) = check_datagram(&sealed::readable(datagram), &sender, None) else {
                 continue;
             };
-            let finding = node.finding(violation);
+            let finding = node.finding(name_broken_seal(datagram, violation));
             if !finding.is_proven || reason_not_to_judge(finding.requirement, profiles).is_some() {
                 continue;
             }

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::journal::seal::Seal;
 use crate::oracle::pattern::excerpt;
 use crate::oracle::{self, Decoded, sealed};
 use crate::verdict::{Direction, LoggedDatagram};
@@ -14,7 +15,12 @@ pub fn line(datagram: &LoggedDatagram) -> String {
 
 /// Works like [`line`], but does not shorten the datagram.
 pub(super) fn whole_line(datagram: &LoggedDatagram) -> String {
-    let LoggedDatagram { at_ms, direction, peer, bytes } = datagram;
+    format!("{} ms  {}", datagram.at_ms, without_time(datagram))
+}
+
+/// Works like [`whole_line`], but leaves the time out.
+pub(super) fn without_time(datagram: &LoggedDatagram) -> String {
+    let LoggedDatagram { direction, peer, bytes, .. } = datagram;
     let arrow = match direction {
         Direction::Sent => "sent to ",
         Direction::Received => "got from",
@@ -30,11 +36,55 @@ pub(super) fn whole_line(datagram: &LoggedDatagram) -> String {
         }
         _ => oracle::beginning(bytes),
     };
-    let content = match oracle::decode(&readable) {
-        Decoded::Accepted { .. } => content,
-        Decoded::Rejected { reason } => format!("{reason}: {content}"),
+    let remark = match Reading::of(bytes) {
+        Reading::Message(_) => String::new(),
+        Reading::Version0(_) => "version 0: ".to_owned(),
+        Reading::Rejected(reason) => format!("{reason}: "),
+        Reading::Unopened(seal) => format!("{seal}: "),
     };
-    format!("{at_ms} ms  {arrow} {peer}  {} {} B  {content}", frame(bytes), bytes.len())
+    format!("{arrow} {peer}  {} {} B  {remark}{content}", form(bytes), bytes.len())
+}
+
+/// What a report can say about a datagram without knowing the settings of its receiver.
+pub(super) enum Reading {
+    Message(Decoded),
+    /// A valid message of chapter 9, which only a node that accepts version 0 reads.
+    Version0(Decoded),
+    /// The reason for which a receiver rejects the content of the datagram.
+    Rejected(&'static str),
+    /// The suite's keys do not open the datagram.
+    Unopened(Seal),
+}
+
+impl Reading {
+    pub(super) fn of(bytes: &[u8]) -> Self {
+        if let Some(seal) = Seal::of(bytes).filter(|seal| seal.reason().is_some()) {
+            return Self::Unopened(seal);
+        }
+
+        let readable = sealed::readable(bytes);
+        match oracle::decode(&readable) {
+            Decoded::Rejected { reason } => match oracle::decode_legacy(&readable) {
+                // A message of version 1 that only lacks its `protocolVersion` has an `address`.
+                legacy @ Decoded::Accepted { .. } if !has_address(bytes) => Self::Version0(legacy),
+                _ => Self::Rejected(reason),
+            },
+            message => Self::Message(message),
+        }
+    }
+}
+
+fn has_address(bytes: &[u8]) -> bool {
+    let message = text(bytes).and_then(|text| serde_json::from_str::<Value>(&text).ok());
+    message.is_some_and(|message| message.get("address").is_some())
+}
+
+/// Names the frame of a datagram for people, and says whether the datagram is sealed.
+pub(super) fn form(bytes: &[u8]) -> String {
+    match Seal::of(bytes) {
+        Some(Seal::Valid { .. }) => format!("sealed {}", frame(bytes)),
+        _ => frame(bytes).to_owned(),
+    }
 }
 
 /// Shows a text with escapes for its line breaks, and for bytes that are not UTF-8.
@@ -72,11 +122,55 @@ pub fn value(datagram: &LoggedDatagram, longest: usize) -> Value {
         "hex": hex::encode(&bytes[..bytes.len().min(longest)]),
     });
 
+    let seal = Seal::of(bytes);
+    if let Some(seal) = &seal {
+        value["seal"] = json!(seal.to_string());
+    }
+
     if bytes.len() <= longest {
-        value["decoded"] = oracle::decode(&sealed::readable(bytes)).to_value();
+        let decoded = match seal.and_then(|seal| seal.reason()) {
+            Some(reason) => Decoded::Rejected { reason },
+            None => oracle::decode(&sealed::readable(bytes)),
+        };
+        value["decoded"] = decoded.to_value();
         if let Some(text) = text(bytes) {
             value["text"] = text.into();
         }
     }
     value
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::oracle::Key;
+
+    const TEXT: &[u8] = br#"{"type":"PING","senderId":"a","timestamp":1,"data":{"pingId":"q"}}"#;
+
+    fn logged(bytes: Vec<u8>) -> LoggedDatagram {
+        LoggedDatagram { at_ms: 0, direction: Direction::Received, peer: None, bytes }
+    }
+
+    #[test]
+    fn a_sealed_datagram_that_the_suite_cannot_open_is_no_unknown_frame() {
+        let valid = sealed::own_key(0).seal(TEXT, 1);
+        for (bytes, reason) in [
+            (sealed::own_key(0).seal_with_salt(TEXT, 1, [0; 10]), "seal.salt"),
+            ([&valid[..], &[0]].concat(), "seal.tag"),
+            (valid[..sealed::OVERHEAD].to_vec(), "seal.short"),
+            (Key::new(&[7; 32]).seal(TEXT, 1), "seal.key"),
+        ] {
+            let datagram = logged(bytes);
+            let line = whole_line(&datagram);
+            assert!(line.contains("sealed"), "{line}");
+            assert!(!line.contains("frame.unknown"), "{line}");
+            assert_eq!(value(&datagram, usize::MAX)["decoded"]["reason"], reason);
+        }
+    }
+
+    #[test]
+    fn a_valid_message_of_version_0_is_not_called_invalid() {
+        let line = whole_line(&logged(TEXT.to_vec()));
+        assert!(line.contains(" B  version 0: {"), "{line}");
+    }
 }

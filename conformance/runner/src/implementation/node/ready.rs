@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::NodeSettings;
 use super::past_starts::PastStarts;
 use crate::implementation::shortage::bind;
+use crate::journal::seal::Seal;
 use crate::oracle::{self, Decoded, sealed};
 use crate::spec::message::{self, wall_ms};
 use crate::spec::requirements;
@@ -210,6 +211,9 @@ enum Received {
 
 impl Received {
     fn of(datagram: &[u8], node_id: &str) -> Self {
+        if let Some(reason) = Seal::of(datagram).and_then(|seal| seal.reason()) {
+            return Self::Invalid { reason };
+        }
         match oracle::decode(&sealed::readable(datagram)) {
             Decoded::Rejected { reason } => Self::Invalid { reason },
             Decoded::Accepted { message, .. } if message["type"] != "PONG" => Self::OtherMessage,

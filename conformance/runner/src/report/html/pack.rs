@@ -7,7 +7,9 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
-use crate::oracle::{self, Decoded, frame, sealed};
+use crate::journal::seal::Seal;
+use crate::oracle::{Decoded, frame, sealed};
+use crate::report::datagram::{Reading, form};
 use crate::verdict::{Direction, LoggedDatagram};
 
 /// Longer payloads are cut in the page; bundles have them complete.
@@ -68,7 +70,6 @@ impl<'a> PackedDatagrams<'a> {
 fn explain(bytes: &[u8]) -> Value {
     let readable = sealed::readable(bytes);
     let framed = frame::text_of(&readable).ok();
-    let name = framed.as_ref().map_or("unread", |(frame, _)| frame.name());
     let text = framed
         .as_ref()
         .and_then(|(_, text)| std::str::from_utf8(text).ok())
@@ -77,13 +78,22 @@ fn explain(bytes: &[u8]) -> Value {
     let hex = (!is_text).then(|| hex::encode(&bytes[..bytes.len().min(MAX_PAYLOAD)]));
 
     let length = bytes.len();
-    match oracle::decode(&readable) {
-        Decoded::Accepted { message, skipped } => {
-            json!([length, name, text, hex, null, skipped, message["type"], message["senderId"]])
+    let name = form(bytes);
+    let accepted = |decoded: Decoded, version: &str| {
+        let Decoded::Accepted { message, skipped } = decoded else { return Value::Null };
+        let kind = format!("{}{version}", message["type"].as_str().unwrap_or_default());
+        json!([length, name, text, hex, null, skipped, kind, message["senderId"]])
+    };
+    let rejected = |reason| json!([length, name, text, hex, reason, [], null, null]);
+
+    match Reading::of(bytes) {
+        Reading::Message(decoded) => accepted(decoded, ""),
+        Reading::Version0(decoded) => accepted(decoded, " of version 0"),
+        Reading::Rejected(reason) | Reading::Unopened(Seal::Broken { reason, .. }) => {
+            rejected(reason)
         }
-        Decoded::Rejected { reason, .. } => {
-            json!([length, name, text, hex, reason, [], null, null])
-        }
+        // The receiver may have the key, or no keys at all, so no reason is certain.
+        Reading::Unopened(_) => json!([length, name, text, hex, null, [], "sealed", null]),
     }
 }
 
