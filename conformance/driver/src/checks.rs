@@ -218,7 +218,10 @@ impl<'a> Expectation<'a> {
             record.requirements.insert(self.requirement);
             record.missing_field = None;
         });
-        let Some(found) = found else { return Err(self.violation(actual.into())) };
+        let Some(found) = found else {
+            journal::with(|journal| journal.note_miss(self.requirement));
+            return Err(self.violation(actual.into()));
+        };
 
         journal::with(|journal| journal.note_held(self.expected));
         Ok(found)

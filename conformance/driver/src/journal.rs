@@ -8,13 +8,15 @@
 //! that after a pass only while [`collect`] runs on its thread.
 
 pub(crate) mod inputs;
+mod participants;
 mod record;
 pub mod seal;
 pub mod wording;
 
 use std::cell::{Cell, RefCell};
 
-pub use self::inputs::{Input, Peer};
+pub use self::inputs::Input;
+pub use self::participants::{Node, Peer};
 pub use self::record::Journal;
 use crate::notation::Step;
 

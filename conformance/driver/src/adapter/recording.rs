@@ -30,6 +30,11 @@ impl<'a> RecordingAdapter<'a> {
         Self { narrator: Some(Narrator::new(journal.clone())), ..self }
     }
 
+    /// Returns the datagrams so far, like [`Self::into_datagrams`].
+    pub fn datagrams(&self) -> &[LoggedDatagram] {
+        &self.datagrams
+    }
+
     /// Returns the datagrams since the last node was created.
     pub fn datagrams_of_last_node(&self) -> &[LoggedDatagram] {
         &self.datagrams[self.datagrams.len().saturating_sub(self.since_start)..]

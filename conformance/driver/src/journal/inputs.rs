@@ -6,91 +6,72 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
+use super::participants::Participants;
 use super::seal::Seal;
 use crate::oracle::frame::{self, Frame};
 use crate::oracle::sealed;
-
-/// The most peers that the introduction names. A case with more has a crowd of equal peers.
-const MAX_INTRODUCED: usize = 6;
 
 /// A datagram that a case sends to a node.
 pub struct Input {
     /// The UDP source.
     pub from: SocketAddr,
-    /// The name of the node, if the case has several.
+    /// The name of the node in a cluster.
     pub to: Option<String>,
     /// The node's wall clock.
     pub wall: u64,
     pub bytes: Vec<u8>,
 }
 
-/// A peer over UDP, as it was created.
-pub struct Peer {
-    pub id: String,
-    pub address: SocketAddr,
-    pub updated: u64,
-}
-
 /// The senders of the inputs of one case.
 pub(super) struct Senders<'a> {
-    peers: &'a [Peer],
+    participants: &'a Participants,
     /// The `updated` of a sender that is not among the peers.
     usual_updated: Option<u64>,
     /// How far a timestamp may be from the wall clock and still be the usual one.
     tolerance: u64,
-    /// The senders whose address the reader has seen, with their ids.
+    /// The senders whose address the reader has seen, with their names.
     known: BTreeSet<(SocketAddr, String)>,
     has_omitted_envelope: bool,
 }
 
 impl<'a> Senders<'a> {
-    pub(super) fn new(peers: &'a [Peer], usual_updated: Option<u64>, tolerance: u64) -> Self {
-        let introduced = peers.iter().take(MAX_INTRODUCED);
-        let known = introduced.map(|peer| (peer.address, peer.id.clone())).collect();
-        Self { peers, usual_updated, tolerance, known, has_omitted_envelope: false }
+    pub(super) fn new(
+        participants: &'a Participants,
+        usual_updated: Option<u64>,
+        tolerance: u64,
+    ) -> Self {
+        let introduced = participants.introduced_peers().iter();
+        let known = introduced.map(|(name, peer)| (peer.address, name.clone())).collect();
+        Self { participants, usual_updated, tolerance, known, has_omitted_envelope: false }
     }
 
-    /// Returns what the reader needs to know before the sentences that have been returned so far.
-    pub(super) fn introduction(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
-        if !self.peers.is_empty() {
-            let name = |Peer { id, address, updated }: &Peer| {
-                format!("{id} at {address} (updated {updated})")
-            };
-            let mut names = Vec::from_iter(self.peers.iter().take(MAX_INTRODUCED).map(name));
-            if let more @ 1.. = self.peers.len().saturating_sub(MAX_INTRODUCED) {
-                names.push(format!("{more} more"));
-            }
-            sentences.push(format!("peers: {}", names.join(", ")));
-            sentences.push(
-                "until a step changes that, a peer answers each probe with a PONG (empty metadata, \
-                 and empty heartbeats for a GOSSIP), and ignores SYNC requests"
-                    .to_owned(),
-            );
-        }
-
-        if self.has_omitted_envelope {
-            let updated = if self.peers.is_empty() { "updated T" } else { "its sender's updated" };
-            sentences.push(format!(
+    /// Explains what the sentences so far have left out, if they have.
+    pub(super) fn convention(&self) -> Option<String> {
+        let identity = if self.participants.has_peers() {
+            "id, address and updated"
+        } else {
+            "id and address, updated T"
+        };
+        self.has_omitted_envelope.then(|| {
+            format!(
                 "a message is shown as its type and data; unless its step says otherwise, it has \
-                 its sender's id and address, {updated}, and the current time as its timestamp"
-            ));
-        }
-        sentences
+                 its sender's {identity}, and the current time as its timestamp"
+            )
+        })
     }
 
     pub(super) fn sentence(&mut self, input: &Input) -> String {
-        let peer = self.peers.iter().rfind(|peer| peer.address == input.from);
+        let peer = self.participants.peer_at(input.from);
         let to = input.to.as_ref().map(|node| format!(" to {node}")).unwrap_or_default();
         let Some((frame, mut message)) = plain_message(&input.bytes) else {
             let sender =
-                peer.map_or(input.from.to_string(), |peer| self.name(input.from, &peer.id));
+                peer.map_or(input.from.to_string(), |(name, _)| self.name(input.from, name));
             return format!("{sender} sends{to} {}", datagram(&input.bytes));
         };
 
         let claimed_id = message.get("senderId").and_then(Value::as_str).unwrap_or_default();
-        let id = peer.map_or(claimed_id, |peer| &peer.id).to_owned();
-        let updated = peer.map(|peer| peer.updated).or(self.usual_updated);
+        let id = peer.map_or(claimed_id, |(_, peer)| &peer.id).to_owned();
+        let updated = peer.map(|(_, peer)| peer.updated).or(self.usual_updated);
         let is_now = |time: u64| time.abs_diff(input.wall) <= self.tolerance;
         let usual = json!({
             "protocolVersion": 1, "senderId": id, "address": input.from, "updated": updated,
@@ -116,15 +97,15 @@ impl<'a> Senders<'a> {
         }
 
         self.has_omitted_envelope = true;
-        let sender = self.name(input.from, &id);
+        let sender = self.name(input.from, peer.map_or(&id, |(name, _)| name));
         let kind = kind.as_str().unwrap_or_default();
         format!("{sender} sends{to} {kind} {data}{}", remarks.concat())
     }
 
     /// Names a sender, with its address if the reader has not seen that yet.
-    fn name(&mut self, address: SocketAddr, id: &str) -> String {
-        let is_new = self.known.insert((address, id.to_owned()));
-        if is_new { format!("{id} at {address}") } else { id.to_owned() }
+    fn name(&mut self, address: SocketAddr, name: &str) -> String {
+        let is_new = self.known.insert((address, name.to_owned()));
+        if is_new { format!("{name} at {address}") } else { name.to_owned() }
     }
 }
 
@@ -151,6 +132,8 @@ pub(crate) fn datagram(bytes: &[u8]) -> String {
 
     let seal = match Seal::of(bytes) {
         Some(seal @ Seal::Valid { .. }) => format!(", {seal} at {}", sealed::time(bytes)),
+        // The bytes say nothing to a reader, and the report's datagrams have them.
+        Some(seal @ Seal::Broken { .. }) => return format!("{} bytes, {seal}", bytes.len()),
         Some(seal) => format!(", {seal}"),
         None => String::new(),
     };
@@ -172,13 +155,15 @@ pub(crate) fn datagram(bytes: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::journal::Peer;
     use crate::spec::message::{envelope, with};
 
     fn sentence(text: &str) -> String {
         let address = SocketAddr::from(([127, 0, 0, 1], 9_001));
-        let peers = [Peer { id: "a".to_owned(), address, updated: 1 }];
+        let mut participants = Participants::default();
+        participants.add_peer(Peer { id: "a".to_owned(), address, updated: 1, node: address });
         let input = Input { from: address, to: None, wall: 7, bytes: text.into() };
-        Senders::new(&peers, None, 0).sentence(&input)
+        Senders::new(&participants, None, 0).sentence(&input)
     }
 
     fn ping() -> Value {

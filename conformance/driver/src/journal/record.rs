@@ -5,10 +5,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use super::IS_UNLISTED;
-use super::inputs::{Input, Peer, Senders};
+use super::inputs::{Input, Senders};
+use super::participants::{Node, Participants, Peer};
 use super::wording::{abbreviate, list};
 use crate::notation::{self, Mark, Step};
 use crate::spec::message::wall_ms;
+use crate::spec::requirements::RequirementId;
 use crate::verdict::Violation;
 
 /// The actions that are kept from the beginning of a case, where its situation is set up.
@@ -17,11 +19,18 @@ const FIRST_ACTIONS: usize = 100;
 const LAST_ACTIONS: usize = 300;
 /// The expectations that are kept of those that held, because loops evaluate thousands.
 const LAST_EXPECTATIONS: usize = 10;
+/// The actions beyond which a report shortens a case. It keeps the last lines, which are then needed
+/// for inputs, so such a case shows fewer expectations that held.
+const LONG_CASE: usize = 18;
+const EXPECTATIONS_OF_LONG_CASE: usize = 2;
 /// How many different reads can take turns in a loop that still gets one step for each of them.
 const READS_IN_A_LOOP: usize = 4;
 /// How far a timestamp may lag behind a real clock and still count as the time of sending. A peer
 /// builds a message just before it sends it.
 const SENDING_TIME_MS: u64 = 20;
+
+/// What a peer does when the case no longer needs it.
+const CLOSING: &str = "closes its socket";
 
 /// The steps of one test case. Clones write into the same journal.
 #[derive(Clone)]
@@ -30,6 +39,8 @@ pub struct Journal(Arc<Mutex<Record>>);
 enum Clock {
     Virtual(u64),
     Real(Instant),
+    /// Real time, which had reached this many milliseconds when the case returned.
+    Stopped(u64),
     /// The codec has no time.
     Absent,
 }
@@ -50,6 +61,8 @@ enum Event {
         predicate: &'static str,
     },
     Input(Input),
+    /// The case gets the node with this index.
+    Start(usize),
     Held(String),
 }
 
@@ -66,12 +79,23 @@ struct Run {
     /// The wall clock at 0 ms, for which the steps say `T`.
     epoch: Option<u64>,
     settings: Vec<String>,
-    peers: Vec<Peer>,
+    participants: Participants,
     first: Vec<Entry>,
     omitted: usize,
     last: VecDeque<Entry>,
     held: VecDeque<Entry>,
     conclusion: Option<Conclusion>,
+    /// The last expectation, if it did not hold.
+    miss: Option<Miss>,
+}
+
+/// An expectation that did not hold. A case may try again, or go on to clean up.
+#[derive(Clone, Copy)]
+struct Miss {
+    requirement: RequirementId,
+    /// The number of entries before it.
+    entries: usize,
+    at_ms: Option<u64>,
 }
 
 /// When a violation occurred, and what the nodes had reported until then.
@@ -131,9 +155,12 @@ impl Journal {
         }
     }
 
-    /// Returns the time that a step would get now.
-    pub fn now(&self) -> Option<u64> {
-        self.lock().now()
+    /// Ends real time, because the case has returned and only its cleanup follows.
+    pub fn stop_clock(&self) {
+        let mut record = self.lock();
+        if let (Clock::Real(_), Some(now)) = (&record.clock, record.now()) {
+            record.clock = Clock::Stopped(now);
+        }
     }
 
     /// Adds a sentence that is true from the start. A shortened script keeps it.
@@ -141,9 +168,17 @@ impl Journal {
         self.change(|record| record.run.settings.push(sentence));
     }
 
-    /// Introduces a peer, so that the steps can leave out its usual envelope.
-    pub fn note_peer(&self, peer: Peer) {
-        self.change(|record| record.run.peers.push(peer));
+    /// Introduces a peer, and returns its name in the steps.
+    pub fn note_peer(&self, peer: Peer) -> String {
+        self.lock().run.participants.add_peer(peer)
+    }
+
+    /// Adds that the case has got a node process.
+    pub fn note_node(&self, node: Node) {
+        self.change(|record| {
+            let index = record.run.participants.add_node(node);
+            record.push(Event::Start(index));
+        });
     }
 
     /// Adds an action.
@@ -169,14 +204,22 @@ impl Journal {
     /// `predicate` must read well after one subject and after several.
     pub fn note_shared(&self, subject: &str, predicate: &'static str) {
         self.change(|record| {
+            // The steps of a failure end at its expectation, so later subjects need their own step.
+            let is_after_miss = record.run.miss.is_some_and(|miss| miss.entries == record.entries);
             if let Some(Entry { event: Event::Shared { subjects, predicate: last }, .. }) =
                 record.run.latest().next()
                 && *last == predicate
+                && !is_after_miss
             {
                 return subjects.push(subject.to_owned());
             }
             record.push(Event::Shared { subjects: vec![subject.to_owned()], predicate });
         });
+    }
+
+    /// Adds that a peer has closed its socket. This is no step if nothing follows it.
+    pub fn note_closing(&self, peer: &str) {
+        self.note_shared(peer, CLOSING);
     }
 
     /// Adds a request that only reads a node's state. A loop of equal reads becomes one step.
@@ -204,18 +247,26 @@ impl Journal {
 
     /// Adds an expectation that held.
     pub(crate) fn note_held(&self, expected: String) {
-        // A comparison that finds no mismatch has no words for what it expected.
-        if expected.is_empty() {
-            return;
-        }
         self.change(|record| {
-            let entry = record.entry(Event::Held(expected));
             record.run.conclusion = None;
+            record.run.miss = None;
+            // A comparison that finds no mismatch has no words for what it expected.
+            if expected.is_empty() {
+                return;
+            }
+
+            let entry = record.entry(Event::Held(expected));
             record.run.held.push_back(entry);
             if record.run.held.len() > LAST_EXPECTATIONS {
                 record.run.held.pop_front();
             }
         });
+    }
+
+    /// Notes that an expectation about this requirement did not hold.
+    pub(crate) fn note_miss(&self, requirement: RequirementId) {
+        let mut record = self.lock();
+        record.run.miss = Some(Miss { requirement, entries: record.entries, at_ms: record.now() });
     }
 
     /// Dates the violation that the case is about to return, and adds what the nodes reported.
@@ -224,22 +275,30 @@ impl Journal {
         self.lock().run.conclusion = Some(Conclusion { at_ms, reports });
     }
 
-    /// Returns whether [`Self::conclude`] has added reports of the nodes.
-    pub fn has_reports(&self) -> bool {
-        self.lock().run.conclusion.as_ref().is_some_and(|end| !end.reports.is_empty())
+    /// Returns whether [`Self::conclude`] has dated a violation.
+    pub fn is_concluded(&self) -> bool {
+        self.lock().run.conclusion.is_some()
     }
 
     /// Puts the steps into words.
     pub fn steps(&self) -> Vec<Step> {
-        self.lock().steps()
+        self.lock().steps(None)
     }
 
-    /// Gives a violation the steps that led to it. The steps that it has already become notes.
+    /// Gives a violation the steps that led to it, unless it has a whole script. Any other steps that
+    /// it has become notes.
     pub fn explain(&self, violation: &mut Violation) {
-        let record = self.lock();
-        let at_ms = record.run.conclusion.as_ref().map(|end| end.at_ms).or(record.now());
+        let failed = notation::line(Mark::Failed, "", "");
+        if violation.steps.iter().any(|line| line.starts_with(failed.trim_end())) {
+            return;
+        }
 
-        let mut steps = record.steps();
+        let record = self.lock();
+        let miss = record.run.miss.filter(|miss| miss.requirement == violation.requirement);
+        let concluded_at = record.run.conclusion.as_ref().map(|end| end.at_ms);
+        let at_ms = concluded_at.or(miss.map_or(record.now(), |miss| miss.at_ms));
+
+        let mut steps = record.steps(miss);
         let note = |text| Step { mark: Mark::None, at_ms: None, sentence: format!("note: {text}") };
         steps.extend(violation.steps.iter().map(note));
         let sentence = abbreviate(&format!("expect {}", violation.expected), record.run.epoch);
@@ -258,7 +317,7 @@ impl Run {
 impl Record {
     fn now(&self) -> Option<u64> {
         match self.clock {
-            Clock::Virtual(now) => Some(now),
+            Clock::Virtual(now) | Clock::Stopped(now) => Some(now),
             Clock::Real(began) => u64::try_from(began.elapsed().as_millis()).ok(),
             Clock::Absent => None,
         }
@@ -283,11 +342,12 @@ impl Record {
         }
     }
 
-    fn steps(&self) -> Vec<Step> {
+    /// Puts the steps into words, up to the expectation that has failed, if that is known.
+    fn steps(&self, miss: Option<Miss>) -> Vec<Step> {
         let run = &self.run;
-        let tolerance = if matches!(self.clock, Clock::Real(_)) { SENDING_TIME_MS } else { 0 };
-        let mut senders = Senders::new(&run.peers, run.epoch, tolerance);
-        let mut timed = self.timed_steps(&mut senders);
+        let tolerance = if matches!(self.clock, Clock::Virtual(_)) { 0 } else { SENDING_TIME_MS };
+        let mut senders = Senders::new(&run.participants, run.epoch, tolerance);
+        let mut timed = self.timed_steps(miss, &mut senders);
         if let Some(Conclusion { at_ms, reports }) = &run.conclusion {
             timed.extend_from_slice(reports);
             timed.retain(|step| step.at_ms <= Some(*at_ms));
@@ -296,7 +356,8 @@ impl Record {
 
         let mut start = Vec::from_iter(self.earlier_runs());
         start.extend_from_slice(&run.settings);
-        start.extend(senders.introduction());
+        start.extend(run.participants.introduction());
+        start.extend(senders.convention());
         let untimed = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
         let mut steps = Vec::from_iter(start.into_iter().map(untimed).chain(timed));
         for step in &mut steps {
@@ -319,10 +380,18 @@ impl Record {
         (number > 1).then(|| format!("this is the case's {} {what}", ordinal(number)))
     }
 
-    fn timed_steps(&self, senders: &mut Senders<'_>) -> Vec<Step> {
+    fn timed_steps(&self, miss: Option<Miss>, senders: &mut Senders<'_>) -> Vec<Step> {
         let run = &self.run;
-        let mut entries = Vec::from_iter(run.first.iter().chain(&run.last).chain(&run.held));
+        let mut entries = Vec::from_iter(run.first.iter().chain(&run.last));
+        let is_long = entries.len() > LONG_CASE;
+        let shown = if is_long { EXPECTATIONS_OF_LONG_CASE } else { LAST_EXPECTATIONS };
+        entries.extend(run.held.iter().rev().take(shown));
         entries.sort_by_key(|entry| entry.number);
+        if let Some(miss) = miss {
+            entries.retain(|entry| entry.number <= miss.entries);
+        } else {
+            entries.pop_if(|entry| matches!(entry.event, Event::Shared { predicate: CLOSING, .. }));
+        }
         let after_gap = run.last.front().filter(|_| run.omitted > 0).map(|entry| entry.number);
 
         let mut steps: Vec<Step> = Vec::new();
@@ -332,7 +401,8 @@ impl Record {
                 steps.push(Step { mark: Mark::None, at_ms: *at_ms, sentence });
             }
             let mark = if matches!(event, Event::Held(_)) { Mark::Held } else { Mark::None };
-            steps.push(Step { mark, at_ms: *at_ms, sentence: event.sentence(senders) });
+            let sentence = event.sentence(&run.participants, senders);
+            steps.extend(sentence.map(|sentence| Step { mark, at_ms: *at_ms, sentence }));
         }
 
         // A loop checks the same expectation many times.
@@ -344,8 +414,8 @@ impl Record {
 }
 
 impl Event {
-    fn sentence(&self, senders: &mut Senders<'_>) -> String {
-        match self {
+    fn sentence(&self, participants: &Participants, senders: &mut Senders<'_>) -> Option<String> {
+        Some(match self {
             Self::Action(sentence) => sentence.clone(),
             Self::Deferred(sentence) => sentence(),
             Self::Read { sentence, count: count @ 2.., until_ms: Some(until) } => {
@@ -357,8 +427,9 @@ impl Event {
             }
             Self::Shared { subjects, predicate } => format!("{} {predicate}", list(subjects)),
             Self::Input(input) => senders.sentence(input),
+            Self::Start(index) => participants.start_of(*index)?,
             Self::Held(expected) => format!("expect {expected}"),
-        }
+        })
     }
 }
 
@@ -429,6 +500,34 @@ mod tests {
     fn a_flood_keeps_both_ends_and_counts_the_rest() {
         let steps = failure_after(|journal| (0..1_000).for_each(|n| journal.note(n.to_string())));
         assert_eq!(steps[99..102], ["99", "… 600 more actions, which were not recorded", "700"]);
+    }
+
+    #[test]
+    fn a_violation_keeps_its_own_script_and_its_notes() {
+        let journal = Journal::in_virtual_time();
+        journal.note("an action".to_owned());
+        let explained = |step: &str| {
+            let steps = vec![step.to_owned()];
+            let mut violation = Violation { steps, ..Violation::new("MGP1-LIV-001", "x", "y") };
+            journal.explain(&mut violation);
+            violation.steps
+        };
+
+        let script = notation::line(Mark::Failed, "", "expect x");
+        assert_eq!(explained(&script), [&*script]);
+        assert_eq!(explained("a remark")[1].trim(), "note: a remark");
+    }
+
+    #[test]
+    fn the_cleanup_after_a_failed_expectation_is_no_step() {
+        let steps = failure_after(|journal| {
+            journal.note_closing("a");
+            journal.set_time(5);
+            expect("MGP1-LIV-001", "a PONG").that(false, "none").unwrap_err();
+            journal.set_time(9);
+            journal.note("the node gets SIGCONT".to_owned());
+        });
+        assert_eq!(steps, ["0 ms a closes its socket", "FAIL 5 ms expect a PONG"]);
     }
 
     #[test]

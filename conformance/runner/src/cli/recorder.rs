@@ -1,5 +1,6 @@
 //! Keeps the outcomes of a run, so that an interrupted run can still report them.
 
+use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::time::Instant;
 
@@ -13,11 +14,17 @@ pub(super) struct Recorder {
     ticker: Ticker,
     began: Instant,
     finished: Mutex<Vec<Outcome>>,
+    /// The ids of the test cases that run without being selected.
+    unselected: BTreeSet<String>,
 }
 
 impl Progress for Recorder {
     fn plan(&self, implementation: &str, cases: usize) {
         self.ticker.plan(implementation, cases);
+    }
+
+    fn counts(&self, case: &str) -> bool {
+        !self.unselected.contains(case)
     }
 
     fn begin(&self, implementation: &str, transport: &str, cases: usize) {
@@ -27,8 +34,12 @@ impl Progress for Recorder {
     fn end(&self, outcome: &Outcome) {
         // Only the report of a problem needs its datagrams, which take most of the memory.
         let transcript = if outcome.is_problem() { outcome.transcript.clone() } else { Vec::new() };
-        lock(&self.finished).push(Outcome { transcript, ..outcome.clone() });
-        self.ticker.end(outcome);
+        lock(&self.finished).push(Outcome { transcript, script: None, ..outcome.clone() });
+        if self.counts(&outcome.case) {
+            self.ticker.end(outcome);
+        } else {
+            self.ticker.end_uncounted(outcome);
+        }
     }
 
     fn cannot_run(&self, cases: &NotRun) {
@@ -46,12 +57,22 @@ impl Progress for Recorder {
 
 impl Recorder {
     pub(super) fn new() -> Self {
-        Self { ticker: Ticker::default(), began: Instant::now(), finished: Mutex::default() }
+        Self {
+            ticker: Ticker::default(),
+            began: Instant::now(),
+            finished: Mutex::default(),
+            unselected: BTreeSet::new(),
+        }
     }
 
     /// Creates a recorder that describes the first failure at once.
     pub(super) fn describing(seed: u64) -> Self {
         Self { ticker: Ticker::describing(seed), ..Self::new() }
+    }
+
+    /// Names the test cases that run without being selected.
+    pub(super) fn with_unselected(self, unselected: BTreeSet<String>) -> Self {
+        Self { unselected, ..self }
     }
 
     /// Returns the descriptions that were printed.

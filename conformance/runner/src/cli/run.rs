@@ -35,6 +35,9 @@ pub(super) struct Selection {
     /// Run only the test cases over UDP, with encryption enabled on every node (profile sealed)
     #[arg(long)]
     sealed: bool,
+    /// Also print the steps of each test case that passes, with its datagrams
+    #[arg(long)]
+    verbose: bool,
     /// Whether `--failed` reruns a crash that has occurred under `--graceful-stop`.
     #[arg(skip)]
     needs_graceful_stop: bool,
@@ -246,6 +249,7 @@ impl Selection {
         let (mut implementations, missing) = self.implementations()?;
         for implementation in &mut implementations {
             implementation.is_strict = is_strict;
+            implementation.is_verbose = self.verbose;
         }
 
         let mut results = self.run_cases(&implementations, suite);
@@ -269,7 +273,11 @@ impl Selection {
     /// Runs the planned test cases. If a signal ends the run, records and prints its failures.
     fn run_cases(&self, implementations: &[Implementation], suite: &[Case]) -> Results {
         let jobs = self.implementations.jobs();
-        let recorder = Arc::new(Recorder::describing(self.cases.seed()));
+        let plan = self.plan(suite);
+        let unselected = plan.iter().filter(|case| !self.selects(case)).map(|case| case.id.clone());
+        let recorder =
+            Recorder::describing(self.cases.seed()).with_unselected(unselected.collect());
+        let recorder = Arc::new(recorder);
         let print_failures = {
             let recorder = Arc::clone(&recorder);
             let seed = self.cases.seed();
@@ -284,7 +292,7 @@ impl Selection {
         };
 
         let mut results = unless_interrupted(print_failures, || {
-            run::run(implementations, &self.plan(suite), jobs, &*recorder)
+            run::run(implementations, &plan, jobs, &*recorder)
         });
         results
             .outcomes
@@ -306,7 +314,9 @@ impl Selection {
         let basic =
             suite.iter().filter(is_basic).filter(|case| has_udp && !self.cases.skips(&case.id));
         if basic.clone().any(|case| !self.selects(case)) {
-            eprintln!("running the basic cases first, because most other cases need them");
+            eprintln!(
+                "running the basic cases first, because most other cases need them; they count only if they are selected or fail"
+            );
         }
         basic.chain(selected().filter(|case| !is_basic(case))).collect()
     }

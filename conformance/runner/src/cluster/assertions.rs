@@ -25,6 +25,7 @@ impl<'a> Cluster<'a> {
         expected: &str,
         actual: &str,
     ) -> Result<(), CaseError> {
+        self.log_time();
         expect(requirement, expected).that(holds, actual).map_err(|error| self.explain(error, None))
     }
 
@@ -69,6 +70,7 @@ impl<'a> Cluster<'a> {
         }
 
         let expected = format!("{} for {key:?} at all nodes within {within}", describe(&value));
+        self.log_time();
         let result = expect(requirement, expected).that(has_converged, held.join(", "));
         result.map_err(|error| self.explain(error, Some(key)))
     }
@@ -76,7 +78,7 @@ impl<'a> Cluster<'a> {
     /// Adds the steps that led to a violation.
     fn explain(&self, mut error: CaseError, key: Option<&str>) -> CaseError {
         if let CaseError::Violated(violation) = &mut error {
-            violation.steps = self.steps_before(self.now, key);
+            violation.steps = self.steps_before(self.now, key, &violation.expected);
         }
         error
     }

@@ -26,6 +26,16 @@ impl Cluster<'_> {
     pub fn run_until(
         &mut self,
         limit: Micros,
+        goal: impl FnMut(&mut Self) -> Result<bool, CaseError>,
+    ) -> Result<Option<Micros>, CaseError> {
+        let result = self.handle_events(limit, goal);
+        self.log_time();
+        result
+    }
+
+    fn handle_events(
+        &mut self,
+        limit: Micros,
         mut goal: impl FnMut(&mut Self) -> Result<bool, CaseError>,
     ) -> Result<Option<Micros>, CaseError> {
         let began = self.now;

@@ -7,6 +7,7 @@ use simulation::random::Stream;
 use simulation::time::Micros;
 
 use super::Cluster;
+use crate::journal::unlisted;
 use crate::spec::message::{entry, envelope};
 use crate::verdict::CaseError;
 
@@ -81,11 +82,17 @@ pub fn send_forgeries(
     time: Micros,
 ) -> Result<(), CaseError> {
     let mut random = Stream::new(1, "send_forgeries");
+    if count > 1 {
+        cluster
+            .log_text(format!("{count} forged datagrams reach the nodes in turn, within {time}"));
+    }
+
     for number in 0..count {
         let target = number % cluster.nodes().len();
         let kind = kind.unwrap_or_else(|| random.below(FORGERIES));
         let (from, bytes) = forgery(cluster, kind, target, &mut random);
-        cluster.deliver(from, target, &bytes)?;
+        let mut deliver = || cluster.deliver(from, target, &bytes);
+        if count > 1 { unlisted(deliver) } else { deliver() }?;
         cluster.run_for(Micros(time.0 / count as u64))?;
     }
     Ok(())

@@ -11,6 +11,7 @@ use simulation::random::Stream;
 use simulation::time::Micros;
 
 use super::{Cluster, ClusterNode, DepartedNode, Event, SEEDS};
+use crate::journal::wording;
 use crate::verdict::CaseError;
 use crate::virtual_time::AdapterNode;
 
@@ -22,7 +23,12 @@ impl Cluster<'_> {
     /// `clock` is the error of the node's wall clock in milliseconds.
     pub fn join(&mut self, id: Option<&str>, clock: i64) -> Result<usize, CaseError> {
         let node = self.add_node(id, clock);
-        self.log(node, &format!("joins with a clock error of {clock} ms"));
+        let address = self.nodes[node].address;
+        let skew = match clock {
+            0 => String::new(),
+            _ => format!(", with a wall clock that is off by {clock:+} ms"),
+        };
+        self.log(node, &format!("starts at {address}{skew}"));
         self.start(node)?;
         Ok(node)
     }
@@ -38,6 +44,9 @@ impl Cluster<'_> {
         let address = initial_address(number);
         self.hosts.insert(address, number);
         self.nodes.push(ClusterNode::new(id, address, clock, self.now));
+        if self.nodes.len() == self.setup.nodes {
+            self.log_setup();
+        }
         number
     }
 
@@ -112,7 +121,12 @@ impl Cluster<'_> {
 
     /// Sets a field of `config` for the nodes that start from now on.
     pub fn configure(&mut self, name: &str, value: impl Into<Value>) {
-        self.setup.config.insert(name.to_owned(), value.into());
+        let value = value.into();
+        self.log_text(format!(
+            "nodes that start from now on get {}",
+            wording::setting(name, &value)
+        ));
+        self.setup.config.insert(name.to_owned(), value);
     }
 
     /// Gives a node that is down a new address for its next start. Half of the new addresses sort
@@ -140,7 +154,7 @@ impl Cluster<'_> {
 
     /// Replaces a node's key file. A node that is paused or down reads the file when it returns.
     pub fn set_keys(&mut self, node: usize, text: &str) -> Result<(), CaseError> {
-        self.log(node, "gets a new key file");
+        self.log(node, &format!("gets the new key file {}", wording::key_file(text)));
         self.nodes[node].key_file = Some(text.to_owned());
         self.read_key_file(node)
     }
@@ -268,7 +282,7 @@ impl Cluster<'_> {
     /// Moves the wall clock of a node by that many milliseconds.
     pub fn step_clock(&mut self, number: usize, by: i64) {
         self.nodes[number].clock = self.nodes[number].clock.saturating_add(by);
-        self.log(number, &format!("has its clock stepped by {by} ms"));
+        self.log(number, &format!("has its wall clock stepped by {by:+} ms"));
     }
 }
 

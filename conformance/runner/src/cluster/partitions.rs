@@ -27,6 +27,19 @@ impl Cluster<'_> {
         self.cut_islands();
     }
 
+    /// Loses every datagram from one of the nodes `from` to one of the nodes `to`. Unlike after
+    /// [`Cluster::separate`], the nodes have no excuse for marking each other DEAD.
+    pub fn cut_links(&mut self, from: &[usize], to: &[usize]) {
+        self.log_text(format!("the links from {} to {} fail", self.ids(from), self.ids(to)));
+        self.network.cut(from, to);
+    }
+
+    /// Undoes [`Cluster::cut_links`].
+    pub fn heal_links(&mut self, from: &[usize], to: &[usize]) {
+        self.log_text(format!("the links from {} to {} heal", self.ids(from), self.ids(to)));
+        self.network.heal(from, to);
+    }
+
     /// Whether some nodes are separated from others.
     pub fn is_separated(&self) -> bool {
         !self.islands.is_empty()

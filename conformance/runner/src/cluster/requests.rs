@@ -57,13 +57,8 @@ impl Cluster<'_> {
         op: &str,
         body: Value,
     ) -> Result<Option<String>, CaseError> {
-        if let Some(key) = body["key"].as_str() {
-            let verb = match op {
-                "delete" => "deletes",
-                _ if body["registered"] == true => "registers",
-                _ => "writes",
-            };
-            self.log_write(node, verb, key);
+        if body["key"].is_string() {
+            self.log_write(node, &body);
         }
         self.call(node, |machine, adapter, now| machine.command(adapter, now, op, body))
     }
@@ -90,6 +85,7 @@ impl Cluster<'_> {
 
     /// Delivers a datagram from outside the cluster, from any source address.
     pub fn deliver(&mut self, from: SocketAddr, to: usize, bytes: &[u8]) -> Result<(), CaseError> {
+        self.log_input(from, to, bytes);
         self.arrive(from, to, DatagramInFlight::Foreign(bytes.to_vec()))
     }
 
@@ -101,6 +97,7 @@ impl Cluster<'_> {
         to: usize,
         bytes: &[u8],
     ) -> Result<Option<String>, CaseError> {
+        self.log_input(from, to, bytes);
         let mut reaction = None;
         self.call(to, |machine, adapter, now| {
             let effects = machine.datagram(adapter, now, from, bytes)?;

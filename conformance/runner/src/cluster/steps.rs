@@ -1,110 +1,253 @@
 //! Tells what happened in a cluster, step by step.
+//!
+//! A cluster keeps its actions for `simulate` and `search`. Within a test case, it also adds them to
+//! the case's [journal], which merges them with the case's expectations.
 
+use std::net::SocketAddr;
+
+use serde_json::Value;
 use simulation::time::Micros;
 
-use super::{Cluster, Report};
+use super::{Cluster, EPOCH, Report, SEEDS};
+use crate::journal::{self, Input, wording};
+use crate::notation::{self, Mark, Step};
 
-/// The explanation of a failure shows at most this many actions and this many reports.
-const EXCERPT_LENGTH: usize = 20;
+/// The explanation of a failure shows at most this many actions, unless a journal has them.
+const LAST_ACTIONS: usize = 20;
+/// The explanation of a failure has at most this many steps about reports. With more, a shortened
+/// script would lose the actions that caused them.
+const LAST_REPORTS: usize = 5;
+/// Of the writes at one time, only this many get a step of their own. The rest fill a store.
+const SINGLE_WRITES: usize = 4;
 
 /// Something that a case or scenario did to the cluster.
 #[derive(Debug, Clone)]
 pub(super) struct RecordedAction {
     at: Micros,
     text: String,
-    /// For a write, its subject and verb. Writes that share them and the time form one action.
-    write: Option<String>,
-    /// How many keys the action has written besides the key in `text`.
-    further_keys: usize,
+    /// For a write or deletion, how many have happened in a row at this time, including this one.
+    writes: usize,
 }
 
-/// An action or a report, as one line of text.
-struct Step {
-    at: Micros,
-    text: String,
+/// The same report of one or several nodes.
+struct ReportGroup {
+    first: Micros,
+    last: Micros,
+    nodes: Vec<String>,
+    what: String,
+}
+
+fn step(at: Micros, sentence: String) -> Step {
+    Step { mark: Mark::None, at_ms: Some(at.as_millis()), sentence }
 }
 
 impl RecordedAction {
     fn to_step(&self) -> Step {
-        let text = match self.further_keys {
-            0 => self.text.clone(),
-            1 => format!("{} and 1 more key", self.text),
-            count => format!("{} and {count} more keys", self.text),
+        step(self.at, self.text.clone())
+    }
+}
+
+impl ReportGroup {
+    fn to_step(&self) -> Step {
+        let Self { first, last, nodes, what } = self;
+        let sentence = match &nodes[..] {
+            [node] => format!("  {node} reports {what}"),
+            _ => format!(
+                "  {} report {what}, from {} ms on",
+                wording::list(nodes),
+                first.as_millis()
+            ),
         };
-        Step { at: self.at, text }
+        step(*last, sentence)
     }
 }
 
 impl Cluster<'_> {
+    /// Begins the cluster's part of the journal.
+    pub(super) fn log_setup(&self) {
+        journal::with(|journal| {
+            journal.begin_anew(Some(EPOCH));
+            self.setup_sentences().into_iter().for_each(|text| journal.note_setting(text));
+        });
+    }
+
     /// Records an action on a node, such as "is paused".
     pub(super) fn log(&mut self, node: usize, what: &str) {
         self.log_text(format!("{} {what}", self.nodes[node].id));
     }
 
     pub(super) fn log_text(&mut self, text: String) {
-        self.actions.push(RecordedAction { at: self.now, text, write: None, further_keys: 0 });
+        self.log_action(RecordedAction { at: self.now, text, writes: 0 });
     }
 
-    pub(super) fn log_write(&mut self, node: usize, verb: &str, key: &str) {
+    fn log_action(&mut self, action: RecordedAction) {
+        self.log_time();
+        journal::note(|| action.text.clone());
+        self.actions.push(action);
+    }
+
+    /// Gives the journal the cluster's time, which the journal needs for the next step.
+    pub(super) fn log_time(&self) {
+        journal::with(|journal| journal.set_time(self.now.as_millis()));
+    }
+
+    /// Adds a datagram from outside the cluster to the journal.
+    pub(super) fn log_input(&self, from: SocketAddr, to: usize, bytes: &[u8]) {
+        self.log_time();
+        journal::with(|journal| {
+            let name = Some(self.nodes[to].id.clone());
+            journal.note_input(|| Input {
+                from,
+                to: name,
+                wall: self.wall(),
+                bytes: bytes.to_vec(),
+            });
+        });
+    }
+
+    /// Records a request `set` or `delete` with these fields.
+    pub(super) fn log_write(&mut self, node: usize, body: &Value) {
         let at = self.now;
-        let write = format!("{} {verb}", self.nodes[node].id);
-        match self.actions.last_mut() {
-            Some(last) if last.at == at && last.write.as_ref() == Some(&write) => {
-                last.further_keys += 1;
+        let text = format!("{} {}", self.nodes[node].id, wording::command(body));
+        let last = self.actions.last_mut().filter(|last| last.at == at);
+        match last {
+            Some(last) if last.writes > SINGLE_WRITES => {
+                last.writes += 1;
+                let further = last.writes - SINGLE_WRITES;
+                last.text = format!("{further} further writes or deletions; in the last, {text}");
+                journal::with(|journal| journal.amend(last.text.clone()));
             }
             _ => {
-                let text = format!("{write} {}", key.escape_debug());
-                self.actions.push(RecordedAction { at, text, write: Some(write), further_keys: 0 });
+                let writes = last.map_or(0, |last| last.writes) + 1;
+                self.log_action(RecordedAction { at, text, writes });
             }
         }
     }
 
     /// Every action and every report so far, one line each.
     pub fn steps(&self) -> Vec<String> {
-        let reports = self.reports.iter().filter_map(|report| self.report_step(report));
-        format_in_order(self.actions.iter().map(RecordedAction::to_step).chain(reports))
+        let reports = self.reports.iter().filter_map(|report| self.group_of(report));
+        let actions = self.actions.iter().map(RecordedAction::to_step);
+        self.lines(actions.chain(reports.map(|group| group.to_step())), None)
     }
 
-    /// The last steps up to the time of a failure. Reports about entries appear only for `key`.
-    pub(super) fn steps_before(&self, at: Micros, key: Option<&str>) -> Vec<String> {
+    /// Returns the steps up to the failure of an expectation. Reports about entries appear only for
+    /// `key`. If a journal is kept, the journal gets the reports instead, and the result is empty.
+    pub(super) fn steps_before(
+        &self,
+        at: Micros,
+        key: Option<&str>,
+        expected: &str,
+    ) -> Vec<String> {
+        let reports = self.last_reports(at, key);
+        if journal::with(|journal| journal.conclude(at.as_millis(), reports.clone())).is_some() {
+            return Vec::new();
+        }
+
+        let actions = Vec::from_iter(self.actions.iter().filter(|action| action.at <= at));
+        let (omitted, last) = actions.split_at(actions.len().saturating_sub(LAST_ACTIONS));
+        let gap = omitted.last().map(|action| {
+            step(action.at, format!("… {} earlier actions are not shown", omitted.len()))
+        });
+
+        let steps =
+            gap.into_iter().chain(last.iter().map(|action| action.to_step())).chain(reports);
+        let failure = Step { mark: Mark::Failed, ..step(at, format!("expect {expected}")) };
+        self.lines(steps, Some(failure))
+    }
+
+    fn lines(&self, steps: impl Iterator<Item = Step>, failure: Option<Step>) -> Vec<String> {
+        let untimed = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
+        let mut steps =
+            Vec::from_iter(self.setup_sentences().into_iter().map(untimed).chain(steps));
+        steps.sort_by_key(|step| step.at_ms);
+        steps.extend(failure);
+        notation::lines(&steps)
+    }
+
+    /// Describes the nodes and the network.
+    fn setup_sentences(&self) -> Vec<String> {
+        let setup = &self.setup;
+        let names = Vec::from_iter(self.nodes.iter().take(setup.nodes).map(|node| node.id.clone()));
+        let nodes = match &names[..] {
+            [first, _, _, _, .., last] => format!("{} nodes, {first} to {last},", names.len()),
+            _ => wording::list(&names),
+        };
+        let seeds = wording::list(&names[..SEEDS.min(names.len())]);
+
+        let mut settings =
+            Vec::from_iter(setup.config.iter().map(|(name, value)| wording::setting(name, value)));
+        if setup.lease > Micros::ZERO {
+            settings.push(format!("lease {}", setup.lease.as_millis()));
+        }
+        if setup.saves_state {
+            settings.push("a state directory".to_owned());
+        }
+        let settings = if settings.is_empty() {
+            "default settings".to_owned()
+        } else {
+            format!("{}, and otherwise default settings", settings.join(", "))
+        };
+
+        let link = setup.link;
+        // Rounding turns 6.999999 into 7.
+        let percent = |share: f64| (share * 1e5).round() / 1e3;
+        vec![
+            format!(
+                "{nodes} start within the first second, at 10.0.0.1:9100 and the following hosts; \
+                 their seeds are {seeds}"
+            ),
+            format!("each node has {settings}"),
+            format!(
+                "the network has a median latency of {}, loses {} % and duplicates {} % of the \
+                 datagrams, and {} their order",
+                link.latency.median,
+                percent(link.loss.as_f64()),
+                percent(link.duplicate.as_f64()),
+                if setup.in_order { "keeps" } else { "can change" },
+            ),
+        ]
+    }
+
+    /// Returns the last reports up to `at`. Nodes that report the same in a row share a step.
+    fn last_reports(&self, at: Micros, key: Option<&str>) -> Vec<Step> {
         let is_relevant = |report: &&Report| {
             report.at <= at
                 && (report.event["event"] != "entry" || report.event["key"].as_str() == key)
         };
+
+        let mut groups: Vec<ReportGroup> = Vec::new();
         let reports = self.reports.iter().filter(is_relevant);
-        let reports: Vec<_> = reports.filter_map(|report| self.report_step(report)).collect();
-        let actions = self.actions.iter().filter(|action| action.at <= at);
-        let actions: Vec<_> = actions.map(RecordedAction::to_step).collect();
-
-        let omitted_actions = actions.len().saturating_sub(EXCERPT_LENGTH);
-        let omitted_reports = reports.len().saturating_sub(EXCERPT_LENGTH);
-        let last_actions = actions.into_iter().skip(omitted_actions);
-        let last_reports = reports.into_iter().skip(omitted_reports);
-        let mut lines = format_in_order(last_actions.chain(last_reports));
-
-        let omitted = omitted_actions + omitted_reports;
-        if omitted > 0 {
-            lines.insert(0, format!("({omitted} earlier steps are not shown)"));
+        for group in reports.filter_map(|report| self.group_of(report)) {
+            match groups.last_mut() {
+                Some(same) if same.what == group.what && !same.nodes.contains(&group.nodes[0]) => {
+                    same.last = group.last;
+                    same.nodes.extend(group.nodes);
+                }
+                _ => groups.push(group),
+            }
         }
-        lines
+
+        let (omitted, last) = groups.split_at(groups.len().saturating_sub(LAST_REPORTS));
+        let mut steps = Vec::from_iter(last.iter().map(ReportGroup::to_step));
+        if let (Some(first), [_, ..]) = (steps.first_mut(), omitted) {
+            first.sentence += " (earlier reports are not shown)";
+        }
+        steps
     }
 
     /// Describes a report, unless its kind of event explains no failure.
-    fn report_step(&self, Report { at, node, event }: &Report) -> Option<Step> {
-        let text = |name: &str| event[name].as_str().unwrap_or_default().escape_debug();
+    fn group_of(&self, Report { at, node, event }: &Report) -> Option<ReportGroup> {
         let what = match event["event"].as_str()? {
-            "member" => format!("{} is {}", text("id"), event["to"].as_str()?),
-            "entry" if event["deleted"] == true => format!("{} disappears", text("key")),
-            "entry" => format!("new value of {}", text("key")),
-            "synchronized" => "synchronized".to_owned(),
+            "member" => {
+                let id = event["id"].as_str().unwrap_or_default().escape_debug();
+                format!("that {id} is {}", event["to"].as_str()?)
+            }
+            "entry" if event["deleted"] == true => format!("that {} is gone", event["key"]),
+            "entry" => format!("a new value of {}", event["key"]),
+            "synchronized" => "being synchronized".to_owned(),
             _ => return None,
         };
-        Some(Step { at: *at, text: format!("  {}: {what}", self.nodes[*node].id) })
+        Some(ReportGroup { first: *at, last: *at, nodes: vec![self.nodes[*node].id.clone()], what })
     }
-}
-
-fn format_in_order(steps: impl Iterator<Item = Step>) -> Vec<String> {
-    let mut steps: Vec<_> = steps.collect();
-    steps.sort_by_key(|step| step.at);
-    steps.iter().map(|step| format!("{:>9.3} s  {}", step.at.as_seconds(), step.text)).collect()
 }

@@ -215,6 +215,8 @@ pub struct Implementation {
     pub is_sealed: bool,
     /// Whether its known failures cover only the cases that they name.
     pub is_strict: bool,
+    /// Whether the outcomes of test cases that pass keep their steps (`--verbose`).
+    pub is_verbose: bool,
     /// Time limits and parallel cases.
     pub limits: Limits,
     /// The time that building and starting took.
@@ -240,6 +242,7 @@ impl Implementation {
             build: None,
             is_sealed: false,
             is_strict: false,
+            is_verbose: false,
             limits: Limits::default(),
             setup: SetupClock::default(),
         }

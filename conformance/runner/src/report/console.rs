@@ -13,7 +13,7 @@ use super::crash::{self, Crash};
 use super::description::{describe, describe_on, heading};
 use super::facts::{self, Depth, Fact, clip};
 use super::standing::{ProfileRow, Standing, further_not_run};
-use super::{Screen, adapter, common_causes, in_order, matrix, printable, shorten};
+use super::{Screen, adapter, common_causes, datagram, in_order, matrix, printable, shorten};
 use crate::run::{
     Conformance, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, Retry, StatusCounts,
 };
@@ -38,6 +38,8 @@ const SKIP_DETAIL_LINES: usize = 12;
 // The number of characters to which other texts are shortened.
 const MAX_KNOWN_REASON: usize = 150;
 const MAX_KEY_FACT: usize = 170;
+/// A datagram of the usual 1,400 bytes fits into a step of a pass.
+const MAX_STEP: usize = 1_500;
 const MAX_UNCONFIRMED: usize = 300;
 const MAX_NOT_RUN_REASON: usize = 8_000;
 
@@ -95,7 +97,8 @@ impl Layout {
         let mut listed = problems.clone();
         let crash = listed.iter().position(|problem| !is_short && Crash::of(problem).is_some());
         let crash = crash.map(|index| listed.remove(index));
-        let mut sections = self.problems(results, &listed, seed);
+        let mut sections = self.passes(results);
+        sections.extend(self.problems(results, &listed, seed));
 
         let mut notes = remarks(results);
         match results.mode {
@@ -145,6 +148,19 @@ impl Layout {
         let style =
             if results.exit_status() == 0 { Style::new().green() } else { Style::new().red() };
         format!("{}\n", style.force_styling(self.screen.has_colors).apply_to(totals(results, seed)))
+    }
+
+    /// Shows the steps of each test case that has passed, if the run has kept them.
+    fn passes(self, results: &Results) -> Vec<String> {
+        let kept = |outcome: &&Outcome| {
+            outcome.script.is_some() && outcome.status() == OutcomeStatus::Pass
+        };
+        let describe = |outcome: &Outcome| {
+            let lines = outcome.script_lines(datagram::without_time).join("\n");
+            let facts = [("steps", clip(&lines, usize::MAX, MAX_STEP))];
+            block(self.screen, &heading(outcome), if lines.is_empty() { &[] } else { &facts })
+        };
+        results.outcomes.iter().filter(kept).map(describe).collect()
     }
 
     /// Describes the first problems, one in each section, and counts the rest.
@@ -257,7 +273,7 @@ fn keep_first_of_each<T: Copy, K: Ord>(items: &mut Vec<T>, key: impl Fn(T) -> K)
 fn key_facts(problem: &Outcome, seed: u64) -> Vec<Fact> {
     let wanted = [
         "adapter", "rule", "problem", "missing", "error", "at fault", "expected", "actual",
-        "cause", "replay",
+        "replay",
     ];
     let mut facts: Vec<Fact> = Vec::new();
     for (label, text) in facts::of(problem, seed, Depth::Normal) {

@@ -2,10 +2,12 @@
 //! bundles all show these facts, and differ only in their [`Depth`].
 
 use super::{adapter, datagram, shorten};
+use crate::cases::Needs;
 use crate::implementation::cargo;
 use crate::implementation::command::excerpt::Excerpt;
 use crate::implementation::command::quote;
 use crate::interop::ClusterEvidence;
+use crate::notation;
 use crate::run::{Coverage, Outcome};
 use crate::text::counted;
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
@@ -21,7 +23,7 @@ const MAX_SUMMARY: usize = 300;
 pub enum Depth {
     /// About six lines: the rule, the difference and the most telling datagram.
     Brief,
-    /// About twenty lines, including the end of the node's log and the replay command.
+    /// About one screen, including the shortened steps, the end of the node's log and the replay command.
     Normal,
     /// Everything except the whole transcript.
     Full,
@@ -52,7 +54,13 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
 
     for (label, text) in &mut facts {
         let height = depth.pick([2, 30, usize::MAX]);
-        let widths = if *label == "datagrams" { [230, 450, 1_500] } else { [150, 600, usize::MAX] };
+        let widths = match *label {
+            // They are already shortened, by a rule that keeps the line that failed.
+            "steps" => continue,
+            "datagrams" => [230, 450, 1_500],
+            "purpose" | "about" => [usize::MAX; 3],
+            _ => [150, 600, usize::MAX],
+        };
         *text = clip(text, height, depth.pick(widths));
     }
 
@@ -150,7 +158,9 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
     let Violation { requirement, expected, actual, steps, evidence, .. } = violation;
     let datagrams = match &evidence[..] {
         // In a cluster, the last datagrams are usually idle heartbeats, and the steps explain more.
-        [] if !steps.is_empty() => &[],
+        [] if !steps.is_empty() && outcome.needs == Needs::Cluster => &[],
+        // The last datagrams are those of another generated sequence.
+        [] if !outcome.checked.model.findings.is_empty() => &[],
         [] if transcript.len() == 1 => transcript,
         [] => last(transcript, depth.pick([0, 4, 12])),
         culprits => &culprits[..culprits.len().min(depth.pick([1, 4, usize::MAX]))],
@@ -159,28 +169,38 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
         ("rule", format!("{requirement} {}", requirement.requirement().sentence)),
         ("expected", expected.clone()),
         ("actual", actual.clone()),
-        ("cause", possible_cause(violation, outcome).unwrap_or_default()),
-        ("steps", abridge(steps, depth.pick([0, 30, usize::MAX]))),
+        ("purpose", purpose(violation, outcome, depth).unwrap_or_default()),
+        (
+            "about",
+            outcome.description.clone().filter(|_| depth != Depth::Brief).unwrap_or_default(),
+        ),
+        ("steps", shown_steps(steps, outcome, depth)),
         ("datagrams", lines_of(datagrams)),
     ]
 }
 
-/// Names the bug that a vector detects, unless a crash or another rule has failed the vector.
-fn possible_cause(violation: &Violation, outcome: &Outcome) -> Option<String> {
-    let fault = outcome.vector_fault.as_ref()?;
-    let is_own_rule = violation.requirement == outcome.requirements.first()?.as_str();
-    (is_own_rule && !outcome.has_crashed).then(|| format!("possibly a node that {fault}"))
+/// Names the bug that the case was written for, unless a crash or another rule has failed the case.
+/// A brief failure has room for this only if the case is a single vector.
+fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<String> {
+    let fault = if depth == Depth::Brief { &outcome.vector_fault } else { &outcome.fault };
+    let fault = fault.as_ref().filter(|fault| !fault.is_empty())?;
+    let is_own_rule = outcome.requirements.iter().any(|id| violation.requirement == id.as_str());
+    (is_own_rule && !outcome.has_crashed).then(|| {
+        format!("this case was written to detect a node that {fault}; other bugs can fail it too")
+    })
 }
 
-/// Returns at most `count` lines. The first step stays, because it says how the nodes started.
-fn abridge(steps: &[String], count: usize) -> String {
-    match steps {
-        [first, rest @ ..] if steps.len() > count && count > 2 => {
-            let end = last(rest, count - 2);
-            let omitted = rest.len() - end.len();
-            format!("{first}\n… {omitted} more steps, which --bundle DIR saves\n{}", end.join("\n"))
+fn shown_steps(steps: &[String], outcome: &Outcome, depth: Depth) -> String {
+    match depth {
+        Depth::Brief => String::new(),
+        Depth::Normal => {
+            let whole = match outcome.vector_fault {
+                Some(_) => format!("`explain {} --no-run` shows", outcome.case),
+                None => "--bundle DIR saves".to_owned(),
+            };
+            notation::shorten(steps, &whole).join("\n")
         }
-        _ => last(steps, count).join("\n"),
+        Depth::Full => steps.join("\n"),
     }
 }
 
@@ -192,7 +212,8 @@ fn of_model(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         let status = alone.status().name().to_uppercase();
         let summary = format!("{status} {}: {}", finding.check, alone.summary());
         // The last step says how to replay the sequence.
-        let steps = last(&finding.violation.steps, depth.pick([0, 1, usize::MAX]));
+        let steps = notation::shorten(&finding.violation.steps, "--json FILE has");
+        let steps = last(&steps, depth.pick([0, 1, usize::MAX]));
         facts.push(("also", steps.iter().fold(summary, |text, step| text + "\n" + step)));
     }
 
@@ -304,20 +325,33 @@ mod tests {
         assert_eq!(fact(&outcome, "node log").unwrap(), "boom\n 1\n…\n 4\n 5\n 6\n 7");
     }
 
-    #[test]
-    fn only_a_vector_that_fails_its_own_rule_names_a_possible_cause() {
+    fn failure(id: &str, violation: Violation) -> Outcome {
         let suite = cases::quick(1);
+        let case = suite.iter().find(|case| case.id == id).unwrap();
         let node = Implementation::named("node", String::new());
-        let cause = |id: &str, rule: &'static str| {
-            let case = suite.iter().find(|case| case.id == id).unwrap();
-            let outcome = run::run_case(&node, case, || Verdict::fail(rule, "x", "y"));
-            assert!(outcome.is_problem(), "{id}");
-            fact(&outcome, "cause")
-        };
+        run::run_case(&node, case, || Verdict::Fail(Box::new(violation)))
+    }
 
-        let named = cause("MGP1-SYN-003/string-forms", "MGP1-SYN-003").unwrap();
-        assert!(named.starts_with("possibly a node that "), "{named}");
-        assert_eq!(cause("MGP1-SYN-003/string-forms", "MGP1-LIV-001"), None);
-        assert_eq!(cause("MGP1-JSN-004/datagrams", "MGP1-JSN-004"), None);
+    #[test]
+    fn a_case_that_fails_its_own_rule_says_what_it_was_written_to_detect() {
+        let purpose = |id, rule| fact(&failure(id, Violation::new(rule, "x", "y")), "purpose");
+
+        for (id, rule) in [
+            ("MGP1-SYN-003/string-forms", "MGP1-SYN-003"),
+            ("MGP1-JSN-004/datagrams", "MGP1-JSN-004"),
+        ] {
+            let text = purpose(id, rule).unwrap();
+            assert!(text.starts_with("this case was written to detect a node that "), "{text}");
+        }
+        assert_eq!(purpose("MGP1-SYN-003/string-forms", "MGP1-LIV-001"), None);
+    }
+
+    #[test]
+    fn a_later_failure_has_no_steps_and_no_text_about_its_rust_case() {
+        let steps = vec!["a step".to_owned()];
+        let violation = Violation { steps, ..Violation::new("MGP1-JSN-004", "x", "y") };
+        let facts = of(&failure("MGP1-JSN-004/datagrams", violation), 1, Depth::Brief);
+        let labels = Vec::from_iter(facts.into_iter().map(|(label, _)| label));
+        assert_eq!(labels, ["rule", "expected", "actual"]);
     }
 }

@@ -28,10 +28,13 @@ pub fn report(results: &Results, about: &About, cases: &[Case]) -> Value {
 
     let faults: BTreeMap<&str, &str> =
         cases.iter().map(|case| (case.id.as_str(), case.fault.as_str())).collect();
+    // Finding the program takes system calls, which thousands of outcomes should not repeat.
+    let program = facts::program();
+    let replay = &|outcome: &Outcome| format!("{program} {}", outcome.replay_arguments(about.seed));
     let outcomes: Vec<Value> = results
         .outcomes
         .iter()
-        .map(|outcome| describe(outcome, faults.get(outcome.case.as_str()).copied()))
+        .map(|outcome| describe(outcome, faults.get(outcome.case.as_str()).copied(), replay))
         .collect();
     json!({
         "report": 1,
@@ -83,6 +86,7 @@ fn interop_report(results: &Results, about: &About) -> Value {
 /// Describes one scenario in one cluster.
 fn cell(outcome: &Outcome, seed: u64) -> Value {
     let first = outcome.first_attempt.as_deref();
+    let replay = facts::replay_command(outcome, seed);
     let fields = json!({
         "id": outcome.case,
         "status": outcome.status(),
@@ -92,7 +96,8 @@ fn cell(outcome: &Outcome, seed: u64) -> Value {
         "note": outcome.notes(),
         "firstAttempt": first.map(|first| Details::of(first).reason),
         "firstAttemptCell": first.map(|first| cell(first, seed)),
-        "repeat": facts::replay_command(outcome, seed),
+        "repeat": replay,
+        "replay": replay,
     });
     merged(merged(fields, attempts(outcome)), json!(outcome.cluster))
 }
@@ -163,7 +168,7 @@ pub fn requirement(requirement: &Requirement) -> Value {
     value
 }
 
-fn describe(outcome: &Outcome, fault: Option<&str>) -> Value {
+fn describe(outcome: &Outcome, fault: Option<&str>, replay: &dyn Fn(&Outcome) -> String) -> Value {
     let (kept, left_out) = shown(outcome, PASSED_DATAGRAMS);
     let longest = if is_brief(outcome) { PASSED_BYTES } else { usize::MAX };
     let datagrams = Vec::from_iter(kept.into_iter().map(|logged| datagram::value(logged, longest)));
@@ -178,8 +183,16 @@ fn describe(outcome: &Outcome, fault: Option<&str>) -> Value {
         "milliseconds": outcome.took.as_secs_f64() * 1_000.0,
         "datagrams": datagrams,
         "datagramsLeftOut": left_out,
+        "replay": replay(outcome),
     });
 
+    if let Some(description) = &outcome.description {
+        value["description"] = json!(description);
+    }
+    let script = outcome.script_lines(datagram::without_time);
+    if !script.is_empty() {
+        value["steps"] = json!(script);
+    }
     if let Some(suspicion) = adapter::suspicion(outcome) {
         value["adapter"] = json!(suspicion);
     }
@@ -206,7 +219,7 @@ fn describe(outcome: &Outcome, fault: Option<&str>) -> Value {
     }
 
     if let Some(first) = &outcome.first_attempt {
-        value["firstAttempt"] = describe(first, fault);
+        value["firstAttempt"] = describe(first, fault, replay);
     }
     merged(merged(value, attempts(outcome)), json!(Details::of(outcome)))
 }

@@ -70,6 +70,12 @@ impl Ticker {
         lock(&self.announced).values().cloned().collect()
     }
 
+    /// Reports a test case that the plan does not count.
+    pub(crate) fn end_uncounted(&self, outcome: &Outcome) {
+        let _running = lock(&self.running);
+        self.print_lines(&self.announce(outcome));
+    }
+
     /// Returns the lines to print about an outcome.
     fn announce(&self, outcome: &Outcome) -> String {
         if let Some(crash) = Crash::of(outcome) {

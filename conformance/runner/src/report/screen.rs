@@ -60,6 +60,11 @@ impl Screen {
     /// Returns `text` as [`printable`] lines, which wrap between words and are indented by the width
     /// of `label`. The first line begins with `label`, which must already be safe to print.
     pub(crate) fn fill(self, label: &str, text: &str) -> String {
+        self.fill_columns(label, text, 0)
+    }
+
+    /// Works like [`Self::fill`], but a line continues at or after `column` of the text.
+    pub(super) fn fill_columns(self, label: &str, text: &str, column: usize) -> String {
         let text = printable(text);
         let margin = measure_text_width(label);
         // Without this indentation, a continuation would look like the next line of the text.
@@ -67,7 +72,8 @@ impl Screen {
 
         let mut rows = Vec::new();
         for line in text.lines() {
-            let hanging = line.len() - line.trim_start_matches(' ').len() + step;
+            let indentation = line.len() - line.trim_start_matches(' ').len();
+            let hanging = indentation.max(column) + step;
             match self.width {
                 Some(width) if width >= margin + hanging + MIN_COLUMN => {
                     rows.extend(wrap(line, width - margin, hanging));
@@ -149,6 +155,12 @@ mod tests {
     fn a_continuation_is_indented_more_than_the_next_line() {
         let text = NARROW.fill("", "the first line is too long\n  and so is the second line");
         assert_eq!(text, "the first line is too\n  long\n  and so is the second\n    line\n");
+    }
+
+    #[test]
+    fn a_step_continues_in_the_column_of_its_sentence() {
+        let text = NARROW.fill_columns("", "FAIL  expect a PONG for the PING", 6);
+        assert_eq!(text, "FAIL  expect a PONG for\n        the PING\n");
     }
 
     #[test]

@@ -8,6 +8,7 @@
 //! breakdowns the run gives up.
 
 mod monitored;
+mod recorded;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -15,6 +16,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::monitored::Monitored;
+use self::recorded::Recorded;
 use super::case::run_case;
 use super::outcome::status::OutcomeStatus;
 use super::outcome::{CHECKED_REPLAYS, History, Outcome};
@@ -22,13 +24,11 @@ use super::precondition::blame_precondition;
 use super::progress::Progress;
 use super::results::{NotRun, Part, Results};
 use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};
-use crate::checks;
 use crate::implementation::adapter::diagnosis::{
     AdapterFindings, Mistake, diagnose, diagnose_decoder,
 };
 use crate::implementation::adapter::fields::FieldWatcher;
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
-use crate::implementation::adapter::recording::RecordingAdapter;
 use crate::implementation::{Adapter, AdapterError, Implementation, Transport};
 use crate::lock;
 use crate::oracle::pattern::excerpt;
@@ -379,9 +379,9 @@ impl AdapterRun<'_> {
             (_, Some(blocker)) => Outcome::blocked(format!("{blocker} must pass first")),
             (Procedure::Adapter(procedure), None) => {
                 let mut watcher = FieldWatcher::new(&mut monitored);
-                let mut recording = RecordingAdapter::new(&mut watcher);
-                let (verdict, checked) = checks::record(|| procedure(&mut recording));
-                let transcript = recording.into_datagrams();
+                let is_verbose = self.implementation.is_verbose;
+                let Recorded { verdict, checked, transcript, script } =
+                    recorded::run(case, procedure, &mut watcher, is_verbose);
                 let missing_field = checked.missing_field().or(watcher.missing());
 
                 let profiles = &self.implementation.profiles;
@@ -390,6 +390,7 @@ impl AdapterRun<'_> {
                     adapter: AdapterFindings { missing_field, mistakes: Vec::new() },
                     checked,
                     transcript,
+                    script,
                     log: monitored.adapter.take_log(),
                     ..monitored.explain(verdict)
                 }

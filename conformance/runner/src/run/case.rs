@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use super::known_failures::apply_known_failures;
 use super::outcome::{Omission, Outcome};
-use crate::cases::{Case, Procedure, UdpTimeline};
+use crate::cases::{Case, Description, Procedure, UdpTimeline};
 use crate::implementation::Implementation;
 use crate::spec::requirements;
 use crate::verdict::Verdict;
@@ -49,7 +49,10 @@ fn panic_message(panic: &(dyn Any + Send)) -> &str {
 
 /// Names the implementation and the test case in an outcome, and applies the known failures.
 pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: Outcome) -> Outcome {
-    if !bare.is_problem() {
+    if bare.is_problem() {
+        bare.fault = Some(case.fault.clone());
+        bare.description = first_paragraph(&case.description);
+    } else {
         bare.log = None;
     }
 
@@ -68,6 +71,14 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: O
     outcome.note_shortfall();
     apply_known_failures(&mut outcome, &implementation.known_failures);
     outcome
+}
+
+/// Further paragraphs describe the cases that a case repeats, which a failure names by itself.
+fn first_paragraph(description: &Description) -> Option<String> {
+    match description {
+        Description::Prose(text) => text.lines().next().map(str::to_owned),
+        Description::None | Description::Script(_) => None,
+    }
 }
 
 /// Returns the bug that a vector detects. A broader case can fail for too many other reasons.

@@ -117,6 +117,7 @@ pub(in crate::run) fn blame_precondition(
         }
         // The model and a control agree, so the case has only seen a consequence.
         Some(mut cause) => {
+            cause.steps.clone_from(&symptom.steps);
             cause.steps.push(format!(
                 "the case relies on this rule, so its check of {} failed too: expected {}, got {}",
                 symptom.requirement, symptom.expected, symptom.actual
@@ -150,7 +151,11 @@ pub(in crate::run) fn blame_dependent(
                 // A warning keeps its own evidence, and changes only its requirement.
                 Verdict::Fail(_) if symptom.is_warning() => Violation { requirement, ..*symptom },
                 // The control shows the bug with nothing else involved, so its evidence is clearer.
-                Verdict::Fail(cause) if cause.requirement == requirement => {
+                Verdict::Fail(mut cause) if cause.requirement == requirement => {
+                    let id = &control.id;
+                    cause
+                        .steps
+                        .push(format!("this is the failure of {id}, on which the case relies"));
                     Violation { symptom: Some(symptom.requirement), ..*cause }
                 }
                 // For example, the adapter lacks `stop`, so its nodes cannot hand off their writes.

@@ -7,6 +7,11 @@ use super::results::{NotRun, Results};
 pub trait Progress: Sync {
     /// Reports how many test cases all groups of an implementation have together.
     fn plan(&self, _implementation: &str, _cases: usize) {}
+    /// Returns whether the totals count the test case with this id. A case that runs only because
+    /// other cases need it is not announced either.
+    fn counts(&self, _case: &str) -> bool {
+        true
+    }
     /// Reports that a group of test cases starts.
     fn begin(&self, implementation: &str, transport: &str, cases: usize);
     /// Reports that a test case has finished.

@@ -132,7 +132,8 @@ fn run_one(
     }
 
     let through_adapter = if adapter.is_some() { adapter_cases.len() } else { 0 };
-    progress.plan(&implementation.name, through_adapter + udp_cases.len());
+    let over_udp = udp_cases.iter().filter(|case| progress.counts(&case.id)).count();
+    progress.plan(&implementation.name, through_adapter + over_udp);
 
     let mut adapter_time = began.elapsed();
     let mut udp = UdpSession::new(implementation, slowdown, deadline, progress);

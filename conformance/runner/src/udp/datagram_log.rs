@@ -14,6 +14,8 @@ use super::blockers::{Blockers, Scope};
 use super::reporting::Reporters;
 use crate::blame::{blame_acceptance, has_invalid_part};
 use crate::checks::{self, CheckedRequirements};
+use crate::journal::Journal;
+use crate::journal::seal::name_broken_seal;
 use crate::lock;
 use crate::oracle::{self, Decoded, Key, TrafficChecker, sealed};
 use crate::spec::message::wall_ms;
@@ -83,6 +85,8 @@ impl TrafficCheckers {
 #[derive(Clone)]
 pub struct DatagramLog {
     started: Instant,
+    /// The steps of the case, on the clock of its datagrams.
+    journal: Journal,
     checkers: Arc<TrafficCheckers>,
     blockers: Arc<Blockers>,
     state: Arc<Mutex<LogState>>,
@@ -111,8 +115,10 @@ struct LogState {
 impl DatagramLog {
     /// An empty log of a case.
     pub fn new(checkers: Arc<TrafficCheckers>) -> Self {
+        let started = Instant::now();
         Self {
-            started: Instant::now(),
+            started,
+            journal: Journal::in_real_time(started),
             checkers,
             blockers: Arc::default(),
             state: Arc::default(),
@@ -122,6 +128,20 @@ impl DatagramLog {
 
     pub(super) fn with_blockers(self, blockers: Arc<Blockers>) -> Self {
         Self { blockers, ..self }
+    }
+
+    /// Returns a log that checks nothing and keeps its own datagrams, but shares this journal.
+    pub(super) fn unchecked(&self) -> Self {
+        Self { journal: self.journal.clone(), ..Self::new(Arc::default()) }
+    }
+
+    pub(super) fn journal(&self) -> &Journal {
+        &self.journal
+    }
+
+    /// Returns the journal, unless this is the log of a peer in the background.
+    pub(super) fn journal_of_peer(&self) -> Option<&Journal> {
+        (!self.is_background).then_some(&self.journal)
     }
 
     /// Returns why the attempt should end now. Every wait checks this.
@@ -350,7 +370,9 @@ impl DatagramLog {
 
 /// Returns what is wrong with a datagram, whichever node has sent it.
 pub(super) fn violation_of_any_sender(datagram: &[u8]) -> Option<Violation> {
-    oracle::check_datagram(&sealed::readable(datagram), &oracle::Sender::default(), None).err()
+    let result =
+        oracle::check_datagram(&sealed::readable(datagram), &oracle::Sender::default(), None);
+    result.err().map(|violation| name_broken_seal(datagram, violation))
 }
 
 #[cfg(test)]

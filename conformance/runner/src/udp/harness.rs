@@ -5,6 +5,7 @@
 //! whether another bug explains the case's failure.
 
 pub(super) mod attempt;
+mod narration;
 mod peers;
 mod starts;
 mod waiting;
@@ -18,6 +19,7 @@ use super::order::InputOrder;
 use super::{DatagramLog, Node, Nodes};
 use crate::implementation::node::exit::Exit;
 use crate::implementation::{Timing, shortage};
+use crate::journal::{self, Journal, wording};
 use crate::lock;
 use crate::spec::requirements;
 use crate::verdict::{CaseError, Violation};
@@ -111,6 +113,11 @@ impl<'a> UdpHarness<'a> {
         self.log.clone()
     }
 
+    /// Returns the steps that the case has taken so far.
+    pub(crate) fn journal(&self) -> &Journal {
+        self.log.journal()
+    }
+
     /// Returns the nodes that the case has started or shared so far.
     pub fn used_nodes(&self) -> Vec<Arc<Node>> {
         lock(&self.used).clone()
@@ -159,7 +166,7 @@ impl<'a> UdpHarness<'a> {
     /// violation counts like any other.
     pub(crate) fn control_run<T>(&self, control: impl FnOnce(&Self) -> T) -> T {
         let side_harness = Self::new(self.case, self.nodes);
-        let result = control(&side_harness);
+        let result = journal::keep(side_harness.journal(), || control(&side_harness));
 
         self.log.adopt_proofs(&side_harness.log);
         let has_exited = |node: &Arc<Node>| node.process().has_exited_on_its_own();
@@ -231,6 +238,7 @@ impl<'a> UdpHarness<'a> {
     /// settings.
     pub(crate) fn with_node<T>(&self, node: &Arc<Node>, work: impl FnOnce() -> T) -> T {
         *lock(&self.only_node) = Some(Arc::clone(node));
+        self.journal().note("the suite begins to repeat another case on this node".to_owned());
         let result = work();
         *lock(&self.only_node) = None;
         result
@@ -241,6 +249,8 @@ impl<'a> UdpHarness<'a> {
         self.log.allow_all_keys(node.address);
         if let Some(key_file) = &node.key_file {
             key_file.write(text);
+            let keys = wording::key_file(text);
+            self.journal().note(format!("{} gives the node {keys}", key_file.replacement()));
         }
     }
 }

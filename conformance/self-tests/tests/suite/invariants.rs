@@ -76,7 +76,7 @@ fn a_deletion_that_is_acknowledged_and_ignored_is_found() {
 
     assert_eq!(violated(&result)[0], (Invariant::LocalWrite, "MGP1-STO-009"));
     let steps = result.violation().unwrap().steps;
-    assert!(steps.iter().any(|step| step.ends_with("n-0 deletes k")), "{steps:#?}");
+    assert!(steps.iter().any(|step| step.ends_with(r#"n-0 deletes "k""#)), "{steps:#?}");
 }
 
 #[test]

@@ -142,11 +142,11 @@ fn break_link(cluster: &mut Cluster<'_>, [a, b]: [usize; 2]) -> Result<CheckResu
     let time = cluster.detection_time();
     for _ in 0..DETOUR_ATTEMPTS {
         let seen = cluster.reports.len();
-        cluster.network().cut(&[a], &[b]);
-        cluster.network().cut(&[b], &[a]);
+        cluster.cut_links(&[a], &[b]);
+        cluster.cut_links(&[b], &[a]);
         cluster.run_for(time)?;
-        cluster.network().heal(&[a], &[b]);
-        cluster.network().heal(&[b], &[a]);
+        cluster.heal_links(&[a], &[b]);
+        cluster.heal_links(&[b], &[a]);
 
         if cluster.reports.drain(seen..).all(|report| report.event["to"] != "DEAD") {
             return Ok(CheckResult::Held);

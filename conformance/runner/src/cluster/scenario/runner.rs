@@ -11,9 +11,10 @@ use super::{Scenario, ScenarioEvent, ScenarioResult, Write};
 use crate::cluster::invariants::{Batch, InvariantChecker};
 use crate::cluster::{Cluster, SEEDS, Setup};
 use crate::implementation::Adapter;
+use crate::journal::unlisted;
 use crate::oracle::sealed::key_line;
 use crate::spec::requirements::reason_not_to_judge;
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, Violation};
 
 /// Seconds after the end of a scenario in which the nodes must converge.
 const CONVERGE_WITHIN: u64 = 120;
@@ -61,6 +62,7 @@ impl Scenario {
             && self.twins
         {
             last.id.clone_from(&first.id);
+            cluster.log_text("the last node has the same id as the first".to_owned());
         }
 
         let result =
@@ -70,7 +72,7 @@ impl Scenario {
         }
 
         // Without this, a search would fill the adapter's memory.
-        let cleanup = (0..self.nodes).try_for_each(|node| cluster.kill(node));
+        let cleanup = unlisted(|| (0..self.nodes).try_for_each(|node| cluster.kill(node)));
         let profiles = cluster.support.profiles();
         match result {
             // A datagram that violates an unclaimed requirement must not cut the scenario short.
@@ -229,8 +231,10 @@ impl<'s> ScenarioPlayer<'s> {
         let wrong_deaths = cluster.wrong_deaths.len();
 
         let (failed, coverage) = self.checker.finish(cluster, self.has_lost_seeds)?;
-        let explanation =
-            failed.first().map(|check| cluster.steps_before(check.at, check.key.as_deref()));
+        let explanation = failed.first().map(|check| {
+            let expected = Violation::from(check).expected;
+            cluster.steps_before(check.at, check.key.as_deref(), &expected)
+        });
         Ok(ScenarioResult {
             failed,
             coverage,

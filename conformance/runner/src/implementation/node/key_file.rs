@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use tempfile::{NamedTempFile, TempDir};
 
+use crate::journal;
 use crate::oracle::Keyring;
 use crate::oracle::sealed::key_line;
 
@@ -91,8 +92,15 @@ impl KeyFile {
         }
     }
 
+    /// Returns how [`Self::write`] replaces the text.
+    pub(crate) fn replacement(&self) -> Replacement {
+        self.0.replacement
+    }
+
     /// Sets the file's modification time, as restoring a backup does.
     pub(crate) fn set_modified(&self, time: SystemTime) {
+        let age = time.elapsed().unwrap_or_default().as_secs();
+        journal::note(|| format!("the key file gets a modification time of {age} s ago"));
         let file = std::fs::File::options().write(true).open(self.path());
         if let Err(error) = file.and_then(|file| file.set_modified(time)) {
             self.0.problem.get_or_init(|| describe(&error));
@@ -106,6 +114,7 @@ impl KeyFile {
 
     /// Deletes the file while its nodes are still running.
     pub fn delete(&self) {
+        journal::note(|| "the key file is deleted".to_owned());
         // A file that is already missing is what the caller wants.
         let _ = std::fs::remove_file(self.path());
     }

@@ -235,7 +235,7 @@
   function factRows(pairs, crashed) {
     const log = content => el('pre', { class: 'log', tabindex: '0' }, content);
     const content = (label, text) => label === 'node log' ? el('details', { open: crashed }, el('summary', {}, data.interop ? text.split('\n')[0] : plural(text.split('\n').length, 'line')), log(text))
-      : ['steps', 'datagrams'].includes(label) ? log(text.split('\n').map(line => el('span', { class: `row of-${label}` }, line))) : sentence(text);
+      : ['steps', 'datagrams'].includes(label) ? log(text.split('\n').map(line => el('span', { class: `row of-${label}${line.startsWith('FAIL') ? ' failed' : ''}` }, line))) : sentence(text);
     return pairs.map(([label, text]) => [el('dt', {}, capitalized(label)),
       el('dd', {}, content(label, text))]);
   }

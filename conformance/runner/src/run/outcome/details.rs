@@ -18,7 +18,7 @@ pub struct Details {
     /// What the implementation did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub actual: Option<String>,
-    /// What led to a violation in a cluster, one line for each step.
+    /// What led to the violation, one line for each step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
     /// The reason that the implementation file gives for this known failure.

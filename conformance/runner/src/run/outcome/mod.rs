@@ -4,12 +4,14 @@ pub(super) mod attempt;
 pub(crate) mod cluster_evidence;
 pub mod details;
 mod findings;
+pub(super) mod script;
 pub(super) mod status;
 
 use std::time::Duration;
 
 use self::attempt::{RecordedAttempt, Retry};
 use self::cluster_evidence::ClusterEvidence;
+use self::script::Script;
 use self::status::OutcomeStatus;
 use crate::cases::{Level, Needs};
 use crate::checks::{CheckedRequirements, Shortfall};
@@ -41,6 +43,12 @@ pub struct Outcome {
     pub case: String,
     /// The bug that the test case detects, if the case checks one whole vector.
     pub vector_fault: Option<String>,
+    /// The bug that the test case was written to detect, if the case did not pass.
+    pub fault: Option<String>,
+    /// What a test case that is written in Rust does and expects, if the case did not pass.
+    pub description: Option<String>,
+    /// The steps of a pass, if the run is verbose.
+    pub script: Option<Box<Script>>,
     /// How much the test case relies on behavior that other cases test.
     pub level: Level,
     /// The ids of the requirements that the test case lists.
@@ -160,6 +168,9 @@ impl Outcome {
             needs,
             case: String::new(),
             vector_fault: None,
+            fault: None,
+            description: None,
+            script: None,
             level: Level::Behaviour,
             requirements: Vec::new(),
             checked: CheckedRequirements::default(),

@@ -10,9 +10,11 @@ use super::transcript;
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
 use crate::implementation::node::start_limit::Permit;
+use crate::journal::{self, Journal};
 use crate::lock;
 use crate::run::case::run_case;
 use crate::run::outcome::attempt::Cause;
+use crate::run::outcome::script::Script;
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{CHECKED_REPLAYS, History, Outcome};
 use crate::run::precondition::blame_dependent;
@@ -155,7 +157,10 @@ impl<'a> CaseRunner<'a> {
             harness = harness.with_short_timeouts();
         }
 
-        let mut attempt = harness.run(procedure);
+        let is_verbose = self.implementation.is_verbose;
+        let run = || harness.run(procedure);
+        let (mut attempt, offered) =
+            if is_verbose { journal::collect(run) } else { (run(), vec![]) };
         let mut outcome = judge(&attempt);
         // For `run_case`, zero means that the time was not measured.
         outcome.took =
@@ -183,6 +188,20 @@ impl<'a> CaseRunner<'a> {
             |violation| run_case(self.implementation, case, || Verdict::Fail(Box::new(violation)));
         outcome.excused = harness.excused().into_iter().map(failure).collect();
         outcome.checked = std::mem::take(&mut attempt.checked);
+
+        // A timeline renders its own steps.
+        let journal = case.timeline().is_none().then(|| harness.journal());
+        match (&mut outcome.verdict, journal) {
+            (Verdict::Fail(violation), Some(journal)) => {
+                transcript::explain(violation, &attempt, journal);
+            }
+            (Verdict::Pass, _) if is_verbose => {
+                let steps = journal.filter(|_| offered.is_empty()).map_or(offered, Journal::steps);
+                let datagrams = attempt.datagrams.clone();
+                outcome.script = Some(Box::new(Script { steps, datagrams }));
+            }
+            _ => {}
+        }
         transcript::attach(&mut outcome, std::mem::take(&mut attempt.datagrams), &harness, began);
         (outcome, attempt)
     }

@@ -100,6 +100,10 @@ impl<'a> UdpSession<'a> {
             return work();
         }
         if let Some(blocked) = self.blocked(Scope::All) {
+            let Self { implementation, progress, .. } = *self;
+            let counted = cases.iter().filter(|case| progress.counts(&case.id)).count();
+            progress.begin(&implementation.name, "UDP, held back by a failure", counted);
+
             let skip = |case: &&Case| run_case(self.implementation, case, || blocked.clone());
             self.outcomes.extend(cases.iter().map(skip));
             return work();
@@ -295,9 +299,10 @@ impl Batch<'_> {
         let UdpSession { implementation, progress, deadline, .. } = *self.session;
         let (timelines, rust_cases): (Vec<&Case>, Vec<&Case>) =
             cases.iter().partition(|case| case.timeline().is_some());
-        if !rust_cases.is_empty() {
+        let counted = rust_cases.iter().filter(|case| progress.counts(&case.id)).count();
+        if counted > 0 {
             let speed = describe_speed(&[implementation], nodes.slowdown());
-            progress.begin(&implementation.name, &format!("UDP{speed}"), rust_cases.len());
+            progress.begin(&implementation.name, &format!("UDP{speed}"), counted);
         }
 
         let (sender, finished) = mpsc::channel();

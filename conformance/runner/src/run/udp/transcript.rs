@@ -1,14 +1,30 @@
-//! Attaches the datagrams and the nodes' output to the outcome of an attempt.
+//! Attaches the steps, the datagrams and the nodes' output to the outcome of an attempt.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use crate::journal::Journal;
 use crate::run::outcome::Outcome;
-use crate::udp::{Node, Timeout, UdpHarness};
-use crate::verdict::{LoggedDatagram, Verdict};
+use crate::udp::{Attempt, Node, Timeout, UdpHarness};
+use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
 /// How long a failed case waits for the last output of its nodes, on an idle machine.
 const LOG_DELAY: Duration = Duration::from_millis(40);
+
+/// Gives the violation of a Rust case the steps that led to it.
+pub(super) fn explain(violation: &mut Violation, attempt: &Attempt, journal: &Journal) {
+    // A case goes on after a violation in its traffic, so the offending datagram dates the failure.
+    if attempt.violation.as_ref() == Some(violation) {
+        let is_offending = |datagram: &&LoggedDatagram| {
+            datagram.direction == Direction::Sent && attempt.datagrams.contains(datagram)
+        };
+        let times = violation.evidence.iter().filter(is_offending).map(|datagram| datagram.at_ms);
+        if let Some(at_ms) = times.max() {
+            journal.conclude(at_ms, Vec::new());
+        }
+    }
+    journal.explain(violation);
+}
 
 pub(super) fn attach(
     outcome: &mut Outcome,

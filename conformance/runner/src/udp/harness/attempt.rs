@@ -9,6 +9,7 @@ use super::UdpHarness;
 use crate::checks::{self, CheckedRequirements};
 use crate::implementation::node::exit::{Exit, ExitKind};
 use crate::implementation::shortage::Shortage;
+use crate::journal;
 use crate::lock;
 use crate::udp::blockers::Scope;
 use crate::udp::datagram_log::violation_of_any_sender;
@@ -99,7 +100,9 @@ impl UdpHarness<'_> {
     pub fn run(&self, procedure: impl FnOnce(&Self) -> Result<(), CaseError>) -> Attempt {
         // This timeout only measures how late the suite's threads are while the case runs.
         let load = Timeout::after(Duration::ZERO);
-        let (result, mut checked) = checks::record(|| procedure(self));
+        let (result, mut checked) =
+            checks::record(|| journal::keep(self.journal(), || procedure(self)));
+        self.journal().stop_clock();
         checked.merge(&self.log.checked());
 
         let mut attempt = Attempt {

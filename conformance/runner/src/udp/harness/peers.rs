@@ -2,13 +2,13 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::{MAX_PAUSE, POLL_INTERVAL, UdpHarness, no_socket};
 use crate::checks::expect;
 use crate::implementation::node::ready::host_toward;
 use crate::implementation::shortage;
+use crate::journal::unlisted;
 use crate::lock;
 use crate::udp::{DatagramLog, LOCALHOST, Node, Pacer, ReceivedDatagram, Timeout, UdpPeer};
 use crate::verdict::CaseError;
@@ -41,8 +41,7 @@ impl UdpHarness<'_> {
 
     /// A peer whose traffic is neither checked nor kept in order, for a case that overloads a node.
     pub(crate) fn unchecked_peer(&self, id: &str, node: &Node) -> Result<UdpPeer, CaseError> {
-        let log = DatagramLog::new(Arc::default());
-        let peer = self.bind(host_for(node.address), id, node.address, log)?;
+        let peer = self.bind(host_for(node.address), id, node.address, self.log.unchecked())?;
         peer.configure(|behaviour| behaviour.key = node.key_file.is_some().then_some(0));
         Ok(peer)
     }
@@ -80,6 +79,11 @@ impl UdpHarness<'_> {
         let peer =
             self.bind(host_for(node.address), "pacer", node.address, self.log.in_background())?;
         peer.stop_answering();
+        self.journal().note_read(
+            "from now on, while the case waits, a peer \"pacer\" that answers nothing sends four \
+             PINGs per gossipInterval"
+                .to_owned(),
+        );
         Ok(Pacer::new(peer, node.timing.gossip_interval, self.timeout()))
     }
 
@@ -115,6 +119,11 @@ impl UdpHarness<'_> {
 
     /// Waits until a peer is a member: the node probes each new sender, and the peer answers.
     pub fn join(&self, peer: &UdpPeer) -> Result<(), CaseError> {
+        peer.note_action("joins: it sends GOSSIP {} with a pingId until an answer has heartbeats");
+        unlisted(|| self.wait_until_member(peer))
+    }
+
+    fn wait_until_member(&self, peer: &UdpPeer) -> Result<(), CaseError> {
         let seen = peer.received_count();
         let mut is_member = peer.ask_if_member()?;
         // The first answer cannot have heartbeats yet, so waiting for it must not use up the time.

@@ -64,7 +64,7 @@ impl UdpHarness<'_> {
         name: &'static str,
         settings: NodeSettings,
     ) -> Result<Arc<Node>, CaseError> {
-        self.adopt(self.record_start(|| self.nodes.shared(name, settings)))
+        self.adopt(self.record_start(settings, |settings| self.nodes.shared(name, settings)))
     }
 
     /// Starts a node for this case alone. That costs time, so share one where you can.
@@ -169,7 +169,7 @@ impl UdpHarness<'_> {
     fn start(&self, settings: NodeSettings) -> Result<Arc<Node>, NotLaunched> {
         let began = Instant::now();
         let has_seeds = !settings.seeds.is_empty();
-        let error = match self.record_start(|| self.nodes.start(settings)) {
+        let error = match self.record_start(settings, |settings| self.nodes.start(settings)) {
             Ok(node) => return Ok(node),
             Err(error) => error,
         };
@@ -187,15 +187,17 @@ impl UdpHarness<'_> {
     /// Runs `start`, and records how long it took and whether its process exited.
     fn record_start(
         &self,
-        start: impl FnOnce() -> Result<Arc<Node>, NotLaunched>,
+        settings: NodeSettings,
+        start: impl FnOnce(NodeSettings) -> Result<Arc<Node>, NotLaunched>,
     ) -> Result<Arc<Node>, NotLaunched> {
         if let Some(node) = lock(&self.only_node).clone() {
             return Ok(node);
         }
 
         let began = Instant::now();
-        let started = start();
+        let started = start(settings.clone());
         *lock(&self.starting) += began.elapsed();
+        self.note_start(&settings, &started);
 
         if let Err(error) = &started
             && let Some(exit) = error.exit()

@@ -1,6 +1,7 @@
 //! A scripted peer on a UDP socket of its own. This file creates peers and sends their datagrams.
 
 mod inbox;
+mod narration;
 mod queries;
 mod received;
 mod responder;
@@ -21,6 +22,7 @@ use self::responder::PeerState;
 use super::order::InputOrder;
 use super::{DatagramLog, Node};
 use crate::checks::Evidence;
+use crate::journal::Peer;
 use crate::lock;
 use crate::oracle::OwnActivity;
 use crate::spec::message::wall_ms;
@@ -55,6 +57,8 @@ impl Evidence for UdpPeer {
 /// Before a peer sends anything, it lets the node handle the earlier inputs of the test case.
 pub struct UdpPeer {
     shared: Arc<PeerState>,
+    /// Its name in the steps of a report.
+    name: String,
     receiver: Option<JoinHandle<()>>,
     timeout: Duration,
     /// How many entries the peer has requested.
@@ -104,6 +108,9 @@ impl UdpPeer {
             lease: Value::Null,
             sync: None,
         };
+        let peer = Peer { id: id.to_owned(), address, updated: behaviour.updated, node };
+        let name = log.journal_of_peer().map(|journal| journal.note_peer(peer)).unwrap_or_default();
+
         let shared = Arc::new(PeerState {
             address,
             node,
@@ -122,6 +129,7 @@ impl UdpPeer {
         })?;
         Ok(Self {
             shared,
+            name,
             receiver: Some(receiver),
             timeout,
             requests: AtomicUsize::new(0),
@@ -165,7 +173,9 @@ impl UdpPeer {
     /// Changes its behaviour. A reply that it has begun is sent before this returns.
     pub fn configure(&self, change: impl FnOnce(&mut Behaviour)) {
         let inbox = lock(&self.shared.inbox);
+        let old = self.behaviour();
         change(&mut lock(&self.shared.behaviour));
+        self.note_change(&old, &self.behaviour());
         // The node may still be working on an automatic reply with the old behaviour.
         if !inbox.is_empty() {
             self.note_input();
@@ -202,6 +212,7 @@ impl UdpPeer {
     /// Sends bytes as they are. If the system cannot send them, the case ends in an error.
     pub fn send_raw(&self, bytes: &[u8]) {
         self.wait_for_turn();
+        self.note_sent(bytes);
         self.transmit(bytes);
         self.note_input();
     }
@@ -251,6 +262,7 @@ impl UdpPeer {
 
 impl Drop for UdpPeer {
     fn drop(&mut self) {
+        self.note_closing();
         self.shared.stop.store(true, Ordering::Relaxed);
         // Wakes the thread. If this cannot be sent, the thread ends with the next datagram.
         let is_woken = self.shared.socket.send_to(&[], self.shared.address).is_ok();

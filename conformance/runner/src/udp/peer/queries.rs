@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::{ReceivedDatagram, UdpPeer};
 use crate::checks::expect;
+use crate::journal::unlisted;
 use crate::lock;
 use crate::oracle::store;
 use crate::spec::message;
@@ -21,8 +22,10 @@ const QUICK_ATTEMPTS: usize = 3;
 
 impl UdpPeer {
     /// Sends a message that only reads the node's state, so that later datagrams need not wait.
-    fn send_read(&self, kind: &str, data: Value) {
+    /// `request` describes it for the steps of a report.
+    fn send_read(&self, kind: &str, data: Value, request: &str) {
         self.wait_for_turn();
+        self.note_read(request);
         self.transmit(&self.shared.seal(self.build_message(kind, data).to_string().as_bytes()));
     }
 
@@ -64,10 +67,12 @@ impl UdpPeer {
         let has_items = |field: &Value| field.as_object().is_some_and(|items| !items.is_empty());
         let send = || {
             let id = new_ping_id();
-            self.send_read(kind, message::with(data.clone(), "pingId", json!(id)));
-            // A node may answer before it applies the probe (chapter 1).
+            let probe = message::with(data.clone(), "pingId", json!(id));
+            // A node may answer before it applies the probe (chapter 1), so items make it an input.
             if has_items(&data["heartbeats"]) || has_items(&data["localData"]) {
-                self.note_input();
+                self.send(kind, probe);
+            } else {
+                self.send_read(kind, probe, &format!("{kind} {data} with a new pingId"));
             }
             id
         };
@@ -115,12 +120,17 @@ impl UdpPeer {
 
         let count = self.requests.fetch_add(1, Ordering::Relaxed);
         let length = SHORTEST_PREFIX + count % LENGTHS;
-        self.send_sync_request(&store::path(key)[..length], &json!({}))
+        let prefix = store::path(key)[..length].to_owned();
+        let request = format!("a SYNC request without digests for the path of {}", json!(key));
+        self.send_read("SYNC", json!({"prefix": prefix, "digests": {}}), &request);
+        prefix
     }
 
     /// Sends a SYNC request, and returns its prefix for [`UdpPeer::fetch_sync_response`].
     pub(crate) fn send_sync_request(&self, prefix: &str, digests: &Value) -> String {
-        self.send_read("SYNC", json!({"prefix": prefix, "digests": digests}));
+        let data = json!({"prefix": prefix, "digests": digests});
+        let request = format!("SYNC {data}");
+        self.send_read("SYNC", data, &request);
         prefix.to_owned()
     }
 
@@ -144,7 +154,10 @@ impl UdpPeer {
         response: Option<ReceivedDatagram>,
     ) -> Result<ReceivedDatagram, CaseError> {
         let expected = format!("a SYNC response for {prefix:?} within {:?}", self.timeout);
-        expect("MGP1-SYN-002", expected).showing(&self.last_sent()).some(response, "no response")
+        let request = self.last_sent();
+        unlisted(|| {
+            expect("MGP1-SYN-002", expected).showing(&request).some(response, "no response")
+        })
     }
 
     /// Repeats a SYNC request until a response comes: datagrams can be lost, and a busy machine can

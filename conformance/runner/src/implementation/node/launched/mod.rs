@@ -203,6 +203,7 @@ impl NodeProcess for LaunchedProcess {
 
     #[cfg(unix)]
     fn resume(&mut self) {
+        self.note("gets SIGCONT");
         self.child.resume();
     }
 
@@ -236,7 +237,7 @@ impl NodeProcess for LaunchedProcess {
     fn can_be_killed(&mut self) -> bool {
         let reach = self.find_reach();
         // `find_reach` can leave the group paused.
-        self.resume();
+        self.child.resume();
         reach != Reach::Relayed
     }
 

@@ -23,6 +23,7 @@ impl LaunchedProcess {
         if self.is_running() {
             let stage = if signal == Signal::INT { Stage::Interrupting } else { Stage::Stopping };
             self.expect_exit(stage);
+            self.note(if signal == Signal::INT { "gets SIGINT" } else { "gets SIGTERM" });
             self.child.signal_leader(signal);
         }
 
@@ -31,11 +32,17 @@ impl LaunchedProcess {
         Some(status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0)))
     }
 
+    /// Adds a signal to the steps of the test case that sends it.
+    pub(super) fn note(&self, predicate: &str) {
+        crate::journal::note(|| format!("the node at {} {predicate}", self.settings.address()));
+    }
+
     /// Sends SIGSTOP to the group, and returns whether the node has stopped answering.
     pub(super) fn pause_and_confirm(&mut self) -> bool {
         if !self.is_running() || !self.child.pause() {
             return false;
         }
+        self.note("is paused with SIGSTOP");
 
         // On a busy machine, a process takes a while to pause. A node outside the group, such as one
         // in a container, never pauses.

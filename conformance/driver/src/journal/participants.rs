@@ -1,0 +1,153 @@
+//! The nodes and peers of a case over UDP, and how the steps introduce them.
+
+use std::net::SocketAddr;
+
+/// The most peers that the introduction names. A failure is usually about the last ones.
+const MAX_PEERS: usize = 6;
+/// The most nodes whose settings come first. The steps have the settings of earlier nodes.
+const MAX_NODES: usize = 2;
+
+/// A peer, as it was created.
+pub struct Peer {
+    pub id: String,
+    pub address: SocketAddr,
+    pub updated: u64,
+    /// The address of the node that it talks to.
+    pub node: SocketAddr,
+}
+
+/// A node process that the case has started or shared.
+pub struct Node {
+    pub address: SocketAddr,
+    /// Completes the sentence "The node …" for the time at which the case got it.
+    pub state: &'static str,
+    /// Its settings, apart from its timeouts and intervals.
+    pub settings: String,
+    /// Its timeouts and intervals.
+    pub timing: String,
+}
+
+#[derive(Default)]
+pub(super) struct Participants {
+    /// Each peer with its name in the steps.
+    peers: Vec<(String, Peer)>,
+    nodes: Vec<Node>,
+}
+
+impl Participants {
+    /// Returns the name of the peer, which has a number if an earlier peer has the same id.
+    pub(super) fn add_peer(&mut self, peer: Peer) -> String {
+        let name = match self.peers.iter().filter(|(_, other)| other.id == peer.id).count() {
+            0 => peer.id.clone(),
+            earlier => format!("{}#{}", peer.id, earlier + 1),
+        };
+        self.peers.push((name.clone(), peer));
+        name
+    }
+
+    /// Returns the index of the node.
+    pub(super) fn add_node(&mut self, node: Node) -> usize {
+        self.nodes.push(node);
+        self.nodes.len() - 1
+    }
+
+    pub(super) fn has_peers(&self) -> bool {
+        !self.peers.is_empty()
+    }
+
+    /// Returns the last peer with this address, and its name.
+    pub(super) fn peer_at(&self, address: SocketAddr) -> Option<&(String, Peer)> {
+        self.peers.iter().rfind(|(_, peer)| peer.address == address)
+    }
+
+    /// Returns the peers that the introduction names.
+    pub(super) fn introduced_peers(&self) -> &[(String, Peer)] {
+        &self.peers[self.peers.len().saturating_sub(MAX_PEERS)..]
+    }
+
+    /// Returns the indices of the nodes that matter. If the case has peers, a node without any has
+    /// only been prepared for a control run, unless it is the last node.
+    fn relevant_nodes(&self) -> Vec<usize> {
+        let matters = |index: &usize| {
+            let has_peer = self.peers.iter().any(|(_, it)| it.node == self.nodes[*index].address);
+            has_peer || self.peers.is_empty() || index + 1 == self.nodes.len()
+        };
+        (0..self.nodes.len()).filter(matters).collect()
+    }
+
+    /// Returns the step in which the case gets a node, unless that node does not matter.
+    pub(super) fn start_of(&self, index: usize) -> Option<String> {
+        let relevant = self.relevant_nodes();
+        let later = relevant.len() - 1 - relevant.iter().position(|other| *other == index)?;
+        let Node { address, state, settings, .. } = &self.nodes[index];
+        Some(match (relevant.len(), later) {
+            (1, _) => format!("the node {state}"),
+            (_, ..MAX_NODES) => format!("the node at {address} {state}"),
+            _ => format!("the node at {address} {state}; it has {settings}"),
+        })
+    }
+
+    pub(super) fn introduction(&self) -> Vec<String> {
+        let relevant = self.relevant_nodes();
+        let mut sentences = Vec::new();
+        for index in &relevant[relevant.len().saturating_sub(MAX_NODES)..] {
+            let Node { address, settings, timing, .. } = &self.nodes[*index];
+            sentences.push(format!("the node at {address} has {settings}"));
+            sentences.push(format!("it has {timing}"));
+        }
+        if self.peers.is_empty() {
+            return sentences;
+        }
+
+        let introduce = |(name, Peer { id, address, updated, node }): &(String, Peer)| {
+            let id = if name == id { String::new() } else { format!("id {id}, ") };
+            let node =
+                if relevant.len() > 1 { format!(", of the node at {node}") } else { String::new() };
+            format!("{name} at {address} ({id}updated {updated}{node})")
+        };
+        let names = Vec::from_iter(self.introduced_peers().iter().map(introduce)).join(", ");
+        sentences.push(match self.peers.len() {
+            ..=MAX_PEERS => format!("peers: {names}"),
+            count => format!("the last of {count} peers: {names}"),
+        });
+        sentences.push(
+            "until a step changes that, a peer answers each probe with a PONG (empty metadata, and \
+             empty heartbeats for a GOSSIP), and ignores SYNC requests"
+                .to_owned(),
+        );
+        sentences
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn address(port: u16) -> SocketAddr {
+        SocketAddr::from(([127, 0, 0, 1], port))
+    }
+
+    #[test]
+    fn the_introduction_has_the_node_of_the_peers_and_tells_equal_ids_apart() {
+        let mut participants = Participants::default();
+        for port in [1, 2] {
+            let settings = format!("settings {port}");
+            let timing = String::new();
+            participants.add_node(Node { address: address(port), state: "runs", settings, timing });
+        }
+        for port in [3, 4] {
+            let id = "a".to_owned();
+            participants.add_peer(Peer {
+                id,
+                address: address(port),
+                updated: 7,
+                node: address(2),
+            });
+        }
+
+        let introduction = participants.introduction();
+        assert_eq!(participants.start_of(0), None);
+        assert_eq!(introduction[0], "the node at 127.0.0.1:2 has settings 2");
+        assert!(introduction[2].ends_with(", a#2 at 127.0.0.1:4 (id a, updated 7)"));
+    }
+}

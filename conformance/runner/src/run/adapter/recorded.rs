@@ -1,0 +1,81 @@
+//! Runs the body of a test case on an adapter, and records its datagrams and steps.
+
+use crate::cases::{Case, Description, Needs};
+use crate::checks::{self, CheckedRequirements};
+use crate::implementation::Adapter;
+use crate::implementation::adapter::recording::RecordingAdapter;
+use crate::journal::{self, Journal};
+use crate::run::outcome::script::Script;
+use crate::sequences::CASE_PREFIX;
+use crate::verdict::{LoggedDatagram, Verdict, Violation};
+
+/// The last datagrams of a cluster that a violation gets if nothing else shows what a node did.
+const LAST_DATAGRAMS: usize = 4;
+
+/// What the body of a case has returned and done.
+pub(super) struct Recorded {
+    pub(super) verdict: Verdict,
+    pub(super) checked: CheckedRequirements,
+    pub(super) transcript: Vec<LoggedDatagram>,
+    pub(super) script: Option<Box<Script>>,
+}
+
+/// Runs `procedure`, which is the body of `case`. A pass has a script only if `is_verbose`.
+pub(super) fn run(
+    case: &Case,
+    procedure: &dyn Fn(&mut dyn Adapter) -> Verdict,
+    adapter: &mut dyn Adapter,
+    is_verbose: bool,
+) -> Recorded {
+    let journal = (!has_own_script(case)).then(Journal::in_virtual_time);
+    let mut recording = match &journal {
+        // A cluster adds its own steps, because nearly all of its requests are the nodes' traffic.
+        Some(journal) if case.needs != Needs::Cluster => {
+            RecordingAdapter::new(adapter).narrating(journal)
+        }
+        _ => RecordingAdapter::new(adapter),
+    };
+
+    let mut play = || checks::record(|| procedure(&mut recording));
+    let ((mut verdict, checked), offered) = match &journal {
+        Some(journal) => (journal::keep(journal, play), Vec::new()),
+        None if is_verbose => journal::collect(play),
+        None => (play(), Vec::new()),
+    };
+
+    let script = (is_verbose && verdict == Verdict::Pass).then(|| {
+        let steps = journal.as_ref().map_or(offered, Journal::steps);
+        let datagrams = match case.needs {
+            Needs::Cluster => recording.datagrams(),
+            // The journal has only the last request to the codec.
+            Needs::Codec if journal.is_some() => &[],
+            // The last of a case's generated sequences says nothing about the others.
+            _ if steps.is_empty() => &[],
+            _ => recording.datagrams_of_last_node(),
+        };
+        Box::new(Script { steps, datagrams: datagrams.to_vec() })
+    });
+
+    let transcript = recording.into_datagrams();
+    if let (Some(journal), Verdict::Fail(violation)) = (&journal, &mut verdict) {
+        if case.needs == Needs::Cluster && !journal.is_concluded() {
+            add_last_datagrams(violation, &transcript);
+        }
+        journal.explain(violation);
+    }
+    Recorded { verdict, checked, transcript, script }
+}
+
+/// Returns whether a case renders its steps itself, as vectors and generated sequences do.
+fn has_own_script(case: &Case) -> bool {
+    case.is_golden_vector
+        || case.id.starts_with(CASE_PREFIX)
+        || matches!(case.description, Description::Script(_))
+}
+
+/// Reports show a cluster's datagrams only if they are evidence, because most are idle heartbeats.
+fn add_last_datagrams(violation: &mut Violation, transcript: &[LoggedDatagram]) {
+    if violation.evidence.is_empty() {
+        violation.evidence = transcript[transcript.len().saturating_sub(LAST_DATAGRAMS)..].to_vec();
+    }
+}
