@@ -106,13 +106,13 @@ pub(crate) fn full_stores() -> Case {
         let mut cluster = Cluster::joined(adapter, setup)?;
         let all: Vec<usize> = (0..4).collect();
 
-        cluster.network().cut(&all, &all);
+        cluster.cut_links(&all, &all);
         let mut keys =
             Vec::from_iter((0..all.len() * MAX_ENTRIES).map(|number| format!("key-{number}")));
         for (number, key) in keys.iter().enumerate() {
             cluster.set(number % all.len(), key, number)?;
         }
-        cluster.network().heal(&all, &all);
+        cluster.heal_links(&all, &all);
 
         // This wait ends early on a correct node. Other cases assert which keys remain.
         keys.sort_by_key(|key| path(key));
@@ -121,7 +121,7 @@ pub(crate) fn full_stores() -> Case {
 
         // Nodes may relay dropped entries forever, and hold them until their next tick. So stop the
         // traffic, and wait for the last datagrams and the tick after them.
-        cluster.network().cut(&all, &all);
+        cluster.cut_links(&all, &all);
         cluster.run_for(Micros::millis(cluster.parameter("gossipInterval")))?;
 
         let mut sizes = Vec::new();
