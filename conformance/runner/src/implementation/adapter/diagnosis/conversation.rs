@@ -74,9 +74,18 @@ impl<'a> Conversation<'a> {
             events: Vec::new(),
         };
 
-        let mut result = step(&mut conversation);
-        while let Some(node) = conversation.nodes.pop() {
-            let destroyed = conversation.request(json!({"op": "destroy", "node": node}));
+        let result = step(&mut conversation);
+        result.and(conversation.destroy_all())
+    }
+
+    /// Destroys the nodes, and forgets what they have sent and reported.
+    pub(super) fn destroy_all(&mut self) -> Played {
+        self.sent.clear();
+        self.events.clear();
+
+        let mut result = Ok(());
+        while let Some(node) = self.nodes.pop() {
+            let destroyed = self.request(json!({"op": "destroy", "node": node}));
             result = result.and(destroyed.map(drop));
         }
         result
@@ -108,10 +117,11 @@ impl<'a> Conversation<'a> {
         self.answer_last_probe()?;
 
         let members = self.state()?["members"].take();
+        let is_address = |key: &String| key.parse::<SocketAddr>().is_ok();
         match members.as_object() {
             Some(listed) if listed.contains_key(&PEER.to_string()) => Ok(()),
             // This is more likely a bug in the node, which the first test case explains.
-            Some(listed) if listed.is_empty() => Err(Stop::NotChecked(
+            Some(listed) if listed.keys().all(is_address) => Err(Stop::NotChecked(
                 "`members` lacks a seed that has answered; run the case MGP1-LIV-003/first-member",
             )),
             _ => broken(&FIELDS, format!("`members` is not keyed by address: {}", short(&members))),

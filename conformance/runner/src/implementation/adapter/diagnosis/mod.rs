@@ -6,6 +6,7 @@
 mod conversation;
 mod reporting;
 mod rules;
+mod settings;
 mod timing;
 mod values;
 
@@ -48,7 +49,7 @@ const OTHER_STEPS: [Step; 9] = [
     ("it reports rejected datagrams and skipped entries", reporting::outcomes),
     ("it reports writes and deletions", reporting::writes),
     ("it reports the initial sync", reporting::initial_sync),
-    ("it passes on the configuration", reporting::configuration),
+    ("it passes on the configuration", settings::configuration),
     ("it keeps two nodes apart", reporting::two_nodes),
     ("it responds after leave", reporting::after_leave),
 ];

@@ -11,11 +11,11 @@ use super::values::{changed_sample, sample};
 use crate::oracle::pattern::{self, short};
 use crate::spec::message;
 
-const MINUTE: u64 = 60_000;
+pub(super) const MINUTE: u64 = 60_000;
 /// More than the defaults of `maxFutureSkew` and `tombstoneRetention`.
-const WEEK: u64 = 7 * 24 * 60 * MINUTE;
+pub(super) const WEEK: u64 = 7 * 24 * 60 * MINUTE;
 /// A quarter of the default `gossipInterval`.
-const TICK: u64 = 250;
+pub(super) const TICK: u64 = 250;
 
 /// Checks that the node has reported a change exactly once, at the latest in its next tick.
 fn expect_event(node: &mut Conversation<'_>, wanted: Value) -> Played {
@@ -145,10 +145,11 @@ fn check_held_entries(node: &Conversation<'_>, held: &Value) -> Played {
         let is_sent =
             node.sent.iter().any(|message| message["data"]["localData"][key][flag] == true);
         if is_sent && held[key][flag] != true {
-            return broken(
-                &STATE,
-                format!("`entries` lacks a {kind} that the node sends to peers"),
+            let seen = format!(
+                "the node sends a {kind} to peers, but `entries` has {}",
+                short(&held[key])
             );
+            return broken(&STATE, seen);
         }
     }
 
@@ -156,7 +157,8 @@ fn check_held_entries(node: &Conversation<'_>, held: &Value) -> Played {
         return Err(Stop::NotChecked("the node did not store all entries (chapter 6)"));
     }
     if held["registered"]["registered"] != true {
-        return broken(&INPUT, "a `set` with `registered` wrote an ordinary entry");
+        let entry = short(&held["registered"]);
+        return broken(&INPUT, format!("after a `set` with `registered`, `entries` has {entry}"));
     }
     Ok(())
 }
@@ -205,65 +207,6 @@ pub(super) fn initial_sync(node: &mut Conversation<'_>) -> Played {
     }
 }
 
-/// Tries the settings whose effect shows within a few requests.
-pub(super) fn configuration(node: &mut Conversation<'_>) -> Played {
-    let config = json!({
-        "maxFutureSkew": MINUTE, "tombstoneRetention": 20 * MINUTE, "maxEntries": 1,
-        "metadata": {"zone": "a"},
-        "suspectTimeout": 1_500, "failureTimeout": 2_500, "deadRetention": 500,
-    });
-    let ignored = |name: &str| {
-        broken(&INPUT, format!("`{name}` is {} in `config`, but has no effect", config[name]))
-    };
-
-    node.create_with_member(config.clone())?;
-    if node.ping("q")?.iter().any(|pong| pong["data"]["metadata"] != config["metadata"]) {
-        return ignored("metadata");
-    }
-
-    // Each row has a parameter, a date that only its setting rules out, and a date that even its
-    // default rules out.
-    let hour = 60 * MINUTE;
-    let wall = node.wall;
-    for (name, beyond_setting, beyond_default) in [
-        ("maxFutureSkew", wall + hour, wall + WEEK),
-        ("tombstoneRetention", wall - hour, wall - WEEK),
-    ] {
-        let control = format!("{name}-default");
-        let entries = json!({
-            name: message::tombstone(beyond_setting, "p1"),
-            &control: message::tombstone(beyond_default, "p1"),
-        });
-        node.deliver("GOSSIP", json!({"localData": entries}))?;
-        let held = node.state()?["entries"].take();
-        // A node that does not even apply the default has a bug of its own.
-        if held[name].is_object() && held[&control].is_null() {
-            return ignored(name);
-        }
-    }
-
-    for key in ["a", "b", "c"] {
-        node.act("set", json!({"key": key, "value": 1}))?;
-    }
-    if node.state()?["entries"]["c"].is_object() {
-        return ignored("maxEntries");
-    }
-
-    // Each wait ends long after the configured time, but before the default.
-    for (name, wait, earlier_state) in [
-        ("suspectTimeout", 2_400, "ALIVE"),
-        ("failureTimeout", 2_000, "SUSPECT"),
-        ("deadRetention", 1_000, "DEAD"),
-    ] {
-        node.run_for(wait)?;
-        let applies = name != "deadRetention" || node.claims("membership");
-        if applies && node.state()?["members"][PEER.to_string()]["state"] == earlier_state {
-            return ignored(name);
-        }
-    }
-    Ok(())
-}
-
 /// Checks that a second node changes nothing about the first.
 pub(super) fn two_nodes(node: &mut Conversation<'_>) -> Played {
     node.create(json!({}))?;
@@ -275,6 +218,10 @@ pub(super) fn two_nodes(node: &mut Conversation<'_>) -> Played {
     };
 
     let before = view(node)?;
+    if view(node)? != before {
+        return Err(Stop::NotChecked("the node's PONG or entries change without a second node"));
+    }
+
     node.create(json!({"nodeId": "second", "port": 9002}))?;
     if view(node)? != before {
         return broken(

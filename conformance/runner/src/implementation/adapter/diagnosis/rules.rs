@@ -69,7 +69,7 @@ pub(super) const WAKE: Rule = Rule {
     statement: "`wake` is a time on the `mono` clock, and after a `tick` it is later than now",
     usual_cause: "`wake` is a delay or the time since `create`, or `tick` leaves \
                   a timer that is due in the queue",
-    node_bug: None,
+    node_bug: Some("leaves a timer due after it has run"),
     section: "time",
 };
 
@@ -162,7 +162,7 @@ pub(super) const INPUT: Rule = Rule {
                 `config`",
     usual_cause: "the adapter copies only some fields, such as those for which the node has a flag, or \
                   converts a time to the wrong unit",
-    node_bug: Some("ignores the setting"),
+    node_bug: Some("does not apply that field"),
     section: "core",
 };
 

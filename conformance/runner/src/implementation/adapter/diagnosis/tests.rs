@@ -9,7 +9,7 @@ use crate::implementation::adapter::fields::FieldWatcher;
 use crate::implementation::adapter::in_process::RustInProcess;
 use crate::spec::fixtures::{Decode, Legacy, load};
 use crate::spec::message::without;
-use crate::spec::requirements;
+use crate::spec::{parameters, requirements};
 
 type Response = Result<Value, AdapterError>;
 
@@ -88,13 +88,66 @@ fn a_constant_in_a_response_is_noticed() {
 
 #[test]
 fn a_field_that_does_not_reach_the_node_is_noticed() {
-    let settings =
-        ["maxFutureSkew", "tombstoneRetention", "maxEntries", "metadata", "deadRetention"];
+    let settings = [
+        "maxFutureSkew",
+        "tombstoneRetention",
+        "maxEntries",
+        "metadata",
+        "suspectTimeout",
+        "failureTimeout",
+        "deadRetention",
+    ];
     let paths = settings.map(|name| format!("config/{name}"));
     for path in paths.iter().map(String::as_str).chain(["registered"]) {
         let rules = broken_by(|adapter, request| adapter.request(without(request, path)));
         assert_eq!(rules, [&INPUT], "{path}");
     }
+}
+
+/// Changes a timeout on its way to the node, whether `config` has it or leaves it at its default.
+fn broken_by_timeout(name: &str, change: fn(u64) -> u64) -> Vec<&'static Rule> {
+    broken_by(|adapter, mut request| {
+        if let Some(config) = request.get_mut("config") {
+            let given = config[name].as_u64().unwrap_or(parameters::default(name));
+            config[name] = json!(change(given));
+        }
+        adapter.request(request)
+    })
+}
+
+#[test]
+fn a_late_timer_is_not_blamed_on_its_setting() {
+    for name in ["suspectTimeout", "failureTimeout", "deadRetention"] {
+        assert!(broken_by_timeout(name, |timeout| timeout + 2_000).is_empty(), "{name}");
+    }
+}
+
+#[test]
+fn a_timeout_in_the_wrong_unit_is_noticed() {
+    let rules = broken_by(|adapter, mut request| {
+        if let Some(timeout) = request.pointer_mut("/config/failureTimeout") {
+            *timeout = json!(1_000 * timeout.as_u64().unwrap());
+        }
+        adapter.request(request)
+    });
+    assert_eq!(rules, [&INPUT]);
+}
+
+#[test]
+fn a_node_may_add_metadata_of_its_own() {
+    let rules = broken_by(|adapter, mut request| {
+        if let Some(config) = request.get_mut("config") {
+            config["metadata"]["version"] = json!(1);
+        }
+        adapter.request(request)
+    });
+    assert!(rules.is_empty());
+}
+
+#[test]
+fn a_member_at_a_wrong_address_is_not_blamed_on_the_adapter() {
+    let moved = |_| json!({"127.0.0.1:9002": {"id": "p1", "state": "ALIVE"}});
+    assert!(broken_by_field("/members", moved).is_empty());
 }
 
 #[test]

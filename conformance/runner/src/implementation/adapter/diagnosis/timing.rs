@@ -95,7 +95,10 @@ pub(super) fn clock_steps(node: &mut Conversation<'_>) -> Played {
         node.sent.clear();
         node.run_for(TWO_PROBES)?;
         if take_probes(node) == 0 {
-            return broken(&CLOCKS, format!("{when}, the node stopped probing its seed"));
+            return broken(
+                &CLOCKS,
+                format!("{when}, the node sent no probe to a silent seed in {TWO_PROBES} ms"),
+            );
         }
     }
     Ok(())

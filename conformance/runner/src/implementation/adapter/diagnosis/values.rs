@@ -30,7 +30,9 @@ pub(super) fn changed_sample(entry: &Value, source: &str) -> Option<Mistake> {
 
 /// Checks that the [`sample`] passes through `decode` unchanged.
 pub(super) fn decoded(adapter: &mut dyn Adapter) -> StepResult {
-    let decodes_ascii = decode_entry(adapter, json!("x")).is_ok();
+    // Only the character differs, so that an error about the rest is not blamed on the encoding.
+    let ascii_sample = message::with(sample(), "text", json!("e"));
+    let decodes_ascii = decode_entry(adapter, ascii_sample).is_ok();
     let response = decode_entry(adapter, sample());
     if decodes_ascii && let Err(error) = &response {
         let seen = format!("`decode` works for ASCII, but not for {}: {error}", sample());
