@@ -12,11 +12,16 @@ pub(crate) static STARTS: LazyLock<Permits> = LazyLock::new(|| {
     Permits::new(std::thread::available_parallelism().map_or(1, usize::from) / 2)
 });
 
+/// How often an overdue start looks whether it may give up its permit now.
+const OVERDUE_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
 /// A counting semaphore whose permits can rest between two uses.
 pub(crate) struct Permits {
     /// The time from which each free permit may be used.
     free: Mutex<Vec<Instant>>,
     released: Condvar,
+    /// One lock for each permit. An overdue start holds one of them instead of its permit.
+    overdue_places: Vec<Mutex<()>>,
 }
 
 /// Dropping a permit lets the next thread go on.
@@ -34,11 +39,15 @@ impl Permit<'_> {
 
     /// Holds the permit while `start` runs, but no longer than `limit`, so that a hung start does
     /// not block all other starts. The permit rests only after a start that succeeds in time.
+    ///
+    /// For each permit, only one start goes on without it. Starts that are merely slow would
+    /// otherwise pile up, and take so much CPU time from each other that none succeeds.
     pub(crate) fn hold_during<T, E>(
         self,
         limit: Option<Duration>,
         start: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
+        let places = &self.permits.overdue_places;
         let held = Mutex::new(Some(self));
         let release = || {
             if let Some(mut permit) = lock(&held).take() {
@@ -52,8 +61,15 @@ impl Permit<'_> {
             if let Some(limit) = limit {
                 // If the system has no thread left, the start keeps its permit.
                 let _ = std::thread::Builder::new().spawn_scoped(scope, move || {
-                    if finished.recv_timeout(limit) == Err(RecvTimeoutError::Timeout) {
-                        release();
+                    let mut wait = limit;
+                    while finished.recv_timeout(wait) == Err(RecvTimeoutError::Timeout) {
+                        if let Some(_place) = places.iter().find_map(|place| place.try_lock().ok())
+                        {
+                            release();
+                            // Keep the place until the start has ended.
+                            let _ = finished.recv();
+                        }
+                        wait = OVERDUE_POLL_INTERVAL;
                     }
                 });
             }
@@ -65,7 +81,12 @@ impl Permit<'_> {
 impl Permits {
     /// Creates that many permits, but at least one.
     pub(crate) fn new(count: usize) -> Self {
-        Self { free: Mutex::new(vec![Instant::now(); count.max(1)]), released: Condvar::new() }
+        let count = count.max(1);
+        Self {
+            free: Mutex::new(vec![Instant::now(); count]),
+            released: Condvar::new(),
+            overdue_places: (0..count).map(|_| Mutex::default()).collect(),
+        }
     }
 
     /// Waits for a permit.
@@ -113,15 +134,19 @@ mod tests {
         }
     }
 
+    const DEADLINE: Duration = Duration::from_secs(30);
+
+    /// Waits for up to `time` for a free permit, and returns how many are free.
+    fn free_within(permits: &Permits, time: Duration) -> usize {
+        let free = lock(&permits.free);
+        let waited = permits.released.wait_timeout_while(free, time, |free| free.is_empty());
+        waited.unwrap().0.len()
+    }
+
     #[test]
     fn a_start_holds_its_permit_only_until_it_is_overdue() {
-        const DEADLINE: Duration = Duration::from_secs(30);
         let permits = Permits::new(1);
-        let free_within = |time| {
-            let free = lock(&permits.free);
-            let waited = permits.released.wait_timeout_while(free, time, |free| free.is_empty());
-            Ok::<_, ()>(waited.unwrap().0.len())
-        };
+        let free_within = |time| Ok::<_, ()>(free_within(&permits, time));
 
         for limit in [None, Some(DEADLINE)] {
             assert_eq!(permits.acquire().hold_during(limit, || free_within(Duration::ZERO)), Ok(0));
@@ -130,5 +155,24 @@ mod tests {
         let overdue = permits.acquire().hold_during(Some(Duration::ZERO), || free_within(DEADLINE));
         assert_eq!(overdue, Ok(1));
         assert_eq!(lock(&permits.free).len(), 1, "the permit returns only once");
+    }
+
+    #[test]
+    fn a_second_overdue_start_keeps_its_permit_until_the_first_has_ended() {
+        let permits = &Permits::new(1);
+        let overdue_at_once = Some(Duration::ZERO);
+
+        std::thread::scope(|scope| {
+            let (end_first, first_may_end) = mpsc::channel::<()>();
+            let first = permits.acquire();
+            scope.spawn(move || first.hold_during(overdue_at_once, || first_may_end.recv()));
+
+            let second = permits.acquire().hold_during(overdue_at_once, || {
+                assert_eq!(free_within(permits, 3 * OVERDUE_POLL_INTERVAL), 0);
+                drop(end_first);
+                Ok::<_, ()>(free_within(permits, DEADLINE))
+            });
+            assert_eq!(second, Ok(1));
+        });
     }
 }
