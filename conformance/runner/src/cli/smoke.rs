@@ -5,7 +5,7 @@ use super::{BROKEN, print};
 use crate::cases::Needs;
 use crate::implementation::adapter::diagnosis::{StepResult, diagnose, diagnose_decoder};
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
-use crate::implementation::steps::SmokeStep;
+use crate::implementation::steps::{SmokeStep, Steps};
 use crate::implementation::{Adapter, Implementation, Transport};
 use crate::report::Screen;
 use crate::udp::smoke;
@@ -55,11 +55,19 @@ fn print_text(label: &str, text: &str) {
     print(&Screen::stdout().fill(label, text));
 }
 
-fn print_step(SmokeStep { name, result }: &SmokeStep) {
+fn print_step(step: &SmokeStep) {
+    print_step_with(FAIL, step);
+}
+
+fn print_warning(step: &SmokeStep) {
+    print_step_with(WARN, step);
+}
+
+fn print_step_with(problem_label: &str, SmokeStep { name, result }: &SmokeStep) {
     match result {
         Ok(seen) => print_text(OK, &format!("{name}: {seen}")),
         Err(problem) => {
-            print_text(FAIL, name);
+            print_text(problem_label, name);
             for (label, text) in problem.facts() {
                 print_text(&format!("    {label:<10}"), text);
             }
@@ -138,7 +146,12 @@ fn check_node(implementation: &Implementation) -> bool {
         return true;
     }
     match launcher {
-        Ok(launcher) => smoke::wire(launcher.as_ref(), &mut print_step).is_ok(),
+        Ok(launcher) => {
+            let report = &mut print_step;
+            let warn = &mut print_warning;
+            let steps = Steps::new(report).with_warnings_to(warn);
+            smoke::check(launcher.as_ref(), &implementation.profiles, steps).is_ok()
+        }
         Err(why) => print_failure(&why),
     }
 }

@@ -80,12 +80,28 @@ impl fmt::Display for Problem {
 /// Runs steps in order, reports each, and stops at the first that fails.
 pub struct Steps<'a> {
     report: &'a mut dyn FnMut(&SmokeStep),
+    warn: Option<&'a mut dyn FnMut(&SmokeStep)>,
 }
 
 impl<'a> Steps<'a> {
     /// Creates a sequence that calls `report` after each step.
     pub fn new(report: &'a mut dyn FnMut(&SmokeStep)) -> Self {
-        Self { report }
+        Self { report, warn: None }
+    }
+
+    /// Sets who gets the problems of [`Self::advise`].
+    pub(crate) fn with_warnings_to(self, warn: &'a mut dyn FnMut(&SmokeStep)) -> Self {
+        Self { warn: Some(warn), ..self }
+    }
+
+    /// Reports a step whose problem is only a warning.
+    pub(crate) fn advise(&mut self, name: &'static str, result: StepResult) {
+        let step = SmokeStep { name, result: result.map(|success| success.seen) };
+        match (&step.result, &mut self.warn) {
+            (Ok(_), _) => (self.report)(&step),
+            (Err(_), Some(warn)) => warn(&step),
+            (Err(_), None) => {}
+        }
     }
 
     /// Reports one step. Returns its value for later steps, or the failed step.

@@ -1,6 +1,9 @@
 //! The `smoke` command for nodes: a few steps that show how far the suite gets with a node.
 //!
-//! Each step yields a description of what it saw, or a [`Problem`]. The first problem ends the run.
+//! Each step yields a description of what it saw, or a [`Problem`]. The first problem ends the run,
+//! unless it is only a warning.
+
+mod saved_state;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,9 +12,9 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::datagram_log::violation_of_any_sender;
+use super::nodes::free_address;
 use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, ReceivedDatagram, Timeout, UdpPeer};
-use crate::implementation::node::process::free_port;
 use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::implementation::steps::{Problem, SmokeStep, StepResult, Steps, Success};
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched};
@@ -58,11 +61,20 @@ fn start_problem(why: String) -> Problem {
     )
 }
 
-/// Starts a node with the suite as its seed, waits for its rounds, sends it an entry and an invalid
-/// datagram, and ends it.
+/// Works like [`check`], but reports no warnings.
 pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Result<(), SmokeStep> {
-    let mut steps = Steps::new(report);
-    let bound = bind_peer().map(|peer| Success { seen: peer.address().to_string(), value: peer });
+    check(launcher, &[], Steps::new(report))
+}
+
+/// Starts a node with the suite as its seed, waits for its rounds, sends it an entry and an invalid
+/// datagram, stops it, and starts it once more.
+pub(crate) fn check(
+    launcher: &dyn Launcher,
+    profiles: &[String],
+    mut steps: Steps<'_>,
+) -> Result<(), SmokeStep> {
+    let bound = free_address().map_err(start_problem).and_then(bind_peer);
+    let bound = bound.map(|peer| Success { seen: peer.address().to_string(), value: peer });
     let peer = steps.step("the suite has a UDP port", bound)?;
 
     let mut settings = NodeSettings {
@@ -92,14 +104,22 @@ pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Resu
     }
     steps.check_gossip()?;
     steps.check_sync()?;
-    steps.check_exit()
+    // Only Unix has SIGTERM.
+    if cfg!(unix) {
+        steps.check_exit(profiles)?;
+    }
+
+    let NodeSteps { mut steps, mut node, .. } = steps;
+    node.kill();
+    // The first peer must not teach the second process anything.
+    drop(peer);
+    steps.advise("a new process has no received entries", saved_state::check(launcher, settings));
+    Ok(())
 }
 
-/// Creates the suite's peer for a node on a free port.
-fn bind_peer() -> Result<UdpPeer, Problem> {
+/// Creates the suite's peer for a node at this address.
+fn bind_peer(node: SocketAddr) -> Result<UdpPeer, Problem> {
     let any_port = SocketAddr::from((LOCALHOST, 0));
-    let node = SocketAddr::from((LOCALHOST, free_port(any_port).map_err(start_problem)?));
-
     let log = DatagramLog::new(Arc::default());
     let mut peer = UdpPeer::bind("p1", any_port, node, STEP_TIMEOUT, log)
         .map_err(|error| start_problem(error.to_string()))?;
@@ -136,7 +156,7 @@ impl NodeSteps<'_, '_> {
             "the PONG has the pingId of the PING",
             answered.map(|answer| Success { seen: describe(&answer), value: answer }),
         )?;
-        self.step("its `timestamp` is the time of this host", check_timestamp(answer.sent_at()))
+        self.step("its `timestamp` is within an hour of now", check_timestamp(answer.sent_at()))
     }
 
     fn check_probe_to_new_sender(&mut self) -> Result<(), SmokeStep> {
@@ -160,7 +180,7 @@ impl NodeSteps<'_, '_> {
     fn check_gossip(&mut self) -> Result<(), SmokeStep> {
         self.expect_datagram(
             "it gossips with a member",
-            "a GOSSIP with a pingId in each round",
+            "a GOSSIP with a pingId",
             "MGP1-DIS-001",
             |received| received.kind() == "GOSSIP" && received.is_probe(),
         )?;
@@ -171,7 +191,7 @@ impl NodeSteps<'_, '_> {
         self.peer.send("GOSSIP", entry);
         self.expect_datagram(
             "it relays an entry, even after an invalid datagram",
-            "a GOSSIP with the entry `smoke`",
+            "a message with an entry for the key `smoke`",
             "MGP1-DIS-002",
             |received| received.entry("smoke").is_some(),
         )
@@ -181,7 +201,7 @@ impl NodeSteps<'_, '_> {
         self.peer.send("SYNC", json!({"prefix": "", "digests": {}}));
         self.expect_datagram(
             "it responds to SYNC",
-            "a SYNC with the entry `smoke` and without `digests`",
+            "a SYNC without `digests`",
             "MGP1-SYN-002",
             |received| received.kind() == "SYNC" && received.get("data/digests").is_null(),
         )?;
@@ -196,24 +216,41 @@ impl NodeSteps<'_, '_> {
         )
     }
 
-    fn check_exit(&mut self) -> Result<(), SmokeStep> {
-        let address = self.peer.node();
-        // A system without SIGTERM passes this step.
-        let status = if cfg!(unix) { self.node.terminate(STEP_TIMEOUT) } else { Some(0) };
-
+    fn check_exit(&mut self, profiles: &[String]) -> Result<(), SmokeStep> {
+        const NAME: &str = "it exits on SIGTERM";
         let documented = "`mumbai-conformance spec MGP1-LIV-020`";
-        let ended = if status.is_none() {
-            let read = format!("it still runs {} s after SIGTERM", STEP_TIMEOUT.as_secs());
-            Err(Problem::new(read, "the end of the process", documented))
-        } else if cfg!(unix) && still_answers(address) {
-            let read = format!("the started process has ended, but {address} still answers");
-            Err(Problem::new(read, NO_SIGNAL, documented))
-        } else {
-            Ok(Success::seeing(format!("nothing answers on {address}")))
+        let address = self.peer.node();
+
+        let was_running = self.node.is_running();
+        let exited = match self.node.terminate(STEP_TIMEOUT) {
+            None => {
+                let read = format!("it still runs {} s after SIGTERM", STEP_TIMEOUT.as_secs());
+                Err(Problem::new(read, "the end of the process", documented))
+            }
+            Some(_) if still_answers(address) => {
+                let read = format!("the started process has ended, but {address} still answers");
+                Err(Problem::new(read, NO_SIGNAL, documented))
+            }
+            Some(status) => Ok(status),
+        };
+        self.node.kill();
+        let status = match exited {
+            Ok(status) => status,
+            Err(problem) => return self.step(NAME, Err(problem)),
         };
 
-        self.node.kill();
-        self.step("it exits on SIGTERM", ended)
+        let must_leave = profiles.iter().any(|profile| profile == "membership");
+        let result = if !was_running {
+            let read = format!("it had exited with status {status} before SIGTERM");
+            Err(Problem::new(read, "a node that runs until it gets SIGTERM", documented))
+        } else if must_leave && status != 0 {
+            let expected = "status 0, which the profile `membership` requires";
+            Err(Problem::new(format!("status {status}"), expected, documented))
+        } else {
+            Ok(Success::seeing(format!("status {status}, and nothing answers on {address}")))
+        };
+        self.steps.advise(NAME, result);
+        Ok(())
     }
 
     /// Reports a step that waits for a datagram. The step fails at once on an invalid datagram, or
