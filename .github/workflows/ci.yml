@@ -98,6 +98,8 @@ jobs:
         with:
           wire: ./my-node --id {id} --host {host} --port {port} --seed {seed}
           cases: ${{ matrix.cases }}
+          # A hidden directory needs special care in the upload.
+          reports: .reports
 
   dependencies:
     runs-on: ubuntu-24.04

@@ -80,12 +80,10 @@ fn the_action_leaves_the_environment_of_the_job_unchanged() {
         let mut step = job.action(&job_variables, &inputs);
         expect(&mut step, EXIT_OK);
 
-        let path = job_path();
         let given = step.get_envs().map(|(name, value)| (name.to_str(), value.unwrap().to_str()));
         let mut expected =
             BTreeMap::from_iter(given.map(|(name, value)| (name.unwrap(), value.unwrap())));
         expected.retain(|name, _| !name.starts_with("MUMBAI_ACTION_"));
-        expected.insert("PATH", &path);
 
         let seen = job.read("seen");
         let expected = BTreeSet::from_iter(expected);
