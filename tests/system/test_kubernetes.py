@@ -261,15 +261,17 @@ def manifest():
     (directory / "http-read-token").write_text(read_token)
     service, pods = Service(specification["serviceName"], GATEWAY), {}
 
-    def start(number):
-        pods[number] = ManifestPod(service, specification["template"]["spec"], number, directory)
+    def start(*numbers):
+        """Starts pods together, as `podManagementPolicy: Parallel` does."""
+        for number in numbers:
+            pods[number] = ManifestPod(service, specification["template"]["spec"], number, directory)
         if headless.get("publishNotReadyAddresses"):
             service.publish(*pods.values())
-        pods[number].wait_until_ready()
+        for number in numbers:
+            pods[number].wait_until_ready()
         service.publish(*pods.values())
 
-    for number in range(specification["replicas"]):
-        start(number)
+    start(*range(specification["replicas"]))
     status, text = pods[0].request("PUT", "/keys/city", '"mumbai"', token)
     assert status in (200, 204), f"{status} {text}"
     assert pods[0].request("GET", "/keys/city")[0] == 401, "a client needs the token"
@@ -287,8 +289,8 @@ def manifest():
         pod.process.kill()
         pod.process.wait()
     pods.clear()
+    start(*range(specification["replicas"]))
     for number in range(specification["replicas"]):
-        start(number)
         status, text = pods[number].request("GET", "/keys/city", token=token)
         assert status == 200 and json.loads(text) == "mumbai", f"{pods[number].name} has lost an entry: {status} {text}"
 
