@@ -128,10 +128,11 @@ fn single_entry(seed: Seed) -> Case {
     )
     .describe(
         "A node has a `maxPacketSize` of 1150, an id of 64 characters, a cluster name of 32, a \
-         long IPv6 address and a wall clock of 16 digits, and does not compress if it accepts that \
-         setting. A member with an equally long id and a `lease` of 2^53−1 sends a registration of \
-         640 bytes. It then requests the first 63 digits of that key's path. Uncompressed, the \
-         response fits only without `leases`, and it must still contain the registration.",
+         long IPv6 address, a wall clock of 16 digits, and a `compressionThreshold` of 16384 \
+         unless it refuses that setting. A member with an equally long id and a `lease` of 2^53−1 \
+         sends a registration of 640 bytes. It then requests the first 63 digits of that key's \
+         path. Uncompressed, the response fits only without `leases`, and it must still contain \
+         the registration.",
     );
     case.through_adapter(Needs::Core, move |adapter| check_single_entry(adapter, seed))
 }

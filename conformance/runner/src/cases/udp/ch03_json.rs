@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::cases::udp::shared::options::{join_reader, name_of_length, nested_array};
+use crate::cases::udp::shared::options::{PATIENT, join_reader, name_of_length, nested_array};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::{NodeSettings, NotLaunched};
@@ -21,7 +21,7 @@ pub(crate) fn invalid_options() -> Case {
          placeholder for the option: metadata that is nested {} levels deep, metadata with the \
          value {}, an entry whose key has {} bytes, and an entry with each of the values {}. The \
          node may exit with an error. If it runs, a peer joins and sends a SYNC request for the \
-         empty prefix, and the node must reply and send only valid datagrams.",
+         empty prefix, and the node must reply and send only valid datagrams. {PATIENT}",
         limits::METADATA_DEPTH.size() + 1,
         UNPORTABLE[0],
         limits::KEY.size() + 1,

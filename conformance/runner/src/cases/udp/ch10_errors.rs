@@ -234,8 +234,8 @@ pub(crate) fn closed_ports() -> Case {
     let case = declare("MGP1-ERR-004/closed-ports", "stops when it sends to a port that is closed")
         .describe(
             "Four peers join, and three of them close their sockets, so that the node's probes to \
-             them cause ICMP errors. For the next `failureTimeout`, the fourth member probes the \
-             node with a GOSSIP every half `gossipInterval`. The node must keep answering that \
+             them can cause ICMP errors. For the next `failureTimeout`, the fourth member probes \
+             the node with a GOSSIP every half `gossipInterval`. The node must keep answering that \
              member with `heartbeats`.",
         );
     case.over_udp(|harness| {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::cases::datagram_size::{SAFE_SIZE, check_sizes};
 use crate::cases::seed::Seed;
 use crate::cases::udp::shared::entries::send_until_stored;
+use crate::cases::udp::shared::options::PATIENT;
 use crate::cases::udp::shared::timing::HEARTBEAT_UNIT;
 use crate::cases::{Case, declare, noise};
 use crate::checks::expect;
@@ -61,8 +62,8 @@ fn every_message() -> Case {
 /// The second node shows messages that the shared node need not send to one member.
 fn each_start() -> Case {
     /// The fewest places in which the two `run`s must differ. The chance that two random `run`s
-    /// differ in fewer is about one in a million. A counter, or 20 random bits in hex, differs in
-    /// fewer.
+    /// differ in fewer is at most about one in a million. A counter, or 20 random bits in hex,
+    /// differs in fewer.
     const MIN_DIFFERENCES: usize = 7;
 
     let case = declare(
@@ -412,7 +413,7 @@ fn describe_full_datagrams(setup: &str) -> String {
          each, whose values are random strings of 20 to 404 characters. After each, the member \
          sends a GOSSIP with a `pingId`, and SYNC requests with empty `digests` for the empty \
          prefix and for one digit. The node should send no datagram of more than {SAFE_SIZE} \
-         bytes."
+         bytes. {PATIENT}"
     )
 }
 

@@ -13,9 +13,10 @@ use serde_json::{Value, json};
 
 use crate::cases::udp::shared::entries::send_until_stored;
 use crate::cases::udp::shared::leases::{
-    DEADLINE_INTERVALS, ask_if_accepted, describe_item, fetch_item_for, node_and_reader,
-    unsynchronized_node,
+    DEADLINE_INTERVALS, NODE_WITH_READER, ask_if_accepted, describe_item, fetch_item_for,
+    node_and_reader, unsynchronized_node,
 };
+use crate::cases::udp::shared::options::PATIENT;
 use crate::cases::udp::shared::timing::{HOUR, latest_time};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
@@ -51,7 +52,8 @@ fn live_writer() -> Case {
          so that it is a recent entry in the node's answers and probes. The SYNC response, an \
          answer and a probe that carry the registration must each have an item for the member's id \
          in `leases`. That item must be the whole lease, {HOUR}, and the member's `updated`. With \
-         keys, the GOSSIP that follows with the entries stands for the answer and the probe."
+         keys, the GOSSIP that follows with the entries stands for the answer and the probe. \
+         {PATIENT}"
     ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
@@ -109,9 +111,9 @@ fn countdown() -> Case {
          `lease`s of an hour and of {SHORT_LEASE_INTERVALS} `gossipInterval`s. Both send a \
          MEMBERSHIP message and stop answering, and a third member keeps requesting their \
          registrations by SYNC. The item in `leases` for the long lease must keep its writer's \
-         `updated` as the cutoff, and count down no faster than time passes, even after the node \
-         has removed the DEAD member. The item for the short lease must disappear, or have the \
-         time 0."
+         `updated` as the cutoff, and must count down, but no faster than time passes, even after \
+         the node has removed the DEAD member. The item for the short lease must disappear, or \
+         have the time 0. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
@@ -176,15 +178,15 @@ fn last_answer() -> Case {
         "MGP1-LEA-001/last-answer",
         "keeps an earlier `lease`, takes one from a GOSSIP, or rejects or uses an invalid one",
     )
-    .describe(
+    .describe(format!(
         "A member announces a `lease` of an hour in its answers, and sends a registration that is \
          dated at its `updated`. It then sends a GOSSIP with a `lease` of two hours, which the \
          node must ignore. Next it restarts six times, and its answers have the `lease` 1800000, \
          the string `\"5000\"`, 3600000, none, -1 and 0.5. It must become a verified member each \
          time. When another member requests the registration by SYNC, the item in `leases` must \
          have the time of the last answer, or be absent or have the time 0 if that `lease` was \
-         absent or invalid.",
-    );
+         absent or invalid. {NODE_WITH_READER}"
+    ));
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
@@ -232,15 +234,15 @@ fn cutoff_after_restart() -> Case {
         "MGP1-LEA-002/cutoff-after-restart",
         "does not carry registrations over a restart, or does so after the lease has expired",
     )
-    .describe(
+    .describe(format!(
         "A member announces a `lease` of an hour in its answers, and sends a registration that is \
          dated at its `updated`. Another member reads the cutoff from the `leases` of SYNC \
          responses. The writer restarts with a new `updated` while it is live, and again after it \
          has left and its lease has begun to run, and neither restart may raise the cutoff. Then \
          it restarts with a `lease` of one `gossipInterval`, leaves, and returns with the long \
          `lease` after the short one has expired. The cutoff must now be its new `updated`, and \
-         stay so after one more restart.",
-    );
+         stay so after one more restart. {NODE_WITH_READER}"
+    ));
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
@@ -298,14 +300,14 @@ fn new_address() -> Case {
         "hides the registrations of an agent that restarts at another address",
     )
     .also(&["MGP1-LEA-004"])
-    .describe(
+    .describe(format!(
         "A member announces a `lease` of an hour in its answers, and sends a registration that is \
          dated at its `updated`. A second peer joins with the same id, a later `updated` and a \
          `lease` of two hours. When a third member requests the registration by SYNC, the item in \
          `leases` must have the time of two hours, and a cutoff no later than the first `updated`. \
          The first peer then restarts with a `lease` of 1 ms and leaves. After `verifyTimeout` and \
-         two `gossipInterval`s, the same must still hold.",
-    );
+         two `gossipInterval`s, the same must still hold. {NODE_WITH_READER}"
+    ));
     case.over_udp(|harness| {
         let (node, reader) = node_and_reader(harness)?;
         let agent = Agent::join(harness, &node, json!(HOUR))?;
@@ -356,7 +358,7 @@ fn own_lease() -> Case {
          hour back. After {KEPT_INTERVALS} intervals, the first node must still hold that \
          registration, and its SYNC response must have an item for its own id with the cutoff 0 \
          and a time of at most an hour. The second node must replace the registration with a \
-         tombstone."
+         tombstone. Both nodes have ten times the usual `suspectTimeout` and `failureTimeout`."
     ));
     case.over_udp(|harness| {
         let is_deleted = |member: &UdpPeer| {
@@ -413,7 +415,7 @@ fn new_node() -> Case {
          node must accept the item, and so name that writer in its own SYNC response with the \
          registration. It must ignore such an item from a non-member. If the node claims \
          `anti-entropy`, the seed then responds to SYNC requests, and the node must stop accepting \
-         the seed's items for further writers."
+         the seed's items for further writers. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let (node, seed) = unsynchronized_node(harness)?;

@@ -23,12 +23,13 @@ pub(crate) fn no_eviction() -> Case {
     )
     .also(&["MGP1-LIV-009", "MGP1-LIV-011"])
     .describe(
-        "A cluster has six nodes whose timeouts and intervals are a tenth of the defaults. One \
-         node is killed, and the cluster gets 5,000 forged datagrams within a second. They are \
-         GOSSIPs with false heartbeats or entries, probes that name invented addresses, and \
-         GOSSIPs, MEMBERSHIP messages and unsolicited PONGs in the names of members, some with a \
-         false `updated` or `timestamp`. The other five nodes must list no forged member, mark the \
-         killed node DEAD, and never mark each other DEAD. A write must then reach all five.",
+        "A cluster has six nodes whose timeouts and intervals are a tenth of the defaults. It gets \
+         one forged datagram of each kind, then one node is killed, and the cluster gets 5,000 \
+         more within a second. They are GOSSIPs with false heartbeats or entries, probes that name \
+         invented addresses, and GOSSIPs, MEMBERSHIP messages and unsolicited PONGs in the names \
+         of members, some with a false `updated` or `timestamp`. The other five nodes must list no \
+         forged member, mark the killed node DEAD, and never mark each other DEAD. A write must \
+         then reach all five within 2.4 s.",
     );
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster =

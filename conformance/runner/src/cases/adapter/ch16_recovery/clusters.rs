@@ -254,10 +254,12 @@ fn newest_value_stays() -> Case {
         "In three clusters of four nodes, node 3 writes one key, and all running nodes should have \
          its last value within {CONVERGENCE_SECONDS} s of the last fault. In the first, nodes 0 \
          and 3 are two days fast during the write, node 3 is killed, and then the clock of node 0 \
-         is corrected. In the second, both are fast too, but node 0 is corrected first, and 12 s \
-         later is briefly partitioned while node 3 writes a newer value and is corrected. In the \
-         third, node 2 is partitioned and misses the second of two writes, node 3 is killed, and \
-         the clocks of nodes 0 and 1 are two days slow for 20 s, until the partition heals."
+         is corrected. In the second, both are fast during a first write too, but node 0 has \
+         received an answer with the fast clock of node 3 while its own clock was still right. \
+         Node 0 is corrected, and 12 s later it is partitioned until node 3 has written a newer \
+         value, has been corrected, and has passed that value to nodes 1 and 2. In the third, node \
+         2 is partitioned and misses the second of two writes, node 3 is killed, and the clocks of \
+         nodes 0 and 1 are two days slow for 20 s, until the partition heals."
     ));
     case.through_adapter(Needs::Cluster, |adapter| {
         for scenario in [writer_is_gone, writer_goes_on, clocks_are_slow] {

@@ -75,6 +75,7 @@ fn describe(settings: &Value, limit: usize) -> String {
         None => "the default `maxPacketSize`".to_owned(),
     };
     let keys = if settings["keys"].is_null() { "" } else { " and one key" };
+    let threshold = TEXT.most;
     let count = entry_count(limit);
     let expected = if limit < TEXT.size() {
         format!(
@@ -87,11 +88,12 @@ fn describe(settings: &Value, limit: usize) -> String {
     };
 
     format!(
-        "A node has {packet_size}{keys}, and does not compress if it accepts that setting. A \
-         member sends {count} entries, two of which are registrations of members with leases, and \
-         then a GOSSIP with a `pingId` and a SYNC request with empty `digests`. With a new node \
-         each time, the suite bisects the total length of the values, to find the greatest that \
-         the node still sends in one GOSSIP, PONG or SYNC response. {expected}"
+        "A node has {packet_size}{keys}, and a `compressionThreshold` of {threshold} unless it \
+         refuses that setting. A member sends {count} entries, two of which are registrations of \
+         members with leases, and then a GOSSIP with a `pingId` and a SYNC request with empty \
+         `digests`. With a new node each time, the suite bisects the total length of the values, \
+         to find the greatest that the node still sends in one GOSSIP, PONG or SYNC response. \
+         {expected}"
     )
 }
 

@@ -56,10 +56,10 @@ fn silent_seeds() -> Case {
          with a median gap below 90 % of a `gossipInterval`. The second seed then answers with \
          empty `heartbeats`. If the node claims `membership`, it must from then on probe the \
          silent seed every `reconnectInterval`: {MIN_RECONNECTS} to {MAX_RECONNECTS} times in two \
-         `reconnectInterval`s plus four `gossipInterval`s. A node may instead keep the faster \
-         rate until that seed has answered too, so in that case the seed answers and falls silent \
-         again, and must then get at least {MIN_RECONNECTS} probes in the same time, but at most \
-         one per `gossipInterval`."
+         `reconnectInterval`s plus four `gossipInterval`s. A node may instead keep the faster rate \
+         until that seed has answered too, so in that case the seed answers and falls silent \
+         again, and once it is DEAD must get at least {MIN_RECONNECTS} probes in the same time, \
+         but at most one per `gossipInterval`."
     ));
     case.over_udp(|harness| {
         let listen = harness.free_address()?;

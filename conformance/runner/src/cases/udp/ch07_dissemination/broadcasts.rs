@@ -280,13 +280,13 @@ pub(crate) fn broadcast_at_once() -> Case {
         "sends a new entry with its next periodic GOSSIP only",
     )
     .describe(format!(
-        "The node has a `gossipInterval` of {} ms and two members. One member sends two new \
-         entries up to 2 ms apart and then nothing, so that the second entry has to wait for \
-         `broadcastInterval`. The node must broadcast that entry to the other member without \
-         waiting for a tick or another datagram: the median of up to {SAMPLES} such delays must \
-         be at most a tenth of a `gossipInterval`, and at most {MAX_DELAY} ms. The first member \
-         then sends {QUICK_ENTRIES} entries {} ms apart. The node must keep its broadcasts \
-         `broadcastInterval` apart, and must send the last entry too.",
+        "The node has a `gossipInterval` of {} ms, with the other times scaled to match, and two \
+         members. One member sends two new entries up to 2 ms apart and then nothing, so that the \
+         second entry has to wait for `broadcastInterval`. The node must broadcast that entry to \
+         the other member without waiting for a tick or another datagram: the median of up to \
+         {SAMPLES} such delays must be at most a tenth of a `gossipInterval`, and at most \
+         {MAX_DELAY} ms. The first member then sends {QUICK_ENTRIES} entries {} ms apart. The node \
+         must keep its broadcasts `broadcastInterval` apart, and must send the last entry too.",
         slow_settings().gossip_interval_ms,
         QUICK_PAUSE.as_millis()
     ));

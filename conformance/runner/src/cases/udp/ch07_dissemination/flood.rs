@@ -36,10 +36,12 @@ pub(crate) fn flood() -> Case {
          `gossipInterval`, both from that member's address and from addresses that are not \
          members. They are the forgeries of MGP1-LIV-003/forged-datagrams, but in every second \
          datagram the `address` is a port of one host that never answers. The node must keep to \
-         the limits on probes for each address and host, and send the peers that never answer \
-         only PINGs and PONGs, with at most {MAX_AMPLIFICATION} bytes for each byte of the flood. \
-         That member and a second one keep answering probes, and must stay ALIVE without ever \
-         getting a PING. After the flood, the node must still store an entry from a member."
+         the limits on probes for each address and host, and send the peers that never answer only \
+         PINGs and PONGs, with at most {MAX_AMPLIFICATION} bytes for each byte of the flood. That \
+         member and a second one keep answering probes, and must stay ALIVE without ever getting a \
+         PING. After the flood, the node must still store an entry from a member. On a system with \
+         one loopback host, eight ports of that host first send PINGs in {STRANGER_ROUNDS} rounds, \
+         before any peer joins, and the node must probe at least one of them."
     ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::default())?;

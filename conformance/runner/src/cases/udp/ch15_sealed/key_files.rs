@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use serde_json::json;
 
 use crate::cases::udp::shared::keys::{
-    KEY_CHANGE, Rotation, UNKNOWN_KEY, nine_keys, shared_node, with_keys,
+    KEY_CHANGE, KEY_WATCH, Rotation, UNKNOWN_KEY, nine_keys, shared_node, with_keys,
 };
 use crate::cases::udp::shared::members::wait_for_gossip;
 use crate::cases::udp::shared::timing::sorted_gaps;
@@ -132,16 +132,17 @@ fn check_refused(
 }
 
 pub(super) fn key_rotation() -> Case {
+    let deadline = KEY_CHANGE.as_secs_f64();
     let case = declare("MGP1-SEA-013/key-rotation", "loses members while its keys change")
-        .describe(
+        .describe(format!(
             "A node starts with the key A and gets two members, one of which keeps sending entries \
              of over 300 bytes. The suite rewrites the key file three times: to A and B, to B and \
-             A, and, once the members seal with B, to B alone. Within 5.25 s of these changes, the \
-             node must in turn answer a PING that is sealed with B, seal its PONGs with B, and \
-             stop answering PINGs that are sealed with A. Both members must stay ALIVE throughout, \
-             entries must travel uncompressed and without heartbeats, and the node's output must \
-             contain no key.",
-        );
+             A, and, once the members seal with B, to B alone. Within {deadline} s of these \
+             changes, the node must in turn answer a PING that is sealed with B, seal its PONGs \
+             with B, and stop answering PINGs that are sealed with A. Both members must stay ALIVE \
+             throughout, entries must travel uncompressed and without heartbeats, and the node's \
+             output must contain no key."
+        ));
     let case = case.also(&["MGP1-SEA-001", "MGP1-SEA-002", "MGP1-SEA-005", "MGP1-SEA-016"]);
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
@@ -176,6 +177,8 @@ pub(super) fn unusable_key_file() -> Case {
     /// reads are only 100 ms apart still finds the same text twice.
     const LIFETIME: u64 = 300;
 
+    let deadline = KEY_CHANGE.as_secs_f64();
+    let watch = KEY_WATCH.as_secs_f64();
     let case = declare(
         "MGP1-SEA-014/unusable-key-file",
         "loses its keys while its key file is half written, or ignores the corrected file",
@@ -184,11 +187,11 @@ pub(super) fn unusable_key_file() -> Case {
     .describe(format!(
         "A node starts with the key A, and gets two members that seal with A and must stay ALIVE \
          throughout. Once the node's log is quiet, the suite appends 40 digits of a second key to \
-         the key file, and the node must log a line within 5.25 s. For the next 2.6 s, the suite \
-         replaces the file every {LIFETIME} ms with a valid file that has only a third key and a \
-         new comment. The node must keep A, because no two reads that are a second apart are \
-         equal. Finally the file gets the keys A and B, and within 5.25 s the node must answer a \
-         PING that is sealed with B."
+         the key file, and the node must log a line within {deadline} s. For the next {watch} s, \
+         the suite replaces the file every {LIFETIME} ms with a valid file that has only a third \
+         key and a new comment. The node must keep A, because no two reads that are a second apart \
+         are equal. Finally the file gets the keys A and B, and within {deadline} s the node must \
+         answer a PING that is sealed with B."
     ));
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
@@ -210,18 +213,20 @@ pub(super) fn unusable_key_file() -> Case {
 
 /// The node is not shared, because a node may limit the rate of its warnings.
 pub(super) fn missing_key_file() -> Case {
+    let deadline = KEY_CHANGE.as_secs_f64();
+    let watch = KEY_WATCH.as_secs_f64();
     let case = declare(
         "MGP1-SEA-014/missing-key-file",
         "loses its keys or stays silent while its key file is missing, or ignores the new file",
     )
     .also(&["MGP1-SEA-013"])
-    .describe(
+    .describe(format!(
         "A node starts with the key A, and gets two members that seal with A and must stay ALIVE \
          throughout. Once the node's log is quiet, the suite deletes the key file. The node must \
-         log a line within 5.25 s, and keep A for another 2.6 s. Then the suite writes a new file \
-         with the keys A and B, and within 5.25 s the node must answer a PING that is sealed with \
-         B.",
-    );
+         log a line within {deadline} s, and keep A for another {watch} s. Then the suite writes a \
+         new file with the keys A and B, and within {deadline} s the node must answer a PING that \
+         is sealed with B."
+    ));
     case.over_udp(|harness| {
         let rotation = Rotation::start(harness)?;
         let delete_file = || rotation.node.key_file.iter().for_each(KeyFile::delete);
@@ -237,6 +242,7 @@ pub(crate) fn restored_key_file() -> Case {
     /// stands still between the two reads of MGP1-SEA-013 needs at least 1,000.
     const MAX_GAP: u64 = 900;
 
+    let deadline = KEY_CHANGE.as_secs_f64();
     let case = declare(
         "MGP1-SEA-013/restored-key-file",
         "notices a changed key file only by its size or a later date, or stands still between two reads",
@@ -244,9 +250,9 @@ pub(crate) fn restored_key_file() -> Case {
     .describe(format!(
         "A node with two keys and one member has a `gossipInterval` of 100 ms, and otherwise the \
          default timeouts. The suite replaces the second key in the key file, which keeps its \
-         size, and dates the file an hour back, like a restored backup. The node has 5.25 s, plus \
-         the suite's usual timeout, to answer a PING that is sealed with the new key. Meanwhile, \
-         no two of its probes to the member may be more than {MAX_GAP} ms apart."
+         size, and dates the file an hour back, like a restored backup. The node has {deadline} s, \
+         plus the suite's usual timeout, to answer a PING that is sealed with the new key. \
+         Meanwhile, no two of its probes to the member may be more than {MAX_GAP} ms apart."
     ));
     case.may_skip().over_udp(|harness| {
         let file = KeyFile::new(&[0, 1]);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::cases::udp::shared::leases::{DEADLINE_INTERVALS, ask_if_accepted, unsynchronized_node};
+use crate::cases::udp::shared::options::PATIENT;
 use crate::cases::udp::shared::sync::starts_exchange;
 use crate::cases::udp::shared::timing::HOUR;
 use crate::cases::{Case, declare};
@@ -39,7 +40,7 @@ pub(super) fn fast_partners() -> Case {
          seeds answer its probes and send empty SYNC responses, but their clocks are two days \
          ahead, so no exchange is complete. The node must start {EXCHANGES} exchanges within \
          {TIME_FACTOR} times as many `syncInterval`s. It should alternate between the seeds, and \
-         may choose the same partner twice in a row at most {MAX_REPEATS} times."
+         may choose the same partner twice in a row at most {MAX_REPEATS} times. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let listen = harness.free_address()?;
@@ -113,7 +114,7 @@ pub(super) fn fast_partner() -> Case {
          synchronized, so {DEADLINE_INTERVALS} `gossipInterval`s after the next SYNC request, the \
          seed sends a registration of an absent writer with an item of `leases`. A node that is \
          not synchronized accepts the item (MGP1-LEA-005), and so names that writer in its own \
-         SYNC response."
+         SYNC response. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let cause = "a future-dated response";
@@ -140,7 +141,7 @@ pub(super) fn slow_partner() -> Case {
          synchronized, so {DEADLINE_INTERVALS} `gossipInterval`s after the next SYNC request, the \
          seed sends a registration of an absent writer with an item of `leases`. A node that is \
          not synchronized accepts the item (MGP1-LEA-005), and so names that writer in its own \
-         SYNC response."
+         SYNC response. {PATIENT}"
     ));
     case.over_udp(|harness| {
         check_stays_unsynchronized(harness, "MGP1-REC-011", "skipping a future entry", |seed| {

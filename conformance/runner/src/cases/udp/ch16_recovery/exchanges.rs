@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::cases::udp::shared::options::PATIENT;
 use crate::cases::udp::shared::sync::starts_exchange;
 use crate::cases::udp::shared::timing::HOUR;
 use crate::cases::{Case, declare};
@@ -40,7 +41,7 @@ pub(super) fn both_triggers() -> Case {
          members in turn send a MEMBERSHIP message, stay silent until they are DEAD, and answer \
          probes again. After each of these three events, the node should send that member a SYNC \
          request for the empty prefix. The suite waits up to {EXCHANGE_INTERVALS} \
-         `gossipInterval`s for each request."
+         `gossipInterval`s for each request. {PATIENT}"
     ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let cluster = QuietCluster::start(harness, Patience::Long)?;
@@ -113,7 +114,7 @@ pub(super) fn older_newcomer() -> Case {
          three hours fast and whose `updated` is two hours before its `timestamp`, so it has the \
          greatest `updated` but has been running the longest. The node should send each newcomer a \
          SYNC request for the empty prefix. The suite waits up to {EXCHANGE_INTERVALS} \
-         `gossipInterval`s for each request."
+         `gossipInterval`s for each request. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let cluster = QuietCluster::start(harness, Patience::Long)?;
@@ -203,7 +204,7 @@ pub(super) fn probes_after_a_death() -> Case {
          answers no more probes, so it becomes DEAD. The node should then probe the DEAD member \
          every {PERIOD} `gossipInterval`s. The suite expects {PROBES} probes within \
          {MAX_INTERVALS} intervals, with at least {MIN_INTERVALS} intervals from the first to the \
-         last."
+         last. {PATIENT}"
     ));
     case.over_udp(excused_if_members_get_pings(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::cases::udp::shared::options::PATIENT;
 use crate::cases::udp::shared::timing::LEAVE_TIMEOUT;
 use crate::cases::{Case, declare};
 use crate::checks::expect;
@@ -38,7 +39,7 @@ pub(super) fn unanswered() -> Case {
          without `heartbeats`, so it confirms nothing. The node should wait five seconds, so the \
          suite expects its MEMBERSHIP message {EARLIEST_LEAVE} to {LATEST_LEAVE} ms after the \
          signal. However long it waits, the node must send that message and exit with status 0, \
-         for which the suite waits at least {LATEST_EXIT} ms."
+         for which the suite waits at least {LATEST_EXIT} ms. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let leaving = LeavingNode::start(harness)?;
@@ -76,7 +77,7 @@ pub(super) fn repeats_until_answered() -> Case {
          at least {MIN_ROUNDS} broadcasts within {WATCH_INTERVALS} intervals. Then the member adds \
          empty `heartbeats` to its answers. After {ANSWER_INTERVALS} more intervals, or \
          {ANSWER_INTERVALS_WITH_KEYS} with keys, the node should not broadcast the write again for \
-         {WATCH_INTERVALS} intervals, whether or not it has left."
+         {WATCH_INTERVALS} intervals, whether or not it has left. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let leaving = LeavingNode::start(harness)?;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::cases::udp::shared::entries::send_until_stored;
-use crate::cases::udp::shared::leases::node_and_reader;
+use crate::cases::udp::shared::leases::{NODE_WITH_READER, node_and_reader};
+use crate::cases::udp::shared::options::PATIENT;
 use crate::cases::udp::shared::own_data::unless_own_tombstones;
 use crate::cases::udp::shared::timing::HOUR;
 use crate::cases::{Case, declare};
@@ -29,7 +30,7 @@ pub(super) fn dropped_at_once() -> Case {
          earlier. Then it sends tombstones for `replaced` and `dropped` that are dated 1 s \
          earlier, which the node has to drop at once. The value of `replaced` must still be \
          deleted. The other member must get the broadcast of a later entry, but no message with \
-         `dropped`."
+         `dropped`. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let node = small_store(harness)?;
@@ -77,7 +78,7 @@ pub(super) fn equal_timestamps() -> Case {
         "A member sends tombstones for `key-0` to `key-7` to a node with a `maxTombstones` of \
          {MAX_TOMBSTONES}. Each comes in a GOSSIP of its own, and all have the same `timestamp`. \
          The member then requests each key by SYNC. The node must hold exactly the \
-         {MAX_TOMBSTONES} tombstones whose keys have the greatest paths."
+         {MAX_TOMBSTONES} tombstones whose keys have the greatest paths. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let node = small_store(harness)?;
@@ -126,12 +127,12 @@ pub(super) fn backdated_tombstone() -> Case {
         "MGP1-REC-005/backdated-tombstone",
         "dates the deletion of a previous registration with its wall clock",
     )
-    .describe(
+    .describe(format!(
         "A member sends two registrations whose `sourceNode` is the node's own id, as if they came \
          from a previous run. One is dated an hour back, and the other an hour ahead. The node \
          must delete each, and the member reads the tombstones by SYNC. Each tombstone must have \
-         the `timestamp` of its registration plus one.",
-    );
+         the `timestamp` of its registration plus one. {NODE_WITH_READER}"
+    ));
     case.over_udp(|harness| {
         let (_node, member) = node_and_reader(harness)?;
         for (key, written) in [("past", wall_ms() - HOUR), ("ahead", wall_ms() + HOUR)] {

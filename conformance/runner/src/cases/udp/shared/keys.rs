@@ -27,7 +27,7 @@ pub(crate) const KEY_CHANGE: Duration = Duration::from_millis(5_250);
 /// How long the suite watches a node that must keep its key: half of [`KEY_CHANGE`]. A correct node
 /// keeps the key for any time. A faulty node that reads its file once per second drops the key
 /// within about two seconds.
-const KEY_WATCH: Duration = Duration::from_millis(2_625);
+pub(crate) const KEY_WATCH: Duration = KEY_CHANGE.checked_div(2).expect("the divisor is not 0");
 /// The bytes of a sealed datagram that hold the key id.
 pub(crate) const KEY_ID: Range<usize> = 1..5;
 

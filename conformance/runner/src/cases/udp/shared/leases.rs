@@ -21,6 +21,10 @@ pub(crate) const DEADLINE_INTERVALS: u64 = 2;
 /// far less.
 const LEAST_TIME_LEFT: u64 = HOUR / 2;
 
+/// Describes the node of [`node_and_reader`].
+pub(crate) const NODE_WITH_READER: &str = "The node has a `deadRetention` of 100 ms, and ten times \
+                                           the usual `suspectTimeout` and `failureTimeout`.";
+
 /// A node that removes DEAD members at once, and a member that reads from it.
 pub(crate) fn node_and_reader(harness: &UdpHarness<'_>) -> Result<(Arc<Node>, UdpPeer), CaseError> {
     let settings = NodeSettings { dead_retention_ms: Some(100), ..NodeSettings::patient() };

@@ -8,6 +8,10 @@ use crate::spec::limits::Limit;
 use crate::udp::{Node, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
+/// Describes [`NodeSettings::patient`], for a description that does not name these timeouts itself.
+pub(crate) const PATIENT: &str =
+    "The node has ten times the usual `suspectTimeout` and `failureTimeout`.";
+
 /// Settings with long intervals, so that a case can tell an immediate reaction from the next tick.
 pub(crate) fn slow_settings() -> NodeSettings {
     NodeSettings { gossip_interval_ms: 2_000, ..NodeSettings::default() }

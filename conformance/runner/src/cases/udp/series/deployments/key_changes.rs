@@ -14,7 +14,7 @@ use crate::verdict::{CaseError, Violation};
 /// How long the node may take to seal with its new first key: a fifth of [`KEY_CHANGE`]. The node
 /// has already shown that it uses the new file, so a correct node needs no time. A node that
 /// reloads only the keys that it accepts fails.
-const SEAL_DELAY: Duration = Duration::from_millis(1_050);
+const SEAL_DELAY: Duration = KEY_CHANGE.checked_div(5).expect("the divisor is not 0");
 
 /// How a deployment replaces the node's key file.
 pub(super) struct KeyChanges {
@@ -29,13 +29,14 @@ pub(super) struct KeyChanges {
 impl KeyChanges {
     pub(super) fn describe(&self) -> String {
         let Self { replacement, invalid: (invalid, _), .. } = self;
+        let deadline = KEY_CHANGE.as_secs_f64();
         format!(
             "By {replacement}, the suite makes the file {invalid}, then puts a new key in upper \
              case and with comments before the old key, and then removes the new key. The node \
              must log a line about the invalid file and keep its key, and must follow the other \
-             two changes within 5.25 s each. After each change, the settings must still have their \
-             effects, and the node must accept unsealed messages if and only if `plain` allows \
-             them."
+             two changes within {deadline} s each. After each change, the settings must still have \
+             their effects, and the node must accept unsealed messages if and only if `plain` \
+             allows them."
         )
     }
 

@@ -20,6 +20,7 @@ use self::expected::{Effect, ExpectedStore, Limits};
 use self::generator::{AGENT, Carrier, Generator, Operation};
 use self::senders::{LEASE, Senders};
 use crate::cases::seed::Seed;
+use crate::cases::udp::shared::options::PATIENT;
 use crate::cases::udp::shared::own_data::OwnDigits;
 use crate::cases::udp::shared::sync::hashed_text;
 use crate::cases::{Case, declare};
@@ -49,7 +50,7 @@ fn any_messages(seed: Seed) -> Case {
          SYNC request, and those of an unverified sender. After each message, a member checks by \
          SYNC the entry of each key, its digest, the `leases` of a registration, and the digests \
          of one prefix. Each new entry must be broadcast to another member, unless it came in a \
-         SYNC response."
+         SYNC response. {PATIENT}"
     ));
     case.over_udp(move |harness| {
         let mut generator = Generator::new(seed, "generated messages");
@@ -79,7 +80,7 @@ fn full_store(seed: Seed) -> Case {
          Beyond twice `maxEntries` entries, the node must drop the entry whose key has the \
          greatest path. Beyond `maxTombstones` tombstones, it must drop the oldest, and timestamps \
          are equal only for a node that claims `recovery`. It must keep every other entry, and \
-         hash and broadcast new entries as usual."
+         hash and broadcast new entries as usual. {PATIENT}"
     ));
     case.over_udp(move |harness| {
         let mut generator = Generator::new(seed, "generated messages for a full store");
