@@ -39,15 +39,15 @@ class Requests(unittest.TestCase):
                 self.assertEqual(sync.partner, expected_partner)
 
     def open_requests(self, max_text: int) -> int:
-        """Counts the requests that a node sends when 256 prefixes are waiting."""
+        """Counts the open requests after 100 prompt responses, each of which names 16 further prefixes."""
         sync = Sync(Parameters(), Random(1))
         sync.tick(["a"], Mono(0), Partner.OLDEST)
-        # Each response names all 16 digits in `more`, so two levels of responses leave 16 * 16 prefixes.
-        for _ in range(2):
-            for prefix in sync.requests(Mono(0), max_text):
-                response = Message("SYNC", "a", "a", Wall(0), Wall(0), prefix=prefix, more="0123456789abcdef")
-                sync.receive(response, Mono(0), has_changes=False, skipped_future=False)
-        return len(sync.requests(Mono(0), max_text))
+        requests = sync.requests(Mono(0), max_text)
+        for _ in range(100):
+            response = Message("SYNC", "a", "a", Wall(0), Wall(0), prefix=requests.pop(0), more="0123456789abcdef")
+            sync.receive(response, Mono(0), has_changes=False, skipped_future=False)
+            requests += sync.requests(Mono(0), max_text)
+        return len(requests)
 
     def test_more_requests_are_open_if_responses_are_small(self) -> None:
         self.assertEqual(self.open_requests(1_400), 64)

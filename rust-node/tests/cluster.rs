@@ -10,6 +10,8 @@ mod network;
 mod readiness;
 #[path = "cluster/shutdown.rs"]
 mod shutdown;
+#[path = "cluster/slow_link.rs"]
+mod slow_link;
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 
 use mumbai_gossip::protocol::{Config, Event, Machine, Now, Snapshot, State};
 use mumbai_gossip::wire::{self, Data, DecodeOptions, Message, SizeLimits, Type};
@@ -15,12 +16,12 @@ use serde_json::Value;
 /// The wall clock when a network starts.
 const WALL: u64 = 1_760_000_000_000;
 
-/// The shortest time that a datagram takes, in milliseconds.
-const MIN_LATENCY: u64 = 2;
-/// The longest time that an ordinary datagram takes.
-const MAX_LATENCY: u64 = 10;
-/// The longest time that a copy of a straggler takes.
-const MAX_STRAGGLER_LATENCY: u64 = 3_000;
+/// The default range of the time that a datagram takes, in milliseconds.
+const LATENCY: RangeInclusive<u64> = 2..=10;
+/// The range for each copy of a straggler.
+const STRAGGLER_LATENCY: RangeInclusive<u64> = 2..=3_000;
+/// The IPv4 and UDP headers, in bytes.
+const HEADERS: u64 = 28;
 
 struct Node {
     machine: Machine,
@@ -44,6 +45,10 @@ pub struct Network {
     pub now: u64,
     /// The share of datagrams that get lost.
     pub loss: f64,
+    /// The range of the time that a datagram takes, in milliseconds.
+    pub latency: RangeInclusive<u64>,
+    /// If set, all datagrams queue for one link with this rate.
+    pub bits_per_second: Option<u64>,
     /// Whether the link from the first address to the second is cut.
     pub cut: fn(SocketAddr, SocketAddr) -> bool,
     /// Whether a plaintext message is dropped, to imitate a node that never sends it.
@@ -60,6 +65,8 @@ pub struct Network {
     flying: BTreeMap<(u64, u64), Datagram>,
     /// Counts the datagrams that were scheduled.
     sequence: u64,
+    /// When the link has carried all queued datagrams, in microseconds.
+    link_free_at: u64,
 }
 
 /// The address of the n-th host.
@@ -73,6 +80,8 @@ impl Network {
         Self {
             now: 0,
             loss: 0.0,
+            latency: LATENCY,
+            bits_per_second: None,
             cut: |_, _| false,
             omits: None,
             straggles: None,
@@ -82,6 +91,7 @@ impl Network {
             wakes: BTreeSet::new(),
             flying: BTreeMap::new(),
             sequence: 0,
+            link_free_at: 0,
         }
     }
 
@@ -164,8 +174,8 @@ impl Network {
         }
 
         if self.straggles.is_some_and(|straggles| straggles(&message())) {
-            self.send_within(MAX_STRAGGLER_LATENCY, from, to, datagram.clone());
-            self.send_within(MAX_STRAGGLER_LATENCY, from, to, datagram);
+            self.send_within(STRAGGLER_LATENCY, from, to, datagram.clone());
+            self.send_within(STRAGGLER_LATENCY, from, to, datagram);
         } else {
             self.send(from, to, datagram);
         }
@@ -173,12 +183,27 @@ impl Network {
 
     /// Sends a datagram with any source address.
     pub fn send(&mut self, from: SocketAddr, to: SocketAddr, datagram: Vec<u8>) {
-        self.send_within(MAX_LATENCY, from, to, datagram);
+        self.send_within(self.latency.clone(), from, to, datagram);
     }
 
-    fn send_within(&mut self, max_latency: u64, from: SocketAddr, to: SocketAddr, bytes: Vec<u8>) {
-        let latency = self.random.random_range(MIN_LATENCY..=max_latency);
-        self.schedule(self.now + latency, Datagram { from, to, bytes });
+    fn send_within(
+        &mut self,
+        latency: RangeInclusive<u64>,
+        from: SocketAddr,
+        to: SocketAddr,
+        bytes: Vec<u8>,
+    ) {
+        let departure = self.queue_for_link(bytes.len());
+        let arrival = departure + self.random.random_range(latency);
+        self.schedule(arrival, Datagram { from, to, bytes });
+    }
+
+    /// Queues a datagram for the link, and returns when the link has carried it.
+    fn queue_for_link(&mut self, length: usize) -> u64 {
+        let Some(rate) = self.bits_per_second else { return self.now };
+        let bits = 8 * (HEADERS + u64::try_from(length).unwrap());
+        self.link_free_at = self.link_free_at.max(self.now * 1_000) + bits * 1_000_000 / rate;
+        self.link_free_at / 1_000
     }
 
     fn schedule(&mut self, arrival: u64, datagram: Datagram) {

@@ -38,6 +38,8 @@ final class Simulation {
 
     private static final int MAX_DELAY = 10;
     private static final int MAX_STRAGGLER_DELAY = 3_000;
+    /** The IPv4 and UDP headers, in bytes. */
+    private static final int HEADERS = 28;
 
     final Map<String, Node> nodes = new LinkedHashMap<>();
     final Map<Parameter, Long> parameters = new EnumMap<>(Parameter.class);
@@ -50,6 +52,8 @@ final class Simulation {
 
     /** The probability that a datagram gets lost. */
     double loss;
+    /** If set, all datagrams queue for one link with this rate. */
+    Long bitsPerSecond;
     /** Whether a datagram from one address to another gets lost. */
     BiPredicate<String, String> cut = (from, to) -> false;
     /** If set, drops plaintext messages, to imitate a node that never sends them. */
@@ -66,6 +70,8 @@ final class Simulation {
             new PriorityQueue<>(Comparator.comparingLong(Action::at).thenComparingLong(Action::number));
     private long now;
     private long nextNumber;
+    /** When the link has carried all queued datagrams, in microseconds. */
+    private long linkFreeAt;
 
     /** {@code number} keeps actions with the same time in the order in which they were scheduled. */
     private record Action(long at, long number, Runnable run) {}
@@ -129,6 +135,11 @@ final class Simulation {
 
         void setSeeds(List<String> seeds) {
             machine.setSeeds(time(), seeds, /* isComplete= */ true);
+            finish();
+        }
+
+        void expectSeed() {
+            machine.expectSeed(time());
             finish();
         }
 
@@ -216,7 +227,8 @@ final class Simulation {
         }
 
         private void deliverWithin(int time, Effects.Outbound outbound) {
-            at(now + 1 + random.nextInt(time), () -> {
+            long departure = queueForLink(outbound.datagram());
+            at(departure + 1 + random.nextInt(time), () -> {
                 Node to = nodes.get(outbound.to());
                 if (to != null) {
                     to.receive(address, outbound.datagram());
@@ -250,6 +262,17 @@ final class Simulation {
                     .findFirst()
                     .orElse(null);
         }
+    }
+
+    /** Queues a datagram for the link, and returns when the link has carried it. */
+    private long queueForLink(byte[] datagram) {
+        if (bitsPerSecond == null) {
+            return now;
+        }
+
+        long bits = 8L * (HEADERS + datagram.length);
+        linkFreeAt = Math.max(linkFreeAt, now * 1_000) + bits * 1_000_000 / bitsPerSecond;
+        return linkFreeAt / 1_000;
     }
 
     private static Message decoded(byte[] datagram, String source) {

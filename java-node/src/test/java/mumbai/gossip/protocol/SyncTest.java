@@ -4,15 +4,20 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.util.ArrayDeque;
+import java.util.ArrayList;
+import java.util.Deque;
 import java.util.List;
 import java.util.Map;
 import mumbai.gossip.config.Plain;
 import mumbai.gossip.protocol.Sync.Partner;
 import mumbai.gossip.protocol.Sync.Progress;
+import mumbai.gossip.wire.Codec;
 import mumbai.gossip.wire.Keyring;
 import mumbai.gossip.wire.Message;
 import mumbai.gossip.wire.Message.Body;
 import mumbai.gossip.wire.Message.Type;
+import mumbai.gossip.wire.RefusedException;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 
@@ -96,25 +101,42 @@ class SyncTest {
         assertFalse(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(130_000)));
     }
 
-    /** Counts the requests that a node repeats when many prefixes are waiting. */
-    private int openRequests(Keyring keyring) {
+    /** Counts the open requests after 100 prompt responses, each of which names 16 further prefixes. */
+    private int openRequests(Keyring keyring) throws RefusedException {
         NodeState loader = startNode(
                 new ConfigBuilder("me", config.address()).keyring(keyring).build());
         addMember(loader, A);
 
         loader.sync.tick(Partner.OLDEST, new Mono(0));
-        for (String prefix : List.of("", "0", "1", "2", "3", "4")) {
-            Message response = message(A, Type.SYNC, Body.syncResponse(prefix, List.of(), "0123456789abcdef"));
+        Deque<String> open = new ArrayDeque<>(takeRequestedPrefixes(loader));
+        for (int i = 0; i < 100; i++) {
+            Message response = message(A, Type.SYNC, Body.syncResponse(open.remove(), List.of(), "0123456789abcdef"));
             loader.sync.receive(response, /* hasChanges= */ false, /* skippedFuture= */ false, new Mono(0));
+            open.addAll(takeRequestedPrefixes(loader));
         }
+        return open.size();
+    }
 
-        loader.outbox.take();
-        loader.sync.tick(Partner.OLDEST, new Mono(500));
-        return loader.outbox.take().size();
+    private static List<String> takeRequestedPrefixes(NodeState loader) throws RefusedException {
+        Keyring keyring = loader.config.keyring();
+        Codec codec = new Codec(/* cluster= */ null, /* legacy= */ false);
+
+        List<String> prefixes = new ArrayList<>();
+        for (Effects.Outbound request : loader.outbox.take()) {
+            byte[] datagram = request.datagram();
+            byte[] frame = keyring == null
+                    ? datagram
+                    : keyring.open(datagram, Wall.EPOCH.millis(), 0).frame();
+            prefixes.add(codec.decode(frame, loader.config.address())
+                    .message()
+                    .body()
+                    .prefix());
+        }
+        return prefixes;
     }
 
     @Test
-    void moreRequestsAreOpenIfResponsesAreSmall() {
+    void moreRequestsAreOpenIfResponsesAreSmall() throws RefusedException {
         assertEquals(64, openRequests(new Keyring(Keyring.generate(), Plain.REFUSE)));
         assertEquals(16, openRequests(null));
     }
