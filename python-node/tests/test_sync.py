@@ -15,29 +15,85 @@ from mumbai_gossip._wire.message import MAX_TEXT, Message
 from mumbai_gossip.parameters import Parameters
 
 
-class Requests(unittest.TestCase):
+def respond(sync: Sync, mono: int, more: str = "") -> None:
+    """Lets the partner respond to the request for the empty prefix."""
+    assert sync.partner is not None
+    sync.requests(Mono(mono))
+    response = Message("SYNC", "id", sync.partner, Wall(0), Wall(0), prefix="", more=more)
+    sync.receive(response, Mono(mono), has_changes=False, skipped_future=False)
+
+
+class Partners(unittest.TestCase):
+    def setUp(self) -> None:
+        self.sync = Sync(Parameters(), Random(1))
+
+    def partner_at(self, mono: int, alive: str = "abcdef") -> str | None:
+        """Runs a tick. Each letter of `alive` is a member."""
+        self.sync.tick(list(alive), Mono(mono), Partner.PREFERRED_OR_RANDOM)
+        return self.sync.partner
+
+    def partners_from(self, begin: int) -> str:
+        """Completes one exchange every half interval, and returns the partners until the queue is empty."""
+        partners = ""
+        for mono in range(begin, begin + 5_000, 500):
+            if (partner := self.partner_at(mono)) is not None:
+                partners += partner
+                respond(self.sync, mono)
+        return partners
+
     def test_a_queued_member_can_move_to_the_front_of_the_queue(self) -> None:
-        sync = Sync(Parameters(), Random(1))
-        sync.prefer("a", Mono(0))
-        sync.prefer("b", Mono(0))
-        sync.move_to_front("b")
-        sync.tick(["a", "b"], Mono(500), Partner.PREFERRED_OR_RANDOM)
-        self.assertEqual(sync.partner, "b")
+        self.sync.prefer("a", Mono(0))
+        self.sync.prefer("b", Mono(0))
+        self.sync.move_to_front("b")
+        self.assertEqual(self.partners_from(0), "ba")
 
-    def test_in_a_full_queue_the_oldest_member_replaces_only_the_former_oldest(self) -> None:
-        for has_returned, expected_partner in [(False, "oldest"), (True, "a")]:
-            with self.subTest(has_returned=has_returned):
-                sync = Sync(Parameters(), Random(1))
-                for member in "abcd":
-                    sync.prefer_oldest(member, Mono(0))
-                if has_returned:
-                    sync.prefer("d", Mono(0))
+    def test_a_full_queue_has_one_extra_place_for_the_oldest_member(self) -> None:
+        for member in "abcde":
+            self.sync.prefer(member, Mono(0))
+        self.sync.prefer_oldest("e", Mono(0))
+        self.sync.prefer_oldest("f", Mono(0))
+        self.assertEqual(self.partners_from(0), "abcdf")
 
-                sync.prefer_oldest("oldest", Mono(0))
-                sync.move_to_front("oldest")
-                sync.tick([*"abcd", "oldest"], Mono(500), Partner.PREFERRED_OR_RANDOM)
-                self.assertEqual(sync.partner, expected_partner)
+    def test_a_member_that_is_preferred_again_gives_up_the_extra_place_for_a_free_one(self) -> None:
+        for member in "abcde":
+            self.sync.prefer_oldest(member, Mono(0))
+        self.assertEqual(self.partner_at(0), "a")
+        respond(self.sync, 0)
 
+        self.sync.prefer("e", Mono(0))
+        self.sync.prefer_oldest("f", Mono(0))
+        self.assertEqual(self.partners_from(500), "bcdef")
+
+    def test_queued_members_keep_their_places_while_no_member_is_alive(self) -> None:
+        self.sync.prefer("a", Mono(0))
+        self.sync.prefer("b", Mono(0))
+        self.assertIsNone(self.partner_at(0, alive=""))
+        self.assertEqual(self.partners_from(500), "ab")
+
+    def test_a_preferred_member_that_was_silent_keeps_its_place_in_the_queue(self) -> None:
+        self.sync.prefer("a", Mono(0))
+        self.assertEqual(self.partner_at(0), "a")
+        self.sync.prefer("a", Mono(3_000))
+        self.assertEqual(self.partner_at(3_750, alive="b"), "b")
+
+        respond(self.sync, 3_750)
+        self.assertEqual(self.partners_from(4_250), "a")
+
+    def test_a_silent_partner_is_avoided_until_the_next_partner_responds(self) -> None:
+        def partner_after_restart() -> str | None:
+            self.sync.restart(Mono(3_750))
+            self.sync.tick(["a", "b"], Mono(3_750), Partner.OLDEST)
+            return self.sync.partner
+
+        self.sync.tick(["a", "b"], Mono(0), Partner.OLDEST)
+        self.sync.tick(["a", "b"], Mono(3_750), Partner.OLDEST)
+        self.assertEqual(partner_after_restart(), "b")
+
+        respond(self.sync, 3_750, more="1")
+        self.assertEqual(partner_after_restart(), "a")
+
+
+class Requests(unittest.TestCase):
     def open_requests(self, max_text: int) -> int:
         """Counts the open requests after 100 prompt responses, each of which names 16 further prefixes."""
         sync = Sync(Parameters(), Random(1))

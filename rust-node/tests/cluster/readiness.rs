@@ -4,7 +4,7 @@
 //! because the SYNC requests of all other nodes are dropped. It must then get the key from an older
 //! member.
 
-use mumbai_gossip::protocol::Config;
+use mumbai_gossip::protocol::{Config, Machine, Snapshot, State};
 use mumbai_gossip::wire::{Message, Type};
 
 use crate::network::{Network, host};
@@ -13,6 +13,10 @@ const OLDEST: usize = 0;
 const SECOND: usize = 1;
 const EMPTY_SEED: usize = 2;
 const READER: usize = 3;
+/// A host on which no node runs.
+const SILENT_SEED: usize = 4;
+/// More members than the queue of preferred partners holds, from the youngest to the oldest.
+const BY_AGE: [usize; 5] = [13, 12, 11, 10, OLDEST];
 
 /// The two oldest nodes hold a key. The empty seed never finishes loading.
 fn cluster() -> Network {
@@ -29,6 +33,26 @@ fn cluster() -> Network {
     net
 }
 
+/// A cluster of the empty seed and [`BY_AGE`], in which only the oldest holds the key.
+fn cluster_of_empty_members() -> Network {
+    let mut net = Network::new(1);
+    net.join(OLDEST, "oldest");
+    net.set(host(OLDEST), "key", 1);
+
+    // The restart empties the broadcast queue, which would give the key to the first member.
+    let snapshot = net.machine(host(OLDEST)).snapshot();
+    net.kill(host(OLDEST));
+    net.restart(Config::new("oldest", host(OLDEST)), 0, Some(snapshot));
+    net.run(5_000);
+
+    net.omits = Some(is_request_of_peer);
+    for n in [10, 11, 12, 13, EMPTY_SEED] {
+        net.join(n, &format!("empty-{n}"));
+        net.run(2_500);
+    }
+    net
+}
+
 /// Whether a message is a SYNC request of any node but the reader.
 fn is_request_of_peer(message: &Message) -> bool {
     message.data.digests.is_some() && message.address != host(READER)
@@ -42,10 +66,14 @@ fn make_oldest_ignore_sync(net: &mut Network) {
     net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[OLDEST]));
 }
 
-fn synchronize_with(net: &mut Network, seed: usize) {
+fn start_reader(net: &mut Network, seeds: &[usize]) {
     let mut config = Config::new("reader", host(READER));
-    config.seeds = vec![host(seed)];
+    config.seeds = seeds.iter().copied().map(host).collect();
     net.start(config, 0);
+}
+
+fn synchronize_with(net: &mut Network, seed: usize) {
+    start_reader(net, &[seed]);
     net.until(5_000, |net| net.machine(host(READER)).is_synchronized());
 }
 
@@ -95,31 +123,84 @@ fn a_node_whose_seed_is_still_loading_waits_for_the_oldest_member() {
 
 #[test]
 fn the_oldest_member_is_awaited_even_if_younger_members_have_filled_the_queue() {
-    let mut net = Network::new(1);
-    net.join(OLDEST, "oldest");
-    net.set(host(OLDEST), "key", 1);
-    net.run(5_000);
-
-    net.omits = Some(is_request_of_peer);
-    for n in [10, 11, 12, 13, EMPTY_SEED] {
-        net.join(n, &format!("empty-{n}"));
-        net.run(2_500);
-    }
+    let mut net = cluster_of_empty_members();
 
     // The reader finds the members from the youngest to the oldest, during its first exchange.
     net.omits = Some(|message| is_request_of_peer(message) || is_sync_from(message, &[EMPTY_SEED]));
-    let by_age = [13, 12, 11, 10, OLDEST];
-    for (position, n) in (1..).zip(by_age) {
+    for (position, n) in (1..).zip(BY_AGE) {
         net.pause(host(n), 500 + position * 100);
     }
 
-    let mut config = Config::new("reader", host(READER));
-    config.seeds = vec![host(EMPTY_SEED)];
-    net.start(config, 0);
+    start_reader(&mut net, &[EMPTY_SEED]);
     net.until(2_000, |net| net.state(host(READER), host(OLDEST)).is_some());
 
     net.omits = Some(is_request_of_peer);
     assert_ready_with_key_within(&mut net, 1_500);
+}
+
+#[test]
+fn the_oldest_member_is_awaited_even_if_it_returns_to_a_full_queue() {
+    let mut net = cluster_of_empty_members();
+    make_oldest_ignore_sync(&mut net);
+    join_through_empty_seed(&mut net);
+    net.run(600);
+
+    // All members become SUSPECT, and then return between two ticks of the reader, the oldest last.
+    net.pause(host(EMPTY_SEED), 4_300);
+    for (position, n) in (1..).zip(BY_AGE) {
+        net.pause(host(n), 4_300 + position * 15);
+    }
+    net.run(4_500);
+
+    net.omits = Some(is_request_of_peer);
+    assert_ready_with_key_within(&mut net, 3_000);
+}
+
+#[test]
+fn a_short_outage_of_all_members_does_not_end_the_wait() {
+    let mut net = cluster();
+    join_through_empty_seed(&mut net);
+    net.cut = |_, to| to == host(READER);
+    net.run(5_000);
+    assert!(!net.machine(host(READER)).is_loaded());
+
+    net.cut = |_, _| false;
+    assert_ready_within(&mut net, 5_000);
+}
+
+#[test]
+fn the_first_exchange_waits_for_an_older_seed_that_answers_late() {
+    let mut net = cluster();
+    net.pause(host(OLDEST), 350);
+    net.pause(host(SECOND), 350);
+    start_reader(&mut net, &[EMPTY_SEED, OLDEST]);
+
+    net.until(1_350, |net| net.machine(host(READER)).is_synchronized());
+    assert!(net.machine(host(READER)).get("key").is_some());
+}
+
+#[test]
+fn a_node_that_gets_a_new_seed_waits_for_heartbeats_again() {
+    let mut net = cluster();
+    net.omits = Some(|message| message.kind == Type::Sync);
+    net.cut = |from, to| to == host(READER) && from != host(SECOND);
+    start_reader(&mut net, &[SECOND]);
+    net.run(1_500);
+
+    net.omits = Some(|message| {
+        let is_long_answer = message.kind == Type::Pong && message.data.heartbeats.is_some();
+        is_request_of_peer(message) || is_long_answer
+    });
+    net.run(20);
+    let seeds = vec![host(SECOND), host(SILENT_SEED)];
+    let awaits_more = false;
+    net.call(host(READER), |reader, now| reader.set_seeds(now, seeds, awaits_more));
+    net.run(2_500);
+    assert!(net.machine(host(READER)).is_synchronized());
+    assert!(!net.machine(host(READER)).is_loaded());
+
+    net.omits = Some(is_request_of_peer);
+    assert_ready_with_key_within(&mut net, 3_000);
 }
 
 #[test]
@@ -140,6 +221,46 @@ fn a_partner_that_restarts_during_the_initial_sync_is_replaced() {
     net.join(READER, "reader");
     restart_oldest_during_its_exchange(&mut net);
     assert_ready_with_key_within(&mut net, 2_000);
+}
+
+#[test]
+fn a_partner_that_leaves_is_replaced_only_after_the_suspect_timeout() {
+    let mut net = cluster();
+    make_oldest_ignore_sync(&mut net);
+    net.join(READER, "reader");
+    net.run(600);
+    net.call(host(OLDEST), Machine::leave);
+
+    net.run(2_700);
+    assert_eq!(net.state(host(READER), host(OLDEST)), Some(State::Dead));
+    assert!(!net.machine(host(READER)).is_synchronized());
+    assert_ready_with_key_within(&mut net, 2_000);
+}
+
+#[test]
+fn an_oldest_member_that_restarts_right_after_the_initial_sync_is_replaced() {
+    let mut net = cluster();
+    net.omits = Some(|message| message.kind == Type::Sync);
+    net.cut = |from, to| to == host(READER) && from != host(EMPTY_SEED);
+    start_reader(&mut net, &[EMPTY_SEED]);
+    net.run(600);
+    net.cut = |from, to| to == host(READER) && from == host(SECOND);
+    net.until(2_000, |net| net.state(host(READER), host(OLDEST)).is_some());
+    net.run(600);
+
+    // The reader learns of the restart before its next tick.
+    make_oldest_ignore_sync(&mut net);
+    net.until(1_000, |net| net.machine(host(READER)).is_synchronized());
+    net.omits = Some(|message| message.kind == Type::Sync);
+    net.kill(host(OLDEST));
+    let mut config = Config::new("oldest", host(OLDEST));
+    config.seeds = vec![host(READER)];
+    net.start(config, 0);
+    net.run(2_500);
+    assert!(!net.machine(host(READER)).is_loaded());
+
+    net.omits = Some(is_request_of_peer);
+    assert_ready_within(&mut net, 5_000);
 }
 
 #[test]
@@ -178,4 +299,29 @@ fn members_that_only_answer_probes_delay_readiness_by_at_most_30_intervals() {
     net.omits = Some(|message| message.kind == Type::Sync);
     // The node notices the limit at its next tick.
     assert_ready_within(&mut net, 30_500);
+}
+
+/// The reader has no seeds, and remembers one member, which is down.
+fn restart_without_seeds() -> Network {
+    let mut net = Network::new(1);
+    let earlier = Snapshot { updated: 1, members: vec![host(OLDEST)], entries: Vec::new() };
+    net.restart(Config::new("reader", host(READER)), 0, Some(earlier));
+    net
+}
+
+#[test]
+fn a_restarted_node_looks_for_its_members_for_a_failure_timeout() {
+    let mut net = restart_without_seeds();
+    net.run(5_900);
+    assert!(!net.machine(host(READER)).is_synchronized());
+    assert_ready_within(&mut net, 600);
+}
+
+#[test]
+fn a_restarted_node_that_expects_a_seed_does_not_start_alone() {
+    let mut net = restart_without_seeds();
+    let awaits_more = true;
+    net.call(host(READER), |reader, now| reader.set_seeds(now, Vec::new(), awaits_more));
+    net.run(10_000);
+    assert!(!net.machine(host(READER)).is_synchronized());
 }

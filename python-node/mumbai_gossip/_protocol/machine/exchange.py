@@ -133,6 +133,7 @@ def _on_exchange_done(node: State, response: Message, done: Done) -> None:
         if isinstance(node.bootstrap, Discovering):
             head_start = node.members.head_start(response.address, node.run.started)
             node.bootstrap.loaded_from(Donor(response.address, head_start))
+        node.await_better_donor()
 
     if node.clock_repair is ClockRepair.AWAITING_EXCHANGE and response.timestamp <= node.horizon:
         _repair_future_entries(node)

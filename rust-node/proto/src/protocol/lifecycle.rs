@@ -338,14 +338,6 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_node_looks_for_its_members_for_a_failure_timeout() {
-        let bootstrap =
-            Bootstrap::new(&Parameters::default(), Contacts::RememberedMembers, Mono(0));
-        assert!(!bootstrap.may_start_alone(Mono(5_999)));
-        assert!(bootstrap.may_start_alone(Mono(6_000)));
-    }
-
-    #[test]
     fn the_first_exchange_waits_half_an_interval_for_seeds_and_synchronizes_once() {
         let mut bootstrap = Bootstrap::new(&Parameters::default(), Contacts::OnlySeeds, Mono(0));
         assert!(bootstrap.waits_for_seeds(Mono(499)));

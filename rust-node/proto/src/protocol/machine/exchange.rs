@@ -122,11 +122,16 @@ impl Machine {
             Some(State::Suspect | State::Dead) => true,
             // All other nodes may have restarted while it was unreachable (MGP1-REC-014).
             None => {
-                (self.is_synchronized() || self.sync.is_running())
-                    && self.members.has_run_since(member, self.run.started)
-                    && self.members.is_oldest(member, self.now.mono)
+                let has_chosen_partner = self.is_synchronized() || self.sync.is_running();
+                has_chosen_partner && self.has_outlived_all(member)
             }
         }
+    }
+
+    /// Whether a member started before this node and every other ALIVE member.
+    pub(super) fn has_outlived_all(&self, member: SocketAddr) -> bool {
+        self.members.has_run_since(member, self.run.started)
+            && self.members.is_oldest(member, self.now.mono)
     }
 
     /// Until this node is ready, abandons an exchange whose partner has restarted.

@@ -125,6 +125,7 @@ final class Exchanges {
             node.setSynchronized();
             node.sync.resumeQueue(node.mono());
             node.loadedFrom(response.address());
+            node.awaitBetterDonor();
         }
 
         boolean isPartnerAhead = Wall.timestamp(response).isAfter(node.horizon());

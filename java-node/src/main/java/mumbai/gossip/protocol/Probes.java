@@ -61,13 +61,14 @@ final class Probes {
         this.events = events;
     }
 
-    /** Replaces the addresses of the seeds, and probes the new ones. */
+    /** Replaces the seeds. New seeds are probed until a peer accepts this node (MGP1-LIV-014). */
     void setSeeds(List<String> addresses, Clocks now) {
         seeds.keySet().retainAll(addresses);
         Mono answerDue = now.mono().plus(config.get(Parameter.FAILURE_TIMEOUT));
         for (String address : addresses) {
             boolean isNew = seeds.putIfAbsent(address, answerDue) == null;
-            if (isNew) {
+            if (isNew && !members.isLive(address)) {
+                join = new Join.Probing();
                 probe(address, now);
             }
         }

@@ -2,6 +2,7 @@ package mumbai.gossip.protocol;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.ArrayDeque;
@@ -25,6 +26,10 @@ import org.junit.jupiter.api.Test;
 class SyncTest {
     private static final String A = Simulation.address(1);
     private static final String B = Simulation.address(2);
+    private static final String C = Simulation.address(3);
+    private static final String D = Simulation.address(4);
+    private static final String E = Simulation.address(5);
+    private static final String F = Simulation.address(6);
 
     private final Config config = new ConfigBuilder("me", Simulation.address(0)).build();
     private final NodeState node = startNode(config);
@@ -54,9 +59,26 @@ class SyncTest {
 
     /** Returns the receiver of the first request that the tick sends, or null. */
     private String tick(long now) {
+        return tick(Partner.PREFERRED_OR_RANDOM, now);
+    }
+
+    private String tick(Partner choice, long now) {
         node.outbox.take();
-        node.sync.tick(Partner.PREFERRED_OR_RANDOM, new Mono(now));
+        node.sync.tick(choice, new Mono(now));
         return node.outbox.take().stream().map(Effects.Outbound::to).findFirst().orElse(null);
+    }
+
+    /** Completes one exchange every half interval, and returns the partners until the queue is empty. */
+    private List<String> partnersFrom(long begin) {
+        List<String> partners = new ArrayList<>();
+        for (long now = begin; now < begin + 5_000; now += 500) {
+            String partner = tick(now);
+            if (partner != null) {
+                partners.add(partner);
+                respond(partner, now);
+            }
+        }
+        return partners;
     }
 
     /** Handles a last response without entries. */
@@ -77,7 +99,7 @@ class SyncTest {
         assertEquals(B, tick(3_750));
 
         respond(B, 3_760);
-        assertEquals(A, tick(4_250));
+        assertEquals(List.of(A), partnersFrom(4_250));
     }
 
     @Test
@@ -87,16 +109,69 @@ class SyncTest {
         node.sync.prefer(B, new Mono(10));
 
         node.sync.moveToFront(B);
-        assertEquals(B, tick(750));
+        assertEquals(List.of(B, A), partnersFrom(750));
     }
 
     @Test
-    void anExchangeThatBringsEntriesIsAwaitedForTenMoreSyncIntervals() {
+    void aFullQueueHasOneExtraPlaceForTheOldestMember() {
+        respond(A, 0);
+        List.of(C, D, E, F).forEach(member -> addMember(node, member));
+
+        List.of(A, B, C, D, E).forEach(member -> node.sync.prefer(member, new Mono(0)));
+        node.sync.preferOldest(E, new Mono(0));
+        node.sync.preferOldest(F, new Mono(0));
+        assertEquals(List.of(A, B, C, D, F), partnersFrom(500));
+    }
+
+    @Test
+    void aMemberThatIsPreferredAgainGivesUpTheExtraPlaceForAFreeOne() {
+        respond(A, 0);
+        List.of(C, D, E, F).forEach(member -> addMember(node, member));
+
+        List.of(A, B, C, D, E).forEach(member -> node.sync.preferOldest(member, new Mono(0)));
+        assertEquals(A, tick(500));
+        respond(A, 500);
+
+        node.sync.prefer(E, new Mono(500));
+        node.sync.preferOldest(F, new Mono(500));
+        assertEquals(List.of(B, C, D, E, F), partnersFrom(1_000));
+    }
+
+    @Test
+    void queuedMembersKeepTheirPlacesWhileNoMemberIsAlive() {
+        respond(A, 0);
+        node.sync.prefer(A, new Mono(0));
+        node.sync.prefer(B, new Mono(0));
+
+        node.members.check(new Mono(4_000));
+        assertNull(tick(4_000));
+
+        addMember(node, A);
+        addMember(node, B);
+        assertEquals(List.of(A, B), partnersFrom(4_500));
+    }
+
+    @Test
+    void aSilentPartnerIsAvoidedUntilTheNextPartnerResponds() {
+        tick(Partner.OLDEST, 3_750);
+        node.sync.restart(new Mono(3_750));
+        assertEquals(B, tick(Partner.OLDEST, 3_750));
+
+        Message response = message(B, Type.SYNC, Body.syncResponse("", List.of(), "1"));
+        node.sync.receive(response, /* hasChanges= */ false, /* skippedFuture= */ false, new Mono(3_750));
+        node.sync.restart(new Mono(3_750));
+        assertEquals(A, tick(Partner.OLDEST, 3_750));
+    }
+
+    @Test
+    void onlyAnExchangeThatBringsEntriesIsAwaitedForLongerThanDiscovery() {
         Mono start = new Mono(0);
         Bootstrap.Discovering discovering =
                 new Bootstrap.Discovering(start, start, /* oldestDonor= */ null, /* needsExchange= */ false);
 
         // Discovery takes up to 30 gossip intervals of 1 s, and a sync interval is 10 s.
+        assertTrue(discovering.mayWaitFor(Sync.Activity.PENDING, config, new Mono(29_999)));
+        assertFalse(discovering.mayWaitFor(Sync.Activity.PENDING, config, new Mono(30_000)));
         assertTrue(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(129_999)));
         assertFalse(discovering.mayWaitFor(Sync.Activity.RECEIVING, config, new Mono(130_000)));
     }
