@@ -40,6 +40,10 @@ final class ChangeQueue<T> {
 
     /** The last call to the listener, or null until the queue has failed. */
     private @Nullable Runnable ending;
+    /** The thread that may be inside a call to the listener, or null. */
+    private @Nullable Thread calling;
+    /** The call that {@link #abort} has left to that thread, or null. */
+    private @Nullable Runnable deferred;
 
     private Delivery delivery = Delivery.IDLE;
     private boolean cancelled;
@@ -92,20 +96,34 @@ final class ChangeQueue<T> {
         deliverIfDue();
     }
 
-    /** Ends the queue with a last call, instead of the changes that were requested. */
-    private synchronized void abort(Runnable last) {
-        requested = 0;
-        ending = last;
-        deliverIfDue();
+    /**
+     * Cancels the queue, and makes a last call on this thread. If another thread is calling the listener, the last call
+     * follows that call instead, because waiting for the listener could deadlock.
+     */
+    private void abort(Runnable last) {
+        synchronized (this) {
+            if (cancelled) {
+                return;
+            }
+
+            cancel();
+            if (calling != null && !calling.equals(Thread.currentThread())) {
+                deferred = last;
+                return;
+            }
+        }
+        last.run();
     }
 
-    /** Call this before anything is due. */
+    /** Lets this thread call the listener itself. Call this before anything is due. */
     private synchronized void pause() {
         delivery = Delivery.PAUSED;
+        calling = Thread.currentThread();
     }
 
     private synchronized void resume() {
         delivery = Delivery.IDLE;
+        calling = null;
         deliverIfDue();
     }
 
@@ -115,7 +133,10 @@ final class ChangeQueue<T> {
     }
 
     private boolean isDue() {
-        return !cancelled && (missed > 0 || ending != null || hasRequestedChange());
+        if (cancelled) {
+            return deferred != null;
+        }
+        return missed > 0 || ending != null || hasRequestedChange();
     }
 
     private boolean hasRequestedChange() {
@@ -152,7 +173,7 @@ final class ChangeQueue<T> {
     }
 
     private synchronized boolean isAwaitingExecutor() {
-        return delivery == Delivery.SUBMITTED && !cancelled;
+        return delivery == Delivery.SUBMITTED && isDue();
     }
 
     /** Returns false if the executor was refused a thread. */
@@ -182,14 +203,20 @@ final class ChangeQueue<T> {
         }
 
         boolean wasInterrupted = false;
-        for (Runnable call = next(); call != null; call = next()) {
-            // An interrupt that one callback leaves behind must not abort the next callback.
-            wasInterrupted |= Thread.interrupted();
+        while (true) {
+            // Nothing may escape from this loop, because the queue would stay RUNNING forever.
             try {
+                Runnable call = next();
+                if (call == null) {
+                    break;
+                }
+
+                // An interrupt that one callback leaves behind must not abort the next callback.
+                wasInterrupted |= Thread.interrupted();
                 call.run();
             } catch (Throwable e) {
                 // Code written in Kotlin or with Lombok can throw undeclared checked exceptions.
-                LOGGER.log(System.Logger.Level.ERROR, "a listener could not handle a change; skipping the change", e);
+                reportSkipped(e);
             }
         }
 
@@ -198,11 +225,27 @@ final class ChangeQueue<T> {
         }
     }
 
+    private static void reportSkipped(Throwable cause) {
+        try {
+            LOGGER.log(System.Logger.Level.ERROR, "a listener could not handle a change; skipping the change", cause);
+        } catch (Throwable unreported) {
+            // The application's log handler has failed too, for example because it was refused a thread.
+        }
+    }
+
     /** Returns the next call to the listener, or null to end the delivery task. */
     private synchronized @Nullable Runnable next() {
         if (!isDue()) {
             delivery = Delivery.IDLE;
+            calling = null;
             return null;
+        }
+
+        calling = Thread.currentThread();
+        if (deferred != null) {
+            Runnable last = deferred;
+            deferred = null;
+            return last;
         }
 
         if (missed > 0) {
@@ -233,7 +276,7 @@ final class ChangeQueue<T> {
         listener.changed(converted);
     }
 
-    /** Hands changes to a subscriber. Signals must not overlap, so the queue makes all but the first. */
+    /** Hands changes to a subscriber. Signals must not overlap, so the queue orders them. */
     static final class ForSubscriber<T> implements ChangeListener<T>, Flow.Subscription {
         private final Flow.Subscriber<? super T> subscriber;
         private final ChangeQueue<T> queue;

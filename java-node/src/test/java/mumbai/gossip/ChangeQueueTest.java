@@ -1,6 +1,7 @@
 package mumbai.gossip;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.util.List;
@@ -10,6 +11,7 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import java.util.stream.IntStream;
@@ -18,7 +20,9 @@ import org.junit.jupiter.api.Timeout;
 
 @Timeout(value = 60, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 class ChangeQueueTest {
-    private final Executor threads = new ListenerThreads();
+    private static final String BAD_REQUEST = "a subscriber must request at least 1 change, not 0";
+
+    private final ListenerThreads threads = new ListenerThreads();
     private final BlockingQueue<String> calls = new LinkedBlockingQueue<>();
 
     private void assertCalls(String... wanted) throws InterruptedException {
@@ -68,6 +72,28 @@ class ChangeQueueTest {
         queue.request(Long.MAX_VALUE);
         List.of(1, 2).forEach(change -> queue.add(() -> change));
         assertCalls("changed 1", "changed 2");
+    }
+
+    @Test
+    void aListenerGetsTheNextChangeEvenIfTheLogHandlerThrowsToo() throws Exception {
+        ChangeListener<Integer> listener = change -> {
+            calls.add("changed " + change);
+            throw new AssertionError("thrown by a test");
+        };
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, Runnable::run);
+
+        RecordedLog failing = new RecordedLog(ChangeQueue.class, () -> {
+            throw new OutOfMemoryError("unable to create native thread");
+        });
+        try (failing) {
+            queue.request(2);
+            queue.add(() -> 1);
+            threads.awaitIdle(Long.MAX_VALUE);
+
+            queue.add(() -> 2);
+            threads.awaitIdle(Long.MAX_VALUE);
+        }
+        assertEquals(List.of("changed 1", "changed 2"), List.copyOf(calls));
     }
 
     /** Throws a checked exception without declaring it, as Kotlin code can. */
@@ -186,9 +212,27 @@ class ChangeQueueTest {
     }
 
     @Test
-    void aSubscriberThatRequestsNoChangeGetsAnError() throws Exception {
+    void aSubscriberThatRequestsNoChangeGetsAnErrorBeforeTheRequestReturns() {
         subscribe().request(0);
-        assertCalls("unsubscribed", "a subscriber must request at least 1 change, not 0");
+        assertEquals(List.of("unsubscribed", BAD_REQUEST), List.copyOf(calls));
+    }
+
+    @Test
+    void aRequestForNoChangeDuringASignalEndsTheSubscriptionAfterThatSignal() throws Exception {
+        Semaphore finished = new Semaphore(0);
+        ChangeQueue.ForSubscriber<Integer> subscription = subscribe(change -> {
+            calls.add("next " + change);
+            finished.acquireUninterruptibly();
+        });
+        List.of(1, 2).forEach(change -> subscription.queue().add(() -> change));
+        assertCalls("next 1");
+
+        subscription.request(0);
+        subscription.request(1);
+        assertTrue(calls.isEmpty(), calls.toString());
+
+        finished.release(2);
+        assertCalls("unsubscribed", BAD_REQUEST);
     }
 
     @Test
