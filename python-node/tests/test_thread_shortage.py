@@ -85,6 +85,26 @@ class Shortage(unittest.TestCase):
         eventually(lambda: written in events, "`on_event` gets the write")
         self.assertEqual(events.count(written), 1)
 
+    @unittest.skipUnless(find_spec("cryptography"), "encryption needs the package `cryptography`")
+    def test_only_a_start_that_gets_its_threads_logs_its_address_and_then_its_keys(self) -> None:
+        directory = tempfile.TemporaryDirectory()
+        self.addCleanup(directory.cleanup)
+        keys = Path(directory.name, "keys")
+        keys.write_text("1" * 64)
+        keys.chmod(0o600)
+
+        node = ProductionGossipProtocol("a", "127.0.0.1", 0, key_file=keys)
+        self.addCleanup(node.kill)
+        with self.assertLogs("mumbai_gossip", "INFO") as log:
+            room = itertools.count()
+            while not node.running:
+                with room_for(next(room)), contextlib.suppress(StartError):
+                    node.start()
+            node.stop()
+
+        self.assertIn("started at", log.output[0])
+        self.assertEqual(sum("loaded encryption keys" in line for line in log.output), 1)
+
     def test_a_running_node_delivers_changes_and_stops_without_a_new_thread(self) -> None:
         with ProductionGossipProtocol("a", "127.0.0.1", 0) as node, ThreadPoolExecutor(1) as consumer:
             changes = node.watch_keys()
