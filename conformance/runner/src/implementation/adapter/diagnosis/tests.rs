@@ -104,22 +104,19 @@ fn a_field_that_does_not_reach_the_node_is_noticed() {
     }
 }
 
-/// Changes a timeout on its way to the node, whether `config` has it or leaves it at its default.
-fn broken_by_timeout(name: &str, change: fn(u64) -> u64) -> Vec<&'static Rule> {
-    broken_by(|adapter, mut request| {
-        if let Some(config) = request.get_mut("config") {
-            let given = config[name].as_u64().unwrap_or(parameters::default(name));
-            config[name] = json!(change(given));
-        }
-        adapter.request(request)
-    })
-}
-
 #[test]
 fn a_late_timer_is_not_blamed_on_its_setting() {
-    for name in ["suspectTimeout", "failureTimeout", "deadRetention"] {
-        assert!(broken_by_timeout(name, |timeout| timeout + 2_000).is_empty(), "{name}");
-    }
+    // Each timer is late, whether `config` sets it or leaves it at its default.
+    let rules = broken_by(|adapter, mut request| {
+        if let Some(config) = request.get_mut("config") {
+            for name in ["suspectTimeout", "failureTimeout", "deadRetention"] {
+                let given = config[name].as_u64().unwrap_or(parameters::default(name));
+                config[name] = json!(given + 2_000);
+            }
+        }
+        adapter.request(request)
+    });
+    assert!(rules.is_empty(), "{rules:?}");
 }
 
 #[test]
@@ -146,7 +143,10 @@ fn a_node_may_add_metadata_of_its_own() {
 
 #[test]
 fn a_member_at_a_wrong_address_is_not_blamed_on_the_adapter() {
-    let moved = |_| json!({"127.0.0.1:9002": {"id": "p1", "state": "ALIVE"}});
+    let moved = |members: Value| {
+        let listed = members.as_object().unwrap().values();
+        listed.map(|member| ("127.0.0.1:9002", member.clone())).collect()
+    };
     assert!(broken_by_field("/members", moved).is_empty());
 }
 
