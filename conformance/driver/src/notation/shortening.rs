@@ -22,6 +22,11 @@ const KEPT_BEGINNING: usize = 280;
 /// The characters that remain of the end of a cut line, which often has the deciding field.
 const KEPT_END: usize = 90;
 
+/// A longer word is the first thing that a long line loses, because it is filler or a hex dump.
+const MAX_WORD: usize = 80;
+/// The characters that remain of such a word.
+const KEPT_OF_WORD: usize = 16;
+
 /// Shortens the lines of a script. `whole` completes the sentence "… 9 more steps, which …", for
 /// example with "`explain CASE` shows".
 ///
@@ -171,16 +176,33 @@ fn print(rows: &[Row]) -> Vec<String> {
     lines
 }
 
-/// Replaces the middle of a long line with its length.
+/// Cuts the long words of a long line, and then its middle if that is not enough.
 fn cut(text: &str) -> String {
+    if text.chars().count() <= MAX_WIDTH {
+        return text.to_owned();
+    }
+
+    let text = String::from_iter(text.split_inclusive(['"', ' ']).map(cut_word));
     let length = text.chars().count();
     if length <= MAX_WIDTH {
-        return text.to_owned();
+        return text;
     }
 
     let beginning = String::from_iter(text.chars().take(KEPT_BEGINNING));
     let end = String::from_iter(text.chars().skip(length - KEPT_END));
     format!("{beginning}«{} more characters»{end}", length - KEPT_BEGINNING - KEPT_END)
+}
+
+/// Replaces the end of a long word with its length. `word` includes the delimiter after it.
+fn cut_word(word: &str) -> String {
+    let letters = word.trim_end_matches(['"', ' ']);
+    let length = letters.chars().count();
+    if length <= MAX_WORD {
+        return word.to_owned();
+    }
+
+    let beginning = String::from_iter(letters.chars().take(KEPT_OF_WORD));
+    format!("{beginning}«{} more characters»{}", length - KEPT_OF_WORD, &word[letters.len()..])
 }
 
 #[cfg(test)]
@@ -244,9 +266,16 @@ mod tests {
 
     #[test]
     fn a_cut_line_keeps_both_ends_and_says_how_much_is_missing() {
-        let [line] = &shorten(&[format!("a{}z", "é".repeat(998))], "")[..] else { panic!() };
+        let line = cut(&format!("a{}z", "é ".repeat(499)));
         assert!(line.starts_with("aé"));
-        assert!(line.contains("é«630 more characters»é"));
-        assert!(line.ends_with("éz"));
+        assert!(line.contains("«630 more characters»"));
+        assert!(line.ends_with("é z"));
+    }
+
+    #[test]
+    fn a_long_line_loses_its_filler_before_its_structure() {
+        let line = cut(&format!(r#"{{"a":"{0}","b":"{0}"}}"#, "x".repeat(516)));
+        let value = format!("{}«500 more characters»", "x".repeat(KEPT_OF_WORD));
+        assert_eq!(line, format!(r#"{{"a":"{value}","b":"{value}"}}"#));
     }
 }

@@ -27,6 +27,11 @@ const KEY_ID: std::ops::Range<usize> = 1..5;
 
 /// Returns a value as JSON. If T is given, timestamps outside of any `value` are relative to it.
 pub fn json(value: &Value, t: Option<u64>) -> String {
+    text(&compact(value, t))
+}
+
+/// Works like [`json`], but leaves hidden characters and repetitions as they are.
+fn compact(value: &Value, t: Option<u64>) -> String {
     match value {
         Value::Object(fields) => {
             let fields = Vec::from_iter(fields);
@@ -38,11 +43,11 @@ pub fn json(value: &Value, t: Option<u64>) -> String {
             format!("{{{}}}", parts.join(","))
         }
         Value::Array(items) => {
-            format!("[{}]", Vec::from_iter(items.iter().map(|item| json(item, t))).join(","))
+            format!("[{}]", Vec::from_iter(items.iter().map(|item| compact(item, t))).join(","))
         }
         _ => match value.as_u64().zip(t) {
             Some((time, t)) if time.abs_diff(t) < NEAR_T => timestamp(time, t),
-            _ => visible(value.to_string().as_bytes()),
+            _ => value.to_string(),
         },
     }
 }
@@ -50,8 +55,10 @@ pub fn json(value: &Value, t: Option<u64>) -> String {
 /// Returns fields of an object that all have the same value.
 fn shared_field(fields: &[(&String, &Value)], t: Option<u64>) -> String {
     let (name, value) = fields[0];
-    let value = json(value, t.filter(|_| name != "value"));
-    let names = Vec::from_iter(fields.iter().map(|(name, _)| string(name))).join(",");
+    let value = compact(value, t.filter(|_| name != "value"));
+    let names =
+        Vec::from_iter(fields.iter().map(|(name, _)| Value::from(name.as_str()).to_string()))
+            .join(",");
     if fields.len() == 1 { format!("{names}:{value}") } else { format!("each of {names}:{value}") }
 }
 

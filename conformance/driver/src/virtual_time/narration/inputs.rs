@@ -153,7 +153,7 @@ impl Narrator<'_> {
         let data = self.data(&data);
         match &details[..] {
             [] => format!("{sends} {kind} {data}"),
-            _ => format!("{sends} {kind} with {}: {data}", details.join(" and ")),
+            _ => format!("{sends} {kind} with {}; data: {data}", details.join(" and ")),
         }
     }
 

@@ -40,6 +40,8 @@ pub struct Process {
     pub address: SocketAddr,
     /// The `timestamp` of its first datagram, with which the script begins.
     pub first_timestamp: u64,
+    /// Whether the peers send their first answers twice, in case a busy node has dropped them.
+    pub gets_answers_twice: bool,
 }
 
 /// Puts one script into words.

@@ -69,7 +69,10 @@ impl Narrator<'_> {
             return format!("is {}", self.matching(wanted));
         }
 
-        let field = |it: &Condition| format!("{} {}", path(&it.path), self.demand(it));
+        let field = |it: &Condition| {
+            let is_exact = !it.pattern.is_null() && !it.pattern.is_object();
+            format!("{} {}{}", path(&it.path), if is_exact { "= " } else { "" }, self.demand(it))
+        };
         format!("has {}", Vec::from_iter(conditions.iter().map(field)).join(", "))
     }
 

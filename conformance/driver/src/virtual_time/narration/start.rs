@@ -241,8 +241,8 @@ impl Narrator<'_> {
                  next line"
             }
             Medium::Udp { .. } => {
-                "time is real: between the lines, the suite reads the node's state with its own \
-                 probes and SYNC requests, whose replies no expectation counts"
+                "time is real: the suite reads the node's state with further probes and SYNC \
+                 requests, from a peer or a new member \"observer\"; no expectation counts the replies"
             }
         };
         sentence.to_owned()
@@ -268,8 +268,16 @@ impl Narrator<'_> {
                 names(&unanswered)
             ),
         };
-        if probes.at_ms > 0 && !self.is_over_udp() {
-            sentence += "; its wall clock has stood still at T until now";
+        match self.medium {
+            Medium::Adapter { .. } if probes.at_ms > 0 => {
+                sentence += "; its wall clock has stood still at T until now";
+            }
+            Medium::Udp { process: Some(process), .. }
+                if process.gets_answers_twice && !answered.is_empty() =>
+            {
+                sentence += "; this attempt sends each of those answers a second time";
+            }
+            _ => {}
         }
         sentence
     }

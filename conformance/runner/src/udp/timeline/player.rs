@@ -130,7 +130,11 @@ fn play_from_first_datagram(
         narration: None,
     };
 
-    let process = Process { address: layout.node, first_timestamp: origin };
+    let process = Process {
+        address: layout.node,
+        first_timestamp: origin,
+        gets_answers_twice: options.is_patient,
+    };
     let narration = Narration {
         rule: requirement.to_owned(),
         medium: medium(script, Some(process)),

@@ -148,14 +148,16 @@ impl CodecScript for KeyFileVector {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cases::{self, Description};
+    use crate::cases::{self, Description, Procedure};
     use crate::oracle::sealed::without_keys;
 
     #[test]
     fn every_vector_has_a_script_with_words_for_all_its_fields_and_without_the_suites_keys() {
         for case in cases::all(1).into_iter().chain(cases::single_vectors()) {
             let Description::Script(render) = &case.description else {
-                assert!(!case.is_golden_vector, "{} has no script", case.id);
+                // The cases of some chapters send vectors in their own way, and describe that.
+                let is_described = matches!(case.procedure, Procedure::Wire(_));
+                assert!(is_described || !case.is_golden_vector, "{} has no script", case.id);
                 continue;
             };
 
