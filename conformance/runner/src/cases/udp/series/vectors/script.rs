@@ -104,8 +104,8 @@ impl UdpScript for Decode {
         if message["cluster"] != "" {
             let reason = self.expect["reason"].as_str().unwrap_or("cluster.mismatch");
             return format!(
-                "the node rejects the datagram ({reason}), so it sends no reply to it and changes \
-                 no member or entry, but still handles the next valid message"
+                "the node rejects the datagram ({reason}), so that it lacks the effect of a valid \
+                 one, and that the node still handles the next valid message"
             );
         }
 
