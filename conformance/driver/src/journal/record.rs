@@ -29,6 +29,10 @@ const READS_IN_A_LOOP: usize = 4;
 /// builds a message just before it sends it.
 const SENDING_TIME_MS: u64 = 20;
 
+/// How far apart the actions of several peers may be to share a step. This is half of the shortest
+/// usual `gossipInterval`, and time enough for a few peers to join.
+const SAME_TIME_MS: u64 = 50;
+
 /// What a peer does when the case no longer needs it.
 const CLOSING: &str = "closes its socket";
 
@@ -206,9 +210,11 @@ impl Journal {
         self.change(|record| {
             // The steps of a failure end at its expectation, so later subjects need their own step.
             let is_after_miss = record.run.miss.is_some_and(|miss| miss.entries == record.entries);
-            if let Some(Entry { event: Event::Shared { subjects, predicate: last }, .. }) =
+            let earliest = record.now().map(|now| now.saturating_sub(SAME_TIME_MS));
+            if let Some(Entry { event: Event::Shared { subjects, predicate: last }, at_ms, .. }) =
                 record.run.latest().next()
                 && *last == predicate
+                && *at_ms >= earliest
                 && !is_after_miss
             {
                 return subjects.push(subject.to_owned());
@@ -302,6 +308,8 @@ impl Journal {
         let note = |text| Step { mark: Mark::None, at_ms: None, sentence: format!("note: {text}") };
         steps.extend(violation.steps.iter().map(note));
         let sentence = abbreviate(&format!("expect {}", violation.expected), record.run.epoch);
+        // The same words for another peer or key would seem to contradict the failure.
+        steps.retain(|step| step.mark != Mark::Held || step.sentence != sentence);
         steps.push(Step { mark: Mark::Failed, at_ms, sentence });
         violation.steps = notation::lines(&steps);
     }
@@ -447,7 +455,6 @@ fn ordinal(number: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::checks::expect;
     use crate::journal::{keep, note, unlisted};
 
     /// Returns the steps of a case that fails after `case`, without the line that defines `T`.
@@ -467,7 +474,8 @@ mod tests {
         let steps = failure_after(|journal| {
             note(|| "the node starts".to_owned());
             journal.set_time(5);
-            expect("MGP1-LIV-001", "a probe").that(true, "").unwrap();
+            journal.note_held("a probe".to_owned());
+            journal.note_held("a PONG".to_owned());
             unlisted(|| note(|| "a peer answers".to_owned()));
             note(|| "the node writes".to_owned());
             journal.set_time(9);
@@ -497,6 +505,17 @@ mod tests {
     }
 
     #[test]
+    fn peers_share_a_step_only_if_they_act_at_about_the_same_time() {
+        let steps = failure_after(|journal| {
+            for (at_ms, peer) in [(0, "a"), (1, "b"), (1_000, "c")] {
+                journal.set_time(at_ms);
+                journal.note_shared(peer, "joins");
+            }
+        });
+        assert_eq!(steps[..2], ["0 ms each of a and b joins", "1000 ms c joins"]);
+    }
+
+    #[test]
     fn a_flood_keeps_both_ends_and_counts_the_rest() {
         let steps = failure_after(|journal| (0..1_000).for_each(|n| journal.note(n.to_string())));
         assert_eq!(steps[99..102], ["99", "… 600 more actions, which were not recorded", "700"]);
@@ -523,7 +542,7 @@ mod tests {
         let steps = failure_after(|journal| {
             journal.note_closing("a");
             journal.set_time(5);
-            expect("MGP1-LIV-001", "a PONG").that(false, "none").unwrap_err();
+            journal.note_miss(RequirementId::new("MGP1-LIV-001"));
             journal.set_time(9);
             journal.note("the node gets SIGCONT".to_owned());
         });

@@ -166,3 +166,36 @@ fn the_replay_command_includes_the_case_that_spoiled_a_python_adapter() {
     let (_, arguments) = replay.rsplit_once(" run ").unwrap();
     assert_eq!(run(&format!("run {arguments}")).status.code(), Some(1));
 }
+
+/// Returns the sentences of an outcome's steps.
+fn steps_of(outcome: &Value) -> String {
+    let steps = outcome["steps"].as_array().expect("steps").iter();
+    Vec::from_iter(steps.map(|step| step.as_str().unwrap())).join("\n")
+}
+
+#[test]
+fn a_failure_of_a_python_node_shows_its_settings_its_peers_and_their_inputs() {
+    let change = "def change(it): return it.replace(b'GOSSIP', b'PING')";
+    let (_, outcomes) = Project::with_node(change).run("--case MGP1-LIV-003/plain-pong");
+    let failure = outcomes.iter().find(|outcome| outcome["verdict"] == "fail").unwrap();
+
+    let steps = steps_of(failure);
+    for part in ["has the id \"iut\"", "it has gossipInterval ", "peers: ", "GOSSIP {", "\nFAIL "] {
+        assert!(steps.contains(part), "{part} is missing from\n{steps}");
+    }
+}
+
+#[test]
+fn a_verbose_run_of_a_python_node_shows_signals_and_announces_only_the_selected_case() {
+    let options = "--verbose --case MGP1-LIV-019/sigterm --profile core,membership --json -";
+    let project = Project::with_node("def change(it): return it");
+    let output = project.suite(&format!("run {options} -- {}", python(NODE))).output().unwrap();
+
+    let [outcome] = &outcomes(&output)[..] else { panic!("{output:?}") };
+    let steps = steps_of(outcome);
+    let signal = steps.find("gets SIGTERM").expect(&steps);
+    assert!(steps[signal..].contains(r#""type":"MEMBERSHIP""#), "{steps}");
+
+    let progress = String::from_utf8(output.stderr).unwrap();
+    assert!(progress.contains(": 1 case\n"), "{progress}");
+}

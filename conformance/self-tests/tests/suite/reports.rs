@@ -225,6 +225,28 @@ fn the_steps_of_a_cluster_failure_replace_its_last_datagrams() {
 }
 
 #[test]
+fn the_steps_of_one_node_keep_its_last_datagrams_and_are_never_markup() {
+    let steps = vec!["the node writes <img src=x>".to_owned()];
+    let violation = Violation { steps, ..Violation::new("MGP1-STO-006", "x", "y") };
+    let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Core, Verdict::Fail(violation.into()))];
+    let results = Results { outcomes, ..Results::default() };
+
+    assert!(console::render(&results, 1).contains("sent to"));
+    for text in [junit::report(&results, &about()).unwrap(), html::page(&results, &about(), &[])] {
+        assert!(text.contains("the node writes"));
+        assert!(!text.contains("<img"));
+    }
+}
+
+#[test]
+fn the_json_report_has_the_replay_command_of_the_console() {
+    let report = json::report(&results(), &about(), &[]);
+    let command = report["outcomes"][0]["replay"].as_str().unwrap();
+    let failure = console::problem(&results().outcomes[0], about().seed).unwrap();
+    assert!(failure.ends_with(&format!("  replay    {command}\n")), "{failure}");
+}
+
+#[test]
 fn the_name_of_an_implementation_is_never_markup() {
     let mut results = results();
     let name = "<img src=x> | [a](b)";

@@ -79,3 +79,65 @@ fn add_last_datagrams(violation: &mut Violation, transcript: &[LoggedDatagram]) 
         violation.evidence = transcript[transcript.len().saturating_sub(LAST_DATAGRAMS)..].to_vec();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::cases::{self, Procedure};
+    use crate::implementation::AdapterError;
+    use crate::implementation::adapter::in_process::RustInProcess;
+
+    /// The Rust node, which treats each request with this operation as a tick.
+    struct Ignoring(&'static str, RustInProcess);
+
+    impl Adapter for Ignoring {
+        fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
+            if body["op"] == self.0 {
+                body["op"] = json!("tick");
+            }
+            self.1.request(body)
+        }
+    }
+
+    fn recorded(id: &str, ignored: &'static str, is_verbose: bool) -> Recorded {
+        let case = cases::quick(1).into_iter().find(|case| case.id == id).unwrap();
+        let Procedure::Adapter(procedure) = &case.procedure else { panic!("{id}") };
+        run(&case, procedure, &mut Ignoring(ignored, RustInProcess::default()), is_verbose)
+    }
+
+    fn assert_steps(recorded: &Recorded, parts: &[&str]) {
+        let Verdict::Fail(violation) = &recorded.verdict else { panic!("{:?}", recorded.verdict) };
+        let mut steps = violation.steps.iter();
+        for part in parts {
+            assert!(steps.any(|step| step.contains(part)), "{part}: {:#?}", violation.steps);
+        }
+    }
+
+    #[test]
+    fn the_failure_of_a_rust_case_shows_its_settings() {
+        let failure = recorded("MGP1-LIV-003/first-member", "datagram", false);
+        assert_steps(&failure, &["127.0.0.1:9001", "the node starts", "FAIL"]);
+    }
+
+    #[test]
+    fn the_failure_of_a_cluster_shows_its_settings_writes_and_what_held() {
+        let failure = recorded("MGP1-STO-011/deleted-keys-free-their-space", "set", false);
+        assert_steps(&failure, &["maxEntries 10", "ok ", r#"n-0 writes "key-0" = 0"#, "FAIL"]);
+    }
+
+    #[test]
+    fn a_pass_has_a_script_only_in_a_verbose_run() {
+        for id in ["MGP1-LIV-003/first-member", "MGP1-STO-008/after-tombstone"] {
+            assert!(recorded(id, "", false).script.is_none(), "{id}");
+
+            let script = recorded(id, "", true).script.unwrap();
+            assert!(
+                script.steps.iter().any(|step| step.mark == crate::notation::Mark::Held),
+                "{id}"
+            );
+            assert!(!script.datagrams.is_empty(), "{id}");
+        }
+    }
+}

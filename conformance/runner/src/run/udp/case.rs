@@ -79,7 +79,8 @@ impl<'a> CaseRunner<'a> {
                 }
                 _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
             };
-            let (outcome, attempt) = self.observe(case, &self.nodes.for_timeline(), play);
+            let (mut outcome, attempt) = self.observe(case, &self.nodes.for_timeline(), play);
+            found.add_steps(&mut outcome.verdict);
             options.clock_lag += found.clock_lag;
             (outcome, circumstances_of_timeline(&attempt, found))
         })

@@ -43,7 +43,11 @@ impl UdpHarness<'_> {
         let timing = if node.settings().has_default_timing {
             "its own defaults for all timeouts, intervals and other settings".to_owned()
         } else {
-            format!("{}, and otherwise its default settings", times(node.timing))
+            format!(
+                "{}{}, and otherwise its default settings",
+                times(node.timing),
+                slowdown(wanted, node)
+            )
         };
         let settings = describe(node.settings());
         journal.note_node(journal::Node { address: node.address, state, settings, timing });
@@ -85,6 +89,18 @@ fn describe(settings: &NodeSettings) -> String {
         Plain::Refuse => {}
     }
     parts.join(", ")
+}
+
+/// Explains why a node's timers are slower than the description of its case says, if they are.
+fn slowdown(wanted: &NodeSettings, node: &Node) -> String {
+    let interval = node.settings().gossip_interval_ms;
+    let has_effect = wanted.exact_timing.is_none() && node.timing.gossip_interval == interval;
+    match interval.checked_div(wanted.gossip_interval_ms) {
+        Some(factor @ 2..) if has_effect => {
+            format!(" (slowed down {factor} times, for a busy machine or a retry)")
+        }
+        _ => String::new(),
+    }
 }
 
 fn key_file(file: &KeyFile) -> String {
