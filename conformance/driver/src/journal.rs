@@ -7,7 +7,7 @@
 //! A vector or timeline renders its own script. Putting steps into words costs time, so it does
 //! that after a pass only while [`collect`] runs on its thread.
 
-pub(crate) mod inputs;
+mod inputs;
 mod participants;
 mod record;
 pub mod seal;

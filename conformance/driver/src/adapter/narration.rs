@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use crate::journal::{Input, Journal, inputs, wording};
+use crate::journal::{Input, Journal, wording};
+use crate::notation::values;
 
 /// The fields of `config` that say who a node is.
 const IDENTITY: [&str; 3] = ["nodeId", "host", "port"];
@@ -129,7 +130,10 @@ fn codec_request(body: &Value) -> String {
     if body["op"] == "encode" {
         format!("the encoder{options} gets the message {}", body["message"])
     } else {
-        format!("the decoder{options} gets {}", inputs::datagram(&bytes_of(body)))
+        format!(
+            "the decoder{options} gets {}",
+            values::datagram(&bytes_of(body), body["keys"].as_str(), None)
+        )
     }
 }
 
@@ -172,8 +176,8 @@ mod tests {
     #[test]
     fn only_the_last_request_to_the_codec_is_shown() {
         let decode = |datagram| json!({"op": "decode", "datagram": datagram});
-        let sentences = sentences(&[decode("00"), decode("0102")]);
+        let sentences = sentences(&[decode("00"), decode("ff02")]);
         assert!(sentences[0].contains("2nd request"), "{sentences:?}");
-        assert_eq!(sentences[1..], ["the decoder gets 2 bytes: in hex 0102"]);
+        assert_eq!(sentences[1..], ["the decoder gets 2 bytes, in hex: ff02"]);
     }
 }

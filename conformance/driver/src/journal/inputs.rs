@@ -8,6 +8,7 @@ use serde_json::{Map, Value, json};
 
 use super::participants::Participants;
 use super::seal::Seal;
+use crate::notation::values;
 use crate::oracle::frame::{self, Frame};
 use crate::oracle::sealed;
 
@@ -66,7 +67,7 @@ impl<'a> Senders<'a> {
         let Some((frame, mut message)) = plain_message(&input.bytes) else {
             let sender =
                 peer.map_or(input.from.to_string(), |(name, _)| self.name(input.from, name));
-            return format!("{sender} sends{to} {}", datagram(&input.bytes));
+            return format!("{sender} sends{to} {}", values::datagram(&input.bytes, None, None));
         };
 
         let claimed_id = message.get("senderId").and_then(Value::as_str).unwrap_or_default();
@@ -123,33 +124,6 @@ fn plain_message(bytes: &[u8]) -> Option<(Frame, Map<String, Value>)> {
         && is_name(&fields["senderId"])
         && serde_json::to_vec(&fields).ok()? == text;
     is_plain.then_some((frame, fields))
-}
-
-/// Describes any datagram: its size, its seal, and its text or else its bytes.
-pub(crate) fn datagram(bytes: &[u8]) -> String {
-    /// The bytes that show a zlib stream's header, and the type of its first block.
-    const ZLIB_BEGINNING: usize = 3;
-
-    let seal = match Seal::of(bytes) {
-        Some(seal @ Seal::Valid { .. }) => format!(", {seal} at {}", sealed::time(bytes)),
-        // The bytes say nothing to a reader, and the report's datagrams have them.
-        Some(seal @ Seal::Broken { .. }) => return format!("{} bytes, {seal}", bytes.len()),
-        Some(seal) => format!(", {seal}"),
-        None => String::new(),
-    };
-
-    let inner = sealed::readable(bytes);
-    let framed = frame::text_of(&inner).ok();
-    let content = match framed.map(|(frame, text)| (frame, String::from_utf8(text))) {
-        Some((Frame::Raw, Ok(text))) => format!("the text {text}"),
-        Some((_, Ok(text))) => {
-            let beginning = hex::encode(inner.get(..ZLIB_BEGINNING).unwrap_or_default());
-            format!("a zlib stream that begins with {beginning} and has the text {text}")
-        }
-        _ if inner.is_empty() => "nothing".to_owned(),
-        _ => format!("in hex {}", hex::encode(&inner)),
-    };
-    format!("{} bytes{seal}: {content}", bytes.len())
 }
 
 #[cfg(test)]

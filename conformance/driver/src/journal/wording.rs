@@ -2,10 +2,9 @@
 
 use serde_json::Value;
 
+use crate::notation::values;
 use crate::oracle::Key;
 
-/// The shortest run of one character that is abbreviated. Shorter runs are easy to count.
-const MIN_RUN: usize = 40;
 /// How far a number may be from `T` to be written relative to it: about a year. Numbers beyond that
 /// are extreme values, whose own digits matter.
 const NEAR_EPOCH_MS: u64 = 1 << 35;
@@ -14,33 +13,14 @@ const WALL_DIGITS: usize = 13;
 /// The fewest hex digits in a key file that are hidden, because they could be half of a key.
 const MIN_SECRET_DIGITS: usize = 32;
 
-/// Writes timestamps as `T+150` if `T` is given, and runs of one character as `«505 × x»`.
+/// Writes timestamps as `T+150` if `T` is given, and the rest as [`values::text`] does.
 pub(super) fn abbreviate(sentence: &str, epoch: Option<u64>) -> String {
     let relative = |word: &str| {
         let number: u64 = word.parse().ok().filter(|_| word.len() == WALL_DIGITS)?;
         let epoch = epoch.filter(|epoch| epoch.abs_diff(number) < NEAR_EPOCH_MS)?;
-        Some(match i128::from(number) - i128::from(epoch) {
-            0 => "T".to_owned(),
-            offset => format!("T{offset:+}"),
-        })
+        Some(values::timestamp(number, epoch))
     };
-    let sentence = replace_spans(sentence, |it| it.is_ascii_alphanumeric() || it == '.', relative);
-
-    let characters = Vec::from_iter(sentence.chars());
-    let run = |run: &[char]| match run {
-        [first, ..] if run.len() >= MIN_RUN => format!("«{} × {}»", run.len(), visible(*first)),
-        _ => run.iter().copied().map(visible).collect(),
-    };
-    characters.chunk_by(char::eq).map(run).collect()
-}
-
-/// Escapes a character that would end a step's line, or that a reader could not see.
-fn visible(character: char) -> String {
-    if character.is_control() || character == '\u{feff}' {
-        character.escape_default().collect()
-    } else {
-        character.to_string()
-    }
+    values::text(&replace_spans(sentence, |it| it.is_ascii_alphanumeric() || it == '.', relative))
 }
 
 /// Replaces each longest span of matching characters for which `replacement` has a text.
@@ -122,7 +102,7 @@ mod tests {
 
     #[test]
     fn a_step_stays_in_one_line_and_counts_its_runs() {
-        assert_eq!(abbreviate(&format!("a\n{}b", "x".repeat(505)), None), "a\\n«505 × x»b");
+        assert_eq!(abbreviate(&format!("a\n{}b", "x".repeat(505)), None), "a«U+000A»«505 × x»b");
     }
 
     #[test]

@@ -121,7 +121,7 @@ impl UdpPeer {
         let count = self.requests.fetch_add(1, Ordering::Relaxed);
         let length = SHORTEST_PREFIX + count % LENGTHS;
         let prefix = store::path(key)[..length].to_owned();
-        let request = format!("a SYNC request without digests for the path of {}", json!(key));
+        let request = format!("a SYNC request with empty digests for the path of {}", json!(key));
         self.send_read("SYNC", json!({"prefix": prefix, "digests": {}}), &request);
         prefix
     }
