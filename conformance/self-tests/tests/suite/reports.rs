@@ -10,6 +10,7 @@ use conformance::cases::{self, Needs, Procedure};
 use conformance::implementation::adapter::recording::RecordingAdapter;
 use conformance::implementation::test_paths::scratch_directory;
 use conformance::interop::ClusterEvidence;
+use conformance::notation::{Mark, line};
 use conformance::oracle::sealed::without_keys;
 use conformance::report::about::About;
 use conformance::report::bundle::{self, Bundle};
@@ -82,6 +83,15 @@ fn results() -> Results {
         let mut failure = outcome(&format!("MGP1-STO-006/{name}"), Needs::Core, verdict);
         if name == "hostile" {
             failure.log = Some(format!("listening\n{HOSTILE}"));
+            failure.fault = Some("keeps the older entry".to_owned());
+            failure.description = Some("A member sends two entries for one key.".to_owned());
+        }
+        if let Verdict::Fail(violation) = &mut failure.verdict {
+            violation.steps = vec![
+                line(Mark::None, "0 ms", "p1 sends GOSSIP"),
+                line(Mark::Held, "", "expect an entry"),
+                line(Mark::Failed, "5 ms", "expect the greater one"),
+            ];
         }
         outcomes.push(failure);
     }
