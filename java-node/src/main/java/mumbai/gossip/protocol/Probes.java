@@ -66,8 +66,11 @@ final class Probes {
         seeds.keySet().retainAll(addresses);
         Mono answerDue = now.mono().plus(config.get(Parameter.FAILURE_TIMEOUT));
         for (String address : addresses) {
-            boolean isNew = seeds.putIfAbsent(address, answerDue) == null;
-            if (isNew && !members.isLive(address)) {
+            if (members.isLive(address)) {
+                // A live member has already answered, so it is neither probed nor reported as silent.
+                seeds.put(address, Mono.NEVER);
+            } else if (!seeds.containsKey(address)) {
+                seeds.put(address, answerDue);
                 join = new Join.Probing();
                 probe(address, now);
             }
