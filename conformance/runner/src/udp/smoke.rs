@@ -113,7 +113,7 @@ pub(crate) fn check(
     node.kill();
     // The first peer must not teach the second process anything.
     drop(peer);
-    steps.advise("a new process has no received entries", saved_state::check(launcher, settings));
+    saved_state::check(launcher, settings, &mut steps);
     Ok(())
 }
 

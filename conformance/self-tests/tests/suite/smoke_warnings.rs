@@ -40,6 +40,13 @@ fn smoke_warns_only_about_a_node_that_reloads_its_entries() {
 }
 
 #[test]
+fn smoke_warns_about_a_node_that_starts_only_once() {
+    let keeps_its_lock = r#"mkdir lock && exec "$SUITE" reference-node run "$@""#;
+    let (names, text) = warnings(keeps_its_lock, "core");
+    assert_eq!(names, ["a second process starts"], "{text}");
+}
+
+#[test]
 fn smoke_warns_about_the_status_after_sigterm_only_with_membership() {
     let exits_with_1 = r#"
         "$SUITE" reference-node run "$@" &

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{STEP_TIMEOUT, bind_peer, start_problem};
-use crate::implementation::steps::{Problem, StepResult, Success};
-use crate::implementation::{Launcher, NodeSettings};
+use crate::implementation::steps::{Problem, StepResult, Steps, Success};
+use crate::implementation::{Launcher, NodeProcess, NodeSettings};
 use crate::udp::{Timeout, UdpPeer};
 use crate::verdict::CaseError;
 
@@ -20,19 +20,32 @@ const MAX_REQUESTS: usize = 64;
 
 /// Starts another process with the id and the port of the first one, and sends it no entry. An entry
 /// of another writer must then come from elsewhere.
-pub(super) fn check(launcher: &dyn Launcher, mut settings: NodeSettings) -> StepResult {
+pub(super) fn check(launcher: &dyn Launcher, settings: NodeSettings, steps: &mut Steps<'_>) {
+    let id = settings.id.clone();
+    match start_again(launcher, settings) {
+        Ok((peer, mut node)) => {
+            steps.advise("a new process has no received entries", check_entries(&peer, &id));
+            node.terminate(STEP_TIMEOUT);
+        }
+        Err(problem) => steps.advise("a second process starts", Err(problem)),
+    }
+}
+
+fn start_again(
+    launcher: &dyn Launcher,
+    mut settings: NodeSettings,
+) -> Result<(UdpPeer, Box<dyn NodeProcess>), Problem> {
     let peer = bind_peer(settings.listen)?;
     settings.seeds.fill(peer.address());
     settings.is_stopping = Default::default();
-    let mut node = launcher
-        .launch(&settings)
-        .map_err(|why| start_problem(format!("a second process did not start: {why}")))?;
 
-    join(&peer);
-    let found = find_received_entry(&peer, &settings.id);
-    node.terminate(STEP_TIMEOUT);
+    let node = launcher.launch(&settings).map_err(|why| start_problem(why.to_string()))?;
+    Ok((peer, node))
+}
 
-    match found {
+fn check_entries(peer: &UdpPeer, node_id: &str) -> StepResult {
+    join(peer);
+    match find_received_entry(peer, node_id) {
         Ok(None) => Ok(Success::seeing("none in its SYNC responses")),
         Ok(Some(entry)) => Err(Problem::new(
             format!("{entry}, which the suite has not sent to this process"),
