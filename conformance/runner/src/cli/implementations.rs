@@ -37,7 +37,7 @@ pub(super) struct NodeOptions {
     #[arg(long = "profile", value_name = "PROFILE,…", value_delimiter = ',',
         value_parser = |name: &str| Ok::<_, String>(name.trim().to_owned()))]
     profiles: Vec<String>,
-    /// Wait this long for the first response of a new node or adapter
+    /// Wait this long for the first response of a new node or adapter, in seconds or as in 2m
     #[arg(long, value_name = "TIME", default_value_t = Limits::default().start.as_secs(),
         value_parser = times::timeout)]
     start_timeout: u64,
@@ -63,16 +63,16 @@ pub(super) struct ImplementationOptions {
     /// one --adapter count as one implementation
     #[arg(long, value_name = "COMMAND")]
     adapter: Vec<String>,
-    /// Wait this long for each response of an adapter
+    /// Wait this long for each response of an adapter, in seconds or as in 2m
     #[arg(long, value_name = "TIME", default_value_t = Limits::default().answer.as_secs(),
         value_parser = times::timeout)]
     answer_timeout: u64,
-    /// Stop a test case that uses an adapter after this long
+    /// Stop a test case that uses an adapter after this long, in seconds or as in 2m
     #[arg(long, value_name = "TIME", default_value_t = Limits::default().case.as_secs(),
         value_parser = times::timeout)]
     case_timeout: u64,
-    /// Start no more test cases on an implementation after this long, not even
-    /// retries. Exit with status 3 unless only timelines over UDP were left
+    /// Start no more test cases on an implementation after this long, in seconds or as in 2h, not
+    /// even retries. Exit with status 3 unless only timelines over UDP were left
     #[arg(long, value_name = "TIME", default_value_t = Limits::default().run.as_secs(),
         value_parser = times::run_timeout)]
     run_timeout: u64,

@@ -67,7 +67,8 @@ pub(super) struct Interop {
     /// Run at most N clusters at a time [default: 3 per CPU]
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     jobs: Option<u16>,
-    /// Start no more scenarios after this long, and exit with status 3 [default: no limit]
+    /// Start no more scenarios after this long, in seconds or as in 2h, and exit with status 3
+    /// [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = times::run_timeout)]
     run_timeout: Option<u64>,
     /// Take the Java and Python nodes from this checkout. The GitHub action needs this option,

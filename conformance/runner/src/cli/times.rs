@@ -9,7 +9,7 @@ const HOUR: u64 = 60 * MINUTE;
 pub(super) fn time(text: &str) -> Result<Micros, String> {
     let seconds = text.parse().ok().map(Micros::seconds);
     seconds.or_else(|| Micros::parse(text)).ok_or_else(|| {
-        "expected a number of seconds, or a time such as 500ms, 90s, 5m or 1h".to_owned()
+        "expected a whole number of seconds, or a time such as 500ms, 90s, 5m or 1h".to_owned()
     })
 }
 
