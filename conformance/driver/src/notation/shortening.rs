@@ -1,5 +1,7 @@
 //! Shortens a long script, so that a failure fits on a screen.
 
+use std::collections::BTreeMap;
+
 use super::{Mark, line};
 
 /// The lines after the start that a script may have without being shortened. Together with the
@@ -7,9 +9,7 @@ use super::{Mark, line};
 const MAX_LINES: usize = 20;
 /// The most lines that count as the start, which gives the settings and the peers.
 const MAX_START_LINES: usize = 10;
-/// The lines after the start that remain if the middle is dropped.
-const FIRST_LINES: usize = 4;
-/// The lines at the end that remain if the middle is dropped.
+/// The lines at the end that always remain.
 const LAST_LINES: usize = 10;
 /// The fewest similar groups of lines that are folded. Folding three would save no line.
 const MIN_REPEATS: usize = 4;
@@ -27,14 +27,19 @@ const MAX_WORD: usize = 80;
 /// The characters that remain of such a word.
 const KEPT_OF_WORD: usize = 16;
 
+/// What a line stands for if it replaces steps from several places.
+const EARLIER: &str = "more steps up to here";
+
 /// Shortens the lines of a script. `whole` completes the sentence "… 9 more steps, which …", for
 /// example with "`explain CASE` shows".
 ///
 /// The start always remains. As long as too many lines follow it, similar lines become the first, a
-/// count and the last, then earlier expectations that held are dropped, and then the middle is.
+/// count and the last, then earlier expectations that held are dropped, and then the earlier
+/// steps of the most common kinds are.
 pub fn shorten(lines: &[String], whole: &str) -> Vec<String> {
     let mut start = parse(lines);
-    let mut rest = start.split_off(start_length(&start));
+    let all = start.split_off(start_length(&start));
+    let mut rest = all.clone();
 
     if rest.len() > MAX_LINES {
         rest = fold(&rest, whole);
@@ -43,12 +48,12 @@ pub fn shorten(lines: &[String], whole: &str) -> Vec<String> {
         rest = without_earlier_expectations(rest, whole);
     }
     if rest.len() > MAX_LINES {
-        let end = rest.len() - LAST_LINES;
-        let gap = Row::gap(&rest[FIRST_LINES..end], "more steps", whole);
-        rest.splice(FIRST_LINES..end, [gap]);
+        rest = without_common_steps(rest, &all, whole);
     }
 
-    start.extend(rest);
+    for run in rest.chunk_by(|one, next| one.is_gap() && next.is_gap()) {
+        start.push(if let [row] = run { row.clone() } else { Row::gap(run, EARLIER, whole) });
+    }
     print(&start)
 }
 
@@ -68,6 +73,10 @@ impl Row {
         let count = rows.iter().map(|row| row.replaces.unwrap_or(1)).sum();
         let text = line(Mark::None, "", &format!("… {count} {what}, which {whole}"));
         Self { text, time: String::new(), replaces: Some(count) }
+    }
+
+    fn is_gap(&self) -> bool {
+        self.replaces.is_some()
     }
 
     /// Returns what similar lines have in common: their words, without numbers and strings.
@@ -158,6 +167,31 @@ fn without_earlier_expectations(mut rows: Vec<Row>, whole: &str) -> Vec<Row> {
     }
 
     kept.push(Row::gap(&held, "expectations that held up to here", whole));
+    [kept, last].concat()
+}
+
+/// Of the steps before the last lines, keeps the first of each kind, and then those whose kind is
+/// rarest in `all`, because a rare step is more likely to matter than routine.
+fn without_common_steps(mut rows: Vec<Row>, all: &[Row], whole: &str) -> Vec<Row> {
+    let last = rows.split_off(rows.len() - LAST_LINES);
+    let mut frequencies: BTreeMap<String, usize> = BTreeMap::new();
+    for row in all {
+        *frequencies.entry(row.shape()).or_default() += 1;
+    }
+
+    let shapes = Vec::from_iter(rows.iter().map(Row::shape));
+    let mut chosen = Vec::from_iter((0..rows.len()).filter(|index| !rows[*index].is_gap()));
+    chosen.sort_by_cached_key(|index| {
+        let shape = &shapes[*index];
+        shapes[..*index].contains(shape).then(|| frequencies[shape])
+    });
+    chosen.truncate(MAX_LINES - LAST_LINES - 1);
+
+    let (mut kept, mut dropped) = (Vec::new(), Vec::new());
+    for (index, row) in rows.into_iter().enumerate() {
+        if chosen.contains(&index) { kept.push(row) } else { dropped.push(row) }
+    }
+    kept.push(Row::gap(&dropped, EARLIER, whole));
     [kept, last].concat()
 }
 
@@ -260,8 +294,19 @@ mod tests {
     #[test]
     fn a_script_of_many_different_inputs_loses_its_middle() {
         let lines = shortened((1..=30).map(|at| step(Mark::None, at, unique(at))));
-        assert_eq!(lines.len(), 1 + FIRST_LINES + 1 + LAST_LINES);
-        assert_eq!(lines[5].trim(), "… 17 more steps, which `explain` shows");
+        assert_eq!(lines.len(), 1 + MAX_LINES);
+        assert_eq!(lines[10].trim(), "… 12 more steps up to here, which `explain` shows");
+    }
+
+    #[test]
+    fn rare_steps_outlast_common_ones_and_no_two_gaps_are_neighbors() {
+        let sentence = |at| match at {
+            20 | 27 | 38 => "the keys change".to_owned(),
+            _ => unique(1 + at % 4),
+        };
+        let lines = shortened((1..=60).map(|at| step(Mark::None, at, sentence(at))));
+        assert_eq!(lines.iter().filter(|line| line.ends_with("the keys change")).count(), 3);
+        assert_eq!(lines.iter().filter(|line| line.contains('…')).count(), 1);
     }
 
     #[test]
