@@ -52,16 +52,30 @@ impl Condition {
         matches(&self.path.iter().rfold(self.pattern.clone(), nest), whole, "").is_ok()
     }
 
+    /// Returns the path as in `data.heartbeats["127.0.0.1:9001"]`.
+    fn place(&self) -> String {
+        let mut place = String::new();
+        for name in &self.path {
+            let is_word = !name.is_empty() && name.chars().all(char::is_alphanumeric);
+            place += &match (is_word, place.is_empty()) {
+                (true, true) => name.clone(),
+                (true, false) => format!(".{name}"),
+                (false, _) => format!("[{}]", Value::from(name.as_str())),
+            };
+        }
+        place
+    }
+
     /// Says what the field of `whole` really is.
     pub fn found(&self, whole: Option<&Value>) -> String {
         let value = self.field(whole).filter(|value| !value.is_null());
-        format!("{} is {}", self.path.join("."), value.map_or("absent".to_owned(), short))
+        format!("{} is {}", self.place(), value.map_or("absent".to_owned(), short))
     }
 }
 
 impl std::fmt::Display for Condition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} is {}", self.path.join("."), describe(&self.pattern))
+        write!(f, "{} is {}", self.place(), describe(&self.pattern))
     }
 }
 

@@ -435,7 +435,10 @@ impl TrafficChecker {
             None if is_through_nat => {
                 ("MGP1-NET-003", "one PONG without heartbeats, to the source of the probe")
             }
-            None => ("MGP1-LIV-001", "one PONG for each probe, to its source"),
+            None => (
+                "MGP1-LIV-001",
+                "one PONG for each probe that the node may accept, to its source, and no other PONG",
+            ),
         };
         let actual = format!("a PONG with the pingId {id:?} to {to}");
         Err(Violation::proven(requirement, expected, actual))

@@ -29,7 +29,10 @@ impl TimelineRunner<'_> {
         self.note_claims(held, &result);
 
         match result {
-            Ok(()) => self.events.clear(),
+            Ok(()) => {
+                self.events.clear();
+                self.checked.extend(sent);
+            }
             // The step may still wait for its expectations.
             Err(_) => self.sent = sent,
         }
@@ -154,7 +157,7 @@ impl TimelineRunner<'_> {
         let mismatch = unmet.map(|unmet| {
             if present.is_some() && !unmet.path.is_empty() {
                 // Name only the field that differs.
-                (format!("{subject}: {unmet}"), unmet.found(actual))
+                (format!("{subject}: {unmet}"), unmet.found(actual) + &tombstone_hint(actual))
             } else {
                 let expected = format!("{subject} to be {}", pattern::describe(wanted));
                 (expected, present.map_or("there is none".to_owned(), short))
@@ -175,9 +178,12 @@ impl TimelineRunner<'_> {
     }
 
     fn check_event(&self, wanted: &Value) -> Result<(), CaseError> {
-        let actual = match self.events.as_slice() {
-            [] => "no events".to_owned(),
-            events => format!("only the events {}", short(&json!(events))),
+        let is_alike = |event: &&Value| event["event"] == wanted["event"];
+        let alike = Vec::from_iter(self.events.iter().filter(is_alike));
+        let actual = match (&alike[..], &self.events[..]) {
+            (_, []) => "no events".to_owned(),
+            ([], events) => format!("only the events {}", short(&json!(events))),
+            (alike, _) => format!("of that kind, only the events {}", short(&json!(alike))),
         };
         let result = self
             .expect(format!("an event where {}", describe_event(wanted)))
@@ -190,6 +196,12 @@ impl TimelineRunner<'_> {
             None => result,
         }
     }
+}
+
+/// Says that an entry is a tombstone, which one of its other fields does not show.
+fn tombstone_hint(entry: Option<&Value>) -> String {
+    let tombstone = entry.filter(|entry| entry["deleted"] == true);
+    tombstone.map(|it| format!(", in a tombstone dated {}", it["timestamp"])).unwrap_or_default()
 }
 
 fn describe_event(wanted: &Value) -> String {

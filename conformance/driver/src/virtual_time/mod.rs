@@ -5,6 +5,7 @@
 //! its progress in a [`Playback`], which a [`Narrator`] puts into words.
 
 mod claim;
+mod evidence;
 mod expect;
 mod narration;
 mod node;
@@ -15,6 +16,7 @@ mod sent_patterns;
 mod timeline;
 
 pub use claim::Claim;
+pub use evidence::{add_triggers, with_period};
 pub use narration::{Medium, Narrator, Process, key_file};
 pub use node::{AdapterNode, Effects, Now, SentDatagram};
 pub use peers::TimelinePeers;

@@ -18,6 +18,8 @@ pub struct Playback {
     pub further_checks: Vec<String>,
     /// The claims that have failed. At most one of them has ended the play.
     pub misses: Vec<Miss>,
+    /// How many of the datagrams that were counted for the failed claim its evidence lacks.
+    pub left_out: usize,
     /// When the play ended, if that is known.
     pub ended_ms: Option<u64>,
 }

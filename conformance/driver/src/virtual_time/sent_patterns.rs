@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::SentDatagram;
-use crate::checks;
+use crate::checks::{self, Evidence};
 use crate::oracle::pattern::{self, Condition};
 use crate::spec::fixtures::Expect;
 use crate::verdict::CaseError;
@@ -14,6 +14,8 @@ use crate::verdict::CaseError;
 const HEADLINE: [&str; 2] = ["type", "to"];
 /// The number of types and destinations that [`summary`] lists.
 const MAX_SUMMARY_PARTS: usize = 8;
+/// The number of times that [`tally`] lists.
+const MAX_TIMES: usize = 12;
 
 /// A datagram that the node sent. In real time, its step and its ages are not known exactly.
 pub struct Sighting<'a> {
@@ -60,18 +62,54 @@ pub(super) fn check_wanted(
 
     let is_right = |number: usize| pattern::matches(&count, Some(&json!(number)), "").is_ok();
     let is_met = (certain.len()..=possible).any(is_right);
-    let wrong_count = if is_met { None } else { Some(possible) };
 
     let expected = format!("{} {}", pattern::describe(&count), describe_datagram(&conditions));
-    let actual = |most: usize| match most {
-        0 => {
-            let sent = sightings.iter().map(|sighting| flattened(sighting.datagram));
-            closest(&conditions, &Vec::from_iter(sent)).unwrap_or_else(|| summary(sightings))
-        }
-        _ if most == certain.len() => format!("{most} of them"),
-        _ => format!("{} to {most} of them", certain.len()),
-    };
-    checks::expect(requirement, expected).showing(&certain).none(wrong_count, actual)
+    let expectation = checks::expect(requirement, expected);
+    if is_met {
+        return expectation.that(true, "");
+    }
+    if possible > 0 {
+        return showing_all(expectation.that(false, tally(&certain, possible)), &certain);
+    }
+
+    let sent = Vec::from_iter(sightings.iter().map(|sighting| flattened(sighting.datagram)));
+    match closest(&conditions, &sent) {
+        Some((index, actual)) => expectation.showing(sightings[index].datagram).that(false, actual),
+        None => expectation.that(false, summary(sightings)),
+    }
+}
+
+/// Returns the last datagram that matches a `sent` pattern.
+pub(super) fn last_match<'a>(wanted: &Value, sent: &'a [SentDatagram]) -> Option<&'a SentDatagram> {
+    let conditions = datagram_conditions(wanted);
+    sent.iter().rfind(|datagram| unmet(&conditions, &flattened(datagram)).is_empty())
+}
+
+/// Makes all matches the evidence of a violation, so that the player can say how many it omits.
+fn showing_all(
+    mut result: Result<(), CaseError>,
+    matches: &[&SentDatagram],
+) -> Result<(), CaseError> {
+    if let Err(CaseError::Violated(violation)) = &mut result {
+        violation.evidence = matches.iter().flat_map(Evidence::datagrams).collect();
+    }
+    result
+}
+
+/// Says how many datagrams have matched, and when they were sent.
+fn tally(certain: &[&SentDatagram], possible: usize) -> String {
+    const DOUBT: &str = "that may or may not count, given the tolerance for delays";
+    if certain.is_empty() {
+        return format!("only {possible} {DOUBT}");
+    }
+
+    let times = Vec::from_iter(certain.iter().take(MAX_TIMES).map(|sent| sent.at.to_string()));
+    let later = if certain.len() > MAX_TIMES { " and later" } else { "" };
+    let text = format!("{} of them, sent at {} ms{later}", certain.len(), times.join(", "));
+    match possible - certain.len() {
+        0 => text,
+        doubtful => format!("{text}, and {doubtful} more {DOUBT}"),
+    }
 }
 
 pub(super) fn check_unwanted(
@@ -85,9 +123,9 @@ pub(super) fn check_unwanted(
 
     let details: Vec<&Condition> = details(&conditions).collect();
     let first = found.first().map(|sent| flattened(sent));
-    checks::expect(requirement, format!("no {}", describe_datagram(&conditions)))
-        .showing(&found)
-        .none(first, |sent| describe_sent(&sent, &details) + &hint(&sent, state))
+    let result = checks::expect(requirement, format!("no {}", describe_datagram(&conditions)))
+        .none(first, |sent| describe_sent(&sent, &details) + &hint(&sent, state));
+    showing_all(result, &found)
 }
 
 /// The datagrams that match a pattern.
@@ -187,12 +225,14 @@ fn hint(sent: &Value, state: &Value) -> String {
     }
 }
 
-/// The datagram of the right type and destination that differs least from a pattern.
-fn closest(conditions: &[Condition], sent: &[Value]) -> Option<String> {
-    let candidates = sent.iter().rev().map(|sent| (sent, unmet(conditions, sent)));
+/// The index and the description of the datagram of the right type and destination that differs
+/// least from a pattern.
+fn closest(conditions: &[Condition], sent: &[Value]) -> Option<(usize, String)> {
+    let candidates = sent.iter().map(|sent| unmet(conditions, sent)).enumerate().rev();
     let candidates = candidates.filter(|(_, unmet)| !unmet.iter().copied().any(is_headline));
-    let (sent, unmet) = candidates.min_by_key(|(_, unmet)| unmet.len())?;
-    Some(format!("none; the closest was {}", describe_sent(sent, &unmet)))
+    let (index, unmet) = candidates.min_by_key(|(_, unmet)| unmet.len())?;
+    let similar = describe_sent(&sent[index], &unmet);
+    Some((index, format!("none with those values; the most similar was {similar}")))
 }
 
 /// The datagrams since the last `expect`, counted by type and destination.
@@ -227,15 +267,16 @@ mod tests {
         let conditions = datagram_conditions(&wanted);
         assert_eq!(
             describe_datagram(&conditions),
-            "PONG to a:1 where data.heartbeats.b:2 is at least 20 and data.pingId is present"
+            r#"PONG to a:1 where data.heartbeats["b:2"] is at least 20 and data.pingId is present"#
         );
 
         let data = json!({"pingId": "q", "heartbeats": {"b:2": 3}});
         let sent = ["PONG", "GOSSIP"]
             .map(|kind| json!({"type": kind, "to": "a:1", "at": 7, "data": data}));
         assert_eq!(
-            closest(&conditions, &sent).unwrap(),
-            "none; the closest was a PONG to a:1, sent at 7 ms, where data.heartbeats.b:2 is 3"
+            closest(&conditions, &sent).unwrap().1,
+            "none with those values; the most similar was a PONG to a:1, sent at 7 ms, where \
+             data.heartbeats[\"b:2\"] is 3"
         );
     }
 }

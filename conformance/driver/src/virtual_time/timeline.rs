@@ -47,10 +47,14 @@ pub struct TimelineRunner<'a> {
     key: Option<Key>,
     /// Datagrams since the last `expect`.
     pub sent: Vec<SentDatagram>,
+    /// Datagrams before the last `expect`.
+    pub(super) checked: Vec<SentDatagram>,
     /// Events since the last `expect`.
     pub events: Vec<Value>,
     /// The datagrams that the script has delivered, without the automatic replies of the peers.
-    delivered: Vec<LoggedDatagram>,
+    pub(super) delivered: Vec<LoggedDatagram>,
+    /// The last automatic reply from each address.
+    pub(super) last_replies: BTreeMap<SocketAddr, LoggedDatagram>,
     /// How often the node gave each reason for a rejected datagram or a skipped item.
     pub(super) reason_counts: BTreeMap<String, u64>,
     /// Whether the node accepted the datagram of the current step.
@@ -169,7 +173,9 @@ impl<'a> TimelineRunner<'a> {
             key: keyring(&full_config).map(|keyring| keyring.keys[0].clone()),
             sent: Vec::new(),
             events: Vec::new(),
+            checked: Vec::new(),
             delivered: Vec::new(),
+            last_replies: BTreeMap::new(),
             reason_counts: BTreeMap::new(),
             outcome: None,
             refused: None,
@@ -224,7 +230,8 @@ impl<'a> TimelineRunner<'a> {
     pub fn run(&mut self, vector: &WaitingTimeline) -> Result<(), CaseError> {
         let mut delay = self.now.mono;
         for (step, within) in vector.timeline.steps.iter().zip(&vector.waits) {
-            self.step_at(step.at + delay, step, *within)?;
+            self.step_at(step.at + delay, step, *within)
+                .map_err(|error| self.explain(step, error))?;
             delay = self.now.mono - step.at;
         }
         Ok(())
@@ -234,7 +241,9 @@ impl<'a> TimelineRunner<'a> {
     #[doc(hidden)]
     pub fn run_at_once(&mut self, vector: &WaitingTimeline) -> Result<(), CaseError> {
         let mut steps = vector.timeline.steps.iter().zip(&vector.waits);
-        steps.try_for_each(|(step, within)| self.step_now(step, *within))
+        steps.try_for_each(|(step, within)| {
+            self.step_now(step, *within).map_err(|error| self.explain(step, error))
+        })
     }
 
     /// Notes a check that has held after the steps of a vector, as in "expect that …".
@@ -494,6 +503,7 @@ impl<'a> TimelineRunner<'a> {
             let sent = self.sent.iter().rev().take(EVIDENCE_EACH_WAY).rev();
             let sent = sent.flat_map(Evidence::datagrams);
             violation.evidence = delivered.chain(sent).collect();
+            violation.evidence.sort_by_key(|datagram| datagram.at_ms);
         }
         violation.into()
     }
@@ -524,6 +534,14 @@ impl<'a> TimelineRunner<'a> {
                 let reply = self.datagram(&reply);
                 let deliver = || self.machine.datagram(self.adapter, self.now, from, &reply);
                 queue.push_back(journal::unlisted(deliver)?);
+
+                let logged = LoggedDatagram {
+                    at_ms: self.now.mono,
+                    direction: Direction::Received,
+                    peer: Some(from),
+                    bytes: reply,
+                };
+                self.last_replies.insert(from, logged);
             }
         }
         Ok(())

@@ -34,13 +34,13 @@ impl Narrator<'_> {
         } = &self.steps()[index];
 
         let mut sentences = Vec::from_iter(paused.then(|| self.resumption(previous)));
-        let last_sender = self.last_sender(index).filter(|_| calls > 0);
-        let silenced = Vec::from_iter(silence.iter().filter(|id| Some(*id) != last_sender));
-        sentences.extend(self.of_peers(&silenced, "stops answering"));
-        sentences.extend(self.of_peers(&Vec::from_iter(speak), "answers probes from now on"));
+        let falls_silent = "stops answering, and from now on sends only what a step lists";
+        sentences.extend(self.of_peers(silence, falls_silent));
+        sentences.extend(self.of_peers(speak, "answers probes from now on"));
         for (address, fields) in change {
             let name = self.name(&address.to_string());
-            sentences.push(format!("{name} now {}; the rest stays", self.traits(fields)));
+            sentences
+                .push(format!("{name} now {}, and is otherwise unchanged", self.traits(fields)));
         }
         if *step_wall != 0 {
             sentences.push(format!(
@@ -50,7 +50,7 @@ impl Narrator<'_> {
         }
 
         let mut to_node = Vec::new();
-        to_node.extend(receive.iter().map(|arrival| self.arrival(arrival, last_sender)));
+        to_node.extend(receive.iter().map(|arrival| self.arrival(arrival)));
         if !self.is_over_udp() {
             to_node.extend(set.iter().map(|set| format!("the node {}", write(set))));
         }
@@ -92,9 +92,9 @@ impl Narrator<'_> {
     }
 
     /// Says what the peers with these ids do.
-    fn of_peers(&self, ids: &[&String], action: &str) -> Option<String> {
-        let name = |id: &&String| match self.address_of(id) {
-            Some(_) => (*id).clone(),
+    fn of_peers(&self, ids: &[String], action: &str) -> Option<String> {
+        let name = |id: &String| match self.address_of(id) {
+            Some(_) => id.clone(),
             None => format!("the first peer with the id {}", values::string(id)),
         };
         let each = if ids.len() == 1 { "" } else { "each of " };
@@ -108,24 +108,13 @@ impl Narrator<'_> {
         Some(peer.address.to_string()).filter(|address| self.name(address) == id)
     }
 
-    /// Returns the id of a peer that stops answering in a step, and sends that step's message.
-    fn last_sender(&self, index: usize) -> Option<&String> {
-        let step = &self.steps()[index];
-        let from = step.receive.as_ref()?.from.to_string();
-        step.silence.iter().find(|id| self.address_of(id).as_ref() == Some(&from))
-    }
-
-    /// `silenced` is the sender's id if it has just stopped answering.
-    fn arrival(&self, arrival: &Arrival, silenced: Option<&String>) -> String {
+    fn arrival(&self, arrival: &Arrival) -> String {
         let Arrival { from, message, datagram } = arrival;
         let timeline = &self.script.timeline;
         let is_peer = timeline.peers.iter().any(|peer| peer.address == *from);
         let sender = self.name(&from.to_string());
-        let sends = match silenced {
-            Some(_) => format!("{sender} stops answering, but still sends"),
-            None if is_peer => format!("{sender} sends"),
-            None => format!("{sender}, which is not a peer, sends"),
-        };
+        let stranger = if is_peer { "" } else { ", which is not a peer," };
+        let sends = format!("{sender}{stranger} sends");
 
         let Some(message) = message else {
             let bytes = hex::decode(datagram.as_deref().unwrap_or_default()).unwrap_or_default();

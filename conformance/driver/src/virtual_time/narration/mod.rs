@@ -108,6 +108,11 @@ impl Narrator<'_> {
             let steps = if later == 1 { "step" } else { "steps" };
             rows.push(Row::new(Mark::None, None, format!("(the script has {later} more {steps})")));
         }
+        if playback.left_out > 0 {
+            let note =
+                format!("(`datagrams` omits {} more of the counted datagrams)", playback.left_out);
+            rows.push(Row::new(Mark::None, None, note));
+        }
         notation::lines(&rows::steps(rows))
     }
 
@@ -160,7 +165,8 @@ impl Narrator<'_> {
             }
             // An empty `expect` only begins a period, which is clear unless inputs have its time.
             if rows.last().is_some_and(|row| row.at == Some(checked)) {
-                let sentence = "what the node has sent or reported up to here no longer counts";
+                let sentence =
+                    "the next expectations count only datagrams and events after this line";
                 rows.push(Row::new(Mark::None, Some(checked), sentence.to_owned()));
             }
             period = Period::Since(checked);

@@ -25,6 +25,7 @@ impl Narrator<'_> {
         sentences.extend(self.writes_at_start());
         sentences.extend(self.peers());
         sentences.extend(self.envelope());
+        sentences.extend(self.exceptions());
         sentences.push(self.conduct());
 
         let began = Moment::at(playback.map_or(0, |playback| playback.began_ms));
@@ -68,7 +69,9 @@ impl Narrator<'_> {
 
     fn profiles(&self) -> String {
         let mut profiles = vec!["core"];
-        profiles.extend(requirements::find(self.rule).map(|rule| rule.profile.as_str()));
+        let of_steps = self.steps().iter().filter_map(|step| step.requirement.as_deref());
+        let rules = of_steps.chain([self.rule]).filter_map(requirements::find);
+        profiles.extend(rules.map(|rule| rule.profile.as_str()));
         if self.script.timeline.config.contains_key("keys") {
             profiles.push("sealed");
         }
@@ -139,13 +142,24 @@ impl Narrator<'_> {
             .then(|| format!("by its command line, the node {} at its start", writes.join(", ")))
     }
 
-    /// Says what every peer does, and then how some peers differ.
+    /// Says who the peers are, and what every peer does.
     pub(super) fn peers(&self) -> Vec<String> {
         let peers = &self.script.timeline.peers;
         if peers.is_empty() {
             return vec!["no address answers the node".to_owned()];
         }
 
+        vec![
+            format!("peers: {}; no other address answers", roster(peers)),
+            "by default, a peer answers each probe at once with PONG {\"pingId\":…,\"metadata\":{}}, \
+             plus \"heartbeats\":{} for a GOSSIP, ignores SYNC requests, and sends nothing else"
+                .to_owned(),
+        ]
+    }
+
+    /// Says how some peers differ from the defaults.
+    pub(super) fn exceptions(&self) -> Vec<String> {
+        let peers = &self.script.timeline.peers;
         let usual = config(json!(one_peer()[0]));
         let differences = |peer: &PeerSpec| {
             let mut fields = config(json!(peer));
@@ -155,12 +169,7 @@ impl Narrator<'_> {
             fields
         };
 
-        let mut sentences = vec![
-            format!("peers: {}; no other address answers", roster(peers)),
-            "by default, a peer answers each probe at once with PONG {\"pingId\":…,\"metadata\":{}}, \
-             plus \"heartbeats\":{} for a GOSSIP, ignores SYNC requests, and sends nothing else"
-                .to_owned(),
-        ];
+        let mut sentences = Vec::new();
         for alike in peers.chunk_by(|one, next| differences(one) == differences(next)) {
             let fields = differences(&alike[0]);
             if !fields.is_empty() {
@@ -275,7 +284,8 @@ impl Narrator<'_> {
             Medium::Udp { process: Some(process), .. }
                 if process.gets_answers_twice && !answered.is_empty() =>
             {
-                sentence += "; this attempt sends each of those answers a second time";
+                sentence += "; in case a busy node has lost those answers, this attempt sends \
+                    them twice, so the node may log pong.unsolicited";
             }
             _ => {}
         }

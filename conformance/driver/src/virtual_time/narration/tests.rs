@@ -59,7 +59,8 @@ fn a_failure_shows_its_settings_its_inputs_and_its_real_times_up_to_the_failed_c
     assert!(lines[1].ends_with("failureTimeout is 6000"), "{}", lines[1]);
     assert!(suspect_at >= 4_500);
     let expected = [
-        "       1000 ms  p1 stops answering, but still sends GOSSIP {}",
+        "       1000 ms  p1 stops answering, and from now on sends only what a step lists",
+        "                p1 sends GOSSIP {}",
         "       2000 ms  wait until the next expectations hold, for at most 9000 ms",
         &format!("ok     {suspect_at} ms  expect that the member p1 is SUSPECT"),
         &format!("ok     {} ms  expect that the member p1 is SUSPECT", suspect_at + 100),
@@ -67,6 +68,27 @@ fn a_failure_shows_its_settings_its_inputs_and_its_real_times_up_to_the_failed_c
         "                (the script has 1 more step)",
     ];
     assert_eq!(last(&lines, expected.len()), expected);
+}
+
+#[test]
+fn a_wrong_count_has_its_period_its_times_and_the_number_of_omitted_datagrams() {
+    let gossips = json!({"to": P1, "message": {"type": "GOSSIP"}, "count": {"$le": 1}});
+    let script = script(&[
+        json!({"at": 2_000, "expect": {}}),
+        json!({"at": 12_000, "expect": {"sent": [gossips]}}),
+    ]);
+    let adapter = &mut RustInProcess::default();
+    let result = run_script(adapter, RULE, &script, 7, |runner| runner.run(&script));
+    let Err(CaseError::Violated(violation)) = result else { panic!("{result:?}") };
+
+    assert!(violation.expected.ends_with("(between 2000 and 12000 ms)"), "{}", violation.expected);
+    let (count, times) = violation.actual.split_once(" of them, sent at ").unwrap();
+    assert!(times.starts_with(&violation.evidence[0].at_ms.to_string()), "{times}");
+
+    let count: usize = count.rsplit(' ').next().unwrap().parse().unwrap();
+    let [failed, note] = last(&violation.steps, 2) else { unreachable!() };
+    assert!(failed.starts_with("FAIL") && failed.contains("since 2000 ms"), "{failed}");
+    assert!(note.contains(&format!("omits {} more", count - violation.evidence.len())), "{note}");
 }
 
 #[test]

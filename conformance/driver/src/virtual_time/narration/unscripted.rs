@@ -11,7 +11,8 @@ use crate::spec::fixtures::{PeerSpec, TimelineStep, WaitingTimeline};
 pub(in crate::virtual_time) fn note_peers(peers: &[PeerSpec], wall: u64) {
     journal::with(|journal| {
         let Some(script) = script_of(peers, wall, Vec::new()) else { return };
-        for sentence in narrator(&script).peers() {
+        let narrator = narrator(&script);
+        for sentence in [narrator.peers(), narrator.exceptions()].concat() {
             journal.note_setting(sentence);
         }
     });

@@ -1,16 +1,11 @@
 //! Notes what has happened in an attempt, and tells when it has failed.
 
-use std::ops::Range;
-
 use serde_json::Value;
 
 use super::Player;
 use crate::udp::timeline::reading::Subject;
 use crate::verdict::CaseError;
-use crate::virtual_time::{Claim, Miss, PlayedStep};
-
-/// How many of the last inputs the report shows as datagrams.
-const SHOWN_INPUTS: usize = 2;
+use crate::virtual_time::{Claim, Miss, PlayedStep, add_triggers, with_period};
 
 impl<'a> Player<'a> {
     /// Notes that the current step begins. A late attempt does not wait for the step's time `at`.
@@ -74,23 +69,31 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Adds the time and the last inputs to a violation.
-    pub(super) fn explain(&self, error: CaseError) -> CaseError {
-        let when = match &self.failed_window {
-            Some(Range { start, end }) if start < end => format!("between {start} and {end} ms"),
-            Some(Range { end, .. }) => format!("at {end} ms"),
-            None => format!("at {} ms", self.stage.now()),
+    /// Adds the times and the inputs that have led to a violation.
+    pub(super) fn explain(&mut self, error: CaseError) -> CaseError {
+        let CaseError::Violated(mut violation) = error else { return error };
+        let miss = self.playback.misses.iter_mut().rfind(|it| it.expected == violation.expected);
+
+        let now = self.stage.now();
+        let when = match (&self.failed_window, miss) {
+            (Some(period), miss) => {
+                violation.expected = with_period(&violation.expected, period);
+                if let Some(miss) = miss {
+                    miss.expected.clone_from(&violation.expected);
+                }
+                format!("at {} ms", period.end)
+            }
+            (None, Some(miss)) if miss.at_ms < now => {
+                format!("at {now} ms, {} ms after that was due", now - miss.at_ms)
+            }
+            (None, _) => format!("at {now} ms"),
         };
-        let mut violation = match error.map_actual(|actual| format!("{when}: {actual}")) {
-            CaseError::Violated(violation) => violation,
-            error => return error,
-        };
+        violation.actual = format!("{when}: {}", violation.actual);
 
         let steps = &self.vector.timeline.steps[..=self.step];
-        let inputs = steps.iter().filter(|step| step.receive.is_some()).count();
-        let delivered =
-            self.stage.evidence.iter().take(inputs).skip(inputs.saturating_sub(SHOWN_INPUTS));
-        violation.evidence.splice(0..0, delivered.cloned());
+        let count = steps.iter().filter(|step| step.receive.is_some()).count();
+        let inputs = &self.stage.evidence[..count.min(self.stage.evidence.len())];
+        self.playback.left_out = add_triggers(&mut violation.evidence, inputs);
         CaseError::Violated(violation)
     }
 }

@@ -96,7 +96,7 @@ impl Player<'_> {
             self.checks += 1;
             if let Err(error) = self.check_window(&window) {
                 self.step = window.step;
-                self.failed_window = Some(window.times.clone());
+                self.failed_window = Some(self.period(&window));
                 self.note_failed_window(&window, &error);
                 return Err(
                     error.map_actual(|actual| format!("{actual}{}", self.nearest_miss(&window)))
@@ -108,6 +108,15 @@ impl Player<'_> {
             });
         }
         Ok(())
+    }
+
+    /// Returns the times of a window as it was played. It lasts beyond its planned end until the
+    /// node has got the step's input, and has reacted to it.
+    fn period(&self, window: &Window) -> Range<u64> {
+        let input = self.playback.steps.get(window.step).map(|step| step.at_ms);
+        let seen = &self.stage.seen[window.places.clone()];
+        let reactions = seen.iter().filter(|seen| seen.is_reaction).map(|seen| seen.datagram.at);
+        window.times.start..reactions.chain(input).fold(window.times.end, u64::max)
     }
 
     /// Notes which patterns of a window have held, and which one has failed with `error`.
@@ -124,7 +133,7 @@ impl Player<'_> {
             let alone =
                 Window { step: *step, expect, places: places.clone(), times: times.clone() };
             if self.check_window(&alone).is_err() {
-                self.note_miss(times.end, error, |other| *other == claim);
+                self.note_miss(self.period(window).end, error, |other| *other == claim);
                 return;
             }
             self.note_held(*step, |other| *other == claim);
@@ -157,7 +166,7 @@ impl Player<'_> {
         result
     }
 
-    /// Says when the node last sent an expected datagram before the end of a window that has failed.
+    /// Says when the node last sent an expected datagram before a window that has failed.
     fn nearest_miss(&self, window: &Window) -> String {
         let check = |pattern: &Value, places: Range<usize>, times: Range<u64>| {
             let expect = Expect { sent: vec![pattern.clone()], ..Expect::default() };
@@ -171,9 +180,11 @@ impl Player<'_> {
 
         // With these times, only the datagram at the given place can match.
         let never = u64::MAX / 2..u64::MAX / 2;
-        let last = (0..places.end).rfind(|place| check(&pattern, *place..place + 1, never.clone()));
+        let last =
+            (0..places.start).rfind(|place| check(&pattern, *place..place + 1, never.clone()));
         last.map_or_else(String::new, |place| {
-            format!("; the last match was sent at {} ms", self.stage.seen[place].datagram.at)
+            let at = self.stage.seen[place].datagram.at;
+            format!("; the last match before that period was sent at {at} ms")
         })
     }
 }
