@@ -80,6 +80,17 @@ pub(super) enum Status {
     Dead,
 }
 
+impl Status {
+    /// Returns the specification's name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Alive => "ALIVE",
+            Self::Suspect => "SUSPECT",
+            Self::Dead => "DEAD",
+        }
+    }
+}
+
 /// A member as the node lists it.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Listed {

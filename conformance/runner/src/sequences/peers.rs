@@ -363,7 +363,7 @@ impl Running {
         }
         details.extend(spelling.iter().map(|it| format!("JSON with {}", it.describe())));
 
-        format!("{id} at {address} ({})", details.join(", "))
+        format!("{address} (id {id:?}, {})", details.join(", "))
     }
 }
 
@@ -402,7 +402,8 @@ impl Datagram {
             _ => None,
         };
 
-        let mut parts = vec![format!("{id} at {address} sends {kind} {}", self.message["data"])];
+        let mut parts =
+            vec![format!("{address} (id {id:?}) sends {kind} {}", self.message["data"])];
         if self.message.get("leases").is_some() {
             parts.push(field("leases"));
         }

@@ -186,5 +186,11 @@ fn wanted_item(
     if is_right {
         return None;
     }
-    Some(format!("a time in {times:?} and a cutoff in {cutoffs:?}"))
+    Some(format!(
+        "a time from {} to {} and a cutoff from {} to {}",
+        times.start(),
+        times.end(),
+        cutoffs.start(),
+        cutoffs.end()
+    ))
 }

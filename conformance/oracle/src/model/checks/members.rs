@@ -120,8 +120,9 @@ pub fn identity(
         node.handled.received().is_some_and(|received| received.message.kind == MessageType::Pong);
     if is_pong && member.answered == node.now() {
         let status = listed.map(|listed| listed.state);
+        let shown = status.map_or("no such member", Status::name);
         require!(ledger, "LIV-003/adds" => status == Some(Status::Alive),
-            expected "{address} to be ALIVE after its answer", got "{status:?}");
+            expected "{address} to be ALIVE after its answer", got "{shown}");
     }
 
     let Some(listed) = listed else { return Ok(()) };
@@ -153,9 +154,10 @@ pub fn status_is_due(
     let was_paused = me.now() - me.last_long_pause() <= me.config().failure_timeout;
     let early = if was_paused { "LIV-013/early" } else { "LIV-011/early" };
 
+    let shown = status.name();
     match (member.status, status) {
         (Status::Dead, _) => require!(ledger, "LIV-003/stays-dead" => status == Status::Dead,
-            expected "{address} to stay DEAD until it answers", got "{status:?}"),
+            expected "{address} to stay DEAD until it answers", got "{shown}"),
         (_, Status::Dead) => require!(ledger, early => member.may_die(me),
             expected "{address} to stay live", got "DEAD after {silence} ms of silence"),
         (Status::Alive, Status::Suspect) => require!(ledger, early => member.may_be_suspect(me),
@@ -185,10 +187,11 @@ pub fn status_is_current(
     let is_on_time =
         |waited: Time, timeout: Time| waited <= timeout + LATE_STATE.allows(config.tick());
 
+    let shown = status.name();
     if silence > config.failure_timeout {
         require!(ledger, "LIV-009/late" =>
             status == Status::Dead || is_on_time(silence, config.failure_timeout),
-            expected "{address} to be DEAD", got "{status:?} after {silence} ms of silence");
+            expected "{address} to be DEAD", got "{shown} after {silence} ms of silence");
     }
 
     if silence > config.suspect_timeout && is_settled(node, member) {
@@ -201,7 +204,7 @@ pub fn status_is_current(
     if waited >= config.verify_timeout {
         require!(ledger, "LIV-010/late" =>
             status == Status::Dead || is_on_time(waited, config.verify_timeout),
-            expected "{address} to be DEAD", got "{status:?} after being unverified for {waited} ms");
+            expected "{address} to be DEAD", got "{shown} after being unverified for {waited} ms");
     }
     Ok(())
 }
@@ -219,9 +222,11 @@ pub fn ping_to_live_member(ledger: &Ledger, to: &str) -> Checked {
 pub fn removal(ledger: &Ledger, node: &Node, (address, member): (&str, &Member)) -> Checked {
     let dead_for = if member.is_live() { 0 } else { node.now() - member.since };
     let retention = node.config().dead_retention;
+    let status = member.status.name();
+    let listed_for = node.now() - member.since;
     require!(ledger, "LIV-016/early" => dead_for >= retention,
         expected "{address} to stay listed for {retention} ms after it became DEAD",
-        got "its removal after {dead_for} ms");
+        got "its removal after the node had listed it as {status} for {listed_for} ms");
     Ok(())
 }
 

@@ -43,8 +43,10 @@ pub fn unproved(symptom: Finding) -> Finding {
 pub fn datagram(ledger: &Ledger, node: &Node, message: &Message, size: usize) -> Checked {
     let first = node.me.run();
     let run = message.extensions.run.as_ref();
+    let shown = run.map_or("none that is valid", String::as_str);
+    let earlier = first.map_or("none", String::as_str);
     require!(ledger, "NET-001/run" => run.is_some() && (first.is_none() || first == run),
-        expected "the same valid `run` in every message", got "{run:?} after {first:?}");
+        expected "the same valid `run` in every message", got "{shown}, after {earlier} in earlier messages");
 
     if node.config().max_packet_size == DEFAULT_PACKET_SIZE && message.length > SAFE_PACKET_SIZE {
         require!(ledger, "NET-005/size" => size <= SAFE_PACKET_SIZE,

@@ -12,8 +12,9 @@ use crate::virtual_time::Effects;
 /// Starts a further line of a step, indented past the step's time.
 const NEXT_LINE: &str = "\n                    ";
 /// What the peers do without an action.
-const PEERS: &str = "a peer that has joined answers each probe at once, and responds to each SYNC \
-    request with no entries; no other address answers";
+const PEERS: &str = "each address is a peer of its own, whatever its id; after it joins or \
+    restarts, it answers each probe at once, and responds to each SYNC request with no entries; \
+    before that, it answers nothing, even if it sends";
 
 /// How much of a sequence is put into words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,7 +58,7 @@ impl Player<'_, '_> {
     pub(super) fn describe(&self, action: &Action) -> String {
         let name = |peer: &usize| {
             let peer = &self.peers.get(*peer).peer;
-            format!("{} at {}", peer.id, peer.address)
+            format!("{} (id {:?})", peer.address, peer.id)
         };
         let verb = |registered: &bool| if *registered { "registers" } else { "writes" };
 
