@@ -8,6 +8,7 @@ use crate::cases::udp::shared::entries::expected_entry;
 use crate::cases::{Case, OVER_UDP, declare};
 use crate::checks::{Expectation, expect};
 use crate::implementation::NodeSettings;
+use crate::notation::values;
 use crate::oracle::{Decoded, decode_legacy};
 use crate::spec::fixtures::{self, Legacy, Vector};
 use crate::udp::{UdpHarness, UdpPeer};
@@ -55,12 +56,14 @@ pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
 }
 
 fn describe_vector(vector: &Vector<Legacy>) -> String {
-    let Vector { id, data: Legacy(input), .. } = vector;
+    let Vector { id, file, data: Legacy(input), .. } = vector;
+    let datagram = values::datagram(&input.datagram, None, None);
+    let source = format!("The vector is in {file}, and has {datagram}");
     let expectation = match decode_legacy(&input.datagram).message() {
         Some(message) if message["protocolVersion"] == 1 => {
             return format!(
                 "The datagram of the vector {id} is a version 1 message, so this case does not \
-                 send it."
+                 send it. {source}"
             );
         }
         Some(message) if message["type"] == "PING" => "answer that PING once in its dialect",
@@ -73,7 +76,7 @@ fn describe_vector(vector: &Vector<Legacy>) -> String {
     format!(
         "The node is configured to accept version 0, and has one member that reads its state. A \
          new peer that answers no probes sends the datagram of the vector {id}. The node must \
-         {expectation}. Its heartbeats must not name the peer."
+         {expectation}. Its heartbeats must not name the peer. {source}"
     )
 }
 

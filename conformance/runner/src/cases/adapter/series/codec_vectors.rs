@@ -3,7 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::cases::adapter::shared::codec::{
-    CodecResult, Decoder, check_key_file, encoded_datagram, message_from_peer, ping, with_keys,
+    CodecResult, Decoder, check_key_file, decoding_mismatch, encoded_datagram, message_from_peer,
+    ping, with_keys,
 };
 use crate::cases::adapter::shared::codec_scripts::CodecScript;
 use crate::cases::adapter::shared::vectors::{vector_case, vectors};
@@ -110,10 +111,7 @@ fn check_decoder(
             expect(rule, "accepted")
                 .that(response["verdict"] != "rejected", format!("rejected with {reason}"))?;
         }
-        expect_no_mismatch(
-            rule,
-            difference(&wanted, &response, "answer").map(|found| found.lines()),
-        )
+        expect_no_mismatch(rule, decoding_mismatch(&wanted, &response))
     };
     compare().map_err(|error| showing(error, Direction::Received, &vector.datagram))?;
     if !must_accept {

@@ -120,9 +120,21 @@ pub(crate) fn check_response(rule: &str, wanted: &Decoded, got: &Value, what: &s
 
 /// Reports any difference between the oracle's result and the adapter's as a violation of `rule`.
 pub(crate) fn check_equal(rule: &str, wanted: &Decoded, got: &Value, what: &str) -> CodecResult {
-    let found = difference(&wanted.to_value(), got, "answer").map(|found| found.lines());
+    let found = decoding_mismatch(&wanted.to_value(), got);
     let found = found.map(|(expected, actual)| (format!("{expected}, for {what}"), actual));
     expect_no_mismatch(rule, found)
+}
+
+/// Returns what was expected of a response to `decode`, and what it has instead, if they differ.
+pub(crate) fn decoding_mismatch(wanted: &Value, got: &Value) -> Option<(String, String)> {
+    let found = difference(wanted, got, "answer")?;
+    let verdict = |response: &Value| match response["verdict"].as_str()? {
+        "accepted" => Some("accepted".to_owned()),
+        "rejected" => Some(format!("rejected with {}", response["reason"].as_str()?)),
+        _ => None,
+    };
+    let verdicts = verdict(wanted).zip(verdict(got)).filter(|(wanted, got)| wanted != got);
+    Some(verdicts.unwrap_or_else(|| found.lines()))
 }
 
 /// Returns the datagram in a response to `encode`.

@@ -11,6 +11,7 @@ use crate::cases::udp::shared::sync::{hashed_text, is_request};
 use crate::cases::{Case, Level, OVER_UDP, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
+use crate::notation::values;
 use crate::oracle::REVERSED;
 use crate::oracle::store::{Entry, digest, path};
 use crate::spec::fixtures::{self, Digest, Vector};
@@ -36,13 +37,13 @@ pub(crate) fn single_vectors() -> impl Iterator<Item = Case> {
     let vectors = fixtures::all::<Digest>().into_iter().enumerate();
     let with_entries = vectors.filter(|(_, vector)| !vector.data.local_data.is_empty());
     with_entries.map(|(index, vector)| {
-        canonical_form(&format!("{}{OVER_UDP}", vector.id), &vector.fault, Some(index))
+        canonical_form(&format!("{}{OVER_UDP}", vector.id), &vector.fault, Some((index, &vector)))
     })
 }
 
-/// Declares a case for all digest vectors, or `only` for the vector with that index.
+/// Declares a case for all digest vectors, or `only` for one vector, which has that index.
 #[track_caller]
-fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
+fn canonical_form(id: &str, fault: &str, only: Option<(usize, &Vector<Digest>)>) -> Case {
     let vectors = match only {
         None => "each vector in fixtures/v1/digest".to_owned(),
         Some(_) => format!(
@@ -51,13 +52,16 @@ fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
             id.trim_end_matches(OVER_UDP)
         ),
     };
+    let entries = only.map(|(_, vector)| describe_entries(vector)).unwrap_or_default();
+    let only = only.map(|(index, _)| index);
+
     let case = declare(id, fault).at_level(Level::Entries).describe(format!(
         "A member sends up to {ENTRIES_PER_VECTOR} entries of {vectors}, each with a suffix on \
          its key, the current time as its `timestamp`, and its fields in reverse order. For each \
          entry, the member then sends a SYNC request for the first 16 digits of the key's path, \
          with the digest of the entry's canonical form. The node must have the same digest, and \
          so leave the entry out of its response. If the response has the entry, the member tries \
-         the digests of common mistakes to find out what the node has hashed."
+         the digests of common mistakes to find out what the node has hashed.{entries}"
     ));
     case.over_udp(move |harness| {
         let peer = harness.join_member("digests", &*harness.shared_node()?)?;
@@ -76,6 +80,13 @@ fn canonical_form(id: &str, fault: &str, only: Option<usize>) -> Case {
         }
         Ok(())
     })
+}
+
+/// Returns a sentence with the entries of a vector that its case sends.
+fn describe_entries(vector: &Vector<Digest>) -> String {
+    let sent = vector.data.local_data.clone().into_iter().take(ENTRIES_PER_VECTOR);
+    let entries = values::json(&Value::Object(sent.collect()), None);
+    format!(" The vector is in {}, and the entries taken from it are {entries}", vector.file)
 }
 
 /// A member that finds out which digests the node has.
@@ -151,8 +162,9 @@ pub(crate) fn digests_in_requests() -> Case {
         "sends digests without their leading zeros, or keeps replaced entries in them",
     )
     .describe(
-        "The node has a `syncInterval` of two `gossipInterval`s, and ten times the usual \
-         `suspectTimeout` and `failureTimeout`. Its only member sends an empty response to each \
+        "The node has a `syncInterval` of two `gossipInterval`s, and a `suspectTimeout` of 35 \
+         and a `failureTimeout` of 60 `gossipInterval`s, as far as its command takes them. Its \
+         only member sends an empty response to each \
          SYNC request. The member sends an entry, and then a newer entry for the same key whose \
          digest begins with `00`. The node's SYNC requests must then have exactly that digest, \
          with all 16 digits, for the first digit of the key's path. They must have no other \

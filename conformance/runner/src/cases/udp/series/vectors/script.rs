@@ -18,23 +18,27 @@ pub(super) trait UdpScript {
     /// Completes the sentence "expect that …".
     fn expectation(&self) -> String;
 
+    /// Returns the last line of a script that has not failed.
+    fn claim(&self) -> String {
+        format!("expect that {}", self.expectation())
+    }
+
     /// Returns the lines for `explain`.
     fn plan(&self) -> Vec<String> {
         let start = "the node runs without seeds, and with shortened timers".to_owned();
-        notation::lines(&steps(start, self.inputs(), Mark::None, &self.expectation()))
+        notation::lines(&steps(start, self.inputs(), Mark::None, self.claim()))
     }
 
     /// Returns the steps after the vector has passed on this node.
     fn pass(&self, node: &Node) -> Vec<Step> {
-        steps(introduction(node), self.inputs(), Mark::Held, &self.expectation())
+        steps(introduction(node), self.inputs(), Mark::Held, self.claim())
     }
 
     /// Returns the lines of the vector with this id, which has failed on this node.
     fn failure(&self, id: &str, node: &Node, violation: &Violation) -> Vec<String> {
         let start = format!("{}; the vector is {id}", introduction(node));
-        let mut steps = steps(start, self.inputs(), Mark::None, &self.expectation());
-        steps.push(step(Mark::Failed, format!("expect {}", violation.expected)));
-        notation::lines(&steps)
+        let failed = format!("expect {}", violation.expected);
+        notation::lines(&steps(start, self.inputs(), Mark::Failed, failed))
     }
 }
 
@@ -42,10 +46,10 @@ fn step(mark: Mark, sentence: String) -> Step {
     Step { mark, at_ms: None, sentence }
 }
 
-fn steps(start: String, inputs: Vec<String>, mark: Mark, expectation: &str) -> Vec<Step> {
+fn steps(start: String, inputs: Vec<String>, mark: Mark, claim: String) -> Vec<Step> {
     let actions = [vec![start, PEER.to_owned()], inputs].concat();
     let mut steps = Vec::from_iter(actions.into_iter().map(|action| step(Mark::None, action)));
-    steps.push(step(mark, format!("expect that {expectation}")));
+    steps.push(step(mark, claim));
     steps
 }
 
@@ -55,7 +59,8 @@ fn introduction(node: &Node) -> String {
         if node.key_file.is_some() { ", and with a key that seals each datagram" } else { "" };
     format!(
         "the node runs at {} without seeds, with gossipInterval {}, suspectTimeout {} and \
-         failureTimeout {}{keys}; earlier vectors may have left entries in it",
+         failureTimeout {}{keys}; earlier vectors may have left entries in it, and other \
+         members with the id \"p1\", because each peer has a port of its own",
         node.address, timing.gossip_interval, timing.suspect_timeout, timing.failure_timeout
     )
 }
