@@ -189,7 +189,7 @@ impl<T: Evidence + ?Sized> Evidence for &T {
 /// If the specification has no such requirement; see [`RequirementId::new`].
 pub fn expect<'a>(requirement: &str, expected: impl Into<String>) -> Expectation<'a> {
     let requirement = RequirementId::new(requirement);
-    Expectation { requirement, expected: expected.into(), evidence: Vec::new() }
+    Expectation { requirement, expected: expected.into(), evidence: Vec::new(), is_observed: true }
 }
 
 /// An assertion that has not been evaluated yet. In its methods, `actual` says what the node did.
@@ -198,6 +198,8 @@ pub struct Expectation<'a> {
     requirement: RequirementId,
     expected: String,
     evidence: Vec<&'a dyn Evidence>,
+    /// See [`Self::observed_if`].
+    is_observed: bool,
 }
 
 impl<'a> Expectation<'a> {
@@ -205,6 +207,12 @@ impl<'a> Expectation<'a> {
     pub fn showing(mut self, evidence: &'a dyn Evidence) -> Self {
         self.evidence.push(evidence);
         self
+    }
+
+    /// Marks an assertion that can hold although the case has not seen what it expects, for example
+    /// because an item is absent. The steps of a report show it as `ok` only if `is_observed`.
+    pub fn observed_if(self, is_observed: bool) -> Self {
+        Self { is_observed, ..self }
     }
 
     /// Asserts that a condition holds.
@@ -223,7 +231,8 @@ impl<'a> Expectation<'a> {
             return Err(self.violation(actual.into()));
         };
 
-        journal::with(|journal| journal.note_held(self.expected));
+        let shown = if self.is_observed { self.expected } else { String::new() };
+        journal::with(|journal| journal.note_held(shown));
         Ok(found)
     }
 
@@ -309,6 +318,17 @@ mod tests {
         assert!(!checked.contains("MGP1-LIV-002"), "it was never evaluated");
         assert!(checked.contains("MGP1-LIV-003"), "it did not hold");
         assert!(!checked.contains("MGP1-LIV-004"), "it was not reached");
+    }
+
+    #[test]
+    fn the_steps_confirm_only_what_was_observed() {
+        let kept = journal::Journal::in_virtual_time();
+        journal::keep(&kept, || {
+            expect("MGP1-LIV-001", "x").observed_if(false).that(true, "").unwrap();
+            expect("MGP1-LIV-001", "y").observed_if(true).that(true, "").unwrap();
+        });
+        let sentences = Vec::from_iter(kept.steps().into_iter().map(|step| step.sentence));
+        assert_eq!(sentences, ["expect y"]);
     }
 
     #[test]

@@ -17,7 +17,7 @@ use std::cell::{Cell, RefCell};
 
 pub use self::inputs::Input;
 pub use self::participants::{Node, Peer};
-pub use self::record::Journal;
+pub use self::record::{Journal, WaitingLoop};
 use crate::notation::Step;
 
 thread_local! {
@@ -51,6 +51,18 @@ pub fn unlisted<T>(work: impl FnOnce() -> T) -> T {
     let outer = IS_UNLISTED.replace(true);
     let _restore = Restore(|| IS_UNLISTED.set(outer));
     work()
+}
+
+/// Returns whether this thread is within [`unlisted`].
+pub(crate) fn is_unlisted() -> bool {
+    IS_UNLISTED.get()
+}
+
+/// Runs `work` so that it adds its steps, even within [`unlisted`].
+pub(crate) fn listed(work: impl FnOnce()) {
+    let outer = IS_UNLISTED.replace(false);
+    let _restore = Restore(|| IS_UNLISTED.set(outer));
+    work();
 }
 
 /// Calls `action` with the journal of this thread, if one is kept.

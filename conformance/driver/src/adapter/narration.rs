@@ -1,9 +1,13 @@
 //! Turns the requests of a case to its adapter into the steps of a journal.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+
 use serde_json::Value;
 
-use crate::journal::{Input, Journal, wording};
+use crate::journal::{self, Input, Journal, wording};
 use crate::notation::values;
+use crate::oracle::{self, sealed};
 
 /// The fields of `config` that say who a node is.
 const IDENTITY: [&str; 3] = ["nodeId", "host", "port"];
@@ -19,11 +23,21 @@ pub(super) struct Narrator {
     mono: u64,
     has_left: bool,
     has_node: bool,
+    /// The peers that have replied automatically, unless the steps leave this node out.
+    repliers: Option<BTreeSet<SocketAddr>>,
 }
 
 impl Narrator {
     pub(super) fn new(journal: Journal) -> Self {
-        Self { journal, clock_offset: 0, wake: None, mono: 0, has_left: false, has_node: false }
+        Self {
+            journal,
+            clock_offset: 0,
+            wake: None,
+            mono: 0,
+            has_left: false,
+            has_node: false,
+            repliers: None,
+        }
     }
 
     pub(super) fn note_request(&mut self, body: &Value) {
@@ -56,6 +70,8 @@ impl Narrator {
         let clock_offset = i128::from(wall) - i128::from(mono);
         *self = Self { clock_offset, mono, has_node: true, ..Self::new(self.journal.clone()) };
 
+        self.repliers = (!journal::is_unlisted()).then(BTreeSet::new);
+
         self.journal.begin_anew(Some(wall.saturating_sub(mono)));
         self.journal.set_time(mono);
         self.journal.note_setting(settings(config));
@@ -81,12 +97,28 @@ impl Narrator {
         }
     }
 
+    /// Shows the first automatic PONG of each peer, because that PONG can make the peer a member.
+    fn note_automatic_reply(&mut self, from: SocketAddr, body: &Value) {
+        if !self.repliers.as_mut().is_some_and(|repliers| repliers.insert(from)) {
+            return;
+        }
+
+        let reply = oracle::decode(&sealed::readable(&bytes_of(body)));
+        if reply.message().is_some_and(|message| message["type"] == "PONG") {
+            let predicate = "gets a probe, and sends its first automatic PONG";
+            journal::listed(|| self.journal.note_shared(&from.to_string(), predicate));
+        }
+    }
+
     fn note_call(&mut self, op: &str, body: &Value, wall: u64) {
         match op {
             "datagram" => {
                 let Some(from) = body["from"].as_str().and_then(|text| text.parse().ok()) else {
                     return;
                 };
+                if journal::is_unlisted() {
+                    return self.note_automatic_reply(from, body);
+                }
                 self.journal.note_input(|| Input { from, to: None, wall, bytes: bytes_of(body) });
             }
             "set" | "delete" | "keys" => {

@@ -1,7 +1,7 @@
 //! Puts the datagrams that a case sends into words: a message without its usual envelope, and
 //! anything else as it is.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
@@ -11,6 +11,14 @@ use super::seal::Seal;
 use crate::notation::values;
 use crate::oracle::frame::{self, Frame};
 use crate::oracle::sealed;
+
+/// The characters of `data` beyond which its entries get lines of their own. A report cuts a line
+/// at about this length.
+const MAX_DATA: usize = 300;
+/// A longer value among such entries is filler, so only its length is shown.
+const MAX_VALUE: usize = 80;
+/// The most lines for the entries of one message. More would crowd out other steps.
+const MAX_GROUPS: usize = 6;
 
 /// A datagram that a case sends to a node.
 pub struct Input {
@@ -33,6 +41,8 @@ pub(super) struct Senders<'a> {
     /// The senders whose address the reader has seen, with their names.
     known: BTreeSet<(SocketAddr, String)>,
     has_omitted_envelope: bool,
+    /// The lines that continue the last sentence.
+    details: Vec<String>,
 }
 
 impl<'a> Senders<'a> {
@@ -43,7 +53,14 @@ impl<'a> Senders<'a> {
     ) -> Self {
         let introduced = participants.introduced_peers().iter();
         let known = introduced.map(|(name, peer)| (peer.address, name.clone())).collect();
-        Self { participants, usual_updated, tolerance, known, has_omitted_envelope: false }
+        Self {
+            participants,
+            usual_updated,
+            tolerance,
+            known,
+            has_omitted_envelope: false,
+            details: Vec::new(),
+        }
     }
 
     /// Explains what the sentences so far have left out, if they have.
@@ -100,7 +117,34 @@ impl<'a> Senders<'a> {
         self.has_omitted_envelope = true;
         let sender = self.name(input.from, peer.map_or(&id, |(name, _)| name));
         let kind = kind.as_str().unwrap_or_default();
+        let data = self.describe_data(&data);
         format!("{sender} sends{to} {kind} {data}{}", remarks.concat())
+    }
+
+    /// Returns the lines that continue the last sentence.
+    pub(super) fn take_details(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.details)
+    }
+
+    /// Returns `data` as JSON. If it is long, its entries become details if they are alike.
+    fn describe_data(&mut self, data: &Value) -> String {
+        let text = data.to_string();
+        let Some(entries) = data["localData"].as_object() else { return text };
+        if entries.len() < 2 || values::text(&text).chars().count() <= MAX_DATA {
+            return text;
+        }
+
+        let groups = group_entries(entries);
+        if groups.len() > MAX_GROUPS {
+            return text;
+        }
+
+        self.details = Vec::from_iter(groups.into_iter().map(|(entry, keys)| {
+            let each = if keys.len() > 1 { "each of " } else { "" };
+            format!("  {each}{}:{entry}", keys.join(","))
+        }));
+        let placeholder = format!("«the {} entries below»", entries.len());
+        text.replacen(&data["localData"].to_string(), &placeholder, 1)
     }
 
     /// Names a sender, with its address if the reader has not seen that yet.
@@ -108,6 +152,24 @@ impl<'a> Senders<'a> {
         let is_new = self.known.insert((address, name.to_owned()));
         if is_new { format!("{name} at {address}") } else { name.to_owned() }
     }
+}
+
+/// Returns the text of each different entry with its quoted keys. Filler counts only by its length.
+fn group_entries(entries: &Map<String, Value>) -> BTreeMap<String, Vec<String>> {
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (key, entry) in entries {
+        let mut text = entry.to_string();
+        // With escapes or other scripts, the number of characters would not give the size.
+        if let Some(value) = entry["value"].as_str()
+            && value.is_ascii()
+            && entry["value"].to_string().len() == value.len() + "\"\"".len()
+            && values::text(value).len() > MAX_VALUE
+        {
+            text = text.replacen(value, &format!("«{} varied ASCII characters»", value.len()), 1);
+        }
+        groups.entry(text).or_default().push(json!(key).to_string());
+    }
+    groups
 }
 
 /// Returns the fields of a datagram that has a whole envelope and the suite's usual spelling, so
@@ -155,6 +217,22 @@ mod tests {
                 "{shown}"
             );
         }
+    }
+
+    #[test]
+    fn the_entries_of_a_large_message_become_keys_with_the_lengths_of_their_values() {
+        let filler = |first: u32| String::from_iter((first..first + 50).map(|n| n.to_string()));
+        let entry = |first| json!({"value": filler(first)});
+        let data = json!({"localData": {"a": entry(10), "b": entry(100), "c": entry(20)}});
+
+        let participants = Participants::default();
+        let mut senders = Senders::new(&participants, None, 0);
+        assert_eq!(senders.describe_data(&data), r#"{"localData":«the 3 entries below»}"#);
+        let expected = [
+            r#"  each of "a","c":{"value":"«100 varied ASCII characters»"}"#,
+            r#"  "b":{"value":"«150 varied ASCII characters»"}"#,
+        ];
+        assert_eq!(senders.take_details(), expected);
     }
 
     #[test]

@@ -100,7 +100,7 @@ impl Participants {
         }
 
         let introduce = |(name, Peer { id, address, updated, node }): &(String, Peer)| {
-            let id = if name == id { String::new() } else { format!("id {id}, ") };
+            let id = if name == id { String::new() } else { format!("initial id {id}, ") };
             let node =
                 if relevant.len() > 1 { format!(", of the node at {node}") } else { String::new() };
             format!("{name} at {address} ({id}updated {updated}{node})")

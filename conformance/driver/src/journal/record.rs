@@ -25,12 +25,17 @@ const LONG_CASE: usize = 18;
 const EXPECTATIONS_OF_LONG_CASE: usize = 2;
 /// How many different reads can take turns in a loop that still gets one step for each of them.
 const READS_IN_A_LOOP: usize = 4;
+/// The last entries of a long case among which its read-backs are shown, because the expectation
+/// that failed is about their responses.
+const ENTRIES_WITH_READ_BACKS: usize = 4;
+/// The most actions in a round of a waiting loop that is folded. A longer round does more than poll.
+const MAX_ROUND: usize = 20;
 /// How far a timestamp may lag behind a real clock and still count as the time of sending. A peer
 /// builds a message just before it sends it.
 const SENDING_TIME_MS: u64 = 20;
 
-/// How far apart the actions of several peers may be to share a step. This is half of the shortest
-/// usual `gossipInterval`, and time enough for a few peers to join.
+/// How far apart the actions of several peers may be to share a step in real time. This is half of
+/// the shortest usual `gossipInterval`, and time enough for a few peers to join.
 const SAME_TIME_MS: u64 = 50;
 
 /// What a peer does when the case no longer needs it.
@@ -58,6 +63,13 @@ enum Event {
         sentence: String,
         count: usize,
         until_ms: Option<u64>,
+        kind: ReadKind,
+    },
+    /// Stands for the rounds of a waiting loop between its first and its last.
+    Rounds {
+        since_ms: u64,
+        count: usize,
+        until_ms: u64,
     },
     /// The same action of one or several subjects.
     Shared {
@@ -68,6 +80,21 @@ enum Event {
     /// The case gets the node with this index.
     Start(usize),
     Held(String),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ReadKind {
+    /// A request for an entry, with which a case checks the effect of its inputs.
+    ReadBack,
+    /// Any other request. It can be the input under test, as the probe of a stranger is.
+    Other,
+}
+
+/// A loop that repeats the same requests while it waits. See [`Journal::end_round`].
+pub struct WaitingLoop {
+    since_ms: u64,
+    /// The number of entries before the current round, unless that round is the first.
+    round_start: Option<usize>,
 }
 
 struct Entry {
@@ -210,7 +237,8 @@ impl Journal {
         self.change(|record| {
             // The steps of a failure end at its expectation, so later subjects need their own step.
             let is_after_miss = record.run.miss.is_some_and(|miss| miss.entries == record.entries);
-            let earliest = record.now().map(|now| now.saturating_sub(SAME_TIME_MS));
+            let spread = if matches!(record.clock, Clock::Virtual(_)) { 0 } else { SAME_TIME_MS };
+            let earliest = record.now().map(|now| now.saturating_sub(spread));
             if let Some(Entry { event: Event::Shared { subjects, predicate: last }, at_ms, .. }) =
                 record.run.latest().next()
                 && *last == predicate
@@ -230,10 +258,20 @@ impl Journal {
 
     /// Adds a request that only reads a node's state. A loop of equal reads becomes one step.
     pub fn note_read(&self, sentence: String) {
+        self.note_read_of_kind(sentence, ReadKind::Other);
+    }
+
+    /// Works like [`Self::note_read`], for a request for an entry. A long case shows only its last.
+    pub fn note_read_back(&self, sentence: String) {
+        self.note_read_of_kind(sentence, ReadKind::ReadBack);
+    }
+
+    fn note_read_of_kind(&self, sentence: String, kind: ReadKind) {
         self.change(|record| {
             let now = record.now();
             for entry in record.run.latest().take(READS_IN_A_LOOP) {
-                let Event::Read { sentence: earlier, count, until_ms } = &mut entry.event else {
+                let Event::Read { sentence: earlier, count, until_ms, .. } = &mut entry.event
+                else {
                     break;
                 };
                 if *earlier == sentence {
@@ -242,7 +280,23 @@ impl Journal {
                     return;
                 }
             }
-            record.push(Event::Read { sentence, count: 1, until_ms: now });
+            record.push(Event::Read { sentence, count: 1, until_ms: now, kind });
+        });
+    }
+
+    /// Begins a loop that repeats the same requests while it waits.
+    pub fn begin_loop(&self) -> WaitingLoop {
+        WaitingLoop { since_ms: self.lock().now().unwrap_or_default(), round_start: None }
+    }
+
+    /// Ends a round of a loop that will have another round. Only the first and the last round keep
+    /// their steps, so that polling does not crowd out the steps that change the situation.
+    pub fn end_round(&self, waiting: &mut WaitingLoop) {
+        self.change(|record| {
+            if let Some(start) = waiting.round_start {
+                record.fold_round(start, waiting.since_ms);
+            }
+            waiting.round_start = Some(record.entries);
         });
     }
 
@@ -350,12 +404,43 @@ impl Record {
         }
     }
 
+    /// Replaces the entries after the first `start` with a count, if they are only datagrams.
+    fn fold_round(&mut self, start: usize, since_ms: u64) {
+        let now = self.now().unwrap_or_default();
+        let run = &mut self.run;
+        let mut length = 0;
+        for entry in run.latest().take_while(|entry| entry.number > start) {
+            length += 1;
+            if length > MAX_ROUND || !matches!(entry.event, Event::Input(_) | Event::Read { .. }) {
+                return;
+            }
+        }
+        if length == 0 {
+            return;
+        }
+
+        run.first.retain(|entry| entry.number <= start);
+        run.last.retain(|entry| entry.number <= start);
+        run.held.retain(|entry| entry.number <= start);
+        if let Some(Event::Rounds { since_ms: since, count, until_ms }) =
+            run.latest().next().map(|entry| &mut entry.event)
+            && *since == since_ms
+        {
+            *count += 1;
+            *until_ms = now;
+            return;
+        }
+        self.push(Event::Rounds { since_ms, count: 1, until_ms: now });
+    }
+
     /// Puts the steps into words, up to the expectation that has failed, if that is known.
     fn steps(&self, miss: Option<Miss>) -> Vec<Step> {
         let run = &self.run;
         let tolerance = if matches!(self.clock, Clock::Virtual(_)) { 0 } else { SENDING_TIME_MS };
         let mut senders = Senders::new(&run.participants, run.epoch, tolerance);
-        let mut timed = self.timed_steps(miss, &mut senders);
+        let mut entries = self.shown_entries(miss);
+        let read_backs = drop_early_read_backs(&mut entries);
+        let mut timed = self.timed_steps(&entries, &mut senders);
         if let Some(Conclusion { at_ms, reports }) = &run.conclusion {
             timed.extend_from_slice(reports);
             timed.retain(|step| step.at_ms <= Some(*at_ms));
@@ -366,6 +451,7 @@ impl Record {
         start.extend_from_slice(&run.settings);
         start.extend(run.participants.introduction());
         start.extend(senders.convention());
+        start.extend(read_backs);
         let untimed = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
         let mut steps = Vec::from_iter(start.into_iter().map(untimed).chain(timed));
         for step in &mut steps {
@@ -380,15 +466,17 @@ impl Record {
 
     /// Says what the steps leave out, if the case has begun anew.
     fn earlier_runs(&self) -> Option<String> {
-        let number = self.runs;
-        let what = match self.clock {
-            Clock::Absent => "request to the codec, and no request depends on an earlier one",
-            _ => "start from scratch, and the steps of earlier nodes are not shown",
+        let sentence = match self.clock {
+            Clock::Absent => {
+                "earlier requests to the codec are not shown, and do not affect this one"
+            }
+            _ => "the case has used other nodes before, whose steps are not shown",
         };
-        (number > 1).then(|| format!("this is the case's {} {what}", ordinal(number)))
+        (self.runs > 1).then(|| sentence.to_owned())
     }
 
-    fn timed_steps(&self, miss: Option<Miss>, senders: &mut Senders<'_>) -> Vec<Step> {
+    /// Returns the actions and the last expectations that held, in their order.
+    fn shown_entries(&self, miss: Option<Miss>) -> Vec<&Entry> {
         let run = &self.run;
         let mut entries = Vec::from_iter(run.first.iter().chain(&run.last));
         let is_long = entries.len() > LONG_CASE;
@@ -400,17 +488,23 @@ impl Record {
         } else {
             entries.pop_if(|entry| matches!(entry.event, Event::Shared { predicate: CLOSING, .. }));
         }
-        let after_gap = run.last.front().filter(|_| run.omitted > 0).map(|entry| entry.number);
+        entries
+    }
+
+    fn timed_steps(&self, entries: &[&Entry], senders: &mut Senders<'_>) -> Vec<Step> {
+        let run = &self.run;
+        let mut after_gap = run.last.front().filter(|_| run.omitted > 0).map(|entry| entry.number);
 
         let mut steps: Vec<Step> = Vec::new();
         for Entry { number, at_ms, event } in entries {
-            if after_gap == Some(*number) {
+            if after_gap.take_if(|first| *first <= *number).is_some() {
                 let sentence = format!("… {} more actions, which were not recorded", run.omitted);
                 steps.push(Step { mark: Mark::None, at_ms: *at_ms, sentence });
             }
             let mark = if matches!(event, Event::Held(_)) { Mark::Held } else { Mark::None };
             let sentence = event.sentence(&run.participants, senders);
-            steps.extend(sentence.map(|sentence| Step { mark, at_ms: *at_ms, sentence }));
+            let sentences = sentence.into_iter().chain(senders.take_details());
+            steps.extend(sentences.map(|sentence| Step { mark, at_ms: *at_ms, sentence }));
         }
 
         // A loop checks the same expectation many times.
@@ -426,10 +520,15 @@ impl Event {
         Some(match self {
             Self::Action(sentence) => sentence.clone(),
             Self::Deferred(sentence) => sentence(),
-            Self::Read { sentence, count: count @ 2.., until_ms: Some(until) } => {
+            Self::Read { sentence, count: count @ 2.., until_ms: Some(until), .. } => {
                 format!("{sentence} ({count} times until {until} ms)")
             }
             Self::Read { sentence, .. } => sentence.clone(),
+            Self::Rounds { since_ms, count, until_ms } => format!(
+                "while it waits, the suite repeats steps like those since {since_ms} ms, {} until \
+                 {until_ms} ms",
+                if *count == 1 { "once".to_owned() } else { format!("{count} times") }
+            ),
             Self::Shared { subjects, predicate } if subjects.len() > 1 => {
                 format!("each of {} {predicate}", list(subjects))
             }
@@ -441,15 +540,23 @@ impl Event {
     }
 }
 
-fn ordinal(number: usize) -> String {
-    let suffix = match (number % 100, number % 10) {
-        (11..=13, _) => "th",
-        (_, 1) => "st",
-        (_, 2) => "nd",
-        (_, 3) => "rd",
-        _ => "th",
-    };
-    format!("{number}{suffix}")
+/// Makes room for the inputs of a long case. Returns a sentence that says what is missing.
+fn drop_early_read_backs(entries: &mut Vec<&Entry>) -> Option<String> {
+    let length = entries.len();
+    if length <= LONG_CASE {
+        return None;
+    }
+
+    let first_kept = entries[length - ENTRIES_WITH_READ_BACKS].number;
+    entries.retain(|entry| {
+        entry.number >= first_kept
+            || !matches!(entry.event, Event::Read { kind: ReadKind::ReadBack, .. })
+    });
+    (entries.len() < length).then(|| {
+        "peers read entries back with SYNC requests with empty digests, which are shown only in \
+         the last steps"
+            .to_owned()
+    })
 }
 
 #[cfg(test)]
@@ -505,14 +612,46 @@ mod tests {
     }
 
     #[test]
-    fn peers_share_a_step_only_if_they_act_at_about_the_same_time() {
+    fn peers_share_a_step_only_if_they_act_at_the_same_time() {
         let steps = failure_after(|journal| {
-            for (at_ms, peer) in [(0, "a"), (1, "b"), (1_000, "c")] {
+            for (at_ms, peer) in [(0, "a"), (0, "b"), (1_000, "c")] {
                 journal.set_time(at_ms);
                 journal.note_shared(peer, "joins");
             }
         });
         assert_eq!(steps[..2], ["0 ms each of a and b joins", "1000 ms c joins"]);
+    }
+
+    #[test]
+    fn a_waiting_loop_keeps_its_first_and_last_round_and_any_round_that_changes_something() {
+        let steps = failure_after(|journal| {
+            let mut waiting = journal.begin_loop();
+            for round in 0..1_000 {
+                journal.set_time(round);
+                journal.note_read(format!("read {round}"));
+                if round == 500 {
+                    journal.note("a change".to_owned());
+                }
+                journal.end_round(&mut waiting);
+            }
+            journal.note_read("the last read".to_owned());
+        });
+        assert_eq!(steps[0], "0 ms read 0");
+        assert!(steps[1].ends_with("since 0 ms, 499 times until 499 ms"), "{steps:#?}");
+        assert_eq!(steps[2..4], ["500 ms read 500", "a change"]);
+        assert_eq!(steps[5], "999 ms the last read");
+    }
+
+    #[test]
+    fn a_long_case_shows_only_its_last_read_backs_and_says_so() {
+        let steps = failure_after(|journal| {
+            for key in 0..10 {
+                journal.note(format!("write {key}"));
+                journal.note_read_back(format!("read {key}"));
+            }
+        });
+        assert!(steps[0].contains("with empty digests"), "{steps:#?}");
+        assert_eq!(steps[8..13], ["write 7", "write 8", "read 8", "write 9", "read 9"]);
     }
 
     #[test]

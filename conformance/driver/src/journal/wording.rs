@@ -48,11 +48,14 @@ pub fn key_file(text: &str) -> String {
             return None;
         }
         let bytes = hex::decode(digits).ok().and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-        let Some(bytes) = bytes else { return Some(format!("[{} hex digits]", digits.len())) };
+        let Some(bytes) = bytes else { return Some(format!("«{} hex digits»", digits.len())) };
 
         let id = hex::encode(Key::new(&bytes).id());
         let has_capitals = digits.contains(|digit: char| digit.is_ascii_uppercase());
-        Some(format!("[key {id}{}]", if has_capitals { " with capital letters" } else { "" }))
+        Some(format!(
+            "«key {id} in hex{}»",
+            if has_capitals { " with capital letters" } else { "" }
+        ))
     };
     Value::from(replace_spans(text, |it| it.is_ascii_hexdigit(), hide)).to_string()
 }
@@ -111,7 +114,7 @@ mod tests {
         let id = hex::encode(own_key(0).id());
         assert_eq!(
             key_file(&format!("# old\n{key}{}", &key[1..])),
-            format!(r##""# old\n[key {id}]\n[63 hex digits]\n""##)
+            format!(r##""# old\n«key {id} in hex»\n«63 hex digits»\n""##)
         );
     }
 }

@@ -133,7 +133,7 @@ impl Cluster<'_> {
         };
         let mut effects = run(machine, self.adapter, now).map_err(|error| {
             error.map_actual(|actual| {
-                format!("{} at {:.3} s: {actual}", node.id, self.now.as_seconds())
+                format!("{} at {} ms: {actual}", node.id, self.now.as_millis())
             })
         })?;
 

@@ -26,9 +26,10 @@ impl Cluster<'_> {
         let address = self.nodes[node].address;
         let skew = match clock {
             0 => String::new(),
-            _ => format!(", with a wall clock that is off by {clock:+} ms"),
+            _ => format!(" and a wall clock that is off by {clock:+} ms"),
         };
-        self.log(node, &format!("starts at {address}{skew}"));
+        let random_seed = self.random_seed(node, 1);
+        self.log(node, &format!("starts at {address} with randomSeed {random_seed}{skew}"));
         self.start(node)?;
         Ok(node)
     }
@@ -88,6 +89,13 @@ impl Cluster<'_> {
         Ok(())
     }
 
+    /// Returns the `randomSeed` of a node for its start with this number, which counts from 1.
+    pub(super) fn random_seed(&self, node: usize, start: u64) -> u64 {
+        let address = self.nodes[node].address.to_string();
+        // A JSON number holds 53 bits exactly.
+        Stream::indexed(self.setup.seed, &address, start).bits() >> 11
+    }
+
     /// Returns the `config` of the adapter's `create` request for a node that is starting.
     fn config_of(&self, number: usize, saved: Option<Value>) -> Value {
         let node = &self.nodes[number];
@@ -95,11 +103,7 @@ impl Cluster<'_> {
         let seeds = (0..SEEDS.min(self.setup.nodes)).filter(|seed| *seed != number);
         let seeds: Vec<_> = seeds.map(|seed| self.nodes[seed].address.to_string()).collect();
 
-        let random =
-            Stream::indexed(self.setup.seed, &node.address.to_string(), node.starts).bits();
-        // A JSON number holds 53 bits exactly.
-        let random_seed = random >> 11;
-
+        let random_seed = self.random_seed(number, node.starts);
         let mut config = json!({
             "nodeId": node.id, "host": node.address.ip().to_string(), "port": node.address.port(),
             "randomSeed": random_seed, "seeds": seeds,

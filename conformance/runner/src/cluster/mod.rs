@@ -40,7 +40,6 @@ use std::rc::Rc;
 use serde_json::Value;
 use simulation::network::Network;
 use simulation::queue::EventQueue;
-use simulation::random::Stream;
 use simulation::time::Micros;
 
 use crate::implementation::Adapter;
@@ -188,10 +187,8 @@ impl<'a> Cluster<'a> {
             setup,
         };
 
-        let mut random = Stream::new(cluster.setup.seed, "starts");
-        for node in 0..cluster.setup.nodes {
+        for (node, at) in cluster.setup.start_times().into_iter().enumerate() {
             cluster.add_node(None, 0);
-            let at = Micros(random.below_u64(Micros::seconds(1).0));
             cluster.queue.push(at, Event::Start(node));
         }
         Ok(cluster)

@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value};
 use simulation::network::{Latency, Link};
+use simulation::random::Stream;
 use simulation::time::Micros;
 
 use crate::spec::parameters;
@@ -66,6 +67,12 @@ impl Setup {
     /// Sets the random seed of the network and the nodes.
     pub(crate) fn random_seed(self, seed: u64) -> Self {
         Self { seed, ..self }
+    }
+
+    /// Returns when each of the first nodes starts, which is within the first second.
+    pub(super) fn start_times(&self) -> Vec<Micros> {
+        let mut random = Stream::new(self.seed, "starts");
+        (0..self.nodes).map(|_| Micros(random.below_u64(Micros::seconds(1).0))).collect()
     }
 
     /// Makes all times ten times shorter.

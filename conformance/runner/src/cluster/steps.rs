@@ -20,6 +20,9 @@ const LAST_REPORTS: usize = 5;
 /// Of the writes at one time, only this many get a step of their own. The rest fill a store.
 const SINGLE_WRITES: usize = 4;
 
+/// The most nodes whose starts are listed. Five fill the longest line that a report does not cut.
+const LISTED_STARTS: usize = 5;
+
 /// Something that a case or scenario did to the cluster.
 #[derive(Debug, Clone)]
 pub(super) struct RecordedAction {
@@ -51,9 +54,9 @@ impl ReportGroup {
     fn to_step(&self) -> Step {
         let Self { first, last, nodes, what } = self;
         let sentence = match &nodes[..] {
-            [node] => format!("  {node} reports {what}"),
+            [node] => format!("{node} reports {what}"),
             _ => format!(
-                "  {} report {what}, from {} ms on",
+                "{} have now reported {what}, the first of them at {} ms",
                 wording::list(nodes),
                 first.as_millis()
             ),
@@ -169,10 +172,6 @@ impl Cluster<'_> {
     fn setup_sentences(&self) -> Vec<String> {
         let setup = &self.setup;
         let names = Vec::from_iter(self.nodes.iter().take(setup.nodes).map(|node| node.id.clone()));
-        let nodes = match &names[..] {
-            [first, _, _, _, .., last] => format!("{} nodes, {first} to {last},", names.len()),
-            _ => wording::list(&names),
-        };
         let seeds = wording::list(&names[..SEEDS.min(names.len())]);
 
         let mut settings =
@@ -193,20 +192,44 @@ impl Cluster<'_> {
         // Rounding turns 6.999999 into 7.
         let percent = |share: f64| (share * 1e5).round() / 1e3;
         vec![
+            self.first_starts(&names),
             format!(
-                "{nodes} start within the first second, at 10.0.0.1:9100 and the following hosts; \
-                 their seeds are {seeds}"
+                "each node, including any that starts later, has {seeds} as its seeds, apart from \
+                 itself; no entry exists until a step writes one"
             ),
             format!("each node has {settings}"),
             format!(
-                "the network has a median latency of {}, loses {} % and duplicates {} % of the \
-                 datagrams, and {} their order",
+                "the network draws from the random seed {}: its latency is log-normal with the \
+                 median {} and sigma {}, it loses {} % and duplicates {} % of the datagrams, and \
+                 it {} their order",
+                setup.seed,
                 link.latency.median,
+                link.latency.sigma,
                 percent(link.loss.as_f64()),
                 percent(link.duplicate.as_f64()),
                 if setup.in_order { "keeps" } else { "can change" },
             ),
         ]
+    }
+
+    /// Says when and where the first nodes start, which have these names.
+    fn first_starts(&self, names: &[String]) -> String {
+        if let [first, .., last] = names
+            && names.len() > LISTED_STARTS
+        {
+            return format!(
+                "{} nodes, {first} to {last}, start at random times within the first second, at \
+                 10.0.0.1:9100 and the following hosts",
+                names.len()
+            );
+        }
+
+        let starts = names.iter().zip(self.setup.start_times()).enumerate();
+        let describe = |(node, (name, at)): (usize, (&String, Micros))| {
+            let (address, seed) = (self.nodes[node].address, self.random_seed(node, 1));
+            format!("{name} at {address} starts at {} ms with randomSeed {seed}", at.as_millis())
+        };
+        Vec::from_iter(starts.map(describe)).join("; ")
     }
 
     /// Returns the last reports up to `at`. Nodes that report the same in a row share a step.

@@ -2,10 +2,14 @@
 
 use serde_json::{Value, json};
 
+use super::shorten;
 use crate::journal::seal::Seal;
 use crate::oracle::pattern::excerpt;
 use crate::oracle::{self, Decoded, sealed};
 use crate::verdict::{Direction, LoggedDatagram};
+
+/// The characters that are shown of a message's `type`. Every valid type is shorter.
+const MAX_TYPE: usize = 20;
 
 /// Formats a line such as `1203 ms  sent to  127.0.0.1:9001  zlib 312 B  {"data":…}`, from the
 /// implementation's point of view.
@@ -16,6 +20,22 @@ pub fn line(datagram: &LoggedDatagram) -> String {
 /// Works like [`line`], but does not shorten the datagram.
 pub(super) fn whole_line(datagram: &LoggedDatagram) -> String {
     format!("{} ms  {}", datagram.at_ms, without_time(datagram))
+}
+
+/// Works like [`whole_line`], but cuts the line at about `width` characters. A cut line ends with
+/// the type of its message, because `type` is usually among the last fields.
+pub(super) fn line_of_width(datagram: &LoggedDatagram, width: usize) -> String {
+    let whole = whole_line(datagram);
+    let line = shorten(&whole, width);
+    if line == whole {
+        return line;
+    }
+
+    let message = text(&datagram.bytes).and_then(|text| serde_json::from_str::<Value>(&text).ok());
+    match message.as_ref().and_then(|message| message.get("type")) {
+        Some(kind) => format!("{line} (type {})", shorten(&kind.to_string(), MAX_TYPE)),
+        None => line,
+    }
 }
 
 /// Works like [`whole_line`], but leaves the time out.
@@ -166,6 +186,12 @@ mod tests {
             assert!(!line.contains("frame.unknown"), "{line}");
             assert_eq!(value(&datagram, usize::MAX)["decoded"]["reason"], reason);
         }
+    }
+
+    #[test]
+    fn a_cut_line_still_has_the_type_of_its_message() {
+        let line = line_of_width(&logged(TEXT.to_vec()), 30);
+        assert!(line.ends_with(r#"… (type "PING")"#), "{line}");
     }
 
     #[test]

@@ -57,8 +57,8 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
         let widths = match *label {
             // They are already shortened, by a rule that keeps the line that failed.
             "steps" => continue,
-            "datagrams" => [230, 450, 1_500],
-            "purpose" | "about" => [usize::MAX; 3],
+            // Each line is already shortened, by a rule that keeps the type of its message.
+            "datagrams" | "about" => [usize::MAX; 3],
             _ => [150, 600, usize::MAX],
         };
         *text = clip(text, height, depth.pick(widths));
@@ -95,7 +95,7 @@ fn of_verdict(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         }
         Verdict::Error(why) => {
             let datagrams = last(&outcome.transcript, depth.pick([0, 1, 1]));
-            vec![("error", why.clone()), ("datagrams", lines_of(datagrams))]
+            vec![("error", why.clone()), ("datagrams", lines_of(datagrams, depth))]
         }
         Verdict::Skipped(why) => vec![("skipped", why.clone())],
     }
@@ -105,10 +105,10 @@ fn of_verdict(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
 fn of_other_attempts(outcome: &Outcome) -> Vec<Fact> {
     let first = outcome.first_attempt.as_deref();
     let mut facts = Vec::new();
-    if let Some(summary) = first.map(Outcome::summary)
-        && summary != outcome.summary()
+    if let Some(first) = first
+        && !differ_only_in_numbers(&first.summary(), &outcome.summary())
     {
-        facts.push(("first try", shorten(&summary, MAX_SUMMARY)));
+        facts.push(("first try", shorten(&first.summary(), MAX_SUMMARY)));
     }
     for other in outcome.unconfirmed() {
         if first.is_none_or(|first| first.verdict != other.verdict) {
@@ -116,6 +116,12 @@ fn of_other_attempts(outcome: &Outcome) -> Vec<Fact> {
         }
     }
     facts
+}
+
+/// Two attempts that fail in the same way still have other times and ports.
+fn differ_only_in_numbers(one: &str, other: &str) -> bool {
+    let words = |text: &str| text.replace(|character: char| character.is_ascii_digit(), "");
+    words(one) == words(other)
 }
 
 /// Returns what the totals do not say about the test cases of one implementation.
@@ -159,11 +165,16 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
     let datagrams = match &evidence[..] {
         // In a cluster, the last datagrams are usually idle heartbeats, and the steps explain more.
         [] if !steps.is_empty() && outcome.needs == Needs::Cluster => &[],
+        // The steps have the input of a decoder already.
+        inputs if depth == Depth::Normal && repeats_steps(inputs, steps, outcome) => &[],
         // The last datagrams are those of another generated sequence.
         [] if !outcome.checked.model.findings.is_empty() => &[],
         [] if transcript.len() == 1 => transcript,
         [] => last(transcript, depth.pick([0, 4, 12])),
-        culprits => &culprits[..culprits.len().min(depth.pick([1, 4, usize::MAX]))],
+        culprits => {
+            let count = culprits.len().min(depth.pick([1, 4, usize::MAX]));
+            &in_real_order(&culprits[..count], &outcome.transcript)[..]
+        }
     };
     vec![
         ("rule", format!("{requirement} {}", requirement.requirement().sentence)),
@@ -175,8 +186,16 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
             outcome.description.clone().filter(|_| depth != Depth::Brief).unwrap_or_default(),
         ),
         ("steps", shown_steps(steps, outcome, depth)),
-        ("datagrams", lines_of(datagrams)),
+        ("datagrams", lines_of(datagrams, depth)),
     ]
+}
+
+/// Returns whether the evidence is only what a vector has given to the codec.
+fn repeats_steps(evidence: &[LoggedDatagram], steps: &[String], outcome: &Outcome) -> bool {
+    outcome.needs == Needs::Codec
+        && !steps.is_empty()
+        && !evidence.is_empty()
+        && evidence.iter().all(|datagram| datagram.direction == Direction::Received)
 }
 
 /// Names the bug that the case was written for, unless a crash or another rule has failed the case.
@@ -185,8 +204,11 @@ fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<Str
     let fault = if depth == Depth::Brief { &outcome.vector_fault } else { &outcome.fault };
     let fault = fault.as_ref().filter(|fault| !fault.is_empty())?;
     let is_own_rule = outcome.requirements.iter().any(|id| violation.requirement == id.as_str());
-    (is_own_rule && !outcome.has_crashed).then(|| {
-        format!("this case was written to detect a node that {fault}; other bugs can fail it too")
+    (is_own_rule && !outcome.has_crashed).then(|| match depth {
+        Depth::Brief => format!("to detect a node that {fault}"),
+        _ => format!(
+            "this case was written to detect a node that {fault}; other bugs can fail it too"
+        ),
     })
 }
 
@@ -276,8 +298,26 @@ fn last<T>(items: &[T], count: usize) -> &[T] {
     &items[items.len().saturating_sub(count)..]
 }
 
-fn lines_of(datagrams: &[LoggedDatagram]) -> String {
-    Vec::from_iter(datagrams.iter().map(datagram::whole_line)).join("\n")
+fn lines_of(datagrams: &[LoggedDatagram], depth: Depth) -> String {
+    let width = depth.pick([230, 450, 1_500]);
+    Vec::from_iter(datagrams.iter().map(|it| datagram::line_of_width(it, width))).join("\n")
+}
+
+/// Sorts evidence, which has the most telling datagram first, by time. Within one millisecond, the
+/// transcript gives the order.
+fn in_real_order(
+    evidence: &[LoggedDatagram],
+    transcript: &[LoggedDatagram],
+) -> Vec<LoggedDatagram> {
+    let places = evidence.iter().map(|datagram| {
+        transcript.iter().rposition(|logged| {
+            (logged.direction, logged.peer) == (datagram.direction, datagram.peer)
+                && logged.bytes == datagram.bytes
+        })
+    });
+    let mut placed = Vec::from_iter(evidence.iter().zip(places));
+    placed.sort_by_key(|(datagram, place)| (datagram.at_ms, *place));
+    placed.into_iter().map(|(datagram, _)| datagram.clone()).collect()
 }
 
 /// Keeps the first `height` lines of a text, and the first `width` characters of each line.
@@ -344,6 +384,19 @@ mod tests {
             assert!(text.starts_with("this case was written to detect a node that "), "{text}");
         }
         assert_eq!(purpose("MGP1-SYN-003/string-forms", "MGP1-LIV-001"), None);
+    }
+
+    #[test]
+    fn evidence_is_shown_in_the_order_in_which_it_occurred() {
+        let logged = |at_ms, byte| LoggedDatagram {
+            at_ms,
+            direction: Direction::Sent,
+            peer: None,
+            bytes: vec![byte],
+        };
+        let transcript = [logged(0, 9), logged(0, 1), logged(5, 2)];
+        let evidence = [logged(5, 2), logged(0, 1), logged(0, 9)];
+        assert_eq!(in_real_order(&evidence, &transcript), transcript);
     }
 
     #[test]

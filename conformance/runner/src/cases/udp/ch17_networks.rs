@@ -323,13 +323,13 @@ fn heartbeat_keeps_aging() -> Case {
         "counts a message through NAT as a sign of life",
     )
     .describe(format!(
-        "A node has two members, and ten times the usual `suspectTimeout` and `failureTimeout` if \
-         its command takes them. One member has a second socket that sends in its name and with \
-         its `run`, and the node must store an entry from that socket. Then that member stops \
-         answering, while the second socket keeps sending GOSSIPs, PINGs and SYNC requests. These \
-         are no signs of life. The member's heartbeat, which the other member reads from the \
-         node's answers, must therefore become more than {ROUNDING_MARGIN} tenths of a second \
-         older than the latest of those messages."
+        "A node has two members, and a `suspectTimeout` of 35 and a `failureTimeout` of 60 \
+         `gossipInterval`s if its command takes them. One member has a second socket that sends in \
+         its name and with its `run`, and the node must store an entry from that socket. Then that \
+         member stops answering, while the second socket keeps sending GOSSIPs, PINGs and SYNC \
+         requests. These are no signs of life. The member's heartbeat, which the other member \
+         reads from the node's answers, must therefore become more than {ROUNDING_MARGIN} tenths \
+         of a second older than the latest of those messages."
     ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;

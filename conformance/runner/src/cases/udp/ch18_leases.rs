@@ -107,9 +107,9 @@ fn countdown() -> Case {
     )
     .also(&["MGP1-LEA-004"])
     .describe(format!(
-        "A node with a `deadRetention` of 100 ms has two members with one registration each, and \
-         `lease`s of an hour and of {SHORT_LEASE_INTERVALS} `gossipInterval`s. Both send a \
-         MEMBERSHIP message and stop answering, and a third member keeps requesting their \
+        "A node with a `deadRetention` of at least 100 ms has two members with one registration \
+         each, and `lease`s of an hour and of {SHORT_LEASE_INTERVALS} `gossipInterval`s. Both send \
+         a MEMBERSHIP message and stop answering, and a third member keeps requesting their \
          registrations by SYNC. The item in `leases` for the long lease must keep its writer's \
          `updated` as the cutoff, and must count down, but no faster than time passes, even after \
          the node has removed the DEAD member. The item for the short lease must disappear, or \
@@ -164,12 +164,15 @@ fn check_still_running(reader: &UdpPeer, agent: &Agent, left: u64) -> Result<u64
     let elapsed = wall_ms() - left;
     let expected = format!("a running lease with its member's cutoff {}", agent.started);
     expect("MGP1-LEA-001", expected)
+        .observed_if(item.is_some())
         .that(item.is_none_or(|item| item.cutoff == agent.started), describe_item(item))?;
 
     let running = item.filter(|item| item.time + elapsed + CLOCK_TOLERANCE >= HOUR);
     let expected = format!("a lease of {HOUR} ms to keep running after its member left");
-    let running = expect("MGP1-LEA-001", expected)
-        .some(running, format!("{} after {elapsed} ms", describe_item(item)))?;
+    let running = expect("MGP1-LEA-001", expected).some(
+        running,
+        format!("{}, {elapsed} ms after the member began to leave", describe_item(item)),
+    )?;
     Ok(running.time)
 }
 
@@ -358,7 +361,8 @@ fn own_lease() -> Case {
          hour back. After {KEPT_INTERVALS} intervals, the first node must still hold that \
          registration, and its SYNC response must have an item for its own id with the cutoff 0 \
          and a time of at most an hour. The second node must replace the registration with a \
-         tombstone. Both nodes have ten times the usual `suspectTimeout` and `failureTimeout`."
+         tombstone. Both nodes have a `suspectTimeout` of 35 and a `failureTimeout` of 60 \
+         `gossipInterval`s if the command takes them."
     ));
     case.over_udp(|harness| {
         let is_deleted = |member: &UdpPeer| {
@@ -449,13 +453,10 @@ struct Agent {
 
 impl Agent {
     fn join(harness: &UdpHarness<'_>, node: &Node, lease: Value) -> Result<Self, CaseError> {
-        let peer = harness.peer("agent", node.address)?;
         let id = format!("agent-{:08x}", rand::random::<u32>());
+        let peer = harness.peer(&id, node.address)?;
         let started = peer.behaviour().updated;
-        peer.configure(|behaviour| {
-            behaviour.id.clone_from(&id);
-            behaviour.lease = lease;
-        });
+        peer.configure(|behaviour| behaviour.lease = lease);
         harness.join(&peer)?;
 
         let entries = json!({&id: registration(json!(1), started, &id)});

@@ -140,7 +140,7 @@ impl FailedCheck {
 
 impl From<&FailedCheck> for Violation {
     fn from(check: &FailedCheck) -> Self {
-        let actual = format!("at {:.3} s: {}", check.at.as_seconds(), check.actual);
+        let actual = format!("at {} ms: {}", check.at.as_millis(), check.actual);
         Self::new(&check.requirement, check.invariant.statement(), actual)
     }
 }

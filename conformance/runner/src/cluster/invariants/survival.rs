@@ -92,10 +92,10 @@ impl InvariantChecker<'_> {
             overwritten_by_registration(cluster, history, key, held).unwrap_or("MGP1-STO-006")
         };
         let actual = format!(
-            "{} accepted {} at {:.3} s, but the nodes end up with {}",
+            "{} accepted {} at {} ms, but the nodes end up with {}",
             entry.source_node,
             entry.canonical(key),
-            at.as_seconds(),
+            at.as_millis(),
             describe(key, held),
         );
         CheckResult::Violated(requirement, actual)

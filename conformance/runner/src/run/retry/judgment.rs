@@ -149,8 +149,6 @@ fn choose(mut own: Violation, external: Violation) -> Violation {
 
     if external.is_certain() && !own.is_certain() {
         own.basis = Basis::Proof;
-        own.steps
-            .push(format!("this needs no retry, because the suite also saw: {}", external.actual));
     }
     own
 }

@@ -36,8 +36,13 @@ impl UdpHarness<'_> {
         mut condition: impl FnMut() -> Result<bool, CaseError>,
     ) -> Result<bool, CaseError> {
         let timeout = Timeout::after(delay + self.timeout());
+        let mut waiting = self.journal().begin_loop();
+        let mut is_first_round = true;
         while !timeout.is_over() {
             self.ensure_unblocked()?;
+            if !std::mem::take(&mut is_first_round) {
+                self.journal().end_round(&mut waiting);
+            }
             if condition()? {
                 return Ok(true);
             }

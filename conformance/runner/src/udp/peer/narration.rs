@@ -29,6 +29,16 @@ impl UdpPeer {
         journal.note_read(format!("{} sends {request}", self.name));
     }
 
+    /// Notes a request for the entry of a key.
+    pub(super) fn note_read_back(&self, key: &str) {
+        let Some(journal) = self.journal() else { return };
+        journal.note_read_back(format!(
+            "{} sends a SYNC request with empty digests for the path of {}",
+            self.name,
+            json!(key)
+        ));
+    }
+
     /// Notes an action that several peers can take in a row.
     pub(in crate::udp) fn note_action(&self, predicate: &'static str) {
         if let Some(journal) = self.journal() {
@@ -103,7 +113,9 @@ fn changes(old: &Behaviour, new: &Behaviour) -> Vec<String> {
     }
     if *sync != old.sync {
         changes.push(match sync {
-            Some(data) => format!("responds to each SYNC request with its prefix and {data}"),
+            Some(data) => format!(
+                "responds to each SYNC request with the data {data}, plus that request's prefix"
+            ),
             None => "ignores SYNC requests".to_owned(),
         });
     }

@@ -26,6 +26,10 @@ impl UdpPeer {
     fn send_read(&self, kind: &str, data: Value, request: &str) {
         self.wait_for_turn();
         self.note_read(request);
+        self.transmit_read(kind, data);
+    }
+
+    fn transmit_read(&self, kind: &str, data: Value) {
         self.transmit(&self.shared.seal(self.build_message(kind, data).to_string().as_bytes()));
     }
 
@@ -121,8 +125,9 @@ impl UdpPeer {
         let count = self.requests.fetch_add(1, Ordering::Relaxed);
         let length = SHORTEST_PREFIX + count % LENGTHS;
         let prefix = store::path(key)[..length].to_owned();
-        let request = format!("a SYNC request with empty digests for the path of {}", json!(key));
-        self.send_read("SYNC", json!({"prefix": prefix, "digests": {}}), &request);
+        self.wait_for_turn();
+        self.note_read_back(key);
+        self.transmit_read("SYNC", json!({"prefix": prefix, "digests": {}}));
         prefix
     }
 

@@ -363,7 +363,7 @@ fn oldest_is_fast() -> Case {
         let limit = Micros::seconds(SYNC_SECONDS);
         let done = cluster.run_until(limit, |cluster| Ok(cluster.nodes()[new].is_synchronized))?;
 
-        let expected = "a new node is synchronized";
+        let expected = "a new node to become synchronized";
         let actual = format!("not after {SYNC_SECONDS} s");
         cluster.expect_that(done.is_some(), "MGP1-REC-013", expected, &actual)
     })

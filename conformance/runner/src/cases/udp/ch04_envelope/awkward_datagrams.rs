@@ -42,10 +42,10 @@ pub(crate) fn cases() -> Vec<Case> {
          that one field or map key has an unusual value. The values include every JSON type, \
          integers at the edges of common integer types, strings at the length limits, and \
          addresses with malformed ports. The node must reply to each probe and SYNC request that \
-         is still valid, and to no message that it has to reject. The member then requests the \
-         key of each GOSSIP's entry by SYNC, and the node must hold exactly the entries that \
-         chapter 6 lets it store. The node has ten times the usual `suspectTimeout` and \
-         `failureTimeout`.",
+         is still valid, and to no message that it has to reject. The member then requests the key \
+         of each GOSSIP's entry by SYNC, and the node must hold exactly the entries that chapter 6 \
+         lets it store. The node has a `suspectTimeout` of 35 and a `failureTimeout` of 60 \
+         `gossipInterval`s if the command takes them.",
     );
     vec![case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;

@@ -24,14 +24,15 @@ pub(crate) fn recent_entries(seed: Seed) -> Case {
     )
     .also(&["MGP1-DIS-002"])
     .describe(format!(
-        "The node has the largest valid metadata, which hardly compresses, and ten times the \
-         usual `suspectTimeout` and `failureTimeout`. Its only member sends a tombstone and a \
-         registration in GOSSIPs and, if the node claims `anti-entropy`, an entry in a SYNC \
-         response, each when no earlier entry is still recent. The node must put each of them \
-         into its next answer to the member's GOSSIP, and into its next periodic GOSSIP. The \
-         member then sends the entries \"a\", \"b\" and \"c\", of which \"a\" and \"c\" have \
-         {MAX_ENTRY_SIZE} bytes in canonical form and \"b\" has the value 1. The next answer must \
-         have at least one recent entry, because \"b\" fits even if the large entries do not."
+        "The node has the largest valid metadata, which hardly compresses, and a `suspectTimeout` \
+         of 35 and a `failureTimeout` of 60 `gossipInterval`s if the command takes them. Its only \
+         member sends a tombstone and a registration in GOSSIPs and, if the node claims \
+         `anti-entropy`, an entry in a SYNC response, each when no earlier entry is still recent. \
+         The node must put each of them into its next answer to the member's GOSSIP, and into its \
+         next periodic GOSSIP. The member then sends the entries \"a\", \"b\" and \"c\", of which \
+         \"a\" and \"c\" have {MAX_ENTRY_SIZE} bytes in canonical form and \"b\" has the value 1. \
+         The next answer must have at least one recent entry, because \"b\" fits even if the large \
+         entries do not."
     ));
     case.over_udp(move |harness| {
         let mut random = seed.rng("recent entries");

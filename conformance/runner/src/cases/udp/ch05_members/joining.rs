@@ -83,6 +83,7 @@ fn silent_seeds() -> Case {
                 None => "fewer than two probes".to_owned(),
             };
             expect("MGP1-LIV-014", expected)
+                .showing(&probes)
                 .showing(seed)
                 .that(probes.len() >= SEED_PROBES && has_joining_rate(&probes, times), actual)?;
         }
@@ -151,11 +152,11 @@ fn no_members_left() -> Case {
     )
     .also(&["MGP1-LIV-016", "MGP1-LIV-017"])
     .describe(format!(
-        "The node has a `deadRetention` of {DEAD_RETENTION} ms and two members, one of which is \
-         its seed. Both stop answering, and the suite waits until the node must have marked them \
-         DEAD and removed them. The node must then still send each of the two addresses at least \
-         {PROBES_WHILE_ALONE} probes. The probes to the seed are due every `gossipInterval`, and \
-         their median gap must not exceed two `gossipInterval`s."
+        "The node has a `deadRetention` of at least {DEAD_RETENTION} ms and two members, one of \
+         which is its seed. Both stop answering, and the suite waits until the node must have \
+         marked them DEAD and removed them. The node must then still send each of the two \
+         addresses at least {PROBES_WHILE_ALONE} probes. The probes to the seed are due every \
+         `gossipInterval`, and their median gap must not exceed two `gossipInterval`s."
     ));
     case.over_udp(|harness| {
         let listen = harness.free_address()?;
@@ -323,7 +324,7 @@ fn candidates() -> Case {
         let expected =
             "at most one PING to an address that is only in the heartbeats of one GOSSIP";
         expect("MGP1-LIV-015", expected)
-            .showing(&in_gossip)
+            .showing(&in_gossip.all_probes())
             .that(count <= 1, format!("{count} PINGs"))?;
 
         let is_unlisted = member.fetch_heartbeats()?.heartbeat(node.address).is_none();

@@ -95,7 +95,9 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
         // On a busy machine, the SUSPECT member can be DEAD by the time the node leaves.
         let may_be_dead = left_at.is_some_and(|time| time >= earliest_death);
         let expected = format!("a MEMBERSHIP message to {state} member after {signal}");
-        expect("MGP1-LIV-019", expected).that(leave.is_some() || may_be_dead, "none")?;
+        expect("MGP1-LIV-019", expected)
+            .observed_if(leave.is_some())
+            .that(leave.is_some() || may_be_dead, "none")?;
         left_at = leave.map(|leave| leave.sent_at());
 
         check_nothing_follows_leave(peer)?;

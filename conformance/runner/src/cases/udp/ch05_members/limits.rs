@@ -38,14 +38,14 @@ pub(crate) fn full_lists() -> Case {
     )
     .also(&["MGP1-LIV-016"])
     .describe(format!(
-        "The node has `maxMembers` {MAX_MEMBERS}, a `deadRetention` of {DEAD_RETENTION} ms and a \
-         `rememberedRetention` of {RETENTION_INTERVALS} `gossipInterval`s. After {MAX_MEMBERS} \
-         peers have joined, a further peer that answers probes must not become a member. One \
-         member names {CANDIDATES} silent addresses in the heartbeats of an answer, and once the \
-         node has handled that answer, it may go on probing at most {MAX_MEMBERS} of them. Then \
-         the members fall silent until they are removed, and {MAX_MEMBERS} new members join and \
-         do the same. The node may probe at most {MAX_MEMBERS} of these former members in the \
-         next {COUNTING_INTERVALS} `gossipInterval`s, and none after `rememberedRetention`."
+        "The node has `maxMembers` {MAX_MEMBERS}, a `deadRetention` of at least {DEAD_RETENTION} \
+         ms and a `rememberedRetention` of {RETENTION_INTERVALS} `gossipInterval`s. After \
+         {MAX_MEMBERS} peers have joined, a further peer that answers probes must not become a \
+         member. One member names {CANDIDATES} silent addresses in the heartbeats of an answer, \
+         and once the node has handled that answer, it may go on probing at most {MAX_MEMBERS} of \
+         them. Then the members fall silent until they are removed, and {MAX_MEMBERS} new members \
+         join and do the same. The node may probe at most {MAX_MEMBERS} of these former members in \
+         the next {COUNTING_INTERVALS} `gossipInterval`s, and none after `rememberedRetention`."
     ));
     case.over_udp(|harness| {
         let retention = RETENTION_INTERVALS * harness.timing().gossip_interval;

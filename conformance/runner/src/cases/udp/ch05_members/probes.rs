@@ -202,10 +202,10 @@ fn unverified_senders() -> Case {
     )
     .also(&["MGP1-LIV-006"])
     .describe(format!(
-        "The node has a `gossipInterval` of {} ms, with the other times scaled to match, and at \
-         least one member. Four unknown peers that answer no probes each send one message: a PING, \
-         a GOSSIP with an entry, a SYNC response with that entry, and a MEMBERSHIP message. The \
-         node must probe each sender at once, which here means within a tenth of a \
+        "The node has a `gossipInterval` of at least {} ms, with the other times scaled to match, \
+         and at least one member. Four unknown peers that answer no probes each send one message: \
+         a PING, a GOSSIP with an entry, a SYNC response with that entry, and a MEMBERSHIP \
+         message. The node must probe each sender at once, which here means within a tenth of a \
          `gossipInterval`. It must not store the entry, which the member checks with a SYNC \
          request.",
         slow_settings().gossip_interval_ms

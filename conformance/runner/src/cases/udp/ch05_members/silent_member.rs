@@ -53,14 +53,14 @@ fn silent_member() -> Case {
         "MGP1-LIV-024",
     ])
     .describe(format!(
-        "The node has a `gossipInterval` of {SLOW_INTERVAL} ms, with the other times scaled to \
-         match. The members \"lost\" and \"late\" send a last GOSSIP and fall silent. The member \
-         \"watcher\" sends ten GOSSIP probes per interval, each with a heartbeat of \"lost\" that \
-         is too old to count unless it is misread as milliseconds. The answers must have the \
-         heartbeat of \"lost\" until `suspectTimeout`, and \"lost\" must get GOSSIP probes until \
-         `failureTimeout`, after which a GOSSIP of \"late\" must get an answer without \
-         `heartbeats`; each change may be three quarters of an interval late. If the node claims \
-         `membership`, the old heartbeats must not make it probe the DEAD member, but the \
+        "The node has a `gossipInterval` of at least {SLOW_INTERVAL} ms, with the other times \
+         scaled to match. The members \"lost\" and \"late\" send a last GOSSIP and fall silent. \
+         The member \"watcher\" sends ten GOSSIP probes per interval, each with a heartbeat of \
+         \"lost\" that is too old to count unless it is misread as milliseconds. The answers must \
+         have the heartbeat of \"lost\" until `suspectTimeout`, and \"lost\" must get GOSSIP \
+         probes until `failureTimeout`, after which a GOSSIP of \"late\" must get an answer \
+         without `heartbeats`; each change may be three quarters of an interval late. If the node \
+         claims `membership`, the old heartbeats must not make it probe the DEAD member, but the \
          heartbeat 1 must do so within two intervals. The member \"lost\" must stay DEAD in spite \
          of any heartbeat, and be ALIVE again once it answers a probe."
     ));
@@ -205,6 +205,7 @@ impl Silence {
 
         expect("MGP1-LIV-002", "the tenths of a second since the last sign of life of a member")
             .showing(&too_old)
+            .observed_if(!self.while_alive.is_empty())
             .none(too_old, |answer| {
                 format!("{} after {} ms", answer.get("data/heartbeats"), self.elapsed(too_old))
             })
@@ -287,6 +288,7 @@ impl Silence {
         let is_probed = count >= min_count || stops_at_suspect;
         expect("MGP1-LIV-012", format!("a GOSSIP to a SUSPECT member every {} ms", interval / 2))
             .showing(&last)
+            .observed_if(count >= min_count.max(1))
             .that(is_probed, format!("{count} in {while_suspect} ms"))?;
 
         let uncertainty = self.start.saturating_sub(self.earliest);
@@ -421,12 +423,12 @@ fn probe_rate() -> Case {
         "probes silent or unverified members less often than every half gossipInterval",
     )
     .describe(format!(
-        "The node has a `gossipInterval` of {SLOW_INTERVAL} ms, with the other times scaled to \
-         match, and two groups of {GROUP_SIZE} members, which all stop answering probes. Each \
-         member of one group sends a MEMBERSHIP message and so becomes unverified, and each member \
-         of the other group sends a last GOSSIP. The node must probe each member with a GOSSIP \
-         every half `gossipInterval`, and the suite watches two and a half intervals from the \
-         MEMBERSHIP message or from `suspectTimeout`. In each group, more than \
+        "The node has a `gossipInterval` of at least {SLOW_INTERVAL} ms, with the other times \
+         scaled to match, and two groups of {GROUP_SIZE} members, which all stop answering probes. \
+         Each member of one group sends a MEMBERSHIP message and so becomes unverified, and each \
+         member of the other group sends a last GOSSIP. The node must probe each member with a \
+         GOSSIP every half `gossipInterval`, and the suite watches two and a half intervals from \
+         the MEMBERSHIP message or from `suspectTimeout`. In each group, more than \
          {MAX_PERIODIC_GOSSIPS} members must get two probes that are less than seven eighths of an \
          interval apart."
     ));

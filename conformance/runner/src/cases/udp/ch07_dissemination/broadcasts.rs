@@ -280,11 +280,11 @@ pub(crate) fn broadcast_at_once() -> Case {
         "sends a new entry with its next periodic GOSSIP only",
     )
     .describe(format!(
-        "The node has a `gossipInterval` of {} ms, with the other times scaled to match, and two \
-         members. One member sends two new entries up to 2 ms apart and then nothing, so that the \
-         second entry has to wait for `broadcastInterval`. The node must broadcast that entry to \
-         the other member without waiting for a tick or another datagram: the median of up to \
-         {SAMPLES} such delays must be at most a tenth of a `gossipInterval`, and at most \
+        "The node has a `gossipInterval` of at least {} ms, with the other times scaled to match, \
+         and two members. One member sends two new entries up to 2 ms apart and then nothing, so \
+         that the second entry has to wait for `broadcastInterval`. The node must broadcast that \
+         entry to the other member without waiting for a tick or another datagram: the median of \
+         up to {SAMPLES} such delays must be at most a tenth of a `gossipInterval`, and at most \
          {MAX_DELAY} ms. The first member then sends {QUICK_ENTRIES} entries {} ms apart. The node \
          must keep its broadcasts `broadcastInterval` apart, and must send the last entry too.",
         slow_settings().gossip_interval_ms,
@@ -369,13 +369,13 @@ pub(crate) fn ring_wraps_around() -> Case {
     let case =
         declare("MGP1-DIS-003/ring-wraps-around", "does not connect the ends of the member order")
             .describe(format!(
-                "The node \"iut\" has ten times the usual `suspectTimeout` and `failureTimeout`, \
-                 and {MEMBERS} members whose ids, m00 and upward, all sort after its own. One \
-                 member sends {ENTRIES_PER_ORDER} new entries, one at a time. The node must \
-                 broadcast each entry to the first two and the last two members, because the \
-                 order wraps around. The members then restart with the ids a00 and upward, which \
-                 all sort before the node's id, and the same must hold for {ENTRIES_PER_ORDER} \
-                 more entries."
+                "The node \"iut\" has a `suspectTimeout` of 35 and a `failureTimeout` of 60 \
+                 `gossipInterval`s if the command takes them, and {MEMBERS} members whose ids, m00 \
+                 and upward, all sort after its own. One member sends {ENTRIES_PER_ORDER} new \
+                 entries, one at a time. The node must broadcast each entry to the first two and \
+                 the last two members, because the order wraps around. The members then restart \
+                 with the ids a00 and upward, which all sort before the node's id, and the same \
+                 must hold for {ENTRIES_PER_ORDER} more entries."
             ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;

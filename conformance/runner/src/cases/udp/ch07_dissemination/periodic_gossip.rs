@@ -63,8 +63,9 @@ pub(crate) fn periodic_gossip() -> Case {
          {MIN_SAMPLES} GOSSIPs must go to another member than the GOSSIP four rounds earlier. The \
          gaps must show jitter, which they do if their middle half spans 2.5 % of the interval and \
          some gap is 2 % to 15 % too short. If they do not, the suite repeats the case with a \
-         `gossipInterval` of {JITTER_INTERVAL} ms and the other times scaled to match, where a \
-         span of 1.7 % is enough if the node's delays in answering PINGs do not explain it."
+         `gossipInterval` of at least {JITTER_INTERVAL} ms and the other times scaled to match, \
+         where a span of 1.7 % is enough if the node's delays in answering PINGs do not explain \
+         it."
     ));
     case.over_udp(|harness| {
         let mut gaps = check_rounds(harness, NodeSettings::default())?;
@@ -350,12 +351,12 @@ pub(crate) fn steady_traffic() -> Case {
         "runs its timers only when no datagram has arrived for a while",
     )
     .describe(format!(
-        "The node has a `gossipInterval` of {STEADY_INTERVAL} ms, with the other times scaled to \
-         match and `suspectTimeout` and `failureTimeout` ten times as long again. It has one \
-         member. That member keeps sending PINGs, each {} ms after the previous answer. The node \
-         must still send it at least {MIN_GOSSIPS} GOSSIPs with a `pingId` in {STEADY_INTERVALS} \
-         `gossipInterval`s. Only the time counts in which the answers are less than an eighth of \
-         an interval apart.",
+        "The node has a `gossipInterval` of at least {STEADY_INTERVAL} ms, with the other times \
+         scaled to match, except for a `suspectTimeout` of 35 and a `failureTimeout` of 60 \
+         `gossipInterval`s. It has one member. That member keeps sending PINGs, each {} ms after \
+         the previous answer. The node must still send it at least {MIN_GOSSIPS} GOSSIPs with a \
+         `pingId` in {STEADY_INTERVALS} `gossipInterval`s. Only the time counts in which the \
+         answers are less than an eighth of an interval apart.",
         PING_PAUSE.as_millis()
     ));
     case.may_skip().over_udp(|harness| {

@@ -50,17 +50,17 @@ fn next_requests() -> Case {
     )
     .also(&["MGP1-SYN-001"])
     .describe(format!(
-        "The node has a `syncInterval` of {LONG_SYNC_INTERVALS} `gossipInterval`s and ten times \
-         the usual `suspectTimeout` and `failureTimeout`, and starts an exchange with its first \
-         member. That partner responds to the empty prefix four times with the `more` \"3a\": \
-         with a new key, a new tombstone, a newer entry and an outdated entry. It responds to \
-         \"3\" twice with the `more` \"7\" and the same entry, to \"a\" with the `more` \"0f\" \
-         and no entry, and to \"37\", \"a0\" and \"af\" without `more`. After a response with a \
-         new entry and digits in `more`, the node must request the same prefix again, and \
-         otherwise each longer prefix that `more` names, always with the digests of the entries \
-         that it holds. While \"3\" is open, a second member responds for \"3\" and the partner \
-         responds for \"5\", both with the `more` \"c\", and the node must follow neither \
-         response."
+        "The node has a `syncInterval` of {LONG_SYNC_INTERVALS} `gossipInterval`s and a \
+         `suspectTimeout` of 35 and a `failureTimeout` of 60 `gossipInterval`s if the command \
+         takes them, and starts an exchange with its first member. That partner responds to the \
+         empty prefix four times with the `more` \"3a\": with a new key, a new tombstone, a newer \
+         entry and an outdated entry. It responds to \"3\" twice with the `more` \"7\" and the \
+         same entry, to \"a\" with the `more` \"0f\" and no entry, and to \"37\", \"a0\" and \
+         \"af\" without `more`. After a response with a new entry and digits in `more`, the node \
+         must request the same prefix again, and otherwise each longer prefix that `more` names, \
+         always with the digests of the entries that it holds. While \"3\" is open, a second \
+         member responds for \"3\" and the partner responds for \"5\", both with the `more` \"c\", \
+         and the node must follow neither response."
     ));
     case.over_udp(|harness| {
         let settings =

@@ -180,7 +180,9 @@ fn check_response(
     }
 
     let expected = format!("all entries below at least one digit in the response to {request}");
-    expect("MGP1-SYN-004", expected).that(!any_digit_fits || has_complete_digit, data)?;
+    expect("MGP1-SYN-004", expected)
+        .observed_if(has_complete_digit)
+        .that(!any_digit_fits || has_complete_digit, data)?;
 
     for &(key, held) in &received {
         let expected = format!("the entry {key:?} exactly as the node received it");

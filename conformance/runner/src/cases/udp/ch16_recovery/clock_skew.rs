@@ -112,9 +112,9 @@ pub(super) fn fast_partner() -> Case {
          seed's clock jumps two days ahead, and it sends an empty response to each request. The \
          node must not regard such an exchange as complete. No message shows whether a node is \
          synchronized, so {DEADLINE_INTERVALS} `gossipInterval`s after the next SYNC request, the \
-         seed sends a registration of an absent writer with an item of `leases`. A node that is \
-         not synchronized accepts the item (MGP1-LEA-005), and so names that writer in its own \
-         SYNC response. {PATIENT}"
+         seed sends a registration of an absent writer with an item of `leases`, between two \
+         invalid items. A node that is not synchronized accepts the item (MGP1-LEA-005), and so \
+         names that writer in its own SYNC response. {PATIENT}"
     ));
     case.over_udp(|harness| {
         let cause = "a future-dated response";
@@ -139,9 +139,9 @@ pub(super) fn slow_partner() -> Case {
          responses has an entry that is dated at that `updated`. The node skips the entry, and \
          should not regard the exchange as complete. No message shows whether a node is \
          synchronized, so {DEADLINE_INTERVALS} `gossipInterval`s after the next SYNC request, the \
-         seed sends a registration of an absent writer with an item of `leases`. A node that is \
-         not synchronized accepts the item (MGP1-LEA-005), and so names that writer in its own \
-         SYNC response. {PATIENT}"
+         seed sends a registration of an absent writer with an item of `leases`, between two \
+         invalid items. A node that is not synchronized accepts the item (MGP1-LEA-005), and so \
+         names that writer in its own SYNC response. {PATIENT}"
     ));
     case.over_udp(|harness| {
         check_stays_unsynchronized(harness, "MGP1-REC-011", "skipping a future entry", |seed| {

@@ -73,11 +73,11 @@ pub(super) fn suspect_answers() -> Case {
             .describe(format!(
                 "A node without seeds has {MEMBERS} members that send empty SYNC responses, and a \
                  `syncInterval` of {SYNC_INTERVALS} `gossipInterval`s if its command takes one. \
-                 Its `failureTimeout` is ten times as long as usual, if the command takes that \
-                 too. Two members in turn stay silent until the node's answers have no heartbeat \
-                 for them, and then answer a probe while they are SUSPECT. After each answer, the \
-                 node should send that member a SYNC request for the empty prefix. The suite waits \
-                 up to {EXCHANGE_INTERVALS} `gossipInterval`s for each request."
+                 Its `failureTimeout` is 60 `gossipInterval`s, if the command takes that too. Two \
+                 members in turn stay silent until the node's answers have no heartbeat for them, \
+                 and then answer a probe while they are SUSPECT. After each answer, the node \
+                 should send that member a SYNC request for the empty prefix. The suite waits up \
+                 to {EXCHANGE_INTERVALS} `gossipInterval`s for each request."
             ));
     case.over_udp(|harness| {
         let cluster = QuietCluster::start(harness, Patience::LongWhileSuspect)?;
@@ -224,13 +224,14 @@ pub(super) fn probes_after_a_death() -> Case {
             format!("a PING every {} ms to a member that has just died", PERIOD * interval);
         let is_probed = pacer.wait_until(limit, || count() >= PROBES)?;
         expect("MGP1-REC-008", &expected)
+            .showing(&dead.probes_since(seen))
             .showing(&dead)
             .that(is_probed, format!("{} probes in {limit} ms", count()))?;
 
         let probes = dead.probes_since(seen);
         let span = probes[probes.len() - 1].sent_at().saturating_sub(probes[0].sent_at());
         expect("MGP1-REC-008", &expected)
-            .showing(&dead)
+            .showing(&probes)
             .that(span >= MIN_INTERVALS * interval, format!("{} probes in {span} ms", probes.len()))
     }))
 }

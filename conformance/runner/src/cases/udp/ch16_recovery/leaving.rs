@@ -11,7 +11,7 @@ use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::spec::message::wall_ms;
-use crate::udp::{Node, Pacer, UdpHarness, UdpPeer};
+use crate::udp::{Node, Pacer, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 /// The earliest MEMBERSHIP message of a node without an answer, in milliseconds after the signal. A
@@ -83,13 +83,18 @@ pub(super) fn repeats_until_answered() -> Case {
         let leaving = LeavingNode::start(harness)?;
         let interval = leaving.node.timing.gossip_interval;
         let watch = WATCH_INTERVALS * interval;
-        let rounds = || leaving.count_rounds();
+        let rounds = || leaving.rounds().len();
         let has_left = || leaving.left_after().is_some();
 
         leaving.pacer.wait_until(watch, || rounds() >= MIN_ROUNDS || has_left())?;
         leaving.check_has_waited()?;
-        let expected = format!("its last write in a broadcast every {} ms", interval / 2);
+        let expected = format!(
+            "its last write in a broadcast every {} ms, and so in at least {MIN_ROUNDS} within \
+             {watch} ms",
+            interval / 2
+        );
         expect("MGP1-REC-010", expected)
+            .showing(&leaving.rounds())
             .that(rounds() >= MIN_ROUNDS, format!("{} broadcasts after SIGTERM", rounds()))?;
 
         leaving.member.configure(|behaviour| behaviour.heartbeats = json!({}));
@@ -100,10 +105,11 @@ pub(super) fn repeats_until_answered() -> Case {
 
         let before = rounds();
         leaving.pacer.wait_until(watch, has_left)?;
-        let further = rounds() - before;
+        let further = leaving.rounds().split_off(before);
+        let actual = format!("{} broadcasts within {watch} ms", further.len());
         expect("MGP1-REC-010", "no further round once a member has answered a round")
-            .showing(&leaving.member)
-            .that(further == 0, format!("{further} broadcasts in {watch} ms"))
+            .showing(&further)
+            .that(further.is_empty(), actual)
     })
 }
 
@@ -140,11 +146,11 @@ impl LeavingNode {
         Ok(Self { node, pacer, member, seen, signaled })
     }
 
-    /// Counts the messages since the signal that have the write and are no probes.
-    fn count_rounds(&self) -> usize {
+    /// Returns the messages since the signal that have the write and are no probes.
+    fn rounds(&self) -> Vec<ReceivedDatagram> {
         let mut rounds = self.member.received_since(self.seen);
         rounds.retain(|message| !message.is_probe() && message.entry("last").is_some());
-        rounds.len()
+        rounds
     }
 
     /// How many milliseconds after the signal the node sent its leave message, if it has.
@@ -174,6 +180,7 @@ impl LeavingNode {
         let early = self.left_after().filter(|after| *after < EARLIEST_LEAVE);
         expect("MGP1-REC-002", "a leaving node to wait 5 s for an answer with `heartbeats`")
             .showing(&self.member)
+            .observed_if(self.left_after().is_some())
             .none(early, |after| format!("a MEMBERSHIP message after {after} ms"))
     }
 }

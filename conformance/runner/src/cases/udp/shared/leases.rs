@@ -22,8 +22,8 @@ pub(crate) const DEADLINE_INTERVALS: u64 = 2;
 const LEAST_TIME_LEFT: u64 = HOUR / 2;
 
 /// Describes the node of [`node_and_reader`].
-pub(crate) const NODE_WITH_READER: &str = "The node has a `deadRetention` of 100 ms, and ten times \
-                                           the usual `suspectTimeout` and `failureTimeout`.";
+pub(crate) const NODE_WITH_READER: &str = "The node has a `deadRetention` of at least 100 ms, and a `suspectTimeout` of 35 and a \
+     `failureTimeout` of 60 `gossipInterval`s if the command takes them.";
 
 /// A node that removes DEAD members at once, and a member that reads from it.
 pub(crate) fn node_and_reader(harness: &UdpHarness<'_>) -> Result<(Arc<Node>, UdpPeer), CaseError> {
@@ -67,7 +67,9 @@ pub(crate) fn ask_if_accepted(sender: &UdpPeer, member: &UdpPeer) -> Result<bool
     let is_right =
         |item: LeaseItem| item.cutoff == cutoff && (LEAST_TIME_LEFT..=HOUR).contains(&item.time);
     let expected = format!("the item [{HOUR}, {cutoff}] that it received, counted down");
-    expect("MGP1-LEA-005", expected).that(item.is_none_or(is_right), describe_item(item))?;
+    expect("MGP1-LEA-005", expected)
+        .observed_if(item.is_some())
+        .that(item.is_none_or(is_right), describe_item(item))?;
     Ok(item.is_some())
 }
 

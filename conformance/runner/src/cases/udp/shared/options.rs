@@ -9,8 +9,8 @@ use crate::udp::{Node, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
 /// Describes [`NodeSettings::patient`], for a description that does not name these timeouts itself.
-pub(crate) const PATIENT: &str =
-    "The node has ten times the usual `suspectTimeout` and `failureTimeout`.";
+pub(crate) const PATIENT: &str = "The node has a `suspectTimeout` of 35 and a `failureTimeout` of 60 `gossipInterval`s if the \
+     command takes them.";
 
 /// Settings with long intervals, so that a case can tell an immediate reaction from the next tick.
 pub(crate) fn slow_settings() -> NodeSettings {

@@ -81,15 +81,15 @@ impl Setup {
             }
         };
         format!(
-            "A node has a `syncInterval` of two `gossipInterval`s, a `deadRetention` of 2 s, a \
-             `rememberedRetention` of 1 s, and ten times the usual `suspectTimeout` and \
-             `failureTimeout`, as far as its command takes them. {special}The random seed \
-             determines {steps} steps, about {} ms apart, in which peers send competing entries, \
-             SYNC requests, invalid datagrams and late datagrams, while {crowd} members join, \
-             leave, crash, restart and move. The node must hold the entries that chapter 6 \
-             prescribes, {broadcasts}answer no invalid probe, admit each peer that answers, and \
-             have heartbeats for its ALIVE members. All that it sends must be consistent with what \
-             it has received.",
+            "A node has a `syncInterval` of two `gossipInterval`s, a `deadRetention` of at least 2 \
+             s, a `rememberedRetention` of 1 s, and a `suspectTimeout` of 35 and a \
+             `failureTimeout` of 60 `gossipInterval`s, as far as its command takes them. \
+             {special}The random seed determines {steps} steps, about {} ms apart, in which peers \
+             send competing entries, SYNC requests, invalid datagrams and late datagrams, while \
+             {crowd} members join, leave, crash, restart and move. The node must hold the entries \
+             that chapter 6 prescribes, {broadcasts}answer no invalid probe, admit each peer that \
+             answers, and have heartbeats for its ALIVE members. All that it sends must be \
+             consistent with what it has received.",
             PACE.as_millis()
         )
     }

@@ -358,6 +358,7 @@ impl<'a> Run<'a> {
             .showing(datagram)
             .showing(&member.last_sent())
             .showing(&response)
+            .observed_if(is_empty)
             .that(is_empty || !self.compares_digests, response.get("data").to_string())
     }
 
