@@ -209,7 +209,7 @@ mod tests {
     fn only_the_last_request_to_the_codec_is_shown() {
         let decode = |datagram| json!({"op": "decode", "datagram": datagram});
         let sentences = sentences(&[decode("00"), decode("ff02")]);
-        assert!(sentences[0].contains("2nd request"), "{sentences:?}");
+        assert!(sentences[0].contains("earlier requests"), "{sentences:?}");
         assert_eq!(sentences[1..], ["the decoder gets 2 bytes, in hex: ff02"]);
     }
 }

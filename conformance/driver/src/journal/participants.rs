@@ -148,6 +148,6 @@ mod tests {
         let introduction = participants.introduction();
         assert_eq!(participants.start_of(0), None);
         assert_eq!(introduction[0], "the node at 127.0.0.1:2 has settings 2");
-        assert!(introduction[2].ends_with(", a#2 at 127.0.0.1:4 (id a, updated 7)"));
+        assert!(introduction[2].ends_with(", a#2 at 127.0.0.1:4 (initial id a, updated 7)"));
     }
 }
