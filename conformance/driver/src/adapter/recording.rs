@@ -15,13 +15,21 @@ pub struct RecordingAdapter<'a> {
     datagrams: Vec<LoggedDatagram>,
     /// How many datagrams were recorded since the last `create`.
     since_start: usize,
+    /// How many datagrams the last request has, if that request was one to the codec.
+    of_codec_request: Option<usize>,
     narrator: Option<Narrator>,
 }
 
 impl<'a> RecordingAdapter<'a> {
     /// Records the datagrams to and from that adapter.
     pub fn new(adapter: &'a mut dyn Adapter) -> Self {
-        Self { adapter, datagrams: Vec::new(), since_start: 0, narrator: None }
+        Self {
+            adapter,
+            datagrams: Vec::new(),
+            since_start: 0,
+            of_codec_request: None,
+            narrator: None,
+        }
     }
 
     /// Adds a step to `journal` for each request that acts on a node or on the codec.
@@ -40,6 +48,11 @@ impl<'a> RecordingAdapter<'a> {
         &self.datagrams[self.datagrams.len().saturating_sub(self.since_start)..]
     }
 
+    /// Returns the datagrams of the last request, if that request was one to the codec.
+    pub fn datagrams_of_codec_request(&self) -> Option<&[LoggedDatagram]> {
+        Some(&self.datagrams[self.datagrams.len().saturating_sub(self.of_codec_request?)..])
+    }
+
     /// The datagrams, oldest first. The middle of long cases is missing.
     pub fn into_datagrams(self) -> Vec<LoggedDatagram> {
         self.datagrams
@@ -51,6 +64,7 @@ impl<'a> RecordingAdapter<'a> {
         };
         push(&mut self.datagrams, LoggedDatagram { at_ms, direction, peer, bytes });
         self.since_start += 1;
+        self.of_codec_request = self.of_codec_request.map(|count| count + 1);
     }
 }
 
@@ -58,6 +72,8 @@ impl Adapter for RecordingAdapter<'_> {
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
         let at_ms = body["now"]["mono"].as_u64().unwrap_or(0);
         let address = |value: &Value| value.as_str().and_then(|text| text.parse().ok());
+        self.of_codec_request =
+            matches!(body["op"].as_str(), Some("decode" | "encode")).then_some(0);
         match body["op"].as_str() {
             Some("decode" | "datagram") => {
                 let from = address(&body["from"]);

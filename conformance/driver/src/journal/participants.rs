@@ -2,8 +2,12 @@
 
 use std::net::SocketAddr;
 
+use crate::verdict::Violation;
+
 /// The most peers that the introduction names. A failure is usually about the last ones.
-const MAX_PEERS: usize = 6;
+const MAX_PEERS: usize = 8;
+/// The peers in one line of the introduction. A report would cut a longer line.
+const PEERS_PER_LINE: usize = 4;
 /// The most nodes whose settings come first. The steps have the settings of earlier nodes.
 const MAX_NODES: usize = 2;
 
@@ -60,6 +64,15 @@ impl Participants {
         self.peers.iter().rfind(|(_, peer)| peer.address == address)
     }
 
+    /// Returns the peer whose address a violation names, or else that of its most telling datagram.
+    pub(super) fn peer_of(&self, violation: &Violation) -> Option<&(String, Peer)> {
+        let named = self.peers.iter().rfind(|(_, peer)| {
+            let address = peer.address.to_string();
+            violation.expected.contains(&address) || violation.actual.contains(&address)
+        });
+        named.or_else(|| self.peer_at(violation.evidence.first()?.peer?))
+    }
+
     /// Returns the peers that the introduction names.
     pub(super) fn introduced_peers(&self) -> &[(String, Peer)] {
         &self.peers[self.peers.len().saturating_sub(MAX_PEERS)..]
@@ -105,11 +118,14 @@ impl Participants {
                 if relevant.len() > 1 { format!(", of the node at {node}") } else { String::new() };
             format!("{name} at {address} ({id}updated {updated}{node})")
         };
-        let names = Vec::from_iter(self.introduced_peers().iter().map(introduce)).join(", ");
-        sentences.push(match self.peers.len() {
-            ..=MAX_PEERS => format!("peers: {names}"),
-            count => format!("the last of {count} peers: {names}"),
-        });
+        for (line, peers) in self.introduced_peers().chunks(PEERS_PER_LINE).enumerate() {
+            let names = Vec::from_iter(peers.iter().map(introduce)).join(", ");
+            sentences.push(match (line, self.peers.len()) {
+                (0, ..=MAX_PEERS) => format!("peers: {names}"),
+                (0, count) => format!("the last {MAX_PEERS} of {count} peers: {names}"),
+                _ => format!("  and {names}"),
+            });
+        }
         sentences.push(
             "until a step changes that, a peer answers each probe with a PONG (empty metadata, and \
              empty heartbeats for a GOSSIP), and ignores SYNC requests"

@@ -38,6 +38,10 @@ const SENDING_TIME_MS: u64 = 20;
 /// the shortest usual `gossipInterval`, and time enough for a few peers to join.
 const SAME_TIME_MS: u64 = 50;
 
+/// The changes of a peer that a long case repeats before its failure, such as joining and falling
+/// silent.
+const REPEATED_CHANGES: usize = 2;
+
 /// What a peer does when the case no longer needs it.
 const CLOSING: &str = "closes its socket";
 
@@ -71,9 +75,9 @@ enum Event {
         count: usize,
         until_ms: u64,
     },
-    /// The same action of one or several subjects.
+    /// The same action of one or several subjects, each with its own time.
     Shared {
-        subjects: Vec<String>,
+        subjects: Vec<(String, Option<u64>)>,
         predicate: &'static str,
     },
     Input(Input),
@@ -238,16 +242,18 @@ impl Journal {
             // The steps of a failure end at its expectation, so later subjects need their own step.
             let is_after_miss = record.run.miss.is_some_and(|miss| miss.entries == record.entries);
             let spread = if matches!(record.clock, Clock::Virtual(_)) { 0 } else { SAME_TIME_MS };
-            let earliest = record.now().map(|now| now.saturating_sub(spread));
+            let now = record.now();
+            let earliest = now.map(|now| now.saturating_sub(spread));
             if let Some(Entry { event: Event::Shared { subjects, predicate: last }, at_ms, .. }) =
                 record.run.latest().next()
                 && *last == predicate
                 && *at_ms >= earliest
                 && !is_after_miss
+                && subjects.iter().all(|(other, _)| other != subject)
             {
-                return subjects.push(subject.to_owned());
+                return subjects.push((subject.to_owned(), now));
             }
-            record.push(Event::Shared { subjects: vec![subject.to_owned()], predicate });
+            record.push(Event::Shared { subjects: vec![(subject.to_owned(), now)], predicate });
         });
     }
 
@@ -360,7 +366,7 @@ impl Journal {
 
         let mut steps = record.steps(miss);
         let note = |text| Step { mark: Mark::None, at_ms: None, sentence: format!("note: {text}") };
-        steps.extend(violation.steps.iter().map(note));
+        steps.extend(record.reminder(violation, miss).iter().chain(&violation.steps).map(note));
         let sentence = abbreviate(&format!("expect {}", violation.expected), record.run.epoch);
         // The same words for another peer or key would seem to contradict the failure.
         steps.retain(|step| step.mark != Mark::Held || step.sentence != sentence);
@@ -452,6 +458,11 @@ impl Record {
         start.extend(run.participants.introduction());
         start.extend(senders.convention());
         start.extend(read_backs);
+        if tolerance > 0 && timed.iter().any(|step| step.mark == Mark::Held) {
+            start.push(
+                "ok means that a check held at that time, with a tolerance for delays".to_owned(),
+            );
+        }
         let untimed = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
         let mut steps = Vec::from_iter(start.into_iter().map(untimed).chain(timed));
         for step in &mut steps {
@@ -462,6 +473,26 @@ impl Record {
             steps.insert(0, untimed(format!("T = {epoch} is the wall clock at 0 ms")));
         }
         steps
+    }
+
+    /// Repeats how the peer that a violation is about last changed, because a report may drop those
+    /// steps from a long case.
+    fn reminder(&self, violation: &Violation, miss: Option<Miss>) -> Option<String> {
+        let entries = self.shown_entries(miss);
+        if entries.len() <= LONG_CASE {
+            return None;
+        }
+
+        let (name, peer) = self.run.participants.peer_of(violation)?;
+        let mut changes = Vec::from_iter(entries.iter().filter_map(|entry| {
+            let Event::Shared { subjects, predicate } = &entry.event else { return None };
+            let (_, at_ms) = subjects.iter().find(|(subject, _)| subject == name)?;
+            Some(format!("at {} ms, it {predicate}", (*at_ms)?))
+        }));
+        let last = changes.split_off(changes.len().saturating_sub(REPEATED_CHANGES));
+        (!last.is_empty()).then(|| {
+            format!("among the earlier steps of {name} at {}: {}", peer.address, last.join("; "))
+        })
     }
 
     /// Says what the steps leave out, if the case has begun anew.
@@ -529,10 +560,16 @@ impl Event {
                  {until_ms} ms",
                 if *count == 1 { "once".to_owned() } else { format!("{count} times") }
             ),
-            Self::Shared { subjects, predicate } if subjects.len() > 1 => {
-                format!("each of {} {predicate}", list(subjects))
+            Self::Shared { subjects, predicate } => {
+                let names = list(&Vec::from_iter(subjects.iter().map(|(name, _)| name.clone())));
+                match &subjects[..] {
+                    [(_, first), .., (_, Some(last))] if *first != Some(*last) => {
+                        format!("in turn until {last} ms, each of {names} {predicate}")
+                    }
+                    [_, _, ..] => format!("each of {names} {predicate}"),
+                    _ => format!("{names} {predicate}"),
+                }
             }
-            Self::Shared { subjects, predicate } => format!("{} {predicate}", list(subjects)),
             Self::Input(input) => senders.sentence(input),
             Self::Start(index) => participants.start_of(*index)?,
             Self::Held(expected) => format!("expect {expected}"),
@@ -614,12 +651,30 @@ mod tests {
     #[test]
     fn peers_share_a_step_only_if_they_act_at_the_same_time() {
         let steps = failure_after(|journal| {
-            for (at_ms, peer) in [(0, "a"), (0, "b"), (1_000, "c")] {
+            for (at_ms, peer) in [(0, "a"), (0, "b"), (0, "a"), (1_000, "c")] {
                 journal.set_time(at_ms);
                 journal.note_shared(peer, "joins");
             }
         });
-        assert_eq!(steps[..2], ["0 ms each of a and b joins", "1000 ms c joins"]);
+        assert_eq!(steps[..3], ["0 ms each of a and b joins", "a joins", "1000 ms c joins"]);
+    }
+
+    #[test]
+    fn a_long_case_repeats_the_changes_of_the_peer_that_its_failure_names() {
+        let journal = Journal::in_virtual_time();
+        journal.begin_anew(Some(1));
+        for (id, port) in [("a", 1), ("b", 2)] {
+            let address = ([127, 0, 0, 1], port).into();
+            journal.note_peer(Peer { id: id.to_owned(), address, updated: 1, node: address });
+            journal.note_shared(id, "joins");
+            journal.set_time(5);
+        }
+        (0..LONG_CASE).for_each(|n| journal.note(n.to_string()));
+
+        let mut violation = Violation::new("MGP1-LIV-001", "a PONG to 127.0.0.1:1", "none");
+        journal.explain(&mut violation);
+        let note = &violation.steps[violation.steps.len() - 2];
+        assert!(note.ends_with("of a at 127.0.0.1:1: at 0 ms, it joins"), "{note}");
     }
 
     #[test]

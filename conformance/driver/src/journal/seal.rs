@@ -65,7 +65,7 @@ impl fmt::Display for Seal {
         match self {
             Self::Valid { key_id } => write!(f, "sealed with key {key_id}"),
             Self::Broken { key_id, reason } => {
-                write!(f, "sealed with key {key_id}, but invalid ({reason})")
+                write!(f, "sealed with key {key_id}, but invalid by the spec ({reason})")
             }
             Self::UnknownKey { key_id } => {
                 write!(f, "marked as sealed with key {key_id}, which this report cannot open")

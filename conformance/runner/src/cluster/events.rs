@@ -11,7 +11,7 @@ use simulation::time::Micros;
 
 use super::{Cluster, ClusterNode, DatagramInFlight, EPOCH, Event, Recorded, Report};
 use crate::implementation::Adapter;
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, Direction};
 use crate::virtual_time::{AdapterNode, Effects, Now, SentDatagram};
 
 impl Cluster<'_> {
@@ -85,6 +85,7 @@ impl Cluster<'_> {
             ClusterNode { paused: Some(waiting), .. } => waiting.push((from, datagram)),
             ClusterNode { machine: None, .. } => {}
             _ => {
+                self.remember(to, Direction::Received, from, &datagram);
                 self.call(to, |machine, adapter, now| match &datagram {
                     DatagramInFlight::FromNode(sent) => {
                         machine.datagram_of(adapter, now, from, sent)
@@ -132,9 +133,10 @@ impl Cluster<'_> {
             return Err(CaseError::Invalid(format!("{} is down", node.id)));
         };
         let mut effects = run(machine, self.adapter, now).map_err(|error| {
-            error.map_actual(|actual| {
-                format!("{} at {} ms: {actual}", node.id, self.now.as_millis())
-            })
+            let id = &self.nodes[number].id;
+            let at_ms = self.now.as_millis();
+            let error = error.map_actual(|actual| format!("{id} at {at_ms} ms: {actual}"));
+            self.add_conversation(number, error)
         })?;
 
         let refused = effects.refused.take();
@@ -162,6 +164,9 @@ impl Cluster<'_> {
     fn transmit(&mut self, number: usize, sent: SentDatagram) {
         self.bytes += sent.bytes.len() as u64;
         self.datagrams += 1;
+        let sent = Rc::new(sent);
+        let datagram = DatagramInFlight::FromNode(Rc::clone(&sent));
+        self.remember(number, Direction::Sent, sent.to, &datagram);
         let Some(&to) = self.hosts.get(&sent.to) else {
             *self.bytes_to_others.entry(sent.to.ip()).or_default() += sent.bytes.len() as u64;
             return;
@@ -179,10 +184,8 @@ impl Cluster<'_> {
             });
         }
 
-        let sent = Rc::new(sent);
         for at in arrivals {
-            let datagram = DatagramInFlight::FromNode(Rc::clone(&sent));
-            self.queue.push(at, Event::Arrive { from, to, datagram });
+            self.queue.push(at, Event::Arrive { from, to, datagram: datagram.clone() });
         }
     }
 

@@ -63,6 +63,7 @@ impl Cluster<'_> {
         let now = self.clocks(number);
         let node = &mut self.nodes[number];
         node.starts += 1;
+        node.started_at = self.now;
         // With saved state, `updated` grows even if the node's clock has gone back.
         node.updated = if node.saved.is_some() { now.wall.max(node.updated + 1) } else { now.wall };
         node.has_lease =

@@ -9,6 +9,7 @@
 //! and `queries` and `assertions` examine the result.
 
 mod assertions;
+mod conversation;
 mod deaths;
 mod events;
 mod forgeries;
@@ -131,6 +132,7 @@ pub struct Cluster<'a> {
     changes: u64,
     /// What was done to the cluster, oldest first.
     actions: Vec<steps::RecordedAction>,
+    recent_traffic: conversation::RecentTraffic,
     /// How often a node marked a member DEAD that was down, paused or partitioned from it.
     true_deaths: u64,
     /// How often a node marked a member DEAD that was reachable, but not for long enough.
@@ -174,6 +176,7 @@ impl<'a> Cluster<'a> {
             detection_time,
             changes: 0,
             actions: Vec::new(),
+            recent_traffic: conversation::RecentTraffic::default(),
             true_deaths: 0,
             excused_deaths: 0,
             reports: Vec::new(),

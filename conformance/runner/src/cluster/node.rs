@@ -28,6 +28,8 @@ pub struct ClusterNode {
     pub(super) machine: Option<AdapterNode>,
     /// How often it has started.
     pub(super) starts: u64,
+    /// When it last started, if it has started.
+    pub(super) started_at: Micros,
     /// While it is paused, the datagrams that are waiting for it.
     pub(super) paused: Option<Vec<(SocketAddr, DatagramInFlight)>>,
     /// Its next tick in the queue, in milliseconds.
@@ -63,6 +65,7 @@ impl ClusterNode {
             is_synchronized: false,
             machine: None,
             starts: 0,
+            started_at: now,
             paused: None,
             wake: None,
             disturbed_at: now,

@@ -20,8 +20,10 @@ const LAST_REPORTS: usize = 5;
 /// Of the writes at one time, only this many get a step of their own. The rest fill a store.
 const SINGLE_WRITES: usize = 4;
 
-/// The most nodes whose starts are listed. Five fill the longest line that a report does not cut.
-const LISTED_STARTS: usize = 5;
+/// The most nodes whose starts are listed.
+const LISTED_STARTS: usize = 10;
+/// Five starts fill the longest line that a report does not cut.
+const STARTS_PER_LINE: usize = 5;
 
 /// Something that a case or scenario did to the cluster.
 #[derive(Debug, Clone)]
@@ -191,8 +193,8 @@ impl Cluster<'_> {
         let link = setup.link;
         // Rounding turns 6.999999 into 7.
         let percent = |share: f64| (share * 1e5).round() / 1e3;
-        vec![
-            self.first_starts(&names),
+        let mut sentences = self.first_starts(&names);
+        sentences.extend([
             format!(
                 "each node, including any that starts later, has {seeds} as its seeds, apart from \
                  itself; no entry exists until a step writes one"
@@ -209,19 +211,20 @@ impl Cluster<'_> {
                 percent(link.duplicate.as_f64()),
                 if setup.in_order { "keeps" } else { "can change" },
             ),
-        ]
+        ]);
+        sentences
     }
 
     /// Says when and where the first nodes start, which have these names.
-    fn first_starts(&self, names: &[String]) -> String {
+    fn first_starts(&self, names: &[String]) -> Vec<String> {
         if let [first, .., last] = names
             && names.len() > LISTED_STARTS
         {
-            return format!(
+            return vec![format!(
                 "{} nodes, {first} to {last}, start at random times within the first second, at \
                  10.0.0.1:9100 and the following hosts",
                 names.len()
-            );
+            )];
         }
 
         let starts = names.iter().zip(self.setup.start_times()).enumerate();
@@ -229,7 +232,8 @@ impl Cluster<'_> {
             let (address, seed) = (self.nodes[node].address, self.random_seed(node, 1));
             format!("{name} at {address} starts at {} ms with randomSeed {seed}", at.as_millis())
         };
-        Vec::from_iter(starts.map(describe)).join("; ")
+        let starts = Vec::from_iter(starts.map(describe));
+        starts.chunks(STARTS_PER_LINE).map(|line| line.join("; ")).collect()
     }
 
     /// Returns the last reports up to `at`. Nodes that report the same in a row share a step.

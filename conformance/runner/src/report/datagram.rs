@@ -59,7 +59,7 @@ pub(super) fn without_time(datagram: &LoggedDatagram) -> String {
     let remark = match Reading::of(bytes) {
         Reading::Message(_) => String::new(),
         Reading::Version0(_) => "version 0: ".to_owned(),
-        Reading::Rejected(reason) => format!("{reason}: "),
+        Reading::Rejected(reason) => format!("invalid by the spec ({reason}): "),
         Reading::Unopened(seal) => format!("{seal}: "),
     };
     format!("{arrow} {peer}  {} {} B  {remark}{content}", form(bytes), bytes.len())

@@ -9,6 +9,10 @@ use crate::oracle::model::history::{History, Process};
 use crate::oracle::{Application, Sender, TrafficChecker};
 use crate::spec::parameters;
 
+/// How much shorter than the rule the time between two probes may seem, because timestamps are
+/// rounded to milliseconds and nodes schedule their probes with the monotonic clock.
+pub(super) const RATE_TOLERANCE_PERCENT: u64 = 10;
+
 /// The placeholders without which the history checks no deadline.
 const TIMERS: [&str; 4] =
     ["gossip_interval_ms", "suspect_timeout_ms", "failure_timeout_ms", "verify_timeout_ms"];
@@ -23,9 +27,7 @@ pub(super) fn of(launcher: &dyn Launcher, settings: &NodeSettings) -> TrafficChe
         ..Sender::default()
     };
 
-    // The checker allows 10% of slack, because timestamps are rounded to milliseconds and nodes
-    // schedule their probes with the monotonic clock.
-    let interval = launcher.timing(settings).gossip_interval * 9 / 10;
+    let interval = launcher.timing(settings).gossip_interval * (100 - RATE_TOLERANCE_PERCENT) / 100;
     // The suite does not know the node's default interval, so no rate limit can be checked.
     let interval = if settings.has_default_timing { 0 } else { interval };
 

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::blockers::{Blockers, Scope};
+use super::checker::RATE_TOLERANCE_PERCENT;
 use super::reporting::Reporters;
 use crate::blame::{blame_acceptance, has_invalid_part};
 use crate::checks::{self, CheckedRequirements};
@@ -20,7 +21,7 @@ use crate::lock;
 use crate::oracle::{self, Decoded, Key, TrafficChecker, sealed};
 use crate::spec::message::wall_ms;
 use crate::spec::requirements::reason_not_to_judge;
-use crate::verdict::{Direction, LoggedDatagram, Violation, push};
+use crate::verdict::{Basis, Direction, LoggedDatagram, Violation, push};
 
 /// How old a datagram may be when a peer reads it, in milliseconds. A busy machine delays them.
 const MAX_DATAGRAM_AGE: u64 = 10_000;
@@ -28,7 +29,10 @@ const MAX_DATAGRAM_AGE: u64 = 10_000;
 /// How many datagrams are the evidence of a violation whose assertion names none.
 const IN_FOCUS: usize = 4;
 
-/// How many of the latest datagrams are searched for the probe of a wrong PONG.
+/// How many earlier probes show that a probe is too early. Half an interval has room for two.
+const EARLIER_PROBES: usize = 2;
+
+/// How many of the latest datagrams are searched for the probes that explain a violation.
 const SEARCHED_FOR_PROBES: usize = 50;
 
 // A name from earlier releases.
@@ -220,6 +224,12 @@ impl DatagramLog {
 
             let mut evidence = vec![logged.clone()];
             evidence.extend(self.probes_of(peer, decoded));
+            if violation.basis == Basis::Rate && violation.requirement != "MGP1-DIS-004" {
+                violation.expected += &format!(
+                    " (half a `gossipInterval`, minus a tolerance of {RATE_TOLERANCE_PERCENT} %)"
+                );
+                evidence.extend(self.probes_before(&logged));
+            }
             let violation = Violation { evidence, ..violation };
             let violation = blame_acceptance(violation, &lock(&self.checkers.invalid_inputs));
             self.add_violation(violation);
@@ -252,6 +262,25 @@ impl DatagramLog {
         let mut probes: Vec<_> = latest.filter(has_same_id).collect();
         probes.sort_by_key(|probe| probe.peer != Some(recipient));
         probes.truncate(IN_FOCUS);
+        probes
+    }
+
+    /// Returns the last other probes to the host of a probe, those to its own address first.
+    fn probes_before(&self, probe: &LoggedDatagram) -> Vec<LoggedDatagram> {
+        let host = |logged: &LoggedDatagram| logged.peer.map(|peer| peer.ip());
+        let is_probe = |logged: &LoggedDatagram| {
+            let decoded = oracle::decode(&sealed::readable(&logged.bytes));
+            decoded
+                .message()
+                .is_some_and(|it| it["type"] != "PONG" && it["data"]["pingId"].is_string())
+        };
+
+        let mut sent = self.datagrams();
+        sent.retain(|it| it.direction == Direction::Sent && host(it) == host(probe) && it != probe);
+        let latest = sent.into_iter().rev().take(SEARCHED_FOR_PROBES);
+        let mut probes = Vec::from_iter(latest.filter(is_probe));
+        probes.sort_by_key(|other| other.peer != probe.peer);
+        probes.truncate(EARLIER_PROBES);
         probes
     }
 

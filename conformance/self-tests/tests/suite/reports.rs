@@ -503,7 +503,11 @@ fn a_crash_in_many_cases_is_one_message_on_the_last_screen() {
 
     let text = in_terminal(&results);
     assert_eq!(text.matches("status 255").count(), 1, "{text}");
-    for part in ["no such method", "frame.unknown: 010203", "MGP1-LIV-008/2 and 25 more"] {
+    for part in [
+        "no such method",
+        "invalid by the spec (frame.unknown): 010203",
+        "MGP1-LIV-008/2 and 25 more",
+    ] {
         assert!(text.lines().rev().take(24).any(|line| line.contains(part)), "{part}: {text}");
     }
 

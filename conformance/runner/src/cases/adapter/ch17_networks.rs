@@ -74,7 +74,7 @@ fn check_same_run(runner: &TimelineRunner<'_>) -> Result<(), CaseError> {
     for sent in &runner.sent {
         let message = format!("a {} at {} ms", sent.kind(), sent.at);
         let run = runner
-            .expect("a `run` of 11 to 36 node id characters in every message")
+            .expect("a `run` of 11 to 36 node id characters in this message")
             .showing(sent)
             .some(sent.extensions.run.as_deref(), format!("{message} without a valid one"))?;
 

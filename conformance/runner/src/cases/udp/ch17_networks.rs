@@ -105,7 +105,7 @@ fn check_same_run(messages: &[ReceivedDatagram]) -> Result<String, CaseError> {
     let mut first = None;
     for message in messages {
         let run = message.extensions.run.as_ref();
-        let expected = "a `run` of 11 to 36 node id characters in every message";
+        let expected = "a `run` of 11 to 36 node id characters in this message";
         let actual = format!("a {} without a valid one", message.kind());
         let run = expect("MGP1-NET-001", expected).showing(message).some(run, actual)?;
 

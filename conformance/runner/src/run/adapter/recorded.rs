@@ -56,7 +56,11 @@ pub(super) fn run(
         Box::new(Script { steps, datagrams: datagrams.to_vec() })
     });
 
-    let transcript = recording.into_datagrams();
+    let transcript = match (&journal, &verdict, recording.datagrams_of_codec_request()) {
+        // The steps leave out the earlier requests to the codec, so the datagrams do too.
+        (Some(_), Verdict::Fail(_), Some(datagrams)) => datagrams.to_vec(),
+        _ => recording.into_datagrams(),
+    };
     if let (Some(journal), Verdict::Fail(violation)) = (&journal, &mut verdict) {
         if case.needs == Needs::Cluster && !journal.is_concluded() {
             add_last_datagrams(violation, &transcript);
@@ -125,6 +129,29 @@ mod tests {
     fn the_failure_of_a_cluster_shows_its_settings_writes_and_what_held() {
         let failure = recorded("MGP1-STO-011/deleted-keys-free-their-space", "set", false);
         assert_steps(&failure, &["maxEntries 10", "ok ", r#"n-0 writes "key-0" = 0"#, "FAIL"]);
+    }
+
+    /// The Rust node, whose decoder gets an empty datagram from its third request on.
+    struct Tiring(usize, RustInProcess);
+
+    impl Adapter for Tiring {
+        fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
+            self.0 += 1;
+            if self.0 >= 3 {
+                body["datagram"] = json!("");
+            }
+            self.1.request(body)
+        }
+    }
+
+    #[test]
+    fn a_failure_of_the_codec_has_only_the_datagram_of_its_last_request() {
+        let id = "MGP1-SEA-007/each-byte";
+        let case = cases::quick(1).into_iter().find(|case| case.id == id).unwrap();
+        let Procedure::Adapter(procedure) = &case.procedure else { panic!("{id}") };
+        let failure = run(&case, procedure, &mut Tiring(0, RustInProcess::default()), false);
+        assert_steps(&failure, &["earlier requests", "FAIL"]);
+        assert_eq!(failure.transcript.len(), 1);
     }
 
     #[test]

@@ -17,7 +17,8 @@ const TIMING_PLACEHOLDERS: [&str; 6] = [
 pub fn describe_speed(implementations: &[&Implementation], slowdown: u64) -> String {
     let mut text = String::new();
     if slowdown > 1 {
-        text += &format!(", at 1/{slowdown} of the speed because this machine is busy");
+        // A retry raises the factor, so only the steps of a failure state it.
+        text += ", with slower timers because this machine is busy";
     }
     for implementation in implementations {
         let name = &implementation.name;

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::{MAX_PAUSE, POLL_INTERVAL, UdpHarness, no_socket};
 use crate::checks::expect;
@@ -12,6 +12,9 @@ use crate::journal::unlisted;
 use crate::lock;
 use crate::udp::{DatagramLog, LOCALHOST, Node, Pacer, ReceivedDatagram, Timeout, UdpPeer};
 use crate::verdict::CaseError;
+
+/// A join usually takes a few milliseconds. The end of a longer one gets a step of its own.
+const QUICK_JOIN: Duration = Duration::from_millis(50);
 
 /// Whether datagrams can have this source address. macOS and Wine have only one loopback address.
 pub(crate) fn can_send_from(host: IpAddr) -> io::Result<bool> {
@@ -120,7 +123,12 @@ impl UdpHarness<'_> {
     /// Waits until a peer is a member: the node probes each new sender, and the peer answers.
     pub fn join(&self, peer: &UdpPeer) -> Result<(), CaseError> {
         peer.note_action("joins: it sends GOSSIP {} with a pingId until an answer has heartbeats");
-        unlisted(|| self.wait_until_member(peer))
+        let began = Instant::now();
+        unlisted(|| self.wait_until_member(peer))?;
+        if began.elapsed() > QUICK_JOIN {
+            peer.note_action("has now got an answer with heartbeats");
+        }
+        Ok(())
     }
 
     fn wait_until_member(&self, peer: &UdpPeer) -> Result<(), CaseError> {

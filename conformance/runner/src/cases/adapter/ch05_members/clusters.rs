@@ -51,7 +51,7 @@ pub(crate) fn no_eviction() -> Case {
         cluster.expect_convergence("MGP1-DIS-003", "key", json!(1))?;
 
         let wrong_death = cluster.wrong_deaths.first();
-        let expected = "no live member DEAD at any time";
+        let expected = "no live member DEAD so far";
         let actual = wrong_death.map(|report| report.event.to_string()).unwrap_or_default();
         cluster.expect_that(wrong_death.is_none(), "MGP1-LIV-011", expected, &actual)
     })
@@ -146,7 +146,7 @@ pub(crate) fn no_impersonation() -> Case {
 
         let mut changes = (0..=second).flat_map(|node| cluster.reports_of(node, "member"));
         let death = changes.find(|event| event["to"] == "DEAD").map(ToString::to_string);
-        let expected = "no member DEAD at any time";
+        let expected = "no member DEAD so far";
         cluster.expect_that(death.is_none(), "MGP1-LIV-011", expected, &death.unwrap_or_default())
     })
 }

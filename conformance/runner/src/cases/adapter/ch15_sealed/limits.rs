@@ -128,9 +128,12 @@ fn damaged_datagrams(key: &sealed::Key) -> Vec<(String, Vec<u8>)> {
         if SALT.contains(&place) {
             let salt = std::array::from_fn(|index| changed[SALT.start + index]);
             let resealed = key.seal_with_salt(&ping, WALL, salt);
-            datagrams.push((format!("a salt with another byte {place}"), resealed));
+            let what = format!(
+                "a PING sealed with a salt that is wrong at offset {place} of the datagram"
+            );
+            datagrams.push((what, resealed));
         }
-        datagrams.push((format!("a change of byte {place}"), changed));
+        datagrams.push((format!("a sealed PING with a flipped bit at offset {place}"), changed));
     }
 
     for size in limits::SEALED.sizes() {

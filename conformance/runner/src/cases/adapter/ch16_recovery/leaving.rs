@@ -97,9 +97,10 @@ fn one_round() -> Case {
     .describe(format!(
         "A node with two members, a `suspectTimeout` of 20 s and a `failureTimeout` of 30 s writes \
          ten keys at 1000 ms. At {STOP} ms, it is told to stop, and it should not be ready to \
-         leave yet. The members answer only probes that directly follow a broadcast, with empty \
-         `heartbeats`. Such a round should come within {ROUND_TIME} ms, and {READY_TIME} ms after \
-         its answers the node should be ready to leave."
+         leave yet. The members stop answering, and the suite waits up to {ROUND_TIME} ms for a \
+         round: a broadcast that is directly followed by probes. The members send PONGs with empty \
+         `heartbeats` for only those probes, and {READY_TIME} ms later the node should be ready to \
+         leave."
     ));
     case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 10, 1))
 }
@@ -111,10 +112,11 @@ fn two_rounds() -> Case {
     )
     .describe(format!(
         "A node with two members, a `suspectTimeout` of 20 s and a `failureTimeout` of 30 s writes \
-         eleven keys at 1000 ms. At {STOP} ms, it is told to stop, and the members answer only \
-         probes that directly follow a broadcast, with empty `heartbeats`. Each such round should \
-         come within {ROUND_TIME} ms. The node should not be ready to leave after the answers to \
-         the first round, but should be ready {READY_TIME} ms after the answers to the second."
+         eleven keys at 1000 ms. At {STOP} ms, it is told to stop, and the members stop \
+         answering. Twice, the suite waits up to {ROUND_TIME} ms for a round: a broadcast that is \
+         directly followed by probes. The members send PONGs with empty `heartbeats` for only \
+         those probes. The node should not be ready to leave after the PONGs of the first round, \
+         but should be ready {READY_TIME} ms after those of the second."
     ));
     case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 11, 2))
 }
@@ -127,11 +129,13 @@ fn check_leaves_after_rounds(
     run_timeline(adapter, RULE, &long_timeouts(), WALL, &numbered_peers(2), |runner| {
         write_and_stop(runner, &["p1", "p2"], writes)?;
         for round in 1..=needed {
-            let expected = format!("{needed} answered rounds before it leaves ({writes} writes)");
-            let actual = format!("it is ready to leave after {} rounds", round - 1);
-            runner.expect(expected).that(runner.has_unsent_entries(), actual)?;
+            let expected = format!(
+                "the node not to be ready to leave yet, with {} of {needed} rounds answered",
+                round - 1
+            );
+            runner.expect(expected).that(runner.has_unsent_entries(), "it is ready to leave")?;
 
-            for probe in wait_for_round(runner)? {
+            for probe in wait_for_round(runner, round)? {
                 let data = json!({"pingId": probe.message["data"]["pingId"], "heartbeats": {}});
                 runner.receive_now(probe.to, "PONG", data)?;
             }
@@ -144,12 +148,16 @@ fn check_leaves_after_rounds(
 /// Waits for a broadcast that is directly followed by probes, and returns those probes.
 ///
 /// MGP1-DIS-005 can forbid the probes of a round, so this may skip a round.
-fn wait_for_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, CaseError> {
+fn wait_for_round(
+    runner: &mut TimelineRunner<'_>,
+    round: usize,
+) -> Result<Vec<SentDatagram>, CaseError> {
     /// How long after the last datagram of a broadcast a probe still follows it directly. A
     /// probe that only happens to come between two rounds is usually further away.
     const MAX_PROBE_DELAY: u64 = 50;
 
-    let deadline = runner.now().mono + ROUND_TIME;
+    let began = runner.now().mono;
+    let deadline = began + ROUND_TIME;
     while runner.now().mono < deadline {
         runner.play(json!({"at": runner.now().mono + 2 * MAX_PROBE_DELAY}))?;
 
@@ -166,8 +174,10 @@ fn wait_for_round(runner: &mut TimelineRunner<'_>) -> Result<Vec<SentDatagram>, 
         }
     }
 
-    let expected = "a broadcast of its writes, directly followed by a GOSSIP with a `pingId`";
-    Err(runner.failed(expected, "none for two seconds"))
+    let expected =
+        format!("round {round}: a broadcast, followed within {MAX_PROBE_DELAY} ms by a probe");
+    let actual = format!("no such round since {began} ms");
+    Err(runner.failed(expected, actual))
 }
 
 /// Writes `count` keys while all members answer. Then the members fall silent, and the node stops.

@@ -49,8 +49,9 @@ fn signs_of_life() -> Case {
         let signs = Signs::join(harness, &node)?;
         signs.watcher.wait_until_handled();
 
+        let started = wall_ms();
         harness.in_any_order(|| signs.check_valid_signs_count(node.timing))?;
-        signs.check_invalid_signs_do_not_count()?;
+        signs.check_invalid_signs_do_not_count(started)?;
         // This member answers, so it would return from DEAD between two reads.
         let after = "copies of an old GOSSIP";
         check_stayed_alive(harness, "MGP1-LIV-011", &signs.watcher, [&signs.present], after)
@@ -148,16 +149,23 @@ impl Signs {
         Ok(())
     }
 
-    fn check_invalid_signs_do_not_count(&self) -> Result<(), CaseError> {
+    fn check_invalid_signs_do_not_count(&self, started: u64) -> Result<(), CaseError> {
         let answer = self.watcher.fetch_heartbeats()?;
         for (peer, requirement, message) in [
             (&self.misnamed, "MGP1-MSG-003", "heartbeats of it with the invalid value 0"),
             (&self.replayed, "MGP1-LIV-008", "copies of one old GOSSIP"),
             (&self.rumored, "MGP1-LIV-006", "heartbeats of it from a sender that is not a member"),
         ] {
-            expect(requirement, format!("a silent member to be SUSPECT in spite of {message}"))
+            let address = peer.address();
+            let expected = format!("the member at {address} not to be ALIVE in spite of {message}");
+            let actual = format!(
+                "an answer to \"watcher\" has a heartbeat of {address}, {} ms after those messages \
+                 began",
+                answer.sent_at().saturating_sub(started)
+            );
+            expect(requirement, expected)
                 .showing(&answer)
-                .that(answer.heartbeat(peer.address()).is_none(), "a heartbeat of it")?;
+                .that(answer.heartbeat(address).is_none(), actual)?;
         }
         Ok(())
     }
@@ -198,9 +206,10 @@ impl<'a> Watched<'a> {
         self.misses_in_a_row = if is_alive { 0 } else { self.misses_in_a_row + 1 };
 
         let after = answer.sent_at().saturating_sub(started);
-        let actual = format!("no recent heartbeat of it after {after} ms");
-        expect("MGP1-LIV-011", format!("a member {} to stay ALIVE", self.sign))
+        let actual = format!("no recent heartbeat of {} after {after} ms", self.peer.address());
+        expect("MGP1-LIV-011", format!("a member {} to be still ALIVE", self.sign))
             .showing(answer)
+            .observed_if(is_alive)
             .that(self.misses_in_a_row <= Self::MAX_MISSES, actual)
     }
 }

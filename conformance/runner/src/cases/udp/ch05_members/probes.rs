@@ -232,7 +232,7 @@ fn unverified_senders() -> Case {
 
             let probe = sender.wait_for(ReceivedDatagram::is_probe);
             let delay = probe.map(|probe| probe.sent_at().saturating_sub(sent));
-            let expected = format!("a PING to a new sender within {limit} ms of its {kind}");
+            let expected = format!("a PING to a new sender after its {kind}, within the suite's tolerance of {limit} ms");
             let actual = delay.map_or("no PING".to_owned(), |delay| format!("after {delay} ms"));
             expect("MGP1-LIV-005", expected)
                 .that(delay.is_some_and(|delay| delay <= limit), actual)?;

@@ -281,11 +281,11 @@ pub(crate) fn broadcast_at_once() -> Case {
     )
     .describe(format!(
         "The node has a `gossipInterval` of at least {} ms, with the other times scaled to match, \
-         and two members. One member sends two new entries up to 2 ms apart and then nothing, so \
+         and two members. One member sends two new entries in quick succession and then nothing, so \
          that the second entry has to wait for `broadcastInterval`. The node must broadcast that \
          entry to the other member without waiting for a tick or another datagram: the median of \
          up to {SAMPLES} such delays must be at most a tenth of a `gossipInterval`, and at most \
-         {MAX_DELAY} ms. The first member then sends {QUICK_ENTRIES} entries {} ms apart. The node \
+         {MAX_DELAY} ms. The first member then sends {QUICK_ENTRIES} entries about {} ms apart. The node \
          must keep its broadcasts `broadcastInterval` apart, and must send the last entry too.",
         slow_settings().gossip_interval_ms,
         QUICK_PAUSE.as_millis()
@@ -309,9 +309,16 @@ pub(crate) fn broadcast_at_once() -> Case {
             return Err(CaseError::disturbed("an entry that arrives just after a broadcast"));
         };
 
-        let expected = format!("a broadcast of each new entry within {limit} ms");
-        expect("MGP1-DIS-004", expected)
-            .that(*median <= limit, format!("waits of {delays:?} ms for a broadcast"))?;
+        let expected = format!(
+            "a median wait of at most {limit} ms for the broadcast of the second entry of a pair \
+             (`broadcastInterval` is {} ms, and the rest is tolerance)",
+            parameters::default("broadcastInterval")
+        );
+        let actual = format!(
+            "waits of {delays:?} ms, sorted, each until the broadcast's `timestamp` or until the \
+             suite gave up"
+        );
+        expect("MGP1-DIS-004", expected).that(*median <= limit, actual)?;
 
         // The traffic checker measures the time between the broadcasts of these entries.
         for index in 0..QUICK_ENTRIES {
@@ -320,7 +327,7 @@ pub(crate) fn broadcast_at_once() -> Case {
         }
         let last_key = format!("quick-{}", QUICK_ENTRIES - 1);
         let last = reader.wait_for(|message| message.entry(&last_key).is_some());
-        expect("MGP1-DIS-003", "a broadcast of each new entry")
+        expect("MGP1-DIS-003", "a broadcast of the last new entry")
             .that(last.is_some(), format!("no message with the entry {last_key:?}"))
     })
 }

@@ -176,7 +176,10 @@ impl QuietCluster {
         let has_request = || member.received_since(seen).iter().any(starts_exchange);
         let is_asked = self.pacer.wait_until(limit, has_request)?;
 
-        let expected = format!("an exchange with a member within {interval} ms after {cause}");
+        let expected = format!(
+            "an exchange with a member within {interval} ms after {cause} ({limit} ms with the \
+             suite's tolerance)"
+        );
         expect(requirement, expected)
             .that(is_asked, format!("no SYNC request for the empty prefix in {limit} ms"))
     }
