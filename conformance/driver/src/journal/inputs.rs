@@ -118,6 +118,10 @@ impl<'a> Senders<'a> {
         let sender = self.name(input.from, peer.map_or(&id, |(name, _)| name));
         let kind = kind.as_str().unwrap_or_default();
         let data = self.describe_data(&data);
+        // A shortened script can keep such a line without the line of its message.
+        for detail in &mut self.details {
+            *detail = format!("  in a {kind} of {sender}: {detail}");
+        }
         format!("{sender} sends{to} {kind} {data}{}", remarks.concat())
     }
 
@@ -141,9 +145,9 @@ impl<'a> Senders<'a> {
 
         self.details = Vec::from_iter(groups.into_iter().map(|(entry, keys)| {
             let each = if keys.len() > 1 { "each of " } else { "" };
-            format!("  {each}{}:{entry}", keys.join(","))
+            format!("{each}{}:{entry}", keys.join(","))
         }));
-        let placeholder = format!("«the {} entries below»", entries.len());
+        let placeholder = format!("«{} entries, in further lines»", entries.len());
         text.replacen(&data["localData"].to_string(), &placeholder, 1)
     }
 
@@ -227,10 +231,10 @@ mod tests {
 
         let participants = Participants::default();
         let mut senders = Senders::new(&participants, None, 0);
-        assert_eq!(senders.describe_data(&data), r#"{"localData":«the 3 entries below»}"#);
+        assert_eq!(senders.describe_data(&data), r#"{"localData":«3 entries, in further lines»}"#);
         let expected = [
-            r#"  each of "a","c":{"value":"«100 varied ASCII characters»"}"#,
-            r#"  "b":{"value":"«150 varied ASCII characters»"}"#,
+            r#"each of "a","c":{"value":"«100 varied ASCII characters»"}"#,
+            r#""b":{"value":"«150 varied ASCII characters»"}"#,
         ];
         assert_eq!(senders.take_details(), expected);
     }

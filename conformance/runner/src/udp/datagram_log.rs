@@ -228,7 +228,10 @@ impl DatagramLog {
                 violation.expected += &format!(
                     " (half a `gossipInterval`, minus a tolerance of {RATE_TOLERANCE_PERCENT} %)"
                 );
-                evidence.extend(self.probes_before(&logged));
+                let mut probes = self.probes_before(&logged);
+                probes
+                    .retain(|it| it.peer == Some(peer) || violation.requirement == "MGP1-DIS-006");
+                evidence.extend(probes);
             }
             let violation = Violation { evidence, ..violation };
             let violation = blame_acceptance(violation, &lock(&self.checkers.invalid_inputs));

@@ -59,7 +59,10 @@ pub(crate) fn restarted() -> Case {
 
         let ids: Vec<&str> = first.iter().chain(&second).filter_map(|id| id.as_str()).collect();
         let bits = varying_bits(&ids);
-        expect(RULE, "pingIds with 64 random bits").that(
+        let expected = format!(
+            "pingIds with 64 random bits, of which an estimate must find {MIN_VARYING_BITS}"
+        );
+        expect(RULE, expected).that(
             bits >= MIN_VARYING_BITS,
             format!("only {bits:.0} bits vary in {} pingIds", ids.len()),
         )

@@ -124,7 +124,10 @@ fn random_runs(seed: Seed) -> Case {
         let runs: Vec<&str> = runs.iter().map(String::as_str).collect();
         let bits = varying_bits(&runs);
         let actual = format!("only {bits:.0} bits vary in {STARTS} starts, as in {:?}", &runs[..2]);
-        expect(RULE, "a `run` with 64 random bits").that(bits >= MIN_VARYING_BITS, actual)
+        let expected = format!(
+            "a `run` with 64 random bits, of which an estimate must find {MIN_VARYING_BITS}"
+        );
+        expect(RULE, expected).that(bits >= MIN_VARYING_BITS, actual)
     })
 }
 

@@ -31,7 +31,7 @@ pub(crate) fn watch_gossips(
         gossips.clone_from(&runner.sent);
         gossips.retain(|sent| sent.at > JOINED_AT && sent.kind() == "GOSSIP");
 
-        let expected = "a probe in each round";
+        let expected = format!("a GOSSIP in at least {MIN_GOSSIPS} of 30 rounds");
         runner
             .expect(expected)
             .that(gossips.len() >= MIN_GOSSIPS, format!("{} in 30 s", gossips.len()))
