@@ -141,9 +141,19 @@ fn rejection(datagram: &[u8], reason: &str, message: &Value) -> Violation {
         Some((name, value)) => {
             let kind = message["type"].as_str().unwrap_or_default();
             let value = short(value);
-            format!("an invalid {kind} with {name:?}:{value}, rejected with {reason}")
+            format!(
+                "the node sent an invalid {kind} with {name:?}:{value}, which receivers reject with {reason}"
+            )
         }
-        None => format!("rejected with {reason}: {}", beginning(datagram)),
+        None if reason == "inflate.too-big" => {
+            format!(
+                "the node sent a zlib stream whose text is too long, which receivers reject with {reason}"
+            )
+        }
+        None => format!(
+            "the node sent a datagram that receivers reject with {reason}: {}",
+            beginning(datagram)
+        ),
     };
 
     let expected = "a datagram that every node accepts";

@@ -25,7 +25,8 @@ impl Mismatch {
     /// The expected and the actual value, each with the path.
     pub fn lines(&self) -> (String, String) {
         let actual = self.actual.as_ref().map_or_else(|| "nothing".to_owned(), short);
-        (format!("{} = {}", self.path, short(&self.expected)), format!("{} = {actual}", self.path))
+        let path = visible(&self.path);
+        (format!("{path} = {}", short(&self.expected)), format!("{path} = {actual}"))
     }
 }
 
@@ -60,7 +61,7 @@ impl Condition {
             place += &match (is_word, place.is_empty()) {
                 (true, true) => name.clone(),
                 (true, false) => format!(".{name}"),
-                (false, _) => format!("[{}]", Value::from(name.as_str())),
+                (false, _) => format!("[{}]", visible(&Value::from(name.as_str()).to_string())),
             };
         }
         place
@@ -133,9 +134,22 @@ pub fn short(value: &Value) -> String {
 /// A text, or its beginning if it is long.
 pub fn excerpt(text: &str) -> String {
     match text.char_indices().nth(EXCERPT_LENGTH) {
-        Some((cut, _)) => format!("{}…", &text[..cut]),
-        None => text.to_owned(),
+        Some((cut, _)) => format!("{}…", visible(&text[..cut])),
+        None => visible(text),
     }
+}
+
+/// Names the characters beyond ASCII that a terminal would hide, as the steps of a report do.
+fn visible(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character.is_ascii() || character.escape_debug().len() == 1 {
+            shown.push(character);
+        } else {
+            shown += &format!("«U+{:04X}»", u32::from(character));
+        }
+    }
+    shown
 }
 
 /// Matches `actual` (`None` if absent) against `pattern`. `path` is their place in the whole value.
@@ -266,6 +280,12 @@ mod tests {
             describe(&pattern),
             "one where a is present and b.c is [at least 2, 0] and b.d is absent"
         );
+    }
+
+    #[test]
+    fn a_description_names_hidden_characters() {
+        let pattern = json!({"\u{e000}": "é\u{200b}"});
+        assert_eq!(describe(&pattern), r#"one where ["«U+E000»"] is "é«U+200B»""#);
     }
 
     #[test]

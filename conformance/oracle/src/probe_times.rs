@@ -44,7 +44,12 @@ impl ProbeTimes {
             || self.within(to, at, kept_for).count() > MAX_KEPT_PROBES;
         if is_flood {
             let expected = format!("one probe to {to} per {half} ms");
-            return Err(Violation::of_rate("MGP1-DIS-005", expected, "more probes"));
+            let times = self.within(to, at, kept_for).map(|probe| probe.at.abs_diff(at));
+            let mut gaps = Vec::from_iter(times.map(|gap| gap.to_string()));
+            // The last one is this probe itself.
+            gaps.pop();
+            let actual = format!("a {kind}, and other probes {} ms from it", gaps.join(", "));
+            return Err(Violation::of_rate("MGP1-DIS-005", expected, actual));
         }
         Ok(())
     }

@@ -351,7 +351,8 @@ impl TrafficChecker {
         }
 
         if !matches!(kind, "PING" | "PONG") && self.is_complete && !self.answered.contains(&to) {
-            let expected = format!("only PING and PONG to {to}, which never answered a probe");
+            let expected =
+                format!("only PING and PONG to {to}, which has not answered a probe of this node");
             return Err(Violation::proven("MGP1-DIS-007", expected, format!("a {kind}")));
         }
         Ok(())

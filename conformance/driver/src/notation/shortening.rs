@@ -17,6 +17,8 @@ const MIN_REPEATS: usize = 4;
 const MAX_GROUP: usize = 3;
 /// The characters that a line may have without being cut.
 const MAX_WIDTH: usize = 400;
+/// The characters that a line may have without losing its middle, where whole entries can be.
+const MAX_WIDTH_OF_SHORT_WORDS: usize = 2 * MAX_WIDTH;
 /// The characters that remain of the beginning of a cut line.
 const KEPT_BEGINNING: usize = 280;
 /// The characters that remain of the end of a cut line, which often has the deciding field.
@@ -222,7 +224,7 @@ fn cut(text: &str) -> String {
     let whole = symbols(text);
     let words = whole.split_inclusive(|symbol| is_delimiter(symbol));
     let text = String::from_iter(words.map(cut_word));
-    if text.chars().count() <= MAX_WIDTH {
+    if text.chars().count() <= MAX_WIDTH_OF_SHORT_WORDS {
         return text;
     }
 

@@ -249,9 +249,12 @@ fn summary(sightings: &[Sighting<'_>]) -> String {
     if unlisted > 0 {
         parts.push(format!("and {unlisted} more"));
     }
+    // In real time, a datagram just outside the period gets the benefit of the doubt.
+    let is_exact = sightings.iter().all(|sighting| sighting.is_certain);
+    let when = if is_exact { "in" } else { "in or close to" };
     match parts.as_slice() {
         [] => "none; in that period, the node sent nothing".to_owned(),
-        parts => format!("none; in that period, the node sent {}", parts.join(", ")),
+        parts => format!("none; {when} that period, the node sent {}", parts.join(", ")),
     }
 }
 

@@ -137,9 +137,7 @@ impl Narrator<'_> {
             Claim::Member(_, wanted) if wanted.is_null() || wanted["state"] == "DEAD" => {
                 " [a peer can see only whether it is live]"
             }
-            _ if mark == Mark::None && visit.played.is_some() => {
-                " [this attempt has neither confirmed nor refuted that]"
-            }
+            _ if mark == Mark::None && visit.played.is_some() => " [not judged in this attempt]",
             _ => "",
         }
     }

@@ -6,11 +6,13 @@ use super::Narrator;
 use super::rows::Moment;
 use super::start::list;
 use crate::notation::values;
+use crate::oracle::frame;
 use crate::spec::fixtures::{Arrival, LocalWrite, TimelineStep};
 use crate::virtual_time::config;
 
 /// A message with more bytes of `data` states their number, because a failure may cut its line.
 const LONG_DATA: usize = 300;
+const ZLIB_DEFAULT_LEVEL: u32 = 6;
 
 impl Narrator<'_> {
     /// Returns a sentence for each action of a step. `previous` is the time of the step before, and
@@ -34,7 +36,11 @@ impl Narrator<'_> {
         } = &self.steps()[index];
 
         let mut sentences = Vec::from_iter(paused.then(|| self.resumption(previous)));
-        let falls_silent = "stops answering, and from now on sends only what a step lists";
+        let falls_silent = if self.is_over_udp() {
+            "stops answering; apart from the suite's reads, it sends only what a step lists"
+        } else {
+            "stops answering, and from now on sends only what a step lists"
+        };
         sentences.extend(self.of_peers(silence, falls_silent));
         sentences.extend(self.of_peers(speak, "answers probes from now on"));
         for (address, fields) in change {
@@ -135,10 +141,7 @@ impl Narrator<'_> {
         if !envelope.is_empty() {
             details.push(format!("{} in its envelope", self.json(&envelope.into())));
         }
-        let size = data.to_string().len();
-        if size > LONG_DATA {
-            details.push(format!("{size} bytes of data"));
-        }
+        details.extend(size_if_long(&data));
         let data = self.data(&data);
         match &details[..] {
             [] => format!("{sends} {kind} {data}"),
@@ -158,6 +161,23 @@ impl Narrator<'_> {
         };
         shown.replace(&self.json(&data["pingId"]), &format!("<from the node's {probe} to {to}>"))
     }
+}
+
+/// Returns the size of long data, and says if it compresses badly, because that decides how much of
+/// it fits into the node's datagrams.
+fn size_if_long(data: &Value) -> Option<String> {
+    let text = data.to_string();
+    let size = text.len();
+    if size <= LONG_DATA {
+        return None;
+    }
+
+    let compressed = frame::deflate(text.as_bytes(), ZLIB_DEFAULT_LEVEL).len();
+    Some(if compressed > size / 2 {
+        format!("{size} bytes of data, so irregular that zlib would leave about {compressed}")
+    } else {
+        format!("{size} bytes of data")
+    })
 }
 
 /// Completes the sentence "The node …".

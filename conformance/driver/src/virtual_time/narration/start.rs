@@ -232,8 +232,9 @@ impl Narrator<'_> {
         }
 
         let mut sentence =
-            "by default, an envelope has only protocolVersion 1, the sender's id and \
-            address, `updated` T, and as timestamp the sender's wall clock, which equals the node's"
+            "by default, a peer's message is uncompressed, and its envelope has only protocolVersion 1, \
+            the sender's id and address, `updated` T, and as timestamp the sender's wall clock, \
+            which equals the node's"
                 .to_owned();
         if config.contains_key("keys") {
             sentence += "; each message is sealed with the first key at its timestamp, but bytes \
@@ -251,7 +252,9 @@ impl Narrator<'_> {
             }
             Medium::Udp { .. } => {
                 "time is real: the suite reads the node's state with further probes and SYNC \
-                 requests, from a peer or a new member \"observer\"; no expectation counts the replies"
+                 requests, from a peer or a new member \"observer\"; a peer that has answered before \
+                 repeats that answer's envelope, so a read is no new sign of life; no expectation \
+                 counts the replies"
             }
         };
         sentence.to_owned()

@@ -16,7 +16,7 @@ pub fn datagram(ledger: &Ledger, node: &Node, datagram: &[u8]) -> Checked<Messag
         expected "at most {limit} bytes", got "{size} bytes");
 
     let invalid = |reason: &str| {
-        let actual = format!("{reason} in {}", beginning(datagram));
+        let actual = format!("the node sent a datagram with {reason}: {}", beginning(datagram));
         Finding::new("JSN-009/valid", "a message that every node accepts in full", actual)
     };
     let message = Message::read(datagram, &config.cluster);

@@ -164,7 +164,8 @@ pub fn status_is_due(
             expected "{address} to stay ALIVE", got "SUSPECT after {silence} ms of silence"),
         (Status::Suspect, Status::Suspect) if is_settled(node, member) => {
             require!(ledger, "LIV-008/alive-again" => member.may_be_suspect(me),
-                expected "{address} to be ALIVE again", got "SUSPECT after {silence} ms of silence");
+                expected "{address} to be ALIVE again",
+                got "still SUSPECT, at most {silence} ms after its last sign of life");
         }
         _ => {}
     }

@@ -15,8 +15,15 @@ const MAX_VALUE: usize = 5_000;
 impl Player<'_, '_> {
     /// Plays one action, and then checks what readers see.
     pub(super) fn act(&mut self, action: &Action) -> Flow {
+        let (index, began) = (self.steps.len(), self.mono);
         self.note(Detail::Actions, |player| player.describe(action));
-        self.perform(action)?;
+        let flow = self.perform(action);
+        if let (Err(_), Action::Wait { ms }) = (&flow, action)
+            && self.mono != began + ms
+        {
+            self.cut_wait(index, action);
+        }
+        flow?;
         self.leave_if_done()?;
 
         // These actions only change a peer, so readers still see what they saw.

@@ -299,7 +299,8 @@ impl Player<'_, '_> {
         let response = self.response(&label, effects);
         let state = self.read_state()?;
 
-        let sent = self.model.step((self.mono, self.peers.wall), input, &response, &state)?;
+        let checked = self.model.step((self.mono, self.peers.wall), input, &response, &state);
+        let sent = checked.inspect_err(|_| self.note_failed_step(input, &response, depth))?;
         self.just_read.clear();
         self.read_changes()?;
 

@@ -2,10 +2,10 @@
 
 use serde_json::Value;
 
-use super::{Player, START};
+use super::{Player, START, TOP_LEVEL};
 use crate::notation::{Mark, line};
 use crate::oracle::beginning;
-use crate::oracle::model::{Finding, Time};
+use crate::oracle::model::{Finding, Input, Response, Time};
 use crate::sequences::sequence::Action;
 use crate::virtual_time::Effects;
 
@@ -15,6 +15,12 @@ const NEXT_LINE: &str = "\n                    ";
 const PEERS: &str = "each address is a peer of its own, whatever its id; after it joins or \
     restarts, it answers each probe at once, and responds to each SYNC request with no entries; \
     before that, it answers nothing, even if it sends";
+/// What a line leaves out of a peer's message.
+const ENVELOPE: &str = "by default, an envelope has protocolVersion 1, the node's cluster if any, \
+    the sender's id, address and `updated`, and as timestamp the sender's wall clock, which is the \
+    node's start time plus the elapsed time, plus the sender's `clock` if a line gives one";
+/// The most datagrams that are shown of the step that has failed.
+const MAX_SHOWN: usize = 3;
 
 /// How much of a sequence is put into words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,7 +36,11 @@ pub enum Detail {
 /// Returns the first lines of a sequence.
 pub(super) fn start(wall: Time, config: &Value) -> Vec<String> {
     let node = format!("the node starts at {wall} with {config}, and otherwise default settings");
-    vec![line(Mark::None, "0 ms", &node), line(Mark::None, "", PEERS)]
+    vec![
+        line(Mark::None, "0 ms", &node),
+        line(Mark::None, "", PEERS),
+        line(Mark::None, "", ENVELOPE),
+    ]
 }
 
 impl Player<'_, '_> {
@@ -45,6 +55,37 @@ impl Player<'_, '_> {
     pub(super) fn note_failure(&mut self, finding: &Finding) {
         if self.detail >= Detail::Actions {
             self.add_line(Mark::Failed, &format!("expect {}", finding.expected));
+        }
+    }
+
+    /// Adds what the actions do not show of the step that has failed: a tick or a peer's reply, and
+    /// the node's datagrams.
+    pub(super) fn note_failed_step(&mut self, input: &Input, response: &Response, depth: usize) {
+        if self.detail != Detail::Actions {
+            return;
+        }
+
+        match (input, self.delivered.last()) {
+            (Input::Tick, _) => self.add_line(Mark::None, "the node gets a tick"),
+            (Input::Datagram { .. }, Some(reply)) if depth > TOP_LEVEL => {
+                self.add_line(Mark::None, &reply.describe(None));
+            }
+            _ => {}
+        }
+        for (to, bytes) in response.sent.iter().take(MAX_SHOWN) {
+            self.add_line(Mark::None, &format!("the node sends to {to}: {}", beginning(bytes)));
+        }
+        if response.sent.len() > MAX_SHOWN {
+            let rest = response.sent.len() - MAX_SHOWN;
+            self.add_line(Mark::None, &format!("the node sends {rest} more at the same time"));
+        }
+    }
+
+    /// Corrects the line at `index`, whose wait has ended early together with the sequence.
+    pub(super) fn cut_wait(&mut self, index: usize, wait: &Action) {
+        let planned = self.describe(wait);
+        if let Some(line) = self.steps.get_mut(index) {
+            *line = line.replace(&planned, "time passes, with each tick that the node asks for");
         }
     }
 
@@ -80,8 +121,15 @@ impl Player<'_, '_> {
             }
             Action::Mute { peer, .. } => format!("{} responds to SYNC requests again", name(peer)),
             Action::Send(message) => {
-                let datagram = self.peers.compose(message, &self.model);
-                datagram.summarized().describe(message.oddity.as_ref())
+                let datagram = self.peers.compose(message, &self.model).summarized();
+                let sentence = datagram.describe(message.oddity.as_ref());
+                if self.peers.get(message.peer).is_up {
+                    return sentence;
+                }
+                // The sender may never have joined, and then no line has introduced it.
+                let [updated, timestamp] =
+                    ["updated", "timestamp"].map(|name| &datagram.message[name]);
+                format!("{sentence} (updated {updated}, timestamp {timestamp})")
             }
             Action::Replay { ago } => match self.earlier(*ago) {
                 Some(datagram) => format!("a duplicate arrives: {}", datagram.describe(None)),

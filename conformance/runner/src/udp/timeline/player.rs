@@ -105,7 +105,7 @@ fn play_from_first_datagram(
         hidden_wait: 0,
         drift: 0,
         last_input: 0,
-        checked: Mark { place: 0, time: 0 },
+        checked: Mark { place: 0, time: 0, reached: 0 },
         windows: Vec::new(),
         checks: 0,
         confirmed: 0,
@@ -295,9 +295,9 @@ impl Player<'_> {
 
         let waited = self.wait_for(expect, pending, at, within)?;
         self.postponed += waited;
-        self.note_checked(at + waited);
         let start = self.checked;
-        self.checked = Mark { place: self.stage.seen.len(), time: at + waited };
+        self.checked = self.mark(at + waited);
+        self.note_checked(self.checked.reached);
         self.add_window(expect.clone(), start, self.checked);
 
         if index >= self.first_checked_step && !(self.applies)(self.requirement_of(index)) {

@@ -305,8 +305,9 @@ impl Reading {
                 Some(state) => format!("{} to be {state}", subject.name()),
                 None => format!("{} to be {}", subject.name(), pattern::describe(wanted)),
             };
-            let actual =
-                invalid_item(subject, &evidence).unwrap_or_else(|| describe(subject, &possible));
+            let actual = invalid_item(subject, &evidence)
+                .or_else(|| hidden_registration(subject, &possible, &evidence))
+                .unwrap_or_else(|| describe(subject, &possible));
             return Observation::Contradicts { expected, actual, evidence };
         }
         if possible.iter().all(is_match) {
@@ -466,29 +467,51 @@ fn invalid_item(subject: &Subject, evidence: &[LoggedDatagram]) -> Option<String
     })
 }
 
+/// Says why readers do not see a registration that the node's SYNC response has, if that is so.
+fn hidden_registration(
+    subject: &Subject,
+    possible: &[Value],
+    evidence: &[LoggedDatagram],
+) -> Option<String> {
+    let (Subject::VisibleEntry(key), [Value::Null]) = (subject, possible) else { return None };
+    let datagram = sealed::readable(&evidence.first()?.bytes);
+    let sent: Value = serde_json::from_slice(&frame::text_of(&datagram).ok()?.1).ok()?;
+    let entry = &sent["data"]["localData"][key];
+    if entry["registered"] != true || entry["deleted"] == true {
+        return None;
+    }
+
+    let writer = entry["sourceNode"].as_str()?;
+    let item = sent["leases"].get(writer).map_or("absent".to_owned(), short);
+    Some(format!(
+        "the node's SYNC response has that registration, but its `leases` item for {writer:?} is \
+         {item}, which means that readers do not see the registration (MGP1-LEA-004)"
+    ))
+}
+
 /// Says what the node did, which is all that a peer knows. For a member, the first possible state
 /// and the number of states tell which arm of [`Reading::member_states`] has applied.
 fn describe(subject: &Subject, possible: &[Value]) -> String {
     let first = possible.first().unwrap_or(&Value::Null);
     match (subject, first["state"].as_str(), possible.len()) {
         (Subject::Member(_), Some("ALIVE"), 1) => {
-            "the node sends its heartbeat, as for an ALIVE member".to_owned()
+            "the node sends a heartbeat for that address, as for an ALIVE member".to_owned()
         }
         (Subject::Member(_), Some("ALIVE"), _) => {
-            "the node responds to its SYNC request, as for a live member".to_owned()
+            "the node responds to a SYNC request that the suite sends from that address, as for a live member".to_owned()
         }
         (Subject::Member(_), Some("SUSPECT"), 1) => {
-            "the node responds to its SYNC request but sends no heartbeat for it, as for a SUSPECT member".to_owned()
+            "the node responds to a SYNC request that the suite sends from that address, but sends no heartbeat for that address, as for a SUSPECT member".to_owned()
         }
         (Subject::Member(_), Some("SUSPECT"), _) => {
-            "the node sends no heartbeat for it, as for an address that is not ALIVE".to_owned()
+            "the node sends no heartbeat for that address, as for an address that is not ALIVE".to_owned()
         }
         (Subject::Member(_), ..) => {
-            "the node ignores its SYNC request, as for an address that is no verified member".to_owned()
+            "the node ignores a SYNC request that the suite sends from that address, as for an address that is no verified member".to_owned()
         }
         (Subject::MemberCount, ..) => format!("the node sends heartbeats for {first} of the timeline's addresses"),
         (Subject::VisibleEntry(_), ..) if first.is_null() => {
-            "a SYNC response by which readers see no entry".to_owned()
+            "the node's SYNC response has no entry that readers see".to_owned()
         }
         (Subject::EntryCount, ..) => format!("the node's SYNC responses have {first} in total"),
         _ if first.is_null() => "the node's SYNC response has no such entry".to_owned(),

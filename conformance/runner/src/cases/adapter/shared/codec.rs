@@ -81,9 +81,10 @@ pub(crate) fn check_key_file(rule: &str, text: &str, adapter: &mut dyn Adapter) 
         return Decoder::with_keys(&valid, WALL).check_accepts_a_ping(adapter);
     };
 
-    let refusal = encoded.clone().err().unwrap_or_default();
-    let encoded = expect(rule, "a datagram that is sealed with a key of this valid file")
-        .some(encoded.ok(), refusal)?;
+    let message = encoded.clone().err().unwrap_or_default();
+    let refusal = format!("the node refuses the file with the message: {message}");
+    let encoded =
+        expect(rule, "the node to accept this valid key file").some(encoded.ok(), refusal)?;
     let key_id = hex::encode(keys[0].id());
     let datagram = encoded["datagram"].as_str().unwrap_or_default();
     expect(rule, format!("a datagram with the key id {key_id}"))

@@ -24,10 +24,9 @@ impl<'a> Player<'a> {
     }
 
     /// Notes that the player is done with the expectations of the current step about the state.
-    pub(super) fn note_checked(&mut self, at: u64) {
-        let now = self.stage.now();
+    pub(super) fn note_checked(&mut self, at_ms: u64) {
         if let Some(step) = self.playback.steps.last_mut() {
-            step.checked_ms = Some(at.min(now));
+            step.checked_ms = Some(at_ms);
         }
     }
 
@@ -84,7 +83,7 @@ impl<'a> Player<'a> {
                 format!("at {} ms", period.end)
             }
             (None, Some(miss)) if miss.at_ms < now => {
-                format!("at {now} ms, {} ms after that was due", now - miss.at_ms)
+                format!("at {now} ms, in the last reading for this check")
             }
             (None, _) => format!("at {now} ms"),
         };

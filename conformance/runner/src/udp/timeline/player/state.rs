@@ -4,7 +4,7 @@
 
 use serde_json::{Value, json};
 
-use super::windows::{Mark, Window};
+use super::windows::Window;
 use super::{Player, SLACK};
 use crate::spec::fixtures::Expect;
 use crate::udp::timeline::eligibility::is_visible;
@@ -107,7 +107,7 @@ impl Player<'_> {
     /// `time`.
     fn is_sent(&self, expect: &Expect, time: u64) -> bool {
         let expect = Expect { sent: expect.sent.clone(), ..Expect::default() };
-        let end = Mark { place: self.stage.seen.len(), time };
+        let end = self.mark(time);
         self.check_window(&Window::between(self.step, expect, self.checked, end)).is_ok()
     }
 

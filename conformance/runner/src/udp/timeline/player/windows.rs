@@ -27,9 +27,12 @@ pub(super) struct Mark {
     pub(super) place: usize,
     /// The time of the script.
     pub(super) time: u64,
+    /// When the player really got there, which only reports use.
+    pub(super) reached: u64,
 }
 
 /// The datagrams that the patterns of one step are about.
+#[derive(Clone)]
 pub(super) struct Window {
     pub(super) step: usize,
     expect: Expect,
@@ -37,15 +40,28 @@ pub(super) struct Window {
     places: Range<usize>,
     /// The times of the script.
     pub(super) times: Range<u64>,
+    /// The times at which the player really reached the edges.
+    period: Range<u64>,
 }
 
 impl Window {
     pub(super) fn between(step: usize, expect: Expect, start: Mark, end: Mark) -> Self {
-        Self { step, expect, places: start.place..end.place, times: start.time..end.time }
+        Self {
+            step,
+            expect,
+            places: start.place..end.place,
+            times: start.time..end.time,
+            period: start.reached..end.reached,
+        }
     }
 }
 
 impl Player<'_> {
+    /// Returns an edge after all datagrams so far, for this time of the script.
+    pub(super) fn mark(&self, time: u64) -> Mark {
+        Mark { place: self.stage.seen.len(), time, reached: self.stage.now() }
+    }
+
     pub(super) fn add_window(&mut self, expect: Expect, start: Mark, end: Mark) {
         let has_patterns = !expect.sent.is_empty() || !expect.not_sent.is_empty();
         if self.step >= self.first_checked_step && has_patterns {
@@ -77,7 +93,7 @@ impl Player<'_> {
 
         let time = self.checked.time + self.stage.layout.probe_gap() + SLACK + self.slack_after();
         self.stage.wait_until(time);
-        let end = Mark { place: self.stage.seen.len(), time };
+        let end = self.mark(time);
         self.add_window(Expect { not_sent, ..Expect::default() }, self.checked, end);
     }
 
@@ -96,7 +112,7 @@ impl Player<'_> {
             self.checks += 1;
             if let Err(error) = self.check_window(&window) {
                 self.step = window.step;
-                self.failed_window = Some(self.period(&window));
+                self.failed_window = Some(window.period.clone());
                 self.note_failed_window(&window, &error);
                 return Err(
                     error.map_actual(|actual| format!("{actual}{}", self.nearest_miss(&window)))
@@ -110,15 +126,6 @@ impl Player<'_> {
         Ok(())
     }
 
-    /// Returns the times of a window as it was played. It lasts beyond its planned end until the
-    /// node has got the step's input, and has reacted to it.
-    fn period(&self, window: &Window) -> Range<u64> {
-        let input = self.playback.steps.get(window.step).map(|step| step.at_ms);
-        let seen = &self.stage.seen[window.places.clone()];
-        let reactions = seen.iter().filter(|seen| seen.is_reaction).map(|seen| seen.datagram.at);
-        window.times.start..reactions.chain(input).fold(window.times.end, u64::max)
-    }
-
     /// Notes which patterns of a window have held, and which one has failed with `error`.
     fn note_failed_window(&mut self, window: &Window, error: &CaseError) {
         for claim in Claim::all(&window.expect) {
@@ -129,20 +136,18 @@ impl Player<'_> {
                 }
                 _ => continue,
             };
-            let Window { step, places, times, .. } = window;
-            let alone =
-                Window { step: *step, expect, places: places.clone(), times: times.clone() };
+            let alone = Window { expect, ..window.clone() };
             if self.check_window(&alone).is_err() {
-                self.note_miss(self.period(window).end, error, |other| *other == claim);
+                self.note_miss(window.period.end, error, |other| *other == claim);
                 return;
             }
-            self.note_held(*step, |other| *other == claim);
+            self.note_held(window.step, |other| *other == claim);
         }
     }
 
     /// Matches a window's patterns against the node's datagrams.
     pub(super) fn check_window(&self, window: &Window) -> Result<(), CaseError> {
-        let Window { step, expect, places, times } = window;
+        let Window { step, expect, places, times, .. } = window;
         let after = self.slack_after();
         let surely = times.start + after..times.end.saturating_sub(SLACK);
         let possibly = times.start.saturating_sub(SLACK)..=times.end + after;
@@ -170,7 +175,7 @@ impl Player<'_> {
     fn nearest_miss(&self, window: &Window) -> String {
         let check = |pattern: &Value, places: Range<usize>, times: Range<u64>| {
             let expect = Expect { sent: vec![pattern.clone()], ..Expect::default() };
-            self.check_window(&Window { step: window.step, expect, places, times }).is_ok()
+            self.check_window(&Window { expect, places, times, ..window.clone() }).is_ok()
         };
         let Window { expect, places, times, .. } = window;
         let missed =
@@ -184,7 +189,7 @@ impl Player<'_> {
             (0..places.start).rfind(|place| check(&pattern, *place..place + 1, never.clone()));
         last.map_or_else(String::new, |place| {
             let at = self.stage.seen[place].datagram.at;
-            format!("; the last match before that period was sent at {at} ms")
+            format!("; the last match, at {at} ms, came before counting began")
         })
     }
 }

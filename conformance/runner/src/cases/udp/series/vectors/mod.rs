@@ -251,6 +251,11 @@ impl Vectors {
                 first.id
             ));
         }
+        sentences.push(
+            "The steps omit the PINGs whose pingId begins with `barrier-`, which only tell the \
+             suite when the node has handled a datagram."
+                .to_owned(),
+        );
         sentences.join(" ")
     }
 

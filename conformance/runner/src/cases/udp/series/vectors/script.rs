@@ -130,7 +130,8 @@ impl UdpScript for Decode {
 impl UdpScript for Merge {
     fn inputs(&self) -> Vec<String> {
         let mut inputs = vec![
-            "T is the current time, and each key but \"\" gets a suffix that makes it new"
+            "T is the wall clock when the vector begins, and each key but \"\" gets a suffix that makes \
+             it new; digests depend on both, so the winner of a tie can differ between runs"
                 .to_owned(),
         ];
         for entries in &self.local_data {
