@@ -13,7 +13,7 @@ impl<'a> Cluster<'a> {
     pub fn joined(adapter: &'a mut dyn Adapter, setup: Setup) -> Result<Self, CaseError> {
         let mut cluster = Self::new(adapter, setup)?;
         cluster.run_for(Micros::seconds(1))?;
-        cluster.expect_all_alive("after the start")?;
+        cluster.expect_all_alive("after the first second")?;
         Ok(cluster)
     }
 

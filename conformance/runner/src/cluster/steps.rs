@@ -119,7 +119,7 @@ impl Cluster<'_> {
             Some(last) if last.writes > SINGLE_WRITES => {
                 last.writes += 1;
                 let further = last.writes - SINGLE_WRITES;
-                last.text = format!("{further} further writes or deletions; in the last, {text}");
+                last.text = format!("{further} further changes of entries; in the last, {text}");
                 journal::with(|journal| journal.amend(last.text.clone()));
             }
             _ => {

@@ -10,6 +10,8 @@ use crate::verdict::{Direction, LoggedDatagram};
 
 /// The characters that are shown of a message's `type`. Every valid type is shorter.
 const MAX_TYPE: usize = 20;
+/// The reason for an invalid message without `protocolVersion` depends on its receiver's settings.
+const BY_SETTING: &str = "version.unsupported, or legacy.invalid if version 0 is enabled";
 
 /// Formats a line such as `1203 ms  sent to  127.0.0.1:9001  zlib 312 B  {"data":…}`, from the
 /// implementation's point of view.
@@ -87,6 +89,11 @@ impl Reading {
             Decoded::Rejected { reason } => match oracle::decode_legacy(&readable) {
                 // A message of version 1 that only lacks its `protocolVersion` has an `address`.
                 legacy @ Decoded::Accepted { .. } if !has_address(bytes) => Self::Version0(legacy),
+                Decoded::Rejected { reason: "legacy.invalid" }
+                    if reason == "version.unsupported" =>
+                {
+                    Self::Rejected(BY_SETTING)
+                }
                 _ => Self::Rejected(reason),
             },
             message => Self::Message(message),

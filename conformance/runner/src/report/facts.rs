@@ -18,6 +18,9 @@ pub type Fact = (&'static str, String);
 /// The number of characters to which the summary of another attempt is shortened.
 const MAX_SUMMARY: usize = 300;
 
+/// A node keeps running after a check has failed, and test cases can share a node.
+const LOG_SCOPE: &str = "(these lines can be from after the failure, or from other checks)";
+
 /// How much room a report has for one outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
@@ -282,7 +285,13 @@ fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         clip(&end, usize::MAX, depth.pick([150, 400, usize::MAX]))
     };
 
-    let mut facts = Vec::from_iter(outcome.log.as_deref().map(|log| ("node log", end(log))));
+    let mut own = outcome.log.as_deref().map(end).unwrap_or_default();
+    let has_outlived_failure = matches!(outcome.verdict, Verdict::Fail(_)) && !outcome.has_crashed;
+    if has_outlived_failure && depth == Depth::Normal && !own.is_empty() {
+        own = format!("{own}\n{LOG_SCOPE}");
+    }
+
+    let mut facts = vec![("node log", own)];
     if let Some(cluster) = &outcome.cluster
         && count > 0
     {
@@ -362,7 +371,8 @@ mod tests {
     fn the_node_log_has_the_error_above_its_last_frames() {
         let log = Some("boom\n 1\n 2\n 3\n 4\n 5\n 6\n 7".to_owned());
         let outcome = Outcome { log, ..Verdict::fail("MGP1-LIV-001", "x", "y").into() };
-        assert_eq!(fact(&outcome, "node log").unwrap(), "boom\n 1\n…\n 4\n 5\n 6\n 7");
+        let expected = format!("boom\n 1\n…\n 4\n 5\n 6\n 7\n{LOG_SCOPE}");
+        assert_eq!(fact(&outcome, "node log").unwrap(), expected);
     }
 
     fn failure(id: &str, violation: Violation) -> Outcome {

@@ -66,8 +66,21 @@ fn check_text(adapter: &mut dyn Adapter, message: &Value, path: &str, text: &[u8
     let (before, after) = message.split_once(&json!(MARK).to_string()).unwrap_or_default();
     let datagram = [before.as_bytes(), text, after.as_bytes()].concat();
 
-    let what = format!("{} at {path}", text.escape_ascii());
+    let what = format!("{} at {path}", printable(text));
     check_decoding(adapter, "MGP1-JSN-008", &datagram, &what)
+}
+
+/// Shows printable ASCII unchanged, so that JSON escapes stay as they were sent, and other bytes as
+/// `<0xff>`.
+fn printable(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for &byte in bytes {
+        match byte {
+            b' '..=b'~' => text.push(char::from(byte)),
+            _ => text.push_str(&format!("<{byte:#04x}>")),
+        }
+    }
+    text
 }
 
 /// All punctuation, the controls around white space, and the ends of the digits, of the letters and

@@ -97,10 +97,7 @@ fn slowdown(wanted: &NodeSettings, node: &Node) -> String {
     let has_effect = wanted.exact_timing.is_none() && node.timing.gossip_interval == interval;
     match interval.checked_div(wanted.gossip_interval_ms) {
         Some(factor @ 2..) if has_effect => {
-            format!(
-                " (slowed down {factor} times for a busy machine or a retry; the case's description \
-                 has the times before that)"
-            )
+            format!(" (slowed down {factor} times for a busy machine or a retry)")
         }
         _ => String::new(),
     }

@@ -513,6 +513,11 @@ fn describe(subject: &Subject, possible: &[Value]) -> String {
         (Subject::VisibleEntry(_), ..) if first.is_null() => {
             "the node's SYNC response has no entry that readers see".to_owned()
         }
+        (Subject::VisibleEntry(_), ..) if first["registered"] == true => format!(
+            "the node's SYNC response has {}, and the suite infers from that response, including its `leases`, that readers see the registration",
+            short(first)
+        ),
+        (Subject::VisibleEntry(_), ..) => format!("the node's SYNC response has {}", short(first)),
         (Subject::EntryCount, ..) => format!("the node's SYNC responses have {first} in total"),
         _ if first.is_null() => "the node's SYNC response has no such entry".to_owned(),
         _ => short(first),

@@ -101,6 +101,15 @@ impl CodecScript for Legacy {
     }
 }
 
+/// Counts and measures the entries of a message that has several, because a report may cut them.
+fn entry_sizes(message: &Value) -> Option<String> {
+    let entries = message["data"]["localData"].as_object().filter(|entries| entries.len() > 1)?;
+    let sizes = entries.values().map(|entry| entry["value"].to_string().len());
+    let (least, most) = (sizes.clone().min()?, sizes.max()?);
+    let each = if least == most { most.to_string() } else { format!("{least} to {most}") };
+    Some(format!("it has {} entries, each with a value of {each} bytes as JSON", entries.len()))
+}
+
 impl CodecScript for Encode {
     fn inputs(&self) -> Vec<String> {
         let Self { message, keys: key_file, wall, expect: _ } = self;
@@ -108,7 +117,8 @@ impl CodecScript for Encode {
         let meaning = values::json(message, None);
 
         let mut inputs = Vec::from_iter(keys("encoder", key_file.as_deref(), *wall));
-        inputs.push(format!("the encoder gets a meaning of {size} bytes as JSON: {meaning}"));
+        inputs.push(format!("the encoder gets this message ({size} bytes as JSON): {meaning}"));
+        inputs.extend(entry_sizes(message));
         inputs
     }
 

@@ -206,7 +206,10 @@ impl<'a> Watched<'a> {
         self.misses_in_a_row = if is_alive { 0 } else { self.misses_in_a_row + 1 };
 
         let after = answer.sent_at().saturating_sub(started);
-        let actual = format!("no recent heartbeat of {} after {after} ms", self.peer.address());
+        let actual = format!(
+            "no recent heartbeat of {}, {after} ms after the suite began to watch it",
+            self.peer.address()
+        );
         expect("MGP1-LIV-011", format!("a member {} to be still ALIVE", self.sign))
             .showing(answer)
             .observed_if(is_alive)

@@ -72,5 +72,5 @@ pub(crate) fn check_was_not_pinged(
     expect(requirement, format!("{} to stay a member after {after}", member.address()))
         .showing(&member.last_sent())
         .showing(&ping)
-        .that(ping.is_none(), "a PING to it, as to a DEAD member")
+        .that(ping.is_none(), "a PING to it at some time since it joined, as to a DEAD member")
 }

@@ -65,6 +65,10 @@ fn introduction(node: &Node) -> String {
     )
 }
 
+/// The step that shows that the node still answers after a vector's datagram.
+const CONTROL_PING: &str = "p1 sends a valid PING with another pingId; the node must answer it, \
+                            but that PONG does not count as a reply to the datagram above";
+
 impl UdpScript for Decode {
     fn inputs(&self) -> Vec<String> {
         let datagram = values::datagram(&self.datagram, None, None);
@@ -73,10 +77,10 @@ impl UdpScript for Decode {
             Treatment::Withheld => {
                 vec![sends("nothing is sent, because the node would probe another host after")]
             }
-            Treatment::Probe => vec![sends("p1 sends"), "p1 sends a PING".to_owned()],
+            Treatment::Probe => vec![sends("p1 sends"), CONTROL_PING.to_owned()],
             Treatment::ProbeWithEntries { .. } => vec![
                 sends("p1 sends"),
-                "p1 sends a PING".to_owned(),
+                CONTROL_PING.to_owned(),
                 "p1 sends that datagram again, with its real address, and with a recent time in \
                  place of 1760000000000 after \"localData\", except in `updated`"
                     .to_owned(),
