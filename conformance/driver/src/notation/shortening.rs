@@ -1,6 +1,7 @@
 //! Shortens a long script, so that a failure fits on a screen.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use super::{Mark, line};
 
@@ -11,6 +12,9 @@ const MAX_LINES: usize = 20;
 const MAX_START_LINES: usize = 10;
 /// The lines at the end that always remain.
 const LAST_LINES: usize = 10;
+/// The earlier steps that remain because they name what the failed expectation names. More would
+/// leave too little room for the steps that set the situation up.
+const STEPS_OF_SUBJECT: usize = 2;
 /// The fewest similar groups of lines that are folded. Folding three would save no line.
 const MIN_REPEATS: usize = 4;
 /// The most lines in a group that repeats, such as two inputs and an expectation.
@@ -175,8 +179,9 @@ fn without_earlier_expectations(mut rows: Vec<Row>, whole: &str) -> Vec<Row> {
     [kept, last].concat()
 }
 
-/// Of the steps before the last lines, keeps the first of each kind, and then those whose kind is
-/// rarest in `all`, because a rare step is more likely to matter than routine.
+/// Of the steps before the last lines, keeps the latest about the failure's subject, the first of
+/// each kind, and then those whose kind is rarest in `all`, because a rare step is more likely to
+/// matter than routine.
 fn without_common_steps(mut rows: Vec<Row>, all: &[Row], whole: &str) -> Vec<Row> {
     let last = rows.split_off(rows.len() - LAST_LINES);
     let mut frequencies: BTreeMap<String, usize> = BTreeMap::new();
@@ -186,9 +191,14 @@ fn without_common_steps(mut rows: Vec<Row>, all: &[Row], whole: &str) -> Vec<Row
 
     let shapes = Vec::from_iter(rows.iter().map(Row::shape));
     let mut chosen = Vec::from_iter((0..rows.len()).filter(|index| !rows[*index].is_gap()));
+    let subjects = subjects_of_failure(&last);
+    let names_subject = |index: &usize| subjects.iter().any(|it| rows[*index].text.contains(it));
+    let about_subject =
+        Vec::from_iter(chosen.iter().copied().rev().filter(names_subject).take(STEPS_OF_SUBJECT));
     chosen.sort_by_cached_key(|index| {
         let shape = &shapes[*index];
-        shapes[..*index].contains(shape).then(|| frequencies[shape])
+        let frequency = shapes[..*index].contains(shape).then(|| frequencies[shape]);
+        (!about_subject.contains(index), frequency)
     });
     chosen.truncate(MAX_LINES - LAST_LINES - 1);
 
@@ -198,6 +208,18 @@ fn without_common_steps(mut rows: Vec<Row>, all: &[Row], whole: &str) -> Vec<Row
     }
     kept.push(Row::gap(&dropped, EARLIER, whole));
     [kept, last].concat()
+}
+
+/// Returns the quoted strings, such as keys, and the addresses in the expectation that failed.
+fn subjects_of_failure(rows: &[Row]) -> Vec<String> {
+    let mut subjects = Vec::new();
+    for row in rows {
+        let Some((Mark::Failed, _, sentence)) = columns(&row.text) else { continue };
+        subjects.extend(sentence.split('"').skip(1).step_by(2).map(|text| format!("\"{text}\"")));
+        let addresses = sentence.split([' ', ',']).filter(|it| it.parse::<SocketAddr>().is_ok());
+        subjects.extend(addresses.map(str::to_owned));
+    }
+    subjects
 }
 
 /// Returns the lines. A line gets its time if the line that showed this time was dropped.
@@ -329,6 +351,18 @@ mod tests {
     /// Returns a sentence that is unlike that of any other number.
     fn unique(number: u64) -> String {
         "x".repeat(usize::try_from(number).unwrap())
+    }
+
+    #[test]
+    fn the_last_step_that_names_the_key_of_the_failure_remains() {
+        let keys = ('a'..='z').chain('A'..='Z');
+        let mut script =
+            Vec::from_iter(keys.map(|key| line(Mark::None, "", &format!("p1 writes \"{key}\""))));
+        script.push(line(Mark::Failed, "", "expect that \"z\" is stored"));
+
+        let text = shorten(&script, "`explain` shows").join("\n");
+        assert!(text.contains("p1 writes \"z\""), "{text}");
+        assert!(!text.contains("p1 writes \"y\""), "{text}");
     }
 
     #[test]
