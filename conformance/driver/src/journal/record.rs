@@ -442,7 +442,10 @@ impl Record {
     /// Puts the steps into words, up to the expectation that has failed, if that is known.
     fn steps(&self, miss: Option<Miss>) -> Vec<Step> {
         let run = &self.run;
-        let tolerance = if matches!(self.clock, Clock::Virtual(_)) { 0 } else { SENDING_TIME_MS };
+        let tolerance = match self.clock {
+            Clock::Virtual(_) | Clock::Absent => 0,
+            Clock::Real(_) | Clock::Stopped(_) => SENDING_TIME_MS,
+        };
         let mut senders = Senders::new(&run.participants, run.epoch, tolerance);
         let mut entries = self.shown_entries(miss);
         let read_backs = drop_early_read_backs(&mut entries);
