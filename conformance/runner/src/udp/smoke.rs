@@ -61,7 +61,7 @@ fn start_problem(why: String) -> Problem {
     )
 }
 
-/// Works like [`check`], but reports no warnings.
+/// Runs the steps of `smoke` on a node, but reports no warnings.
 pub fn wire(launcher: &dyn Launcher, report: &mut dyn FnMut(&SmokeStep)) -> Result<(), SmokeStep> {
     check(launcher, &[], Steps::new(report))
 }
