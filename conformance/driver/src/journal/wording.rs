@@ -23,7 +23,7 @@ pub(super) fn abbreviate(sentence: &str, epoch: Option<u64>) -> String {
     values::text(&replace_spans(sentence, |it| it.is_ascii_alphanumeric() || it == '.', relative))
 }
 
-/// Replaces each longest span of matching characters for which `replacement` has a text.
+/// Replaces each run of matching characters, unless `replacement` returns `None` for it.
 fn replace_spans(
     text: &str,
     matches: impl Fn(char) -> bool,

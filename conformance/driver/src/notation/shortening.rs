@@ -276,7 +276,7 @@ fn is_delimiter(symbol: &str) -> bool {
     matches!(symbol, "\"" | " ")
 }
 
-/// Splits a text into characters and whole abbreviations, so that no cut goes through `«…»`.
+/// Splits a string into characters and whole abbreviations, so that truncation never splits `«…»`.
 fn symbols(text: &str) -> Vec<&str> {
     let mut symbols = Vec::new();
     let mut rest = text;
@@ -288,7 +288,7 @@ fn symbols(text: &str) -> Vec<&str> {
     symbols
 }
 
-/// Returns the bytes of the abbreviation with which a text begins. It can contain another one.
+/// Returns the length in bytes of the abbreviation that starts a string. Abbreviations can nest.
 fn abbreviation_length(text: &str) -> Option<usize> {
     let mut depth = 0_usize;
     for (index, character) in text.char_indices().take(MAX_WORD) {

@@ -75,7 +75,7 @@ pub fn string(text: &str) -> String {
     json(&Value::from(text), None)
 }
 
-/// Returns a text with names for what a terminal would hide, and counts for long repetitions.
+/// Replaces invisible characters with their names, and long repetitions with counts.
 pub fn text(text: &str) -> String {
     visible(text.as_bytes())
 }

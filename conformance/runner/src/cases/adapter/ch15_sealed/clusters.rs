@@ -71,7 +71,7 @@ impl<'a> BusyCluster<'a> {
 
 fn enable() -> Case {
     /// The longest wait for a restarted node to be synchronized, which takes about one
-    /// `syncInterval`. Reaching this limit is no failure.
+    /// `syncInterval`. Reaching this limit is not a failure.
     const SYNC_SECONDS: u64 = 12;
 
     let case = declare(
