@@ -43,6 +43,12 @@ pub(super) enum Priority {
 
 impl Priority {
     /// Classifies a frame, given the `run` of the verified member at its source.
+    ///
+    /// The probes of a member that has restarted at the same address wait behind its previous run's
+    /// writes. The new run therefore gets no answer for up to [`EXPIRY`], and this node can list it
+    /// as DEAD meanwhile. There is no `verified_run` if NAT has changed the source, or if the member
+    /// lacks the `networks` profile. Its probes are then answered at once, and its previous run's
+    /// remaining writes are ignored.
     pub(super) fn of(frame: &[u8], verified_run: Option<&str>, is_loaded: bool) -> Self {
         let priority = if mentions_ping_id(frame) {
             Self::Urgent

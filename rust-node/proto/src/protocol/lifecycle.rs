@@ -91,6 +91,14 @@ pub(super) enum Contacts {
 }
 
 /// How far this node is with loading the entries and the member list of its cluster.
+///
+/// No message says whether a peer has all entries, so a ready node is sure to have only what its
+/// donors had. For example, it is ready too early in these cases:
+///
+/// - Its only seed has just restarted without a state directory, and knows no other member yet.
+/// - Its first donor was still loading, and no further exchange finished in the time that
+///   [`may_wait_for`](Self::may_wait_for) allows.
+/// - Its donor was cut off, or lacks the `anti-entropy` profile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bootstrap {
     /// No exchange has been completed yet.
@@ -183,7 +191,8 @@ impl Bootstrap {
     }
 
     /// A discovering node's oldest donor, if even that donor started so recently that it may not
-    /// have finished its own initial sync.
+    /// have finished its own initial sync. By default, that means less than 100 seconds before this
+    /// node, so a donor that loads for longer goes unnoticed.
     pub(super) fn young_donor(self, parameters: &Parameters) -> Option<Donor> {
         let Self::Discovering { oldest_donor, .. } = self else {
             return None;

@@ -230,7 +230,9 @@ impl Store {
         if is_kept { Ok(Merged::New) } else { Err(Reason::EntryCapacity) }
     }
 
-    /// Whether a received entry replaces the entry that is held for its key.
+    /// Whether a received entry replaces the entry that is held for its key. Timestamps come from
+    /// the writers' clocks, so of two concurrent writes, the one from the faster clock has the
+    /// advantage.
     fn wins(&self, entry: &Arc<Entry>, wall: Wall) -> bool {
         let Some(held) = self.get(&entry.key) else {
             return true;

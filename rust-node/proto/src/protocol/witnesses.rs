@@ -8,9 +8,16 @@
 //! - sending a SYNC request with this node's digest for its digit;
 //! - leaving its digit out of a SYNC response, although the peer has entries there.
 //!
-//! A response does not name its request, and can be late or a duplicate. So it confirms only
-//! entries that every request has covered, which are those that this node held at its first
-//! request to that address.
+//! The first three are proof even if they arrive late or twice. A response does not name its
+//! request, and can be late or a duplicate. So it confirms only entries that every request has
+//! covered, which are those that this node held at its first request to that address. This assumes
+//! that an address leads to the peer that advertises it, and that the peer's clock is not set back
+//! while the response is in flight.
+//!
+//! A node that gets no proof in time warns at its stop, even if its peers have every entry. For
+//! that it is enough to stop right after restoring 2,000 values of 500 bytes. Half a minute later,
+//! the peers' regular SYNC requests have usually confirmed them, unless the peers lack the
+//! `anti-entropy` profile.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

@@ -115,6 +115,10 @@ impl Machine {
 
     /// Whether a member that has just answered may hold entries that no other member has. `before`
     /// is its state before the answer.
+    ///
+    /// A SUSPECT member that a relayed heartbeat revives is already ALIVE at its next answer. It is
+    /// therefore not queued for an exchange, even if it is the oldest member, and this node can
+    /// become ready without that member's entries.
     pub(super) fn may_have_more_entries(&self, member: SocketAddr, before: Option<State>) -> bool {
         match before {
             Some(State::Alive) => false,
@@ -147,7 +151,8 @@ impl Machine {
     }
 
     /// The oldest ALIVE member, if it is older than all donors and those donors may have been
-    /// loading.
+    /// loading. A wrong clock can make a loading donor seem to be the oldest member, and this node
+    /// is then ready too early.
     fn better_donor(&self) -> Option<SocketAddr> {
         let donor = self.bootstrap.young_donor(&self.config.parameters)?;
 
@@ -169,6 +174,10 @@ impl Machine {
     }
 
     /// Whether to wait for the exchange of MGP1-REC-014, or for the exchange that replaces it.
+    ///
+    /// If the exchange with the oldest member fails, its replacement has a random partner, which
+    /// may be loading too. This node is then ready too early. The same holds if the very first
+    /// exchange, with the oldest member, failed and the next partner was loading.
     pub(super) fn awaits_entries(&self) -> bool {
         let activity = self.sync.activity(self.now.mono);
         self.bootstrap.may_wait_for(activity, &self.config.parameters, self.now.mono)
