@@ -440,6 +440,8 @@ mod tests {
     #[test]
     fn the_examples_of_the_reference_form_a_valid_file() {
         let blocks = REFERENCE.split("```toml").skip(1).filter_map(|rest| rest.split("```").next());
+        // A recipe replaces `wire`, so `tests/docs` runs the recipes one by one.
+        let blocks = blocks.filter(|block| !block.starts_with("\nwire ="));
         let implementation = parsed(&blocks.collect::<String>()).unwrap();
         assert!(implementation.wire_command.is_some());
         assert!(!implementation.known_failures.is_empty());
