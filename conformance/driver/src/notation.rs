@@ -37,7 +37,7 @@ pub fn lines(steps: &[Step]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut shown_time = None;
     for step in steps {
-        let new_time = step.at_ms.filter(|_| step.at_ms != shown_time);
+        let new_time = if step.at_ms == shown_time { None } else { step.at_ms };
         shown_time = step.at_ms.or(shown_time);
 
         let time = new_time.map(|ms| format!("{ms} ms")).unwrap_or_default();

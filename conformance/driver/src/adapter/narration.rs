@@ -82,7 +82,9 @@ impl Narrator {
     fn note_clocks(&mut self, wall: u64, mono: u64) {
         // A timer that is due at once runs a millisecond later.
         let due = self.wake.take_if(|wake| (*wake).max(self.mono + 1) < mono);
-        if let Some(due) = due.filter(|_| !self.has_left) {
+        if let Some(due) = due
+            && !self.has_left
+        {
             self.journal.note(format!(
                 "the node is paused until {mono} ms, so it gets no tick for its timer at {due} ms"
             ));

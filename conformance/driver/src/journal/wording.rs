@@ -16,7 +16,10 @@ const MIN_SECRET_DIGITS: usize = 32;
 /// Writes timestamps as `T+150` if `T` is given, and the rest as [`values::text`] does.
 pub(super) fn abbreviate(sentence: &str, epoch: Option<u64>) -> String {
     let relative = |word: &str| {
-        let number: u64 = word.parse().ok().filter(|_| word.len() == WALL_DIGITS)?;
+        if word.len() != WALL_DIGITS {
+            return None;
+        }
+        let number: u64 = word.parse().ok()?;
         let epoch = epoch.filter(|epoch| epoch.abs_diff(number) < NEAR_EPOCH_MS)?;
         Some(values::timestamp(number, epoch))
     };

@@ -55,7 +55,8 @@ fn compact(value: &Value, t: Option<u64>) -> String {
 /// Returns fields of an object that all have the same value.
 fn shared_field(fields: &[(&String, &Value)], t: Option<u64>) -> String {
     let (name, value) = fields[0];
-    let value = compact(value, t.filter(|_| name != "value"));
+    let t = if name == "value" { None } else { t };
+    let value = compact(value, t);
     let names =
         Vec::from_iter(fields.iter().map(|(name, _)| Value::from(name.as_str()).to_string()))
             .join(",");

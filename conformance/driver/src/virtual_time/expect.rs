@@ -18,7 +18,8 @@ impl TimelineRunner<'_> {
         let claims = Claim::all(expect);
         let sent = std::mem::take(&mut self.sent);
         let has_patterns = !expect.sent.is_empty() || !expect.not_sent.is_empty();
-        let sightings = Vec::from_iter(sent.iter().filter(|_| has_patterns).map(Sighting::exact));
+        let sightings =
+            if has_patterns { sent.iter().map(Sighting::exact).collect() } else { Vec::new() };
 
         let mut held = 0;
         let result = claims.iter().try_for_each(|claim| {

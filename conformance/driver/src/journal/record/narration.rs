@@ -126,7 +126,8 @@ impl Record {
 
     fn timed_steps(&self, entries: &[&Entry], senders: &mut Senders<'_>) -> Vec<Step> {
         let run = &self.run;
-        let mut after_gap = run.last.front().filter(|_| run.omitted > 0).map(|entry| entry.number);
+        let mut after_gap =
+            if run.omitted > 0 { run.last.front().map(|entry| entry.number) } else { None };
 
         let mut steps: Vec<Step> = Vec::new();
         for Entry { number, at_ms, event } in entries {

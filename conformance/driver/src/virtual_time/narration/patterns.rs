@@ -30,8 +30,11 @@ impl Narrator<'_> {
             Some((name, _)) if name == "$any" => "present".to_owned(),
             Some((name, bound)) if name.starts_with('$') => {
                 let comparison = COMPARISONS.iter().find(|(operator, _)| operator == name);
-                let words = comparison.filter(|_| fields.len() == 1).map(|(_, words)| *words);
-                format!("{} {}", words.unwrap_or(values::UNKNOWN), self.json(bound))
+                let words = match comparison {
+                    Some((_, words)) if fields.len() == 1 => *words,
+                    _ => values::UNKNOWN,
+                };
+                format!("{words} {}", self.json(bound))
             }
             Some(_) => format!("an object where {}", self.clauses(&pattern::conditions(wanted))),
         }

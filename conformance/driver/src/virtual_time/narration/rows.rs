@@ -110,7 +110,7 @@ pub(super) fn lines(rows: &[Row]) -> Vec<String> {
     let mut lines = Vec::new();
     let mut shown_time = None;
     for row in rows {
-        let new_time = row.at.filter(|_| row.at != shown_time);
+        let new_time = if row.at == shown_time { None } else { row.at };
         shown_time = row.at.or(shown_time);
 
         let time = new_time.map(|at| at.to_string()).unwrap_or_default();
