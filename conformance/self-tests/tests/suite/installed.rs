@@ -5,7 +5,7 @@ use std::process::Command;
 
 use conformance::implementation::test_paths::{in_checkout, scratch_directory, suite_binary};
 
-use crate::python::python;
+use crate::python::{WRONG_ADAPTER, python};
 
 /// Puts the suite alone into a new directory, and returns a command that this Cargo has not started.
 fn suite_in(directory: &Path) -> Command {
@@ -98,15 +98,6 @@ fn cargo_in_a_linked_checkout_gives_any_binary_the_python_node() {
     suite.env("CARGO_MANIFEST_DIR", link.join("conformance"));
     assert!(finds_the_python_node(suite));
 }
-
-/// Gives the wrong reason for a duplicate field.
-const WRONG_ADAPTER: &str = r#"
-import adapter, sys
-class Output:
-    def write(self, line): sys.stdout.buffer.write(line.replace(b'"json.duplicate"', b'"json.syntax"'))
-    def flush(self): sys.stdout.flush()
-adapter.serve(sys.stdin.buffer, Output())
-"#;
 
 #[test]
 fn an_installed_suite_names_itself_to_replay_a_python_node_under_the_cargo_of_another_project() {

@@ -7,6 +7,15 @@ use conformance::implementation::command::quote;
 use conformance::implementation::reference::{python_executable, python_packages};
 use conformance::implementation::test_paths::in_checkout;
 
+/// A script for the Python adapter that gives the wrong reason for a duplicate field.
+pub const WRONG_ADAPTER: &str = r#"
+import adapter, sys
+class Output:
+    def write(self, line): sys.stdout.buffer.write(line.replace(b'"json.duplicate"', b'"json.syntax"'))
+    def flush(self): sys.stdout.flush()
+adapter.serve(sys.stdin.buffer, Output())
+"#;
+
 /// Returns the command line that runs these arguments with the interpreter that the suite chose.
 pub fn python(arguments: &str) -> String {
     // The test harness names a thread after its test, unless all tests share the main thread.

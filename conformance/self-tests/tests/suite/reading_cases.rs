@@ -8,7 +8,7 @@ use conformance::implementation::test_paths::{in_checkout, suite_binary};
 use serde_json::Value;
 
 use crate::assert_none;
-use crate::python::python;
+use crate::python::{WRONG_ADAPTER, python};
 
 fn suite(arguments: &[&str]) -> Output {
     let mut command = Command::new(suite_binary());
@@ -61,15 +61,6 @@ fn explain_prints_the_description_of_a_rust_case_with_its_file() {
     assert!(text.contains(&description), "{text}");
     assert!(text.contains("ch02_framing.rs:"), "{text}");
 }
-
-/// Gives the wrong reason for a duplicate field.
-const WRONG_ADAPTER: &str = r#"
-import adapter, sys
-class Output:
-    def write(self, line): sys.stdout.buffer.write(line.replace(b'"json.duplicate"', b'"json.syntax"'))
-    def flush(self): sys.stdout.flush()
-adapter.serve(sys.stdin.buffer, Output())
-"#;
 
 #[test]
 fn explain_prints_the_failure_of_a_python_adapter() {
