@@ -25,7 +25,7 @@ const LAST_ACTIONS: usize = 300;
 const LAST_EXPECTATIONS: usize = 10;
 /// How many different reads can take turns in a loop that still gets one step for each of them.
 const READS_IN_A_LOOP: usize = 4;
-/// The most actions in a round of a waiting loop that is folded. A longer round does more than poll.
+/// The most actions in a folded round of a waiting loop. A longer round does more than poll.
 const MAX_ROUND: usize = 20;
 /// How far apart the actions of several peers may be to share a step in real time. This is half of
 /// the shortest usual `gossipInterval`, and time enough for a few peers to join.
@@ -340,8 +340,8 @@ impl Journal {
         self.lock().steps(None)
     }
 
-    /// Gives a violation the steps that led to it, unless it has a whole script. Any other steps that
-    /// it has become notes.
+    /// Gives a violation the steps that led to it, unless it has a whole script. Any other steps
+    /// that it has become notes.
     pub fn explain(&self, violation: &mut Violation) {
         let failed = notation::line(Mark::Failed, "", "");
         if violation.steps.iter().any(|line| line.starts_with(failed.trim_end())) {

@@ -1,6 +1,6 @@
 //! What a player notes while it plays a timeline, so that a report can show the real course.
 //!
-//! A playback has only numbers and addresses as long as the node passes, so it costs almost nothing.
+//! A playback has only numbers and addresses while the node passes, so it costs almost nothing.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

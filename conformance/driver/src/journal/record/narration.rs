@@ -7,8 +7,8 @@ use crate::journal::wording::{abbreviate, list};
 use crate::notation::{Mark, Step};
 use crate::verdict::Violation;
 
-/// The actions beyond which a report shortens a case. It keeps the last lines, which are then needed
-/// for inputs, so such a case shows fewer expectations that held.
+/// The actions beyond which a report shortens a case. It keeps the last lines, which are then
+/// needed for inputs, so such a case shows fewer expectations that held.
 pub(super) const LONG_CASE: usize = 18;
 const EXPECTATIONS_OF_LONG_CASE: usize = 2;
 /// The last entries of a long case among which its read-backs are shown, because the expectation

@@ -1,4 +1,5 @@
-//! Puts the [patterns](crate::oracle::pattern) of a vector into words, with timestamps relative to T.
+//! Puts the [patterns](crate::oracle::pattern) of a vector into words. Timestamps are relative
+//! to T.
 
 use serde_json::Value;
 

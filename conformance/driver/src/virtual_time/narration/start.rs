@@ -1,4 +1,5 @@
-//! The first lines of a script: the node, its settings, its peers, and what the player does by itself.
+//! The first lines of a script: the node, its settings, its peers, and what the player does
+//! by itself.
 
 use std::net::SocketAddr;
 

@@ -63,7 +63,7 @@ fn variables(listing: &str) -> BTreeMap<&str, &str> {
 
 #[test]
 fn the_action_leaves_the_environment_of_the_job_unchanged() {
-    // The job uses each word of the action as a variable, apart from the action's and the shell's own.
+    // The job uses each word of the action as a variable, except the action's and the shell's own.
     let sources = read_from_checkout("action.yml") + &read_from_checkout(".github/action/run.sh");
     let words = sources.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
     let names = words

@@ -16,7 +16,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Only JDK 21 to 23 can show these deadlocks, because later JDKs let a virtual thread leave its carrier in a monitor. */
+/** Only JDK 21 to 23 can show these deadlocks. Later JDKs let a virtual thread leave its carrier in a monitor. */
 class VirtualThreadsTest {
     @TempDir
     private Path folder;
