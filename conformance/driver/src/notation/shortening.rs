@@ -202,7 +202,8 @@ fn without_common_steps(mut rows: Vec<Row>, all: &[Row], whole: &str) -> Vec<Row
     });
     chosen.truncate(MAX_LINES - LAST_LINES - 1);
 
-    let (mut kept, mut dropped) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut dropped = Vec::new();
     for (index, row) in rows.into_iter().enumerate() {
         if chosen.contains(&index) { kept.push(row) } else { dropped.push(row) }
     }

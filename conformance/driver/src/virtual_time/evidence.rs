@@ -116,7 +116,8 @@ mod tests {
 
         assert_eq!(add_triggers(&mut evidence, &inputs), 1);
         let shown = Vec::from_iter(evidence.iter().map(|it| (it.at_ms, it.direction)));
-        let (got, sent) = (Direction::Received, Direction::Sent);
+        let got = Direction::Received;
+        let sent = Direction::Sent;
         assert_eq!(shown, [(5, got), (5, sent), (6, got), (6, sent)]);
     }
 }

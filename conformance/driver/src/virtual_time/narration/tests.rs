@@ -87,7 +87,8 @@ fn a_wrong_count_has_its_period_its_times_and_the_number_of_omitted_datagrams() 
 
     let count: usize = count.rsplit(' ').next().unwrap().parse().unwrap();
     let [failed, note] = last(&violation.steps, 2) else { unreachable!() };
-    assert!(failed.starts_with("FAIL") && failed.contains("since 2000 ms"), "{failed}");
+    assert!(failed.starts_with("FAIL"), "{failed}");
+    assert!(failed.contains("since 2000 ms"), "{failed}");
     assert!(note.contains(&format!("omits {} more", count - violation.evidence.len())), "{note}");
 }
 
@@ -151,7 +152,8 @@ fn a_crash_or_an_invalid_datagram_ends_the_script_after_its_input() {
         let lines = failure(&mut OnGossip(RustInProcess::default(), bug), &too_early());
         let [input, failed, rest] = last(&lines, 3) else { unreachable!() };
         assert!(input.ends_with("sends GOSSIP {}"), "{input}");
-        assert!(failed.starts_with("FAIL") && failed.contains("(MGP1-"), "{failed}");
+        assert!(failed.starts_with("FAIL"), "{failed}");
+        assert!(failed.contains("(MGP1-"), "{failed}");
         assert_eq!(rest.trim(), "(the script has 3 more steps)");
     }
 }
