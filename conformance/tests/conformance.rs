@@ -36,6 +36,7 @@ use libtest_mimic::{Arguments, Completion, Conclusion, Failed, FormatSetting, Tr
 use serde_json::json;
 
 /// Test cases over UDP mostly wait, so one thread for each CPU would be far too few.
+/// `-- --test-threads N` overrides this number, but `RUST_TEST_THREADS` does not.
 const THREADS: usize = 24;
 /// Test cases that use an adapter keep a CPU busy, so few of them run at once.
 const ADAPTERS_PER_NODE: usize = 2;
