@@ -72,6 +72,7 @@ def path(name: str, value: object) -> str | None:
 def anchored(name: str | None) -> str | None:
     """Returns a path that still means the same file after `os.chdir`."""
     # Unlike `abspath`, this keeps `..`, whose meaning depends on symbolic links.
+    # An empty name stays empty, so `--state-dir ""` exits with status 1. Rust and Java use the current directory.
     return os.path.join(os.getcwd(), name) if name and not os.path.isabs(name) else name
 
 

@@ -21,7 +21,12 @@ import java.util.regex.Pattern;
 import mumbai.gossip.runtime.LiteralPath;
 import mumbai.gossip.runtime.TextFile;
 
-/** The settings in a TOML file. The maps use the names of the flags, which have {@code -} for the file's {@code _}. */
+/**
+ * The settings in a TOML file. The maps use the names of the flags, which have {@code -} for the file's {@code _}.
+ *
+ * <p>Values become strings, so {@code port = "26700"} and {@code id = 0x10} are accepted. The Rust and Python nodes
+ * exit with status 2 for both, but existing files may depend on the difference.
+ */
 final class ConfigFile {
     /** The settings that are tables in the file, and {@code KEY=VALUE} pairs as flags. */
     private static final List<String> PAIRS = List.of("metadata", "set", "register");
