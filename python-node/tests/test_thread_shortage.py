@@ -129,7 +129,7 @@ class AsyncShortage(unittest.IsolatedAsyncioTestCase):
     async def test_a_call_that_was_refused_a_thread_does_not_run_later(self) -> None:
         wrapped = AsyncNode(self.node)
         with room_for(0):
-            with self.assertRaises(RuntimeError):
+            with self.assertRaisesRegex(RuntimeError, "limits on threads"):
                 await wrapped.start()
             with self.assertRaises(RuntimeError):
                 await wrapped.set_local_data("k", 1)
@@ -141,6 +141,30 @@ class AsyncShortage(unittest.IsolatedAsyncioTestCase):
         self.node.start()
         with room_for(0):
             await AsyncNode(self.node).stop()
+        self.assertFalse(self.node.running)
+
+    async def test_an_executor_that_has_shut_down_is_not_reported_as_a_shortage(self) -> None:
+        loop = asyncio.get_running_loop()
+        executor = ThreadPoolExecutor(1)
+        loop.set_default_executor(executor)
+
+        executor.shutdown()
+        await self.assert_fails_like_asyncio_but_stops()
+
+        # From now on, the event loop refuses a call without asking the executor.
+        await loop.shutdown_default_executor()
+        await self.assert_fails_like_asyncio_but_stops()
+
+    async def assert_fails_like_asyncio_but_stops(self) -> None:
+        self.node.start()
+        wrapped = AsyncNode(self.node)
+        with self.assertRaises(RuntimeError) as expected:
+            await asyncio.to_thread(int)
+        with self.assertRaises(RuntimeError) as raised:
+            await wrapped.set_local_data("k", 1)
+        self.assertEqual(repr(raised.exception), repr(expected.exception))
+
+        await wrapped.stop()
         self.assertFalse(self.node.running)
 
 
