@@ -68,8 +68,8 @@ def router_target(release):
 
 
 def readme_example(release):
-    [example] = release.code_blocks("rust-node/README.md", "rust")
-    return example
+    """Returns the first example, which is the only complete program."""
+    return release.code_blocks("rust-node/README.md", "rust")[0]
 
 
 def readme_target(release):
