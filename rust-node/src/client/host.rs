@@ -3,6 +3,17 @@
 //! Each request starts with the host from `--http`. Another host gets the request only if the server
 //! refuses the first, because an agent without a token refuses names, and a proxy may know only the
 //! IP address or the name with port 80. Each such fallback is reported.
+//!
+//! | Refusal | Falls back to the IP address |
+//! |---|---|
+//! | An agent's own 403 | A read or a write |
+//! | A proxy's 400, 403, 404 or 421, a redirect, or a closed connection | Only a read |
+//! | A proxy's 503, or a success that no agent would send, such as an HTML page | No request |
+//!
+//! On port 80, a read falls back to `NAME:80` if the server refuses the IP address too. A write
+//! follows after a proxy's 403, 404, 405, 421 or 501, or after a success that no agent would send.
+//! A write that cannot fall back fails, and a warning names the option to use. Once a name has
+//! worked, only requests for `/ready` still fall back.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -234,7 +234,8 @@ impl Client {
         }
     }
 
-    /// Sends a request once. Unless it is answered, the client switches to the next agent.
+    /// Sends a request once. Unless it is answered, the client switches to the next agent. A 503 is
+    /// no answer. With several agents, neither is a response that no agent sends, such as a 502.
     async fn attempt(
         &mut self,
         method: &Method,

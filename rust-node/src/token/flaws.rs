@@ -1,4 +1,4 @@
-//! The rules for a single token, as docs/http-reference.md states them. No message repeats the
+//! The rules for a single token, which docs/http-reference.md summarizes. No message repeats the
 //! token.
 
 /// Shortest token, in characters.
@@ -85,6 +85,8 @@ pub(super) fn is_generated(text: &str) -> bool {
     text.len() == GENERATED_TOKEN && text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
+/// Whether the token is empty, or has a form of [`AROUND_TEXT`] or [`AROUND_NAME`], even in quotes
+/// or after `…TOKEN=`.
 fn is_placeholder(token: &str, following: &[&str]) -> bool {
     let text = assigned_value(token).unwrap_or(token).trim_matches(QUOTES);
     let is_closed =
