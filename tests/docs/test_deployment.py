@@ -29,3 +29,13 @@ def test_the_example_of_validate_has_the_settings_of_the_systemd_unit():
 def test_a_container_gets_as_much_time_to_stop_as_the_systemd_unit():
     seconds = flags(command("docs/deploy.md", "podman run --network"))["--stop-timeout"]
     assert f"\nTimeoutStopSec={seconds}\n" in UNIT
+
+
+def test_the_unit_and_the_manifest_have_the_stop_timeout_that_the_manual_recommends():
+    page = (ROOT / "docs/stopping.md").read_text("utf-8")
+    [seconds] = re.findall(r"stop timeout to (\d+) seconds plus `--http-drain`", page)
+    manifest = (ROOT / "deploy/kubernetes/mumbai-gossip.yaml").read_text("utf-8")
+    [drain] = re.findall(r"--http-drain=(\d+)", manifest)
+
+    assert f"\nTimeoutStopSec={seconds}\n" in UNIT
+    assert f" terminationGracePeriodSeconds: {int(seconds) + int(drain)}\n" in manifest
