@@ -117,6 +117,9 @@ impl KeyFile {
 
 /// The number of the first line with a key after other text, as appending to a file without a final
 /// line feed leaves it. A key that directly follows `#` was commented out on purpose.
+///
+/// The comment that `keygen` prints ends with a key id, so an appended key is the last 64 digits of
+/// the comment's long hex number.
 fn key_in_comment(text: &str) -> Option<usize> {
     let has_key = |line: &str| {
         let line = line.trim_start_matches(['#', ' ', '\t']);

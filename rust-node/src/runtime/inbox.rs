@@ -3,7 +3,7 @@
 //! A sign of life is dated by its sender's clock. A node that worked through a long backlog in
 //! order would see only old signs of life, and mark healthy members DEAD. So once a datagram has
 //! waited too long, the node is behind until its inbox is empty. It then handles datagrams by
-//! their [`Priority`].
+//! their [`Priority`]. It still detects a crash, but can take a few seconds longer.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -46,9 +46,9 @@ impl Priority {
     ///
     /// The probes of a member that has restarted at the same address wait behind its previous run's
     /// writes. The new run therefore gets no answer for up to [`EXPIRY`], and this node can list it
-    /// as DEAD meanwhile. There is no `verified_run` if NAT has changed the source, or if the member
-    /// lacks the `networks` profile. Its probes are then answered at once, and its previous run's
-    /// remaining writes are ignored.
+    /// as DEAD meanwhile. There is no `verified_run` if NAT has changed the source, or if the
+    /// member lacks the `networks` profile. Its probes are then answered at once, and its previous
+    /// run's remaining writes are ignored.
     pub(super) fn of(frame: &[u8], verified_run: Option<&str>, is_loaded: bool) -> Self {
         let priority = if mentions_ping_id(frame) {
             Self::Urgent

@@ -15,7 +15,8 @@ pub(super) enum Warning<'a> {
     SyncStalled,
     /// A member without the `networks` profile sends from an address other than its own.
     WrongSource { id: &'a str, address: SocketAddr, from: SocketAddr },
-    /// A node answered, but the member list has no room for it (MGP1-LIV-007).
+    /// A node answered, but the member list has no room for it (MGP1-LIV-007). If the cluster
+    /// should be smaller than the limit, unknown hosts have joined, and it needs an encryption key.
     MemberListFull { id: &'a str, address: SocketAddr, max: u64 },
     /// The store has no room for new keys (MGP1-STO-011).
     StoreFull { max: u64 },
