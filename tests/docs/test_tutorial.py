@@ -2,6 +2,8 @@
 
 The Rust node, which starts fastest, stands in for the reader's node. The Python node's adapter stands in for the
 reader's adapter, because the Rust adapter exists only inside the suite.
+
+The recipes of docs/implementation-file.md, to which the tutorial links, run as written too.
 """
 
 import json
@@ -78,3 +80,50 @@ def test_missing_and_reordered_lines_are_noticed():
     assert is_shown("a …\n…\nc\n", "a  1\nb\nc\n")
     assert not is_shown("core conformant …\n", "core partial 69 of 81\n")
     assert not is_shown("c\na\n", "a\nc\n")
+
+
+FILE_PAGE = (ROOT / "docs/implementation-file.md").read_text("utf-8")
+
+# Each of these nodes records its settings in `started`, and passes them on to the Rust node as flags.
+NODE_WITH_VARIABLES = """#!/bin/sh
+echo $(env | grep ^NODE_ | sort) >> started
+for seed in $(echo "$NODE_SEEDS" | tr , ' '); do set -- "$@" --seed "$seed"; done
+exec ./rust-node run --id "$NODE_ID" --host "$NODE_HOST" --port "$NODE_PORT" \\
+  ${NODE_GOSSIP_INTERVAL_MS+--gossip-interval-ms $NODE_GOSSIP_INTERVAL_MS} "$@"
+"""
+NODE_WITH_FILE = """#!/bin/sh
+echo "$2" $(cat "$2") >> started
+exec ./rust-node run $(sed 's/^/--/; s/_/-/g' "$2")
+"""
+
+
+def follow_recipe(heading, node, directory):
+    """Runs a case with two seed nodes after the basic cases, which have none. Returns what each node recorded."""
+    section = FILE_PAGE.partition(f"## {heading}\n")[2].partition("\n## ")[0]
+    blocks = dict(re.findall(r"```(toml|sh)\n(.*?)```", section, re.DOTALL))
+    (directory / "my-node.toml").write_text(f'name = "my-node"\n{blocks["toml"]}')
+    if "sh" in blocks:
+        (directory / "start-node.sh").write_text(blocks["sh"])
+    (directory / "rust-node").symlink_to(built(NODE))
+    (directory / "my-node").write_text(node)
+    (directory / "my-node").chmod(0o755)
+
+    options = ["--impl", "my-node.toml", "--case", "MGP1-LIV-014/silent-seeds"]
+    assert "1 passed" in run(built(SUITE), "run", *options, cwd=directory).stdout
+    return (directory / "started").read_text().splitlines()
+
+
+@pytest.mark.binaries
+def test_a_node_gets_its_settings_from_environment_variables(tmp_path):
+    starts = follow_recipe("Configure a node with environment variables", NODE_WITH_VARIABLES, tmp_path)
+    assert starts[0].endswith("NODE_SEEDS=")
+    assert re.search(r"NODE_SEEDS=[\d.:]+,[\d.:]+$", starts[-1])
+    assert "NODE_CLUSTER" not in starts[0]
+
+
+@pytest.mark.binaries
+def test_each_node_gets_its_own_configuration_file(tmp_path):
+    starts = follow_recipe("Configure a node with a file", NODE_WITH_FILE, tmp_path)
+    assert len({start.split()[0] for start in starts}) == len(starts)
+    assert {start.count("seed=") for start in starts} == {0, 2}
+    assert "cluster=" not in starts[0]
