@@ -3,7 +3,12 @@
 //! SIGKILL to a client such as `podman run` would leave the container running, so a client needs
 //! time to relay SIGTERM. Podman relays each signal through a child process in its own group, and
 //! stops relaying if that child dies. SIGTERM therefore goes to the group's leader first. Podman also
-//! begins to relay only after its container has started, so a new client gets SIGTERM a little later.
+//! begins to relay only after its container has started, so a new client gets SIGTERM a little
+//! later.
+//!
+//! A node that is known to be in its command's group gets no grace period, unless `--graceful-stop`
+//! is set. Only a node that answers can show where it runs, so a node that hangs before the suite
+//! has found that out gets SIGTERM and a grace period, as a client does.
 
 use std::cell::LazyCell;
 use std::io::ErrorKind;

@@ -44,11 +44,11 @@ pub(super) enum Ending {
     Interrupted,
     /// Status 101 or 2, with which Rust and Go report a panic.
     Panic,
-    /// Any other status, such as 1 after an uncaught exception.
+    /// Any other status, such as 1 after an uncaught exception in most languages.
     Error,
     /// A signal that the program has caused itself, such as SIGSEGV, or an exception on Windows.
     Fault,
-    /// SIGABRT.
+    /// SIGABRT, as after a failed assertion or an uncaught exception in C++.
     Abort,
     /// SIGKILL.
     Kill,

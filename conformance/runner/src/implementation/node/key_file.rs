@@ -11,7 +11,8 @@ use crate::journal;
 use crate::oracle::Keyring;
 use crate::oracle::sealed::key_line;
 
-/// A temporary key file, which is deleted when its last clone is dropped.
+/// A temporary key file, which is deleted when its last clone is dropped. If a signal ends the
+/// suite, nothing is dropped, so the file and its directory remain.
 ///
 /// Test cases do not handle I/O errors. The launcher and the runner check [`KeyFile::problem`]
 /// instead, so that a failure is reported as an error of the suite and never blamed on the node.

@@ -24,6 +24,9 @@ pub struct StaleFailure {
 
 /// Returns the entries whose test cases pass or do not exist. `ids` lists every test case or every
 /// scenario, because an entry is not stale just because this run left out its case.
+///
+/// A stale entry gives the exit status 1. A pass does not make an entry stale if the case is a
+/// timeline over UDP, or if the case or its check has changed since the entry's revision.
 pub fn stale_failures<'a>(
     known: &[KnownFailure],
     implementation: &str,

@@ -183,7 +183,8 @@ pub struct Results {
 }
 
 impl Results {
-    /// Returns the warnings that concern no single test case.
+    /// Returns the warnings that concern no single test case. Every report except the badge repeats
+    /// them.
     pub fn warnings(&self) -> Vec<&str> {
         self.input_warnings.iter().chain(&self.outdated).map(String::as_str).collect()
     }
@@ -217,8 +218,11 @@ impl Results {
             && !self.limited.contains(&profile.implementation)
     }
 
-    /// Returns whether a supported case did not run, or did not play all its sequences. A warning or
-    /// a known failure says nothing about the sequences that were left out.
+    /// Returns whether a supported case did not run, or did not play all its sequences. A warning
+    /// or a known failure says nothing about the sequences that were left out.
+    ///
+    /// A `busy-node` case that reaches its time limit does not count as unfinished. It only causes
+    /// a warning, even with `--strict`.
     fn has_unfinished_cases(&self) -> bool {
         self.coverage.iter().any(|coverage| coverage.missed() > 0)
             || self.outcomes.iter().any(|outcome| outcome.checked.model.shortfall.is_some())

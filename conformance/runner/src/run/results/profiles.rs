@@ -132,6 +132,11 @@ struct Applied<'a> {
 
 impl Applied<'_> {
     /// Returns whether the case passed, and both lists and really checked the requirement.
+    ///
+    /// A case can fail more requirements than it counts for. Generated sequences list only
+    /// MGP1-ERR-004, although they can fail any MUST that the model checks. The steps of a
+    /// timeline over UDP can fail a MUST too, but the timeline counts only for a listed
+    /// requirement that the traffic checker has checked meanwhile.
     fn has_checked(&self, requirement: &Requirement) -> bool {
         self.completion == Completion::Passed
             && self.case.requirements.contains(&requirement.id)
@@ -244,7 +249,9 @@ fn applies(requirement: &Requirement, claim: &Claim, suite: &[&Case]) -> bool {
     own.peek().is_none() || own.any(|case| case.applies_to(&claim.profiles))
 }
 
-/// Returns `None` if the outcome shows that the case does not apply to this node after all.
+/// Returns `None` if the outcome shows that the case does not apply to this node after all. Such
+/// a skip does not lower a verdict. For example, the case is about an optional feature, or relies
+/// on behavior of an unclaimed profile that the suite cannot observe.
 fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
     let undecided = |what: &str| Completion::Undecided(format!("{} {what}", case.id));
     match &outcome.checked.model.shortfall {

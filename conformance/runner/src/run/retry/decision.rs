@@ -1,6 +1,7 @@
 //! Turns the attempts at a Rust case, a timeline or an interop scenario into one decision.
 //!
-//! [`decide`] is the table in `docs/retries.md`, row by row. It does no I/O and reads no clock.
+//! [`decide`] has the exact rules in their order of precedence, and `docs/retries.md` summarizes
+//! them. It does no I/O and reads no clock.
 //!
 //! Each attempt has an [`AttemptResult`], which says how far its verdict can be trusted, and a
 //! [`Leniency`], which says how much time the node got. A *problem* is the result

@@ -188,8 +188,8 @@ pub struct Circumstances {
 
 impl Circumstances {
     /// Returns whether the suite was late enough to explain a failure. A node may give up on a peer
-    /// that is one `gossipInterval` late. Each retry doubles that interval, so the short stalls of a
-    /// busy machine cannot excuse a bug for long.
+    /// that is one `gossipInterval` late. Each retry doubles that interval, from the usual 100 ms
+    /// up to 800 ms, so the short stalls of a busy machine cannot excuse a bug for long.
     fn has_stalled(&self) -> bool {
         self.longest_stall >= self.gossip_interval.unwrap_or(LONG_STALL).min(LONG_STALL)
     }

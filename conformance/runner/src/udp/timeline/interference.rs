@@ -1,7 +1,10 @@
 //! Decides whether a node's own keys, or a change of its metadata, can explain a failed step.
 //!
-//! A timeline describes a node that does only what its steps say. A node program may do more, and the
-//! few steps that depend on the whole store or on `updated` then say nothing about the node.
+//! A timeline describes a node that does only what its steps say. A node program may do more, and
+//! the few steps that depend on the whole store or on `updated` then say nothing about the node.
+//!
+//! These excuses apply only over UDP. Behind an adapter, a node writes only on request, so it plays
+//! the same timelines without them.
 
 use serde_json::Value;
 
@@ -15,6 +18,9 @@ const ROOM_FOR_ENTRIES: usize = 600;
 impl Script {
     /// Returns the reason to skip a timeline that has failed at this step, if the node's own
     /// activity can explain the failure.
+    ///
+    /// If the timeline sets `maxEntries`, any key of the node's own excuses any failure, because
+    /// the key takes a place in the store. The same holds for a tombstone and `maxTombstones`.
     pub(super) fn interference(&self, step: usize, own: &OwnActivity) -> Option<String> {
         let expect = &self.json["steps"][step]["expect"];
         if own.has_changed_metadata && self.depends_on_updated(expect) {

@@ -2,6 +2,10 @@
 //!
 //! A node broadcasts each write, and all its members are peers of the suite, so the traffic checker
 //! knows the node's own keys.
+//!
+//! Those keys and their tombstones take places in a full store. If the node keeps writing or
+//! deleting keys, the cases about a full store can therefore be skipped, which leaves their profile
+//! `partial`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -11,8 +11,9 @@ use crate::udp::timeline::reading::{Observation, Subject};
 use crate::udp::timeline::stage::{HANDLING, Stage};
 use crate::verdict::CaseError;
 
-/// How long a step waits for the leave message after SIGTERM, in milliseconds. A node may take longer,
-/// but the states of its members would change meanwhile.
+/// How long a step waits for the leave message after SIGTERM, in milliseconds. A slower node
+/// violates no rule, but the states of its members would change meanwhile, so the timeline is
+/// skipped.
 const LEAVE_TIMEOUT: u64 = 1_000;
 /// After a longer stall, in milliseconds, an ALIVE sender can be DEAD before the node reads its
 /// input.
