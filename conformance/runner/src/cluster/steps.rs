@@ -1,7 +1,7 @@
 //! Tells what happened in a cluster, step by step.
 //!
-//! A cluster keeps its actions for `simulate` and `search`. Within a test case, it also adds them to
-//! the case's [journal], which merges them with the case's expectations.
+//! A cluster keeps its actions for `simulate` and `search`. Within a test case, it also adds them
+//! to the case's [journal], which merges them with the case's expectations.
 
 use std::net::SocketAddr;
 

@@ -59,9 +59,9 @@ pub fn choose_checkout(root: &Path) {
     CHOSEN_CHECKOUT.get_or_init(|| root.to_owned());
 }
 
-/// Returns the repository that [`choose_checkout`] or `MUMBAI_CONFORMANCE_CHECKOUT` names. Otherwise
-/// returns the repository in which Cargo has started this process, or else whose build holds this
-/// binary.
+/// Returns the repository that [`choose_checkout`] or `MUMBAI_CONFORMANCE_CHECKOUT` names.
+/// Otherwise returns the repository in which Cargo has started this process, or else whose build
+/// holds this binary.
 ///
 /// # Errors
 /// [`BuildError::NoCheckout`] for an installed suite.

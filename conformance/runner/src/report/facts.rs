@@ -26,7 +26,8 @@ const LOG_SCOPE: &str = "(these lines can be from after the failure, or from oth
 pub enum Depth {
     /// About six lines: the rule, the difference and the most telling datagram.
     Brief,
-    /// About one screen, including the shortened steps, the end of the node's log and the replay command.
+    /// About one screen, including the shortened steps, the end of the node's log and the replay
+    /// command.
     Normal,
     /// Everything except the whole transcript.
     Full,

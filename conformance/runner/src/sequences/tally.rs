@@ -11,7 +11,8 @@ use crate::spec::requirements::RequirementId;
 use crate::text::shorten;
 use crate::verdict::{CaseError, Violation};
 
-/// The characters that remain of a long line in `expected` or `actual`, which can list a whole store.
+/// The characters that remain of a long line in `expected` or `actual`, which can list a whole
+/// store.
 const MAX_LINE: usize = 400;
 
 /// What the sequences so far have exercised and found.

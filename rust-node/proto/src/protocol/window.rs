@@ -12,7 +12,8 @@ use super::time::{Millis, Mono};
 
 /// Enough to load 65,536 small plaintext entries in seconds.
 const MIN_OPEN: usize = 16;
-/// Only for small responses. With keys, responses are not compressed, so a store needs more of them.
+/// Only for small responses. With keys, responses are not compressed, so a store needs more
+/// of them.
 const MAX_OPEN: usize = 64;
 /// The longest text of a small response, in bytes: one Ethernet packet.
 const SMALL_RESPONSE: usize = 1_500;

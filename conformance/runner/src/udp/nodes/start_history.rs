@@ -1,16 +1,16 @@
 //! Tells a node that never answers with keys from a node that only starts slowly with keys.
 //!
-//! Starts without keys say nothing about how long a start with keys takes. Until a node with keys has
-//! answered, each start with keys is therefore a *trial*, and only one trial runs at a time. Starts
-//! without keys go on meanwhile.
+//! Starts without keys say nothing about how long a start with keys takes. Until a node with keys
+//! has answered, each start with keys is therefore a *trial*, and only one trial runs at a time.
+//! Starts without keys go on meanwhile.
 
 use std::sync::{Mutex, MutexGuard};
 
 use crate::implementation::{NodeSettings, NotLaunched};
 use crate::lock;
 
-/// How many trials may stay silent, with no other start beside them, before the suite stops starting
-/// nodes with keys. Each of these trials takes the whole start timeout.
+/// How many trials may stay silent, with no other start beside them, before the suite stops
+/// starting nodes with keys. Each of these trials takes the whole start timeout.
 const MAX_SILENT_TRIALS: usize = 2;
 
 /// Which kinds of nodes have answered at their start, in all attempts of a run.
@@ -19,8 +19,8 @@ pub(super) struct StartHistory {
     results: Mutex<StartResults>,
     /// Held by the trial that waits for a start permit or has one.
     permit_queue: Mutex<()>,
-    /// Held by the running trial. A timeline brings its permit, so it cannot wait in `permit_queue`,
-    /// whose holder may need that permit.
+    /// Held by the running trial. A timeline brings its permit, so it cannot wait in
+    /// `permit_queue`, whose holder may need that permit.
     trial: Mutex<()>,
 }
 
@@ -40,8 +40,8 @@ impl StartHistory {
         self.lock_if_trial(&self.permit_queue, settings)
     }
 
-    /// Runs `start` and notes its result. Once enough trials have stayed silent, repeats their error
-    /// instead of making another trial.
+    /// Runs `start` and notes its result. Once enough trials have stayed silent, repeats their
+    /// error instead of making another trial.
     pub(super) fn launch<T>(
         &self,
         settings: &NodeSettings,

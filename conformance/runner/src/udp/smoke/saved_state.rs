@@ -18,8 +18,8 @@ const JOIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// so only a node with very many entries of its own reaches this limit.
 const MAX_REQUESTS: usize = 64;
 
-/// Starts another process with the id and the port of the first one, and sends it no entry. An entry
-/// of another writer must then come from elsewhere.
+/// Starts another process with the id and the port of the first one, and sends it no entry. An
+/// entry of another writer must then come from elsewhere.
 pub(super) fn check(launcher: &dyn Launcher, settings: NodeSettings, steps: &mut Steps<'_>) {
     let id = settings.id.clone();
     match start_again(launcher, settings) {

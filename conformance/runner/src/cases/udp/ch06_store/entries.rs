@@ -22,13 +22,13 @@ const TOMBSTONE_RETENTION: u64 = 24 * HOUR;
 /// The entries of [`expiry`] expire this many `gossipInterval`s after they are sent. That leaves a
 /// busy machine eight intervals to read them, and half of the usual timeout to see them go.
 const INTERVALS_TO_EXPIRY: u64 = 10;
-/// A wait, in `gossipInterval`s, that has a whole round and several ticks. A node that wrongly drops
-/// an entry from its store or from its queue of broadcasts has done so by then. A correct node keeps
-/// the entry however long the wait is.
+/// A wait, in `gossipInterval`s, that has a whole round and several ticks. A node that wrongly
+/// drops an entry from its store or from its queue of broadcasts has done so by then. A correct
+/// node keeps the entry however long the wait is.
 const INTERVALS_TO_LOSE_ENTRY: u64 = 2;
-/// A wait, in `gossipInterval`s, after which a node has wrongly deleted or restored a registration if
-/// it ever does. MGP1-STO-015 and MGP1-STO-016 allow one interval and a tick, and the rest is for a
-/// busy machine. A correct node does neither, however long the wait is.
+/// A wait, in `gossipInterval`s, after which a node has wrongly deleted or restored a registration
+/// if it ever does. MGP1-STO-015 and MGP1-STO-016 allow one interval and a tick, and the rest is
+/// for a busy machine. A correct node does neither, however long the wait is.
 const INTERVALS_TO_REPAIR: u64 = 3;
 
 pub(crate) fn cases() -> Vec<Case> {

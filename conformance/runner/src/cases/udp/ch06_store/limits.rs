@@ -21,8 +21,8 @@ const MAX_ENTRIES: usize = 4;
 const MAX_TOMBSTONES: u64 = 3;
 /// The value of that node's registration `service`.
 const SERVICE_VALUE: &str = "new";
-/// That node's `tombstoneRetention`, in `gossipInterval`s. A renewal is due after half of it, so the
-/// case waits little, and a late node has ten more intervals before its registration expires.
+/// That node's `tombstoneRetention`, in `gossipInterval`s. A renewal is due after half of it, so
+/// the case waits little, and a late node has ten more intervals before its registration expires.
 const RETENTION_INTERVALS: u64 = 20;
 /// How many keys [`full_store`] chooses from. Those with a greater path than `service` must be more
 /// than twice [`MAX_ENTRIES`], or the store would not overflow.
@@ -83,11 +83,12 @@ fn check_registration_is_renewed(
     retention: u64,
 ) -> Result<(), CaseError> {
     let half = Duration::from_millis(retention / 2);
-    // A correct node dates a renewal at most one long step before it writes it. A node that uses the
-    // threshold for renewals as the date is half of `retention` behind. This limit lies between them.
+    // A correct node dates a renewal at most one long step before it writes it. A node that uses
+    // the threshold for renewals as the date is half of `retention` behind. This limit lies between
+    // them.
     let max_backdating = retention / 4;
-    // A correct renewal is dated more than half of `retention` after the first write. A write that is
-    // dated only a little later would not keep the registration from expiring.
+    // A correct renewal is dated more than half of `retention` after the first write. A write that
+    // is dated only a little later would not keep the registration from expiring.
     let min_progress = retention / 4;
 
     let mut last_asked = wall_ms();
@@ -162,7 +163,8 @@ fn check_greatest_paths_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(),
 
 fn check_oldest_tombstones_are_dropped(peer: &UdpPeer, pacer: &Pacer) -> Result<(), CaseError> {
     let now = wall_ms();
-    // The ages are out of order, so a node that drops tombstones by their arrival keeps the wrong ones.
+    // The ages are out of order, so a node that drops tombstones by their arrival keeps the wrong
+    // ones.
     let ages = [3, 6, 1, 5, 2, 4];
     for age in ages {
         peer.send_entries(json!({format!("deleted-{age}"): tombstone(now - age, "peer")}));

@@ -17,15 +17,15 @@ const TAKEN_OVER_KEYS: [&str; 3] = ["deleted", "overwritten", "registered"];
 const DROPPED_KEYS: [&str; 3] = ["evicted", "replaced", "expired"];
 /// The value of the node's own registrations.
 const OWN: &str = "own";
-/// The `tombstoneRetention` of [`forgetful_node`], in `gossipInterval`s. It is short, so that a case
-/// sees the time of a renewal and the expiry of the member's entries.
+/// The `tombstoneRetention` of [`forgetful_node`], in `gossipInterval`s. It is short, so that a
+/// case sees the time of a renewal and the expiry of the member's entries.
 const RETENTION_INTERVALS: u64 = 16;
-/// The time between two reads of the registrations, in `gossipInterval`s. A node that wrongly restores
-/// a registration does so within one interval and a tick (MGP1-STO-016), so the next read shows it.
-/// A correct node never restores these registrations.
+/// The time between two reads of the registrations, in `gossipInterval`s. A node that wrongly
+/// restores a registration does so within one interval and a tick (MGP1-STO-016), so the next read
+/// shows it. A correct node never restores these registrations.
 const READ_INTERVALS: u64 = 3;
-/// How far ahead the member dates its entries, in `gossipInterval`s, so that they beat a renewal that
-/// happens before they arrive. If they take longer than this, the attempt does not count.
+/// How far ahead the member dates its entries, in `gossipInterval`s, so that they beat a renewal
+/// that happens before they arrive. If they take longer than this, the attempt does not count.
 const LEAD_INTERVALS: u64 = 3;
 
 pub(crate) fn cases() -> Vec<Case> {

@@ -14,7 +14,8 @@ use crate::spec::{message, parameters};
 /// A timer that changes the state of a silent member.
 struct Timer {
     parameter: &'static str,
-    /// A value that is far below the default, and valid beside the defaults of all other parameters.
+    /// A value that is far below the default, and valid beside the defaults of all other
+    /// parameters.
     setting: u64,
     profile: &'static str,
     /// The state from whose start the timer counts.

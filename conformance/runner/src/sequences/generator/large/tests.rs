@@ -78,7 +78,8 @@ fn a_large_failure_gets_fewer_attempts_and_a_short_report() {
 
     assert!(nodes < ATTEMPTS, "{nodes}");
     let report = describe(&found.finding, &found.steps);
-    // A shortened script has at most 10 lines of start and 20 more, and the rule and the finding add three.
+    // A shortened script has at most 10 lines of start and 20 more, and the rule and the finding
+    // add three.
     assert!(report.lines().count() <= 33, "{report}");
     assert!(report.contains(", which a replay shows"), "{report}");
     assert!(report.contains("sends PONG"), "the reply that shows the bug is missing: {report}");

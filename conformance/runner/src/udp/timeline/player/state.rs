@@ -87,7 +87,8 @@ impl Player<'_> {
                         let violation =
                             Violation::new(self.requirement_of(self.step), expected, actual);
                         let error = Violation { evidence, ..violation }.into();
-                        // Only contradicted expectations are pending now, and this one is the first.
+                        // Only contradicted expectations are pending now, and this one is the
+                        // first.
                         self.note_miss(at + within, &error, |claim| pending[0].0.is_in(claim));
                         return Err(error);
                     }

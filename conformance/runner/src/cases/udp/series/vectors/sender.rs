@@ -25,8 +25,9 @@ use crate::verdict::CaseError;
 /// Address and time of the peer `p1` in all vectors.
 const P1_ADDRESS: &str = "127.0.0.1:9001";
 const P1_TIME: u64 = 1_760_000_000_000;
-/// How long ago the results of [`unique_time`] begin. Each result adds a millisecond, and a run needs
-/// far fewer than this, so no entry is dated in the future. None is old enough to have expired.
+/// How long ago the results of [`unique_time`] begin. Each result adds a millisecond, and a run
+/// needs far fewer than this, so no entry is dated in the future. None is old enough to have
+/// expired.
 const UNIQUE_TIME_AGE: u64 = HOUR / 2;
 /// Tells [`VectorSender::wait_for_effect`] that a correct node shows the effect.
 const EXPECTED: bool = true;
@@ -45,7 +46,8 @@ pub(super) enum Reads {
 /// How a decode vector is sent, so that its effect shows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Treatment {
-    /// It is not sent. A node probes the sender of what it accepts, and that must not leave this host.
+    /// It is not sent. A node probes the sender of what it accepts, and that must not leave this
+    /// host.
     Withheld,
     /// A new peer sends it as the answer to a probe.
     Answer,
