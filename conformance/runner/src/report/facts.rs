@@ -180,15 +180,14 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
             &in_real_order(&culprits[..count], &outcome.transcript)[..]
         }
     };
+    let about = if depth == Depth::Brief { None } else { outcome.description.clone() };
+
     vec![
         ("rule", format!("{requirement} {}", requirement.requirement().sentence)),
         ("expected", expected.clone()),
         ("actual", actual.clone()),
         ("purpose", purpose(violation, outcome, depth).unwrap_or_default()),
-        (
-            "about",
-            outcome.description.clone().filter(|_| depth != Depth::Brief).unwrap_or_default(),
-        ),
+        ("about", about.unwrap_or_default()),
         ("steps", shown_steps(steps, outcome, depth)),
         ("datagrams", lines_of(datagrams, depth)),
     ]

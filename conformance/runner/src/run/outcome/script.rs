@@ -50,8 +50,10 @@ impl Outcome {
     /// Returns the steps of a pass with their datagrams, if the run has kept them. `describe` puts
     /// a datagram into words.
     pub(crate) fn script_lines(&self, describe: fn(&LoggedDatagram) -> String) -> Vec<String> {
-        let script = self.script.as_ref().filter(|_| !self.is_problem());
-        script.map(|script| script.lines(describe)).unwrap_or_default()
+        match &self.script {
+            Some(script) if !self.is_problem() => script.lines(describe),
+            _ => Vec::new(),
+        }
     }
 }
 

@@ -10,7 +10,7 @@ use super::transcript;
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
 use crate::implementation::node::start_limit::Permit;
-use crate::journal::{self, Journal};
+use crate::journal;
 use crate::lock;
 use crate::run::case::run_case;
 use crate::run::outcome::attempt::Cause;
@@ -197,7 +197,10 @@ impl<'a> CaseRunner<'a> {
                 transcript::explain(violation, &attempt, journal);
             }
             (Verdict::Pass, _) if is_verbose => {
-                let steps = journal.filter(|_| offered.is_empty()).map_or(offered, Journal::steps);
+                let steps = match journal {
+                    Some(journal) if offered.is_empty() => journal.steps(),
+                    _ => offered,
+                };
                 let datagrams = attempt.datagrams.clone();
                 outcome.script = Some(Box::new(Script { steps, datagrams }));
             }

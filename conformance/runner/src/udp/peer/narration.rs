@@ -60,7 +60,9 @@ impl UdpPeer {
         }
 
         let changes = changes(old, new);
-        if let Some(journal) = self.journal().filter(|_| !changes.is_empty()) {
+        if let Some(journal) = self.journal()
+            && !changes.is_empty()
+        {
             journal.note(format!("from now on, {} {}", self.name, wording::list(&changes)));
         }
     }
