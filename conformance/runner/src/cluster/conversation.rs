@@ -34,8 +34,8 @@ impl Transfer {
             DatagramInFlight::FromNode(sent) => sent.bytes.clone(),
             DatagramInFlight::Foreign(bytes) => bytes.to_vec(),
         };
-        let (at_ms, peer) = (self.at.as_millis(), Some(self.peer));
-        LoggedDatagram { at_ms, direction: self.direction, peer, bytes }
+        let at_ms = self.at.as_millis();
+        LoggedDatagram { at_ms, direction: self.direction, peer: Some(self.peer), bytes }
     }
 }
 

@@ -229,7 +229,8 @@ impl Cluster<'_> {
 
         let starts = names.iter().zip(self.setup.start_times()).enumerate();
         let describe = |(node, (name, at)): (usize, (&String, Micros))| {
-            let (address, seed) = (self.nodes[node].address, self.random_seed(node, 1));
+            let address = self.nodes[node].address;
+            let seed = self.random_seed(node, 1);
             format!("{name} at {address} starts at {} ms with randomSeed {seed}", at.as_millis())
         };
         let starts = Vec::from_iter(starts.map(describe));

@@ -15,7 +15,8 @@ const MAX_VALUE: usize = 5_000;
 impl Player<'_, '_> {
     /// Plays one action, and then checks what readers see.
     pub(super) fn act(&mut self, action: &Action) -> Flow {
-        let (index, began) = (self.steps.len(), self.mono);
+        let index = self.steps.len();
+        let began = self.mono;
         self.note(Detail::Actions, |player| player.describe(action));
         let flow = self.perform(action);
         if let (Err(_), Action::Wait { ms }) = (&flow, action)

@@ -105,7 +105,8 @@ impl CodecScript for Legacy {
 fn entry_sizes(message: &Value) -> Option<String> {
     let entries = message["data"]["localData"].as_object().filter(|entries| entries.len() > 1)?;
     let sizes = entries.values().map(|entry| entry["value"].to_string().len());
-    let (least, most) = (sizes.clone().min()?, sizes.max()?);
+    let least = sizes.clone().min()?;
+    let most = sizes.max()?;
     let each = if least == most { most.to_string() } else { format!("{least} to {most}") };
     Some(format!("it has {} entries, each with a value of {each} bytes as JSON", entries.len()))
 }
