@@ -3,7 +3,8 @@ package mumbai.gossip;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 
 /**
- * A change in a member's state.
+ * A change in a member's state. Members are tracked by address, so changes with the same id can concern different
+ * members, such as the old and the new address of a restarted node.
  *
  * @param id the member's node id
  * @param address the member's address, such as {@code 127.0.0.1:9100}
