@@ -122,6 +122,18 @@ maven() {
   log=$(mvn --batch-mode --no-transfer-progress -f java-node/pom.xml "$@" 2>&1) || fail "$log"
 }
 
+# Provides Gradle from conda-forge, because Debian's version 4 is too old for the README's build script. Gradle runs on
+# the JDK in JAVA_HOME, so its package is installed without a second JDK. Without conda or micromamba, its test is
+# skipped.
+use_gradle() {
+  local installer
+  installer=$(command -v micromamba || command -v conda) || return 0
+  [[ -x $TARGET/gradle/bin/gradle ]] ||
+    "$installer" create --quiet --yes --prefix "$TARGET/gradle" --override-channels --channel conda-forge --no-deps \
+      'gradle=9'
+  PATH=$TARGET/gradle/bin:$PATH
+}
+
 # Prints the oldest and the newest supported Python among those on PATH and those of pyenv.
 oldest_and_newest_python() {
   local python
