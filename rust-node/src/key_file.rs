@@ -83,6 +83,7 @@ impl KeyFile {
         let text = read_key_file(&self.path)?;
         let found = Some(Sha256::digest(&text).into());
 
+        // `chmod` cannot revoke a key that an untrusted user has read, so rotate that key too.
         if self.becomes_shared(found) {
             let path = self.path.display();
             tracing::warn!(

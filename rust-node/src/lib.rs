@@ -5,6 +5,10 @@
 //! [`protocol::Machine`] is the same node without I/O, clocks or threads, and [`wire`] encodes and
 //! decodes its datagrams.
 //!
+//! Besides the crate root, applications need only the types that [`Node`] and [`Config`] expose:
+//! `wire::{CanonicalJson, Entry, Reason}`, `sealed::{KeyId, Keyring, Plain}`,
+//! `protocol::{Counters, Parameters}` and their errors.
+//!
 //! # Join a cluster
 //!
 //! ```

@@ -134,7 +134,8 @@ impl Client {
         (may_use_address && is_refused_alike).then_some(Fallback::IpAddress)
     }
 
-    /// Returns `None` if a read gets through, because a site may refuse only writes, or only one path.
+    /// Sends a `GET` for the request's path and another for `/members`. Returns `None` if either
+    /// gets through, because a site may refuse only writes, or only one path.
     async fn refusals_of_reads(
         &self,
         peer: SocketAddr,

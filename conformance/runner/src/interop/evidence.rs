@@ -20,6 +20,9 @@ use crate::verdict::Basis;
 
 /// Returns a finding for each requirement that a node has violated with an invalid message. Each
 /// datagram is checked by itself, so the relay's faults cannot cause a finding.
+///
+/// A finding fails any scenario. If the nodes talk to each other directly, the relay has only their
+/// traffic with the observers.
 pub fn invalid_messages(cluster: &ProcessCluster<'_>) -> Vec<Blame> {
     let mut findings = Vec::new();
     for (number, node) in cluster.nodes.iter().enumerate() {

@@ -18,7 +18,7 @@ use crate::verdict::CaseError;
 pub(crate) const MAX_ATTEMPTS: usize = 300;
 
 /// The average [work](super::Played::work) that an attempt may take. A small sequence takes less,
-/// and a large sequence gets fewer attempts.
+/// and a large sequence gets fewer attempts, so it can keep actions that its failure does not need.
 const WORK_PER_ATTEMPT: usize = 3_000;
 
 /// With more actions, or more items in a message, removing them one by one takes too many attempts.

@@ -1,7 +1,8 @@
 //! Writes a message in the different ways that chapter 3 treats as equal (MGP1-JSN-008).
 //!
 //! Each choice depends only on the string or number that is being written, so a datagram keeps its
-//! spelling when shrinking removes other actions.
+//! spelling when shrinking removes other actions. Shrinking restores the plain spelling unless
+//! the finding depends on the spelling.
 
 use std::fmt::Write as _;
 

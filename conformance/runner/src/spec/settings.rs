@@ -3,6 +3,9 @@
 //! A valid setting is *extreme* if it is at or next to the upper end of its range, or needs more
 //! than 31 bits. For the settings in `EXTREME_MINIMUM`, so is a value at or next to the lower
 //! end. A node may refuse an extreme setting.
+//!
+//! No case tries a protocol parameter outside its range, because no requirement says what a node
+//! then does.
 
 use serde_json::{Map, Value, json};
 

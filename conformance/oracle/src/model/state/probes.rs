@@ -9,7 +9,8 @@ use crate::model::observation::Message;
 use crate::model::time::Time;
 
 /// The number of open probes for which the model assumes room, unless `maxMembers` is smaller. The
-/// candidates of MGP1-LIV-015 alone can need this many.
+/// candidates of MGP1-LIV-015 alone can need this many. Chapter 5 lets a node limit its open
+/// probes and names no minimum, so the test cases assume the same room.
 const ROOM: usize = 32;
 
 #[derive(Clone, Default)]

@@ -282,6 +282,7 @@ fn exit(status: i32) -> ! {
     if clients > 0 {
         subject::tell(&format!("waiting for the nodes in containers to exit ({clients} left)"));
     }
+    // All commands share one grace period, which is long only if a known client is running.
     let grace_period = if clients > 0 { LEAVE_TIMEOUT } else { RELAY_TIMEOUT };
     termination.wait(grace_period, has_leader_exited);
     termination.finish();

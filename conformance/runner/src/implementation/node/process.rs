@@ -19,6 +19,7 @@ pub use super::ports::free_port;
 
 /// Java nodes run for only seconds, so thorough compilation takes more time than it saves. Only
 /// options that a node can override belong here: a JVM refuses to start with two garbage collectors.
+/// Only the node's command gets these options, not the adapter or the build.
 const JAVA_OPTIONS: &str = "-XX:TieredStopAtLevel=1";
 
 /// Starts node processes from a command with the placeholders of [`placeholders`].

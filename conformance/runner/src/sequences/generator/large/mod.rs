@@ -22,6 +22,8 @@ use crate::sequences::sequence::{Action, Sequence};
 pub(in crate::sequences) const FIXED_SEEDS: u64 = SHAPES.len() as u64;
 
 /// Enough for the longest wait of a node that ticks a few times per `gossipInterval`.
+/// A wait ends after this many ticks, so a node that ticks at a fixed rate does not reach the
+/// longest timeouts.
 const MAX_TICKS: usize = 200;
 
 /// How much of its shape a sequence fills.

@@ -1,5 +1,10 @@
 //! The ways in which a sequence can be large. Most sizes lie just above a power of two, where fixed
 //! buffers, batches and narrow integers overflow.
+//!
+//! The shapes reach about 260 members, 100 members that fail at once, 100 candidates, 36 seed
+//! nodes, and 1,100 keys, or 400 keys together with 100 members. Local writes, items of `leases`
+//! and repetitions of one input reach about 260. Names, `fanout`, `maxPacketSize` and datagrams
+//! reach the limits of the specification, and times exceed 2^32 ms.
 
 use super::Large;
 
