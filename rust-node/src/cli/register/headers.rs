@@ -72,7 +72,9 @@ impl Headers {
         Self(flags.iter().map(|flag| (flag.clone(), Problem::default())).collect())
     }
 
-    /// Reads the files again, and returns the headers for the next check.
+    /// Reads the files again, and returns the headers for the next check. A file that is missing,
+    /// empty or invalid keeps its previous headers. Headers with the same name are all sent, except
+    /// that only the last `Host` and the last `Authorization` count.
     pub(super) fn current(&mut self) -> HeaderMap {
         let mut all = HeaderMap::new();
         for (flag, problem) in &mut self.0 {
