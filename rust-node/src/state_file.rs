@@ -119,6 +119,7 @@ impl StateFile {
             Err(why) if is_survivable(&why, &path) => File::open(lock_path).ok(),
             Err(why) => return Err(access(why)),
         };
+        // This is `flock`, which on Linux does not exclude the Java node's `fcntl` lock.
         match lock.as_ref().map_or(Ok(()), File::try_lock) {
             Err(TryLockError::WouldBlock) => return Err(StateError::InUse(directory.to_owned())),
             // Some file systems have no locks.

@@ -4,7 +4,7 @@ A state directory holds these files:
 
 - `state.json` is the last snapshot. Each write goes to `state.json.new` first, and replaces it atomically.
 - `state.json.invalid` keeps a file that was damaged in whole or in part.
-- `lock` keeps other nodes out. Its modification time shows when a node last ran.
+- `lock` keeps other nodes out, except Java nodes on Linux. Its modification time shows when a node last ran.
 """
 
 from __future__ import annotations
