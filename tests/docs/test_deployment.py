@@ -1,8 +1,11 @@
-"""The manual's commands agree with the files in deploy/."""
+"""The manual's commands agree with the files in deploy/, and with the node."""
 
+import json
 import re
 
-from support import ROOT
+import pytest
+
+from support import NODE, ROOT, built, run
 
 UNIT = (ROOT / "deploy/systemd/mumbai-gossip.service").read_text("utf-8")
 
@@ -39,3 +42,13 @@ def test_the_unit_and_the_manifest_have_the_stop_timeout_that_the_manual_recomme
 
     assert f"\nTimeoutStopSec={seconds}\n" in UNIT
     assert f" terminationGracePeriodSeconds: {int(seconds) + int(drain)}\n" in manifest
+
+
+@pytest.mark.binaries
+def test_the_timeouts_against_flapping_are_valid_and_agree_with_the_java_readme():
+    [options] = re.findall(r"`(--suspect-timeout-ms .+?)`", (ROOT / "docs/troubleshooting.md").read_text("utf-8"))
+    settings = json.loads(run(built(NODE), "validate", "--id=a", *options.split()).stdout)
+
+    java_page = (ROOT / "java-node/README.md").read_text("utf-8")
+    seconds = re.findall(r"FAILURE_TIMEOUT, Duration.ofSeconds\((\d+)\)", java_page)[0]
+    assert settings["failure_timeout_ms"] == 1_000 * int(seconds)

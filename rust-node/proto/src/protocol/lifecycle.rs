@@ -99,6 +99,11 @@ pub(super) enum Contacts {
 /// - Its first donor was still loading, and no further exchange finished in the time that
 ///   [`may_wait_for`](Self::may_wait_for) allows.
 /// - Its donor was cut off, or lacks the `anti-entropy` profile.
+///
+/// If its first donor started recently, the node syncs with the oldest member too. By default it
+/// waits 30 seconds for that, or 130 while entries are arriving. That member may itself be loading,
+/// so with only two permanent nodes that have no state directories, short jobs that overlap on a
+/// lossy network can still be ready too early.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bootstrap {
     /// No exchange has been completed yet.
