@@ -2,6 +2,10 @@
 //!
 //! Retiring a host deletes no key. It leaves a note that the host's silence is no outage, so a host
 //! that was only cut off still has all its instances when it returns.
+//!
+//! If a new machine takes a retired host's id, the old instances stay deregistered until they
+//! register again. If it starts within the old host's lease, they are served at first, as after a
+//! restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 

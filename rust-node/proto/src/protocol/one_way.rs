@@ -3,6 +3,10 @@
 //!
 //! A node sends PING only to addresses that it does not consider live (MGP1-DIS-007), and a single
 //! answer ends that. A member that keeps sending PINGs therefore misses our answers.
+//!
+//! Such a member probes its seeds every second, so they notice first. Any other node needs about
+//! six seconds for each node in the cluster to get [`MIN_PINGS`] of its PINGs. If it is this node's
+//! datagrams that are dropped, its peers send it only PINGs, for about a minute.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::net::SocketAddr;

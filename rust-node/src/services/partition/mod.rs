@@ -74,6 +74,7 @@ impl Peer {
         let mut peers: Vec<_> = machine.members().map(peer).collect();
 
         // In a large rack, each agent gets so few PINGs that it would wait too long for a majority.
+        // Even with this shortcut, it can take about 20 seconds to notice that it is not heard.
         let is_failing =
             |peer: &&Self| peer.is_unanswering || peer.has_just_died(timeouts.together);
         let is_answering = |peer: &&Self| peer.state != State::Dead && !peer.is_unanswering;
