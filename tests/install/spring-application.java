@@ -1,3 +1,4 @@
+import java.time.Duration;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import org.springframework.beans.factory.annotation.Value;
@@ -16,9 +17,15 @@ public class Example {
 
     static class Child {}
 
-    public static void main(String[] args) {
+    public static void main(String[] args) throws Exception {
         var context = SpringApplication.run(Example.class, args);
         var node = context.getBean(MumbaiGossipProtocol.class);
+        String seedHost = context.getEnvironment().getProperty("gossip.seed");
+        try (var seed = new MumbaiGossipProtocol("seed", seedHost, node.getLocalAddress().getPort())) {
+            seed.start();
+            System.out.println("joined: " + (node.awaitLoaded(Duration.ofSeconds(40)) && !node.members().isEmpty()));
+        }
+
         new SpringApplicationBuilder(Child.class).parent(context).run().close();
         System.out.println("after a child context: " + node.getAll("api/"));
 

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.io.ByteArrayOutputStream;
 import java.io.File;
 import java.io.IOException;
+import java.net.BindException;
 import java.net.DatagramSocket;
 import java.net.InetAddress;
 import java.nio.file.Files;
@@ -14,17 +15,17 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.tools.ToolProvider;
-import mumbai.gossip.wire.Keyring;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
 /**
- * Compiles each Java example from the README's text, and runs it in a JVM of its own, on loopback. The Spring Boot
- * example runs in {@code tests/install} instead, so that building the node does not download Spring.
+ * Compiles each Java example from the README's text, and runs it in a JVM of its own, on loopback. The recipes for
+ * Spring Boot, SLF4J and Log4j run in {@code tests/install} instead, so that building the node does not download them.
  */
 class ReadmeTest {
     private static final Pattern HEADING_OR_BLOCK = Pattern.compile("(?ms)^#+ (.*?)$|^```(\\w*)\\R(.*?)^```");
@@ -71,6 +72,8 @@ class ReadmeTest {
 
     @TempDir
     private Path folder;
+
+    private int nextPort = ThreadLocalRandom.current().nextInt(10_000, 19_000);
 
     private record Block(String heading, String language, String code) {}
 
@@ -134,6 +137,33 @@ class ReadmeTest {
     }
 
     @Test
+    void theKeyListenerCatchesUpAfterMissingChanges() throws Exception {
+        String program = main("""
+                record Service(int port) {}
+                var services = Collections.synchronizedMap(new TreeMap<String, Service>());
+                try (var node = started("a", 0, new GossipConfig())) {
+                    %s
+                    node.register("api/deleted", new Service(1));
+                    until(() -> !services.isEmpty());
+
+                    // The listener blocks at the first of these changes, and the next two are dropped from its queue.
+                    synchronized (services) {
+                        node.register("api/busy", new Service(0));
+                        node.deleteLocalData("api/deleted");
+                        node.register("api/new", new Service(2));
+                        for (int port = 1; port <= 10_100; port++) node.register("api/busy", new Service(port));
+                    }
+                    node.register("api/last", new Service(3));
+                    until(() -> services.containsKey("api/last") && services.containsKey("api/new"));
+                    System.out.println(services.keySet());
+                }
+                """.formatted(example("Watch keys")));
+
+        assertEquals(
+                List.of("[api/busy, api/last, api/new]"), run(program, Map.of()).lines());
+    }
+
+    @Test
     void theMemberListenerSeesALeaveSkipSuspect() throws Exception {
         int port = freePort();
         // With these timeouts, a busy machine does not make the member SUSPECT.
@@ -172,7 +202,7 @@ class ReadmeTest {
 
     @Test
     void theNodeForSeveralHostsJoinsAnEncryptedClusterAndSavesItsEntries() throws Exception {
-        Files.writeString(folder.resolve("cluster.key"), Keyring.generate());
+        Files.writeString(folder.resolve("cluster.key"), "1".repeat(64));
         int seedPort = freePort();
         String example = example("Run on several hosts")
                 .replace("\"10.0.0.1\", 9100", loopback(seedPort))
@@ -328,10 +358,16 @@ class ReadmeTest {
         return "\"127.0.0.1\", " + port;
     }
 
-    private static int freePort() throws IOException {
-        try (DatagramSocket socket = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"))) {
-            return socket.getLocalPort();
+    /** Returns a new port below the ephemeral range, so that no socket on port 0 takes it before the example does. */
+    private int freePort() throws IOException {
+        while (nextPort < 20_000) {
+            try (DatagramSocket socket = new DatagramSocket(nextPort++, InetAddress.getByName("127.0.0.1"))) {
+                return socket.getLocalPort();
+            } catch (BindException taken) {
+                // Try the next port.
+            }
         }
+        throw new BindException("no free port below 20000");
     }
 
     private static String example(String heading) throws IOException {
