@@ -22,6 +22,8 @@ class ThreadRefused(StartError, RuntimeError):
 def start_thread(name: str, function: Callable[..., None], *arguments: object) -> threading.Thread:
     """Calls a function in a new daemon thread, and returns that thread. Raises ThreadRefused.
 
+    A shortage of threads can fail a start or a new listener, but does not affect a running node or its stop.
+
     The function is called again if a signal handler interrupts it, which can happen only in a green thread.
     """
     process = os.getpid()

@@ -1,6 +1,7 @@
 """Runs the functions in the Rust library's README, which the doctests only compile."""
 
 import json
+import re
 import shutil
 
 import pytest
@@ -48,10 +49,12 @@ async fn reports() {
             if id == "leaver" { peer.stop().await } else { peer.kill().await }
             wait_for(State::Dead).await;
         }
+        // The node answers in order, so `report_members` gets its last answer before the stop.
+        node.members().await.unwrap();
         node.stop().await;
     };
     let both = async { tokio::join!(biased; report_members(&node), peers) };
-    tokio::time::timeout(std::time::Duration::from_secs(40), both).await.unwrap().0.unwrap();
+    tokio::time::timeout(std::time::Duration::from_secs(40), both).await.unwrap();
 }
 """,
     "describe": """
@@ -85,20 +88,63 @@ async fn joins() {
 """,
     "a_crashed_worker_disappears": "",
 }
+# This program causes a member change, a key change and a warning.
+LOGGING_PROGRAM = """
+use mumbai_gossip::{Config, Node};
+
+#[tokio::main]
+async fn main() {
+    INSTALL_SUBSCRIBER;
+    let config = |id| Config::new(id, "127.0.0.1:0".parse().unwrap());
+    let seed = Node::start(config("seed")).await.unwrap();
+    let node = Node::builder(config("a")).seed(seed.local_addr().to_string()).start().await.unwrap();
+    tokio::time::timeout(std::time::Duration::from_secs(40), node.loaded()).await.unwrap().unwrap();
+
+    seed.kill().await;
+    node.try_set("some/key", 1.into()).await.unwrap();
+    node.stop_timeout(std::time::Duration::ZERO).await;
+}
+"""
+
+
+def write_project(directory, more_dependencies=""):
+    """Writes a Cargo project, without sources, that has the page's dependencies."""
+    require("cargo")
+    [dependencies] = CHECKOUT.code_blocks(PAGE, "toml")
+    dependencies = dependencies.replace('"../rust-node"', json.dumps(str(ROOT / "rust-node")))
+    (directory / "Cargo.toml").write_text(MANIFEST + dependencies + more_dependencies)
+    shutil.copy(ROOT / "Cargo.lock", directory)
+    (directory / "src").mkdir()
+
+
+@pytest.mark.binaries
+def test_rust_log_selects_what_the_page_says(tmp_path):
+    section = (ROOT / PAGE).read_text("utf-8").split("\n## Logging\n")[1].split("\n## ")[0]
+    [dependency] = re.findall(r"`(tracing-subscriber = .+?)`", section)
+    [call] = re.findall(r"`(tracing_subscriber::.+?)`", section)
+    [setting] = re.findall(r"`RUST_LOG=(.+?)`", section)
+    write_project(tmp_path, dependency)
+    (tmp_path / "src/main.rs").write_text(LOGGING_PROGRAM.replace("INSTALL_SUBSCRIBER", call))
+
+    def logged(level):
+        command = ["cargo", "run", "--target-dir", TARGET / "readme"]
+        return run(*command, cwd=tmp_path, RUST_LOG=setting.replace("warn", level)).stdout
+
+    assert logged("off") == ""
+    problem, member_change, key_change = "recent writes may be lost", "ALIVE", "some/key"
+    lines = [problem, member_change, key_change]
+    for level, expected in {"warn": [problem], "info": [problem, member_change], "debug": lines}.items():
+        log = logged(level)
+        assert [line for line in lines if line in log] == expected, log
 
 
 @pytest.mark.binaries
 def test_the_functions_run_with_the_dependencies_that_the_page_lists(tmp_path):
-    require("cargo")
-    [dependencies] = CHECKOUT.code_blocks(PAGE, "toml")
-    dependencies = dependencies.replace('"../rust-node"', json.dumps(str(ROOT / "rust-node")))
-    (tmp_path / "Cargo.toml").write_text(MANIFEST + dependencies)
-    shutil.copy(ROOT / "Cargo.lock", tmp_path)
+    write_project(tmp_path)
     (tmp_path / "cluster.key").write_text("1" * 64)
 
     _program, *examples = CHECKOUT.code_blocks(PAGE, "rust")
     modules = [f"mod {name} {{\n{code}{CALLERS[name]}}}\n" for name, code in zip(CALLERS, examples, strict=True)]
-    (tmp_path / "src").mkdir()
     (tmp_path / "src/lib.rs").write_text("".join(modules).replace("9100", "0"))
 
     command = ["cargo", "test", "--lib", "--target-dir", TARGET / "readme", "--", "--show-output"]
