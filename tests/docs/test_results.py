@@ -1,4 +1,4 @@
-"""The recipes and the crash sample of the pages about results, retries and reports work as shown."""
+"""The recipes and the crash sample about results, retries, reports and disputed cases work as shown."""
 
 import json
 import os
@@ -79,6 +79,22 @@ def test_the_strictest_check_accepts_only_conformant_profiles_without_warnings(s
     file = tmp_path / "report.json"
     report = json.loads(file.read_text("utf-8"))
     report["profiles"][0]["verdict"] = "conformant"
-    for change, status in [({}, 0), ({"warnings": ["a warning"]}, 1), ({"counts": {"warning": 1}}, 1)]:
+    for label, change, status in [
+        ("no warning", {}, 0),
+        ("a warning about the run", {"warnings": ["a warning"]}, 1),
+        ("a case with a warning", {"counts": {"warning": 1}}, 1),
+    ]:
         file.write_text(json.dumps(report | change))
-        shell(check, status=status)
+        assert shell(check, status=None).returncode == status, label
+
+
+def test_a_disputed_case_is_explained_shown_on_the_rust_node_and_saved(shell, tmp_path):
+    write_broken_node(tmp_path)
+    explain, compare, save = block("suite-troubleshooting.md", "sh", "explain").splitlines()
+
+    explained = shell(explain).stdout
+    assert "MUST reject a text" in " ".join(explained.split())
+    compared = shell(compare).stdout
+    assert is_shown(f"PASS rust {CASE}…\nsteps …", compared), compared
+    shell(save, status=1)
+    assert (tmp_path / "bundles/my-node/MGP1-JSN-004.datagrams/failure.txt").is_file()

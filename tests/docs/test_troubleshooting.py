@@ -1,12 +1,13 @@
-"""The troubleshooting pages quote real messages of the Rust node and of the suite."""
+"""The troubleshooting pages quote real messages of the Rust node and of the suite, and their debugger recipes work."""
 
 import re
 import shlex
+import subprocess
 import sys
 
 import pytest
 
-from support import NODE, ROOT, SUITE, built, run
+from support import JAR, NODE, PATIENCE, ROOT, SUITE, built, free_port, require, run
 
 PAGE = (ROOT / "docs/troubleshooting.md").read_text("utf-8")
 QUOTED = [line for block in re.findall(r"```log\n(.*?)```", PAGE, re.DOTALL) for line in block.splitlines()]
@@ -62,11 +63,79 @@ CAUSES = {
 }
 
 
+def test_each_message_in_the_checklist_has_a_cause():
+    assert re.findall(r"^\| `(.+?)` \|", CHECKLIST, re.MULTILINE) == list(CAUSES)
+
+
 @pytest.mark.binaries
-@pytest.mark.parametrize("message", re.findall(r"^\| `(.+?)` \|", CHECKLIST, re.MULTILINE))
+@pytest.mark.parametrize("message", CAUSES)
 def test_a_cause_in_the_checklist_leads_to_its_message(message, tmp_path):
     (tmp_path / "my-node").symlink_to(built(NODE))
     (tmp_path / "python").symlink_to(sys.executable)
     (tmp_path / "pong.py").write_text(WRONG_PONG)
     printed = run(built(SUITE), "smoke", *shlex.split(CAUSES[message]), status=3, cwd=tmp_path).stdout
     assert message in " ".join(printed.split())
+
+
+# This function of the Rust node stands in for the reader's `handle_datagram`.
+FUNCTION = "mumbai_gossip_proto::wire::decode_extended"
+
+
+def recipe(pattern):
+    """Returns the only text on the suite's page that matches the pattern's group, with continued lines joined."""
+    [found] = re.findall(pattern, SUITE_PAGE.replace("\\\n", ""))
+    return found
+
+
+@pytest.fixture
+def working_gdb():
+    require("gdb")
+    trial = run("gdb", "-batch", "-ex", "run", "--args", "true", status=None)
+    if "exited normally" not in trial.stdout:
+        pytest.skip(f"gdb cannot trace a process here, which needs ptrace: {trial.stderr.strip()}")
+
+
+@pytest.mark.binaries
+@pytest.mark.usefixtures("working_gdb")
+def test_gdb_logs_a_stack_trace_for_each_call_while_the_case_passes(tmp_path):
+    (tmp_path / "my-node").symlink_to(built(NODE))
+    # `rbreak` takes a pattern, because a Rust symbol ends in a hash.
+    script = recipe(r"```gdb\n([^`]*)```").replace("break handle_datagram", f"rbreak ^{FUNCTION}")
+    (tmp_path / "trace.gdb").write_text(script)
+    command = recipe(r"mumbai-conformance (run .* -- gdb .*)").replace("./my-node", "./my-node run")
+
+    assert "1 passed" in run(built(SUITE), *shlex.split(command), cwd=tmp_path).stdout
+    traces = re.findall(rf"^#0 .*{FUNCTION}", (tmp_path / "gdb.log").read_text(), re.MULTILINE)
+    assert len(traces) > 1
+
+
+@pytest.mark.binaries
+@pytest.mark.usefixtures("working_gdb")
+def test_an_adapter_under_gdbserver_passes_once_gdb_continues_it(tmp_path):
+    require("gdbserver")
+    # `./my-node adapter` is then Python with the script of the Python node's adapter.
+    (tmp_path / "my-node").symlink_to(sys.executable)
+    (tmp_path / "adapter").symlink_to(ROOT / "python-node/adapter.py")
+    port = str(free_port())
+    arguments = shlex.split(recipe(r"mumbai-conformance (run .*'gdbserver .*)").replace("2345", port))
+    connect = shlex.split(recipe(r"`(gdb -ex .*?)`").replace("2345", port))
+
+    with subprocess.Popen([built(SUITE), *arguments], cwd=tmp_path, stdout=subprocess.PIPE, text=True) as suite:
+        try:
+            patience = f"set tcp connect-timeout {PATIENCE:.0f}"
+            run(*connect, "-batch", "-iex", patience, "-ex", "continue", status=None, cwd=tmp_path)
+            printed, _ = suite.communicate(timeout=PATIENCE)
+        finally:
+            # The recipe's own timeouts are an hour long.
+            suite.terminate()
+    assert "1 passed" in printed
+
+
+@pytest.mark.binaries
+def test_a_java_adapter_works_with_the_debug_agent():
+    require("java")
+    option = recipe(r"`-agentlib:jdwp` the option `(.+?)`")
+    agent = f"-agentlib:jdwp=transport=dt_socket,server=y,suspend=n,address=127.0.0.1:0,{option}"
+    class_path = f"{built(JAR)}:{JAR.with_name('mumbai-gossip-adapter.jar')}"
+    adapter = shlex.join(["java", agent, "-cp", class_path, "mumbai.gossip.adapter.Adapter"])
+    assert "it answers hello: a valid response" in run(built(SUITE), "smoke", "--adapter", adapter).stdout
