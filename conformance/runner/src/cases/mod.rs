@@ -18,6 +18,11 @@
 //! `expected` and `actual` are the texts of the report. A `?` ends the case if that step has
 //! failed. `at_level` only orders the cases and their failures, the most basic first. Times are in
 //! milliseconds, and the id of the node under test is `iut`.
+//!
+//! A case passes only if it has evaluated an `expect` about each requirement that it declares.
+//! Over UDP, repeat a read until a deadline, and return `CaseError::disturbed` if load has spoiled
+//! a measurement, so that the runner retries the case. To repeat a case with other options, add it
+//! to the table in `udp/series/deployments`.
 
 mod adapter;
 mod datagram_size;

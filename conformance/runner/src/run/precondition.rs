@@ -11,6 +11,8 @@
 //!
 //! The first sign alone would blame a timer for a message that wrongly counted as a sign of life. The
 //! control alone would blame one bug for every other bug of the node.
+//!
+//! For a new precondition, extend the table instead of adding a mechanism to a case.
 
 use std::sync::LazyLock;
 

@@ -1,5 +1,15 @@
 //! The suite as a peer of node processes: UDP sockets that answer probes, send what a case wants,
 //! and record everything.
+//!
+//! The tolerances stand beside the code that applies them:
+//!
+//! | Limit | Source |
+//! |---|---|
+//! | How long a node may take to handle a datagram | `udp/order.rs` |
+//! | How late a timeline may be | `udp/timeline/clock.rs`, `udp/timeline/player.rs` |
+//! | Which stall of the suite discards an attempt | `run/retry/judgment.rs` |
+//! | How many attempts a case gets | `run/retry/decision.rs`, `run/udp/timelines.rs` |
+//! | Which exit is a crash | `implementation/node/exit.rs` |
 
 pub(crate) mod blockers;
 mod checker;

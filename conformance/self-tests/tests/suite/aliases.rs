@@ -1,5 +1,9 @@
 //! Every name of an earlier release that is now an alias stands for the item that has replaced it.
 //!
+//! The public names of the crates in `conformance/` keep their paths, through an alias if
+//! necessary, but fields and signatures can change. Import each alias here, and keep a new item
+//! private unless another crate needs it.
+//!
 //! These names have no alias, and are listed with their replacements:
 //!
 //! - `interop::Runner`, `interop::Unavailable`: `interop::Lineup` with `run::Scheduler`;

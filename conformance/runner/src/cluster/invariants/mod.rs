@@ -4,6 +4,23 @@
 //! requested. It takes only timestamps from the nodes, and checks those too. A check covers one
 //! write, key or event, and ends in one of three ways: it holds, a named [`Exemption`] applies, or
 //! a requirement is violated.
+//!
+//! A violation is reported under the requirement that should have prevented it. For example, a lost
+//! write violates MGP1-REC-007 if it was future-dated, MGP1-REC-002 if its only holder stopped
+//! cleanly, and otherwise MGP1-STO-006. Violated MUSTs are listed before violated SHOULDs.
+//!
+//! | Invariant | One check per |
+//! |---|---|
+//! | local write | request |
+//! | survival | accepted request |
+//! | provenance | key |
+//! | convergence | key, and one for the member lists |
+//! | initial sync | key and restart |
+//! | registration | registration |
+//! | lease | registration and observer |
+//! | no false death | DEAD report |
+//! | detour | link |
+//! | spread, quiet | schedule |
 
 mod convergence;
 mod coverage;

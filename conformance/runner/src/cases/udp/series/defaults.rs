@@ -2,7 +2,8 @@
 //!
 //! All other cases pass shorter times through the placeholders, so they never see the defaults. An
 //! operator may set any of these parameters, so a different default is only a warning. These cases
-//! do not measure `deadRetention`, which would take more than a minute.
+//! do not measure `deadRetention`, which would take more than a minute. They allow 25% for the
+//! intervals, and one second for the timeouts.
 
 use std::time::Duration;
 
