@@ -10,6 +10,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import sys
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
@@ -18,7 +19,7 @@ from dataclasses import dataclass
 import pytest
 from samples import is_shown
 
-from support import NODE, ROOT, SUITE, built, require, run
+from support import NODE, ROOT, SUITE, built, run
 
 PAGE = (ROOT / "docs/test-your-node.md").read_text("utf-8")
 ADAPTER = "import adapter, sys; adapter.PROFILES = {profiles}; adapter.serve(sys.stdin.buffer, sys.stdout.buffer)"
@@ -64,7 +65,6 @@ def follow(stage, directory):
 @pytest.mark.binaries
 def test_the_tutorial_leads_from_partial_to_conformant(tmp_path):
     built(SUITE)
-    require("jq")
     stages = read_stages()
     promised = [shown for stage in stages for _, shown in stage.commands]
     assert re.findall(r"^  core +(\w+)", "".join(promised), re.MULTILINE) == ["partial", "conformant"]
@@ -74,6 +74,26 @@ def test_the_tutorial_leads_from_partial_to_conformant(tmp_path):
     # The stages run at the same time, because test cases over UDP mostly wait.
     with ThreadPoolExecutor(len(stages)) as pool:
         list(pool.map(follow, stages, directories))
+
+
+@pytest.mark.binaries
+def test_a_node_without_sync_fails_only_a_basic_case_among_the_cases_about_members(tmp_path):
+    package = shutil.copytree(ROOT / "python-node/mumbai_gossip", tmp_path / "mumbai_gossip")
+    receive = package / "_protocol/machine/receive.py"
+    receive.write_text(receive.read_text("utf-8").replace('if m.type == "SYNC":', "if False:"), "utf-8")
+    file = read_stages()[0].file
+    wire = file["wire"].replace("./my-node", f"{shlex.quote(sys.executable)} -m mumbai_gossip run")
+    (tmp_path / "my-node.toml").write_text(f'name = "my-node"\nprofiles = ["core"]\nwire = {json.dumps(wire)}\n')
+
+    [command] = re.findall(r"^mumbai-conformance (run .*MGP1-LIV-\*.*)", PAGE, re.MULTILINE)
+    # One requirement stands for the group, which would take much longer.
+    arguments = shlex.split(command.replace("MGP1-LIV-*", "MGP1-LIV-001/*"))
+    report = json.loads(run(built(SUITE), *arguments, "--json", "-", status=1, cwd=tmp_path).stdout)
+
+    outcomes = {outcome["case"]: outcome for outcome in report["outcomes"]}
+    assert [case for case in outcomes if outcomes[case]["verdict"] == "fail"] == ["MGP1-SYN-002/plain-sync"]
+    assert outcomes["MGP1-LIV-001/plain-ping"]["verdict"] == "pass"
+    assert "must pass first" in outcomes["MGP1-LIV-001/answers"]["reason"]
 
 
 def test_missing_and_reordered_lines_are_noticed():
