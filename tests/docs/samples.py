@@ -2,22 +2,23 @@
 
 import re
 import shutil
-import sys
+import tomllib
 from pathlib import Path
 
 from support import ROOT
 
-DUPLICATE_CHECK = "if len(members) != len(pairs):"
+DUPLICATE_NAMES = "uses the last of two fields with the same name"
 
 
-def write_broken_node(directory: Path) -> None:
-    """Copies the Python node, and removes its check for duplicate field names."""
+def write_broken_node(directory: Path, fault_name: str = DUPLICATE_NAMES) -> None:
+    """Copies the Python node, and plants one of the audit's faults in the copy."""
+    files = (ROOT / "conformance/audit/faults").glob("*.toml")
+    faults = [fault for file in files for fault in tomllib.loads(file.read_text("utf-8"))["fault"]]
+    [fault] = [fault for fault in faults if fault["name"] == fault_name]
+
     package = shutil.copytree(ROOT / "python-node/mumbai_gossip", directory / "mumbai_gossip")
-    parser = package / "_wire/json_text.py"
-    source = parser.read_text("utf-8")
-    if DUPLICATE_CHECK not in source:
-        sys.exit(f"the Python node's {parser.name} no longer has `{DUPLICATE_CHECK}`; update DUPLICATE_CHECK")
-    parser.write_text(source.replace(DUPLICATE_CHECK, "if False:"), "utf-8")
+    module = package / fault["file"]
+    module.write_text(module.read_text("utf-8").replace(fault["old"], fault["new"]), "utf-8")
 
 
 def is_shown(shown: str, printed: str) -> bool:
