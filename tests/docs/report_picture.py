@@ -1,4 +1,4 @@
-"""Writes docs/report.png: the HTML report of a real run on a Python node that accepts duplicate field names.
+"""Writes docs/report.png: the HTML report of a real run on a Python node that accepts entries from a DEAD member.
 
 Needs Chromium, and a suite that has been built:
 
@@ -17,13 +17,14 @@ from support import ROOT, SUITE, built, run
 
 PICTURE = ROOT / "docs/report.png"
 WIDTH = 1100
-NODE = "python3 -m mumbai_gossip run --id {id} --port {port} --seed {seed}"
+NODE = "python3 -m mumbai_gossip run --id {id} --host {host} --port {port} --seed {seed}"
+FAULT = "accepts entries from a DEAD member"
+CASE = "MGP1-LIV-006/dead-member/over-udp"
 
 
 def write_report(directory: Path) -> Path:
     """Runs one test case, and expects a failure."""
-    # The node also accepts an invalid answer, which would cost a retry to any other case on the same process.
-    options = ["--name", "my-node", "--profile", "core", "--case", "MGP1-JSN-004/datagrams"]
+    options = ["--name", "my-node", "--profile", "core,anti-entropy", "--case", CASE]
     path = f"{Path(built(SUITE)).parent}{os.pathsep}{os.environ['PATH']}"
     run(SUITE.name, "run", *options, "--html", "report.html", "--wire", NODE, status=1, cwd=directory, PATH=path)
     return directory / "report.html"
@@ -45,7 +46,7 @@ def main() -> None:
     """Regenerates the picture."""
     with tempfile.TemporaryDirectory() as name:
         directory = Path(name)
-        write_broken_node(directory)
+        write_broken_node(directory, FAULT)
         take_picture(write_report(directory))
     print(f"wrote {PICTURE}")
 
