@@ -41,8 +41,9 @@ def draw(points: list[Point], title: str, path: Path) -> None:
             if point.delivered < 0.99:
                 label += f"\n{math.floor(1000 * point.delivered) / 10:g}% delivered"
                 axes.plot(*place, "o", color=color, markerfacecolor="white")
-            # The fastest settings lie close together, so a line's first label goes to its left.
-            offset, align = ((-7, -3), "right") if is_line and point is own[0] else ((6, 4), "left")
+            # The fastest settings lie close together, so the first of several labels goes to the left.
+            is_first_of_several = len(own) > 1 and point is own[0]
+            offset, align = ((-7, -3), "right") if is_first_of_several else ((6, 4), "left")
             axes.annotate(label, place, offset, textcoords="offset points", ha=align, color=color, fontsize=9)
     axes.set(xscale="log", yscale="log", xlabel="Median lag (ms)", ylabel="CPU time per node and minute (s)")
     axes.set_title(f"{title}: lower left is better")
