@@ -7,7 +7,7 @@ import shlex
 import sys
 
 import pytest
-from samples import is_shown, write_broken_node
+from samples import DUPLICATE_NAMES, is_shown, write_broken_node
 
 from support import ROOT, SUITE, built, run
 from support.releases import CHECKOUT
@@ -30,17 +30,26 @@ def test_the_run_of_the_rust_node_prints_the_verdict():
     assert is_shown(shown, printed), printed
 
 
+def without_times(text):
+    """The steps of a timeline over UDP happen a few milliseconds late."""
+    return re.sub(r"\d+ ms", "N ms", text)
+
+
 @pytest.mark.binaries
-def test_a_node_that_accepts_duplicate_names_prints_the_failure(tmp_path):
-    write_broken_node(tmp_path)
+@pytest.mark.parametrize(
+    ("page", "fault"), [("README.md", "does not answer a DEAD member"), ("docs/reports.md", DUPLICATE_NAMES)]
+)
+def test_a_broken_node_prints_the_failure_that_the_page_shows(tmp_path, page, fault):
+    write_broken_node(tmp_path, fault)
     node = tmp_path / "my-node"
     node.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m mumbai_gossip run "$@"\n')
     node.chmod(0o755)
+    [(shown, case)] = re.findall(r"```text\n(FAIL my-node (\S+).*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
+
     command = ["./my-node", "--id", "{id}", "--port", "{port}", "--seed", "{seed}"]
-    printed = suite("run", "--case", "MGP1-JSN-004/datagrams", "--", *command, status=1, cwd=tmp_path)
-    for page in ("README.md", "docs/reports.md"):
-        [shown] = re.findall(r"```text\n(FAIL .*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
-        assert is_shown(shown, printed), f"{page} differs from\n{printed}"
+    printed = suite("run", "--case", case, "--", *command, status=1, cwd=tmp_path)
+
+    assert is_shown(without_times(shown), without_times(printed)), printed
 
 
 @pytest.mark.binaries
