@@ -225,3 +225,23 @@ def test_error_responses_take_no_instance_out_of_traefik(site: Site) -> None:
         with pytest.raises(urllib.error.HTTPError, match="500"):
             through(f"{url}error")()
     assert hosts(through(url)) == {FIRST, SECOND}
+
+
+def test_the_tutorials_queries_find_a_service_of_another_agent(site: Site) -> None:
+    require("dig", "coredns")
+    site.start_agent(0, "--register=api/host-0=192.0.2.10:8000")
+    site.start_agent(1)
+    forwarder = free_port()
+    corefile = (ROOT / "deploy/follow/Corefile").read_text().replace(":5300", f":{site.dns[1]}")
+    (site.directory / "Corefile").write_text(corefile.replace("{", "{\n    bind 127.0.0.1"))
+    site.start("coredns", "coredns", f"-dns.port={forwarder}")
+
+    def dig(server: str, query: str) -> str:
+        port = {"@127.0.0.1 -p 5300": site.dns[1], "@192.0.2.11": forwarder}[server]
+        return run("dig", "@127.0.0.1", "-p", port, *query.split(), status=None).stdout
+
+    page = (ROOT / "docs/services.md").read_text("utf-8")
+    shown = re.findall(r"^\$ dig (@\S+(?: -p \d+)?) (.+)\n(.+\n)", page, re.MULTILINE)
+    assert len(shown) == page.count("$ dig") > 0
+    answers = [answer for _, _, answer in shown]
+    wait_until(f"dig prints {answers}", lambda: [dig(server, query) for server, query, _ in shown] == answers)

@@ -1,16 +1,15 @@
-"""Tests the DNS server with real clients: the tutorial's dig commands, HAProxy, and unbound in strict mode."""
+"""Tests the DNS server with real clients: HAProxy with a large service, and unbound in strict mode."""
 
 from __future__ import annotations
 
 import json
-import re
 import shutil
 import subprocess
 import urllib.request
 
 import pytest
 
-from support import ROOT, free_port, get, require, run, wait_until
+from support import ROOT, free_port, get, require, wait_until
 from support.site import HAPROXY, Site
 
 INSTANCES = 200
@@ -59,26 +58,6 @@ def start_agent_with(site: Site, services: dict[str, str]) -> None:
     for key, address in services.items():
         request = urllib.request.Request(site.url(0, f"/keys/{key}"), json.dumps(address).encode(), method="PUT")
         urllib.request.urlopen(request, timeout=10).close()
-
-
-def test_the_tutorials_queries_find_a_service_of_another_agent(site: Site) -> None:
-    require("dig", "coredns")
-    site.start_agent(0, "--register=api/host-0=192.0.2.10:8000")
-    site.start_agent(1)
-    forwarder = free_port()
-    corefile = (ROOT / "deploy/follow/Corefile").read_text().replace(":5300", f":{site.dns[1]}")
-    (site.directory / "Corefile").write_text(corefile.replace("{", "{\n    bind 127.0.0.1"))
-    site.start("coredns", "coredns", f"-dns.port={forwarder}")
-
-    def dig(server: str, query: str) -> str:
-        port = {"@127.0.0.1 -p 5300": site.dns[1], "@192.0.2.11": forwarder}[server]
-        return run("dig", "@127.0.0.1", "-p", port, *query.split(), status=None).stdout
-
-    page = (ROOT / "docs/services.md").read_text("utf-8")
-    shown = re.findall(r"^\$ dig (@\S+(?: -p \d+)?) (.+)\n(.+\n)", page, re.MULTILINE)
-    assert len(shown) == page.count("$ dig") > 0
-    answers = [answer for _, _, answer in shown]
-    wait_until(f"dig prints {answers}", lambda: [dig(server, query) for server, query, _ in shown] == answers)
 
 
 @pytest.mark.parametrize("payload_size", [None, 8192], ids=["as shipped", "with truncated responses"])
