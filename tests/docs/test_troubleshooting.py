@@ -97,7 +97,7 @@ def working_gdb():
 
 @pytest.mark.binaries
 @pytest.mark.usefixtures("working_gdb")
-def test_gdb_logs_a_stack_trace_for_each_call_while_the_case_passes(tmp_path):
+def test_gdb_logs_stack_traces_at_the_breakpoint_while_the_case_passes(tmp_path):
     (tmp_path / "my-node").symlink_to(built(NODE))
     # `rbreak` takes a pattern, because a Rust symbol ends in a hash.
     script = recipe(r"```gdb\n([^`]*)```").replace("break handle_datagram", f"rbreak ^{FUNCTION}")
