@@ -77,7 +77,7 @@ def test_the_tutorial_leads_from_partial_to_conformant(tmp_path):
 
 
 @pytest.mark.binaries
-def test_a_node_without_sync_fails_a_basic_case_and_still_passes_the_cases_about_pings(tmp_path):
+def test_a_node_without_sync_fails_only_a_basic_case_among_the_cases_about_members(tmp_path):
     package = shutil.copytree(ROOT / "python-node/mumbai_gossip", tmp_path / "mumbai_gossip")
     receive = package / "_protocol/machine/receive.py"
     receive.write_text(receive.read_text("utf-8").replace('if m.type == "SYNC":', "if False:"), "utf-8")
@@ -86,8 +86,7 @@ def test_a_node_without_sync_fails_a_basic_case_and_still_passes_the_cases_about
     (tmp_path / "my-node.toml").write_text(f'name = "my-node"\nprofiles = ["core"]\nwire = {json.dumps(wire)}\n')
 
     [command] = re.findall(r"^mumbai-conformance (run .*MGP1-LIV-\*.*)", PAGE, re.MULTILINE)
-    # One requirement stands for the group, which would take much longer.
-    arguments = shlex.split(command.replace("MGP1-LIV-*", "MGP1-LIV-001/*"))
+    arguments = shlex.split(command)
     report = json.loads(run(built(SUITE), *arguments, "--json", "-", status=1, cwd=tmp_path).stdout)
 
     outcomes = {outcome["case"]: outcome for outcome in report["outcomes"]}
