@@ -23,7 +23,7 @@ from .errors import GossipError, NodeStopped, Refused, StartError
 from .events import EntryChanged, Event, MemberChanged, Missed
 from .parameters import ConfigError, Parameters
 
-__version__ = "0.1.17"
+__version__ = "0.2.0"
 __all__ = [
     "ConfigError",
     "EntryChanged",

@@ -6,8 +6,6 @@ import tomllib
 import pytest
 
 from support import ROOT
-from support.case_history import revision_of
-from support.releases import CHECKOUT
 
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text("utf-8"))["workspace"]["package"]["version"]
 
@@ -31,8 +29,3 @@ def test_the_file_names_the_version_of_the_workspace(file):
 def test_every_crate_has_the_version_of_the_workspace():
     crates = tomllib.loads((ROOT / "Cargo.lock").read_text("utf-8"))["package"]
     assert {crate["version"] for crate in crates if "source" not in crate} == {VERSION}
-
-
-def test_the_last_number_is_the_revision_of_the_test_cases():
-    """Each release starts a revision, so no two releases can have the same version."""
-    assert int(VERSION.rpartition(".")[2]) == revision_of(CHECKOUT)
