@@ -12,7 +12,7 @@ use chitchat::{
     ChitchatConfig, ChitchatEnvelope, ChitchatHandle, ChitchatId, FailureDetectorConfig,
     ProtocolVersion, spawn_chitchat,
 };
-use conformance::cluster::Setup;
+use conformance_runner::cluster::Setup;
 use simulation::network::Network;
 use simulation::random::Stream;
 use simulation::time::Micros;

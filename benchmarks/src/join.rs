@@ -5,11 +5,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use conformance::implementation::NodeSettings;
-use conformance::implementation::built_in;
-use conformance::oracle::store::{Entry, path};
-use conformance::spec::message::{entry, wall_ms};
-use conformance::udp::{DatagramLog, UdpPeer};
+use conformance_runner::implementation::NodeSettings;
+use conformance_runner::implementation::built_in;
+use conformance_runner::oracle::store::{Entry, path};
+use conformance_runner::spec::message::{entry, wall_ms};
+use conformance_runner::udp::{DatagramLog, UdpPeer};
 use serde_json::{Map, Value, json};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -52,12 +52,12 @@ pub fn measure(name: &str, keys: usize) -> Result<(), String> {
 
     let first = start("first", Vec::new())?;
     let writer = watch(first.address())?;
-    until(|| writer.is_member() == Ok(true))?;
+    until(|| writer.ask_if_member() == Ok(true))?;
     until(|| {
         for batch in entries.chunks(BATCH) {
             writer.send_entries(Value::Object(batch.iter().cloned().collect::<Map<_, _>>()));
             // The answer shows that the node has read everything that was sent before.
-            let _ = writer.probe("PING", json!({}));
+            let _ = writer.probe_and_wait("PING", json!({}));
         }
         holds(&writer, &digests)
     })?;
@@ -67,7 +67,7 @@ pub fn measure(name: &str, keys: usize) -> Result<(), String> {
     let reader = watch(second.address())?;
     // The node ignores a request from an unverified sender, and the timeout would count as load
     // time.
-    until(|| reader.is_member() == Ok(true))?;
+    until(|| reader.ask_if_member() == Ok(true))?;
     until(|| holds(&reader, &digests))?;
     let all = began.elapsed();
     println!(
@@ -89,7 +89,7 @@ fn holds(peer: &UdpPeer, digests: &Value) -> bool {
 
 /// The first digits of the paths below which a node has entries that differ from these digests.
 fn differing_digits(peer: &UdpPeer, digests: &Value) -> Option<BTreeSet<String>> {
-    let mark = peer.mark();
+    let mark = peer.received_count();
     peer.send("SYNC", json!({"prefix": "", "digests": digests}));
     let response =
         peer.wait_since(mark, |it| it.kind() == "SYNC" && it.get("data/digests").is_null())?;

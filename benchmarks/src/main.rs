@@ -8,9 +8,9 @@ mod join;
 use std::process::{ExitCode, Termination};
 
 use clap::{Parser, Subcommand};
-use conformance::cluster::{Cluster, FORGERIES, Mixed, Setup, mixed, send_forgeries};
-use conformance::implementation::reference::REFERENCE_NODE_COMMAND;
-use conformance::verdict::{CaseError, Verdict};
+use conformance_runner::cluster::{Cluster, FORGERIES, Mixed, Setup, mixed, send_forgeries};
+use conformance_runner::implementation::reference::REFERENCE_NODE_COMMAND;
+use conformance_runner::verdict::{CaseError, Verdict};
 use simulation::random::{Probability, Stream};
 use simulation::time::Micros;
 
@@ -94,9 +94,9 @@ fn measure(Arguments { measurement, mix }: Arguments) -> Result<(), String> {
 /// An idle cluster in which all members are ALIVE.
 fn settled(adapter: &mut Mixed, setup: Setup) -> Result<Cluster<'_>, CaseError> {
     let mut cluster = Cluster::new(adapter, setup)?;
-    cluster.run(Micros::seconds(1))?;
-    match cluster.until(TIME_LIMIT, |cluster| Ok(cluster.all_alive()))? {
-        Some(_) => cluster.run(Micros::seconds(10))?,
+    cluster.run_for(Micros::seconds(1))?;
+    match cluster.run_until(TIME_LIMIT, |cluster| Ok(cluster.all_alive()))? {
+        Some(_) => cluster.run_for(Micros::seconds(10))?,
         None => return Err(CaseError::Invalid("the nodes did not all become ALIVE".to_owned())),
     }
     Ok(cluster)
@@ -154,16 +154,16 @@ fn mumbai_gossip(
     let mut random = Stream::new(setup.seed, "writes");
     let mut cluster = settled(adapter, setup)?;
     let before = cluster.bytes;
-    cluster.run(Micros::seconds(10))?;
+    cluster.run_for(Micros::seconds(10))?;
     let idle = (cluster.bytes - before) as f64 / 10.0 / nodes as f64;
     let mut times = Vec::new();
     for number in 0..writes {
-        cluster.run(Micros::millis(1_000 + u64::from(random.below(1_000))))?;
+        cluster.run_for(Micros::millis(1_000 + u64::from(random.below(1_000))))?;
         cluster.reports.clear();
         let (at, writer, key) =
             (cluster.now(), random.below(nodes as u32) as usize, format!("key-{number}"));
         cluster.set(writer, &key, number)?;
-        cluster.until(TIME_LIMIT, |cluster| Ok(cluster.spread(at, writer, &key).is_some()))?;
+        cluster.run_until(TIME_LIMIT, |cluster| Ok(cluster.spread(at, writer, &key).is_some()))?;
         times.push(cluster.spread(at, writer, &key));
     }
     Ok(Broadcasts { times, idle })
@@ -180,7 +180,7 @@ fn kill(adapter: &mut Mixed, nodes: usize, runs: u64) -> Result<(), CaseError> {
             let mut others = cluster.nodes().iter().filter(|node| node.is_up());
             others.all(|node| node.members.get(&address).is_none_or(|state| state == "DEAD"))
         };
-        cluster.until(TIME_LIMIT, |cluster| Ok(is_dead(cluster)))?;
+        cluster.run_until(TIME_LIMIT, |cluster| Ok(is_dead(cluster)))?;
         times.push(cluster.now().since(began).as_seconds());
     }
     let mean = times.iter().sum::<f64>() / times.len() as f64;
@@ -200,11 +200,11 @@ fn pause(adapter: &mut Mixed, nodes: usize, pauses: usize) -> Result<(), CaseErr
         let next = cluster.now() + Micros::millis(u64::from(random.below(2_000)));
         paused.sort();
         while let Some(&(until, node)) = paused.first().filter(|(until, _)| *until <= next) {
-            cluster.run(until.since(cluster.now()))?;
+            cluster.run_for(until.since(cluster.now()))?;
             cluster.resume(node)?;
             paused.remove(0);
         }
-        cluster.run(next.since(cluster.now()))?;
+        cluster.run_for(next.since(cluster.now()))?;
         let node = random.below(nodes as u32) as usize;
         if cluster.nodes()[node].is_up() {
             cluster.pause(node);
@@ -233,7 +233,7 @@ fn forged_datagrams(adapter: &mut Mixed, nodes: usize) -> Result<(), CaseError> 
     for kind in (0..FORGERIES).map(Some).chain([None]) {
         let mut cluster = settled(adapter, Setup::new(nodes, 1))?;
         send_forgeries(&mut cluster, kind, 10_000, Micros::seconds(10))?;
-        let healed = cluster.until(TIME_LIMIT, |cluster| Ok(cluster.all_alive()))?;
+        let healed = cluster.run_until(TIME_LIMIT, |cluster| Ok(cluster.all_alive()))?;
         let name = kind.map_or("all of these", |kind| FORGED[kind as usize]);
         let healed =
             healed.map_or("never".to_owned(), |time| format!("{:.1} s", time.as_seconds()));

@@ -3,8 +3,8 @@
 
 use std::process::ExitCode;
 
-use conformance::implementation::reference::REFERENCE_NODE_COMMAND;
 use conformance_allocator as _;
+use conformance_runner::implementation::reference::REFERENCE_NODE_COMMAND;
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
@@ -12,5 +12,5 @@ fn main() -> ExitCode {
         return mumbai_gossip::cli::main(["mumbai-gossip".into()].into_iter().chain(arguments));
     }
 
-    conformance::cli::main()
+    conformance_runner::cli::main()
 }

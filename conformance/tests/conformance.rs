@@ -18,20 +18,20 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 
-use conformance::cases::{self, Case, Needs, Procedure};
-use conformance::checks;
-use conformance::implementation::adapter::preflight;
-use conformance::implementation::reference::Reference;
-use conformance::implementation::{
+use conformance_allocator as _;
+use conformance_runner::cases::{self, Case, Needs, Procedure};
+use conformance_runner::checks;
+use conformance_runner::implementation::adapter::preflight;
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::implementation::{
     Absent, Adapter, Implementation, NodeSettings, Transport, absent, built_in, test_paths,
 };
-use conformance::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};
-use conformance::report::console;
-use conformance::run::{Outcome, Results, reason_to_skip, run_case, run_udp_case};
-use conformance::spec::groups;
-use conformance::udp::{Nodes, slowdown};
-use conformance::verdict::Verdict;
-use conformance_allocator as _;
+use conformance_runner::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};
+use conformance_runner::report::console;
+use conformance_runner::run::{Outcome, Results, reason_to_skip, run_case, run_udp_case};
+use conformance_runner::spec::groups;
+use conformance_runner::udp::{Nodes, slowdown};
+use conformance_runner::verdict::Verdict;
 use libtest_mimic::{Arguments, Completion, Conclusion, Failed, FormatSetting, Trial};
 use serde_json::json;
 

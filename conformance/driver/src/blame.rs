@@ -8,10 +8,6 @@ use crate::oracle::reasons::requirement_of;
 use crate::oracle::{self, Decoded, frame, sealed};
 use crate::verdict::{Direction, LoggedDatagram, Violation};
 
-// A name from earlier releases.
-#[doc(hidden)]
-pub use self::has_invalid_part as has_invalid_entry;
-
 /// The fields of a request that its reply repeats.
 const REPEATED_FIELDS: [&str; 2] = ["pingId", "prefix"];
 

@@ -49,10 +49,6 @@ pub use ping_ids::varying_bits;
 pub use sealed::{Key, Keyring, Plain};
 pub use traffic::TrafficChecker;
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{TrafficChecker as Watch, check_datagram as judge, verdict::Violation as Breach};
-
 /// The result of decoding a datagram (chapter 10).
 #[derive(Debug, Clone, PartialEq)]
 pub enum Decoded {

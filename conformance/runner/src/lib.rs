@@ -51,7 +51,6 @@ pub mod cases;
 pub mod cli;
 pub mod cluster;
 mod files;
-mod former_names;
 pub mod implementation;
 pub mod interop;
 pub mod observe;
@@ -75,10 +74,6 @@ pub mod checks {
 
 pub use conformance_driver::{journal, notation, verdict, virtual_time};
 pub use conformance_oracle as oracle;
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::virtual_time as driver;
 
 /// Locks, also after another thread has panicked with the lock.
 fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {

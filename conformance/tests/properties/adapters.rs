@@ -1,7 +1,7 @@
 //! Reaches each language's codec and state machine through its adapter (`conformance/ADAPTER.md`).
 
-use conformance::implementation::reference::Reference;
-use conformance::implementation::{Adapter, built_in};
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::implementation::{Adapter, built_in};
 
 use crate::children;
 

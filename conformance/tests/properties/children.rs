@@ -6,10 +6,10 @@
 use std::process::{Command, Stdio};
 use std::sync::Once;
 
-use conformance::implementation::command::process_group::Group;
-use conformance::implementation::command::{CommandLine, quote};
-use conformance::implementation::reference::Reference;
-use conformance::implementation::{Implementation, built_in};
+use conformance_runner::implementation::command::process_group::Group;
+use conformance_runner::implementation::command::{CommandLine, quote};
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::implementation::{Implementation, built_in};
 
 const CLOSE_FILES_AND_RUN: &str = "import os, runpy, sys; os.closerange(3, 16384); \
                                    runpy.run_path(sys.argv.pop(), run_name='__main__')";

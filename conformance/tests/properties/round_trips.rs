@@ -9,12 +9,12 @@
 //! The messages come from [`messages`]. Their *meaning* is what chapter 10 of the specification
 //! tells a decoder to report. The oracle computes it, and shares no code with any node.
 
-use conformance::cases::messages::messages;
-use conformance::implementation::Adapter;
-use conformance::implementation::reference::Reference;
-use conformance::oracle::frame::{self, Frame, MAX_TEXT_SIZE};
-use conformance::oracle::pattern::{difference, short};
-use conformance::oracle::{self, Sender};
+use conformance_runner::cases::messages::messages;
+use conformance_runner::implementation::Adapter;
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::oracle::frame::{self, Frame, MAX_TEXT_SIZE};
+use conformance_runner::oracle::pattern::{difference, short};
+use conformance_runner::oracle::{self, Sender};
 use serde_json::{Value, json};
 
 use crate::{adapters, runner};
@@ -54,7 +54,7 @@ pub fn between(languages: &[Reference]) {
 /// Rust encodes each message, Java's public `GossipMessage` reads and rewrites it, and Rust decodes it.
 #[cfg(feature = "jni")]
 pub fn through_gossip_message() {
-    use conformance::implementation::adapter::jni::JavaClass;
+    use conformance_runner::implementation::adapter::jni::JavaClass;
 
     let mut rust = Codec::start(Reference::Rust);
     Reference::Java.set_up().unwrap_or_else(|problem| panic!("{problem}"));

@@ -10,7 +10,7 @@ use std::env::{self, VarError};
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-use conformance::cases::seed::{self, Seed};
+use conformance_runner::cases::seed::{self, Seed};
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, RngSeed, TestRunner};
 

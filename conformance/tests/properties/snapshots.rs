@@ -8,12 +8,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 
-use conformance::implementation::Adapter;
-use conformance::implementation::reference::Reference;
-use conformance::implementation::test_paths::in_checkout;
-use conformance::oracle::frame;
-use conformance::verdict::CaseError;
-use conformance::virtual_time::{AdapterNode, Effects, Now, SentDatagram, WALL};
+use conformance_runner::implementation::Adapter;
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::implementation::test_paths::in_checkout;
+use conformance_runner::oracle::frame;
+use conformance_runner::verdict::CaseError;
+use conformance_runner::virtual_time::{AdapterNode, Effects, Now, SentDatagram, WALL};
 use serde_json::{Value, json};
 
 use crate::adapters;

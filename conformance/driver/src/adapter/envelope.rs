@@ -6,10 +6,6 @@ use super::AdapterError;
 use crate::oracle::pattern::short;
 use crate::text::shorten;
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use crate::oracle::pattern::excerpt;
-
 /// The number of characters that are kept of an error message, which can be an endless stack trace.
 const MAX_MESSAGE: usize = 2_000;
 

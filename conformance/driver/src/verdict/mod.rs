@@ -6,10 +6,6 @@ pub use conformance_oracle::verdict::*;
 
 use adapter_error::AdapterError;
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::Violation as Failure;
-
 /// Why a case did not pass, whether it runs in virtual time or over UDP.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CaseError {

@@ -25,12 +25,5 @@ pub use script::{crash_as_violation, run_script};
 pub use sent_patterns::{Sighting, check_sent, flattened};
 pub use timeline::{TimelineRunner, claims, config, run_timeline};
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use {
-    self::{AdapterNode as Machine, SentDatagram as Sent, TimelineRunner as Stage},
-    crate::verdict::{CaseError as Stop, verdict_of},
-};
-
 /// The wall clock, in milliseconds, at which the virtual-time cases create their nodes.
 pub const WALL: u64 = 1_760_000_000_000;

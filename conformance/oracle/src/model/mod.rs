@@ -49,10 +49,6 @@ pub use self::stored::Stored;
 pub use self::time::Time;
 pub use self::vetted::VETTED;
 
-// A name from earlier releases.
-#[doc(hidden)]
-pub use self::vetted::VETTED as PROVEN;
-
 /// What the specification allows one node to do next.
 ///
 /// The `clocks` of each call are the node's monotonic time and its wall clock, in milliseconds.

@@ -24,13 +24,6 @@ use crate::run::{self, Conformance, Outcome, OutcomeStatus, Progress, Results};
 use crate::sequences::CASE_PREFIX;
 use crate::spec::requirements;
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use {
-    self::{Base as Node, DIRECTORY as FILE, FirstFailure as Finding},
-    crate::run::in_parallel,
-};
-
 /// How many cases may fail through an adapter. These are enough to show a common cause.
 const MAX_FAILURES: usize = 5;
 

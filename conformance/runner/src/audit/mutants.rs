@@ -95,10 +95,6 @@ pub struct WorstResult {
     pub summary: Option<String>,
 }
 
-// A name from an earlier release.
-#[doc(hidden)]
-pub use WorstResult as Finding;
-
 impl WorstResult {
     /// Whether `run` would exit with a status other than 0.
     pub fn fails_the_run(&self) -> bool {

@@ -50,10 +50,6 @@ use crate::udp::UdpHarness;
 use crate::udp::timeline::Script;
 use crate::verdict::{CaseError, Verdict};
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::Level as Rung;
-
 /// One case. Its id is permanent: `MGP1-FRM-008/leading-newline`, the requirement it mainly tests
 /// and a name.
 pub struct Case {

@@ -74,27 +74,12 @@ pub(super) struct LastFailures {
     pub(super) failures: BTreeMap<String, Failure>,
 }
 
-/// The record of version 0.1.9.
-#[derive(Deserialize)]
-struct SingleSeedRecord {
-    seed: u64,
-    cases: BTreeSet<String>,
-}
-
 impl LastFailures {
     /// Returns `None` if no failure is recorded, or if the record cannot be read.
     pub(super) fn read(implementation: &Implementation) -> Option<Self> {
         let file = file(implementation).ok()?;
         let text = files::read_text(&file).ok()?;
-        Self::parse(&text)
-    }
-
-    fn parse(text: &str) -> Option<Self> {
-        if let Ok(SingleSeedRecord { seed, cases }) = serde_json::from_str(text) {
-            let failure = |id| (id, Failure { seed, ..Failure::default() });
-            return Some(Self { failures: cases.into_iter().map(failure).collect() });
-        }
-        serde_json::from_str(text).ok()
+        serde_json::from_str(&text).ok()
     }
 
     /// Forgets the failures that a run has refuted, and records the run's own failures.
@@ -247,13 +232,6 @@ mod tests {
 
         assert!(is_forgotten(&History::Alone, None, SEED, &whole()));
         assert!(!is_forgotten(&History::Alone, Some(blocked), SEED, &whole()));
-    }
-
-    #[test]
-    fn a_record_with_a_single_seed_still_opens() {
-        let failures = LastFailures::parse(r#"{"seed":7,"cases":["a"]}"#).unwrap().failures;
-        assert_eq!(failures["a"].seed, 7);
-        assert_eq!(failures["a"].repeats, Repeats::Unknown);
     }
 
     #[test]

@@ -47,12 +47,6 @@ use crate::implementation::Adapter;
 use crate::verdict::CaseError;
 use crate::virtual_time::SentDatagram;
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{
-    ClusterNode as Node, DepartedNode as Departure, FailedCheck as Broken, Invariant as Promise,
-};
-
 /// True time at the start, in milliseconds since 1970.
 pub const EPOCH: u64 = 1_767_225_600_000;
 /// How many nodes, starting with node 0, are the seed nodes of the cluster.

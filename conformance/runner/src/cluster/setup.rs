@@ -48,8 +48,8 @@ impl Setup {
             saves_state: false,
         };
 
-        // Larger clusters work with the defaults too, but scenario files of earlier releases were
-        // written for these longer timeouts.
+        // Larger clusters work with the defaults too, but stored scenario files rely on these
+        // longer timeouts.
         let (suspect, failure) = match nodes {
             0..=30 => return setup,
             31..=100 => (5_000, 10_000),

@@ -45,7 +45,7 @@ fn workspace_of_package(package: &Path) -> Option<PathBuf> {
 }
 
 fn is_suite_directory(directory: &Path) -> bool {
-    directory.join("case-history.toml").is_file()
+    directory.join("untestable.toml").is_file()
 }
 
 /// Returns the suite's binary, which is this program unless Cargo names another.

@@ -36,10 +36,6 @@ pub use built_in::{Absent, absent, built_in, names};
 pub use file::{Mistake, read, template};
 pub use node::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::SetupTime as Setup;
-
 /// The profiles that are tested if neither the user nor an adapter names any.
 pub const DEFAULT_PROFILES: [&str; 2] = ["core", "membership"];
 

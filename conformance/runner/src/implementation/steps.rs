@@ -2,10 +2,6 @@
 
 use std::fmt;
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::SmokeStep as Step;
-
 /// One step and its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SmokeStep {

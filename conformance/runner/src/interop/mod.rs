@@ -22,15 +22,5 @@ pub use lineup::{Lineup, combinations, initial_slowdown};
 pub use participant::Participant;
 pub use scenarios::{InteropScenario, SCENARIOS};
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use {
-    self::{
-        Blame as Finding, ClusterEvidence as Evidence, InteropScenario as Scenario, NodeLog as Log,
-        combinations as clusters,
-    },
-    crate::run::{Outcome as Cell, OutcomeStatus as Status, Results as Matrix},
-};
-
 /// The start of the ids by which known failures name a scenario: `interop/SCENARIO/NAME+NAME`.
 pub const ID_PREFIX: &str = crate::run::INTEROP_ID_PREFIX;

@@ -17,10 +17,6 @@ use super::packet::{self, Packet, Unread};
 use super::pcapng;
 use crate::oracle::sealed::{self, Keyring};
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::CapturedDatagram as Datagram;
-
 /// The magic number of gzip.
 const GZIP: &[u8] = &[0x1F, 0x8B];
 /// The magic number of pcapng.

@@ -32,10 +32,6 @@ use checker::CaptureChecker;
 use content::{Content, content};
 use summary::CaptureSummary;
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{ObservedNode as Node, ObservedViolation as Finding};
-
 /// A MUST that one node violates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservedViolation {

@@ -25,7 +25,3 @@ pub mod timings;
 pub use crate::text::{printable, shorten};
 pub use cause::{CommonCause, common_causes, in_order};
 pub use screen::Screen;
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use crate::run::details;

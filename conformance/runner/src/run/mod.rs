@@ -50,11 +50,3 @@ pub use runner::run;
 pub use schedule::{Phase, Scheduler, in_parallel};
 pub use udp::case::run_udp_case;
 pub use udp::speed::describe_speed;
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{
-    AttemptResult as Doubt, Outcome as CaseRun, OutcomeStatus as Status, RunTiming as Timing,
-    StatusCounts as Counts, attempt_verdict as verdict_of, run_case as judge,
-    run_udp_case as udp_verdict,
-};

@@ -20,12 +20,6 @@ use crate::implementation::Adapter;
 use crate::lock;
 use crate::verdict::{CaseError, Violation};
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{
-    FailingSchedule as Counterexample, FailingSchedule as Finding, SearchResult as Found,
-};
-
 /// The oracle checks the datagrams of one schedule in this many, because that doubles the time.
 const CHECKED_EVERY: u64 = 10;
 

@@ -6,7 +6,3 @@ pub(crate) mod awkward;
 pub(crate) mod limits;
 pub(crate) mod settings;
 pub mod texts;
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use conformance_oracle::pattern;

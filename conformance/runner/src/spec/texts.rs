@@ -50,13 +50,6 @@ const SECTIONS: [(&str, &str, &str); 2] = [
     ("ci", "test-your-node", "6. Keep it conformant in CI"),
 ];
 
-/// Paths that earlier releases exported, each with a link to the current page.
-const MOVED: [(&str, &str); 3] = [
-    ("docs/ci.md", "See [Test your node](test-your-node.md#6-keep-it-conformant-in-ci).\n"),
-    ("docs/placeholders.md", "See [Placeholders](implementation-file.md#placeholders).\n"),
-    ("docs/scenarios.md", "See [Scenario files](search.md#scenario-files).\n"),
-];
-
 /// Files that the texts name.
 const FILES: [(&str, &str); 13] = [
     ("spec/README.md", super::versions::README),
@@ -162,7 +155,6 @@ pub fn export(folder: &Path) -> Result<usize, String> {
     let pages = PAGES.iter().map(|(_, path, content)| (*path, *content));
     let mut files: Vec<ExportedFile> = pages
         .chain(FILES)
-        .chain(MOVED)
         .chain(RELEASE)
         .map(|(path, content)| (folder.join(path), content.as_bytes()))
         .collect();

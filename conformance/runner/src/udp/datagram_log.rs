@@ -35,10 +35,6 @@ const EARLIER_PROBES: usize = 2;
 /// How many of the latest datagrams are searched for the probes that explain a violation.
 const SEARCHED_FOR_PROBES: usize = 50;
 
-// A name from earlier releases.
-#[doc(hidden)]
-pub const RATE_LIMITS: [&str; 3] = ["MGP1-DIS-004", "MGP1-DIS-005", "MGP1-DIS-006"];
-
 /// Checks everything that the nodes of a run send, by node address. Cases that share a node share
 /// its history.
 #[derive(Default)]

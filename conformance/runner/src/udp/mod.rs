@@ -25,7 +25,7 @@ pub mod smoke;
 pub(crate) mod timeline;
 mod timeouts;
 
-pub use datagram_log::{DatagramLog, RATE_LIMITS, TrafficCheckers};
+pub use datagram_log::{DatagramLog, TrafficCheckers};
 pub use harness::UdpHarness;
 pub use harness::attempt::Attempt;
 pub(crate) use harness::attempt::Obstacle;
@@ -36,13 +36,3 @@ pub use pacer::Pacer;
 pub use peer::{Behaviour, LOCALHOST, ReceivedDatagram, UdpPeer};
 pub(crate) use probe_types::{PROBE_TYPES_CASE, check_probe_types, excused_if_members_get_pings};
 pub use timeouts::{Timeout, processor_share, slowdown};
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use {
-    self::{
-        Attempt as Trial, ReceivedDatagram as Received, TrafficCheckers as Watches,
-        UdpHarness as Testbed, UdpPeer as Peer,
-    },
-    crate::verdict::{KEPT, push},
-};

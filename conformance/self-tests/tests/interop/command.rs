@@ -3,10 +3,10 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use conformance::implementation::command::{quote, template};
-use conformance::implementation::test_paths::suite_binary;
+use conformance_runner::implementation::command::{quote, template};
+use conformance_runner::implementation::test_paths::suite_binary;
 #[cfg(unix)]
-use conformance::implementation::test_paths::{in_checkout, scratch_directory};
+use conformance_runner::implementation::test_paths::{in_checkout, scratch_directory};
 use serde_json::{Value, json};
 
 const FLAGS: &str =

@@ -9,9 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use conformance::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
-use conformance::oracle::{frame, sealed};
-use conformance::spec::message::wall_ms;
+use conformance_runner::implementation::{
+    Launcher, NodeProcess, NodeSettings, NotLaunched, Timing,
+};
+use conformance_runner::oracle::{frame, sealed};
+use conformance_runner::spec::message::wall_ms;
 use mumbai_gossip::protocol::{Machine, Now};
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::{Config, State};

@@ -7,10 +7,10 @@ mod faulty_node;
 #[path = "../support/node_socket.rs"]
 mod node_socket;
 
-use conformance::implementation::{Implementation, built_in};
-use conformance::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};
-use conformance::report::console;
-use conformance::run::{Outcome, OutcomeStatus};
+use conformance_runner::implementation::{Implementation, built_in};
+use conformance_runner::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};
+use conformance_runner::report::console;
+use conformance_runner::run::{Outcome, OutcomeStatus};
 
 use faulty_node::Bug;
 

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use conformance::audit::mutants::{self, Mutant, Severity};
-use conformance::audit::{self, Base, Fault, Way};
-use conformance::cases::{self, Case};
-use conformance::implementation::{self, build::checkout};
-use conformance::run;
-use conformance::spec::requirements;
-use conformance::verdict::Verdict;
+use conformance_runner::audit::mutants::{self, Mutant, Severity};
+use conformance_runner::audit::{self, Base, Fault, Way};
+use conformance_runner::cases::{self, Case};
+use conformance_runner::implementation::{self, build::checkout};
+use conformance_runner::run;
+use conformance_runner::spec::requirements;
+use conformance_runner::verdict::Verdict;
 
 use crate::{Quiet, assert_none};
 

@@ -4,9 +4,9 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Output, Stdio};
 
-use conformance::implementation::command::quote;
-use conformance::implementation::command::template;
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::implementation::command::quote;
+use conformance_runner::implementation::command::template;
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;

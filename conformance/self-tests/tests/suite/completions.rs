@@ -3,8 +3,8 @@
 
 use std::process::Command;
 
-use conformance::implementation::reference::REFERENCE_NODE_COMMAND;
-use conformance::implementation::test_paths::suite_binary;
+use conformance_runner::implementation::reference::REFERENCE_NODE_COMMAND;
+use conformance_runner::implementation::test_paths::suite_binary;
 
 /// Loads the script in `$SCRIPT`, and calls its function as Bash does for a tab after the arguments.
 const COMPLETE: &str = r#"

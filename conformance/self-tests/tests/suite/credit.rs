@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use conformance::cases::{self, Case, Procedure};
-use conformance::implementation::command::CommandLine;
-use conformance::implementation::test_paths::suite_binary;
-use conformance::implementation::{Adapter, AdapterError, Implementation, built_in};
-use conformance::run::details::Details;
-use conformance::run::{self, Outcome, OutcomeStatus};
-use conformance::verdict::Verdict;
+use conformance_runner::cases::{self, Case, Procedure};
+use conformance_runner::implementation::command::CommandLine;
+use conformance_runner::implementation::test_paths::suite_binary;
+use conformance_runner::implementation::{Adapter, AdapterError, Implementation, built_in};
+use conformance_runner::run::details::Details;
+use conformance_runner::run::{self, Outcome, OutcomeStatus};
+use conformance_runner::verdict::Verdict;
 use serde_json::Value;
 
 use crate::Quiet;

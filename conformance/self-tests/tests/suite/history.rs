@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use conformance::audit::{self, Copy};
-use conformance::cases::{self, Procedure};
-use conformance::implementation::build::checkout;
-use conformance::oracle::model::history::CHECKS;
-use conformance::run::{attempt_verdict, in_parallel};
-use conformance::udp::{Nodes, UdpHarness};
-use conformance::verdict::Verdict;
+use conformance_runner::audit::{self, Copy};
+use conformance_runner::cases::{self, Procedure};
+use conformance_runner::implementation::build::checkout;
+use conformance_runner::oracle::model::history::CHECKS;
+use conformance_runner::run::{attempt_verdict, in_parallel};
+use conformance_runner::udp::{Nodes, UdpHarness};
+use conformance_runner::verdict::Verdict;
 
 use crate::assert_none;
 

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use conformance::implementation::test_paths::{in_checkout, scratch_directory, suite_binary};
+use conformance_runner::implementation::test_paths::{
+    in_checkout, scratch_directory, suite_binary,
+};
 
 use crate::python::{WRONG_ADAPTER, python};
 
@@ -57,7 +59,7 @@ fn an_installed_suite_finds_no_python_node_under_the_cargo_of_another_project() 
 fn copied_checkout() -> tempfile::TempDir {
     let copy = scratch();
     for (file, text) in [
-        ("conformance/case-history.toml", ""),
+        ("conformance/untestable.toml", ""),
         ("implementations/python.toml", ""),
         ("java-node/pom.xml", ""),
         ("python-node/adapter.py", "open('../started', 'w')"),

@@ -1,9 +1,9 @@
 //! The invariant checker, tried on nodes whose adapter misbehaves on purpose.
 
-use conformance::cluster::{Datagrams, Exemption, Invariant, Scenario, ScenarioResult};
-use conformance::implementation::adapter::in_process::RustInProcess;
-use conformance::implementation::{Adapter, AdapterError};
-use conformance::oracle;
+use conformance_runner::cluster::{Datagrams, Exemption, Invariant, Scenario, ScenarioResult};
+use conformance_runner::implementation::adapter::in_process::RustInProcess;
+use conformance_runner::implementation::{Adapter, AdapterError};
+use conformance_runner::oracle;
 use serde_json::{Value, json};
 
 /// The Rust node behind a function that may change any request or response.

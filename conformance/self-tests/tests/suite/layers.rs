@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use conformance::implementation::test_paths::in_checkout;
+use conformance_runner::implementation::test_paths::in_checkout;
 
 use crate::assert_none;
 
@@ -27,7 +27,6 @@ const LAYERS: &[&str] = &[
     "sequences",
     "search",
     "cases",
-    "former_names",
     "observe",
     "run",
     "interop",

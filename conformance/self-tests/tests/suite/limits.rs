@@ -4,7 +4,7 @@ use std::process::{Command, Output};
 #[cfg(unix)]
 use std::{path::Path, process::Stdio, time::Duration, time::Instant};
 
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
 
 use crate::python::python;
 

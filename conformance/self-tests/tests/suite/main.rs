@@ -1,7 +1,6 @@
 //! Tests of the suite itself: its oracle, its cases, its reports and its command line.
 
 mod adapter_mistakes;
-mod aliases;
 mod audit;
 mod broken_nodes;
 mod command_line;
@@ -22,7 +21,6 @@ mod observe;
 mod options;
 mod oracle;
 mod parallel_adapters;
-mod pause_overrides;
 mod processes;
 mod python;
 mod reading_cases;
@@ -38,9 +36,9 @@ mod verdicts;
 mod worked_example;
 mod wrappers;
 
-use conformance::implementation::test_paths::in_checkout;
-use conformance::run::{Outcome, Progress};
 use conformance_allocator as _;
+use conformance_runner::implementation::test_paths::in_checkout;
+use conformance_runner::run::{Outcome, Progress};
 
 /// Shows no progress.
 struct Quiet;

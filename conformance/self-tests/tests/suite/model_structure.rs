@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use conformance::implementation::test_paths::in_checkout;
+use conformance_runner::implementation::test_paths::in_checkout;
 
 use crate::assert_none;
 use crate::layers::rust_files;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
 use tempfile::tempdir;
 
 use crate::python::python;

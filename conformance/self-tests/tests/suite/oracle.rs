@@ -1,12 +1,12 @@
 //! The reference decoder agrees with the golden vectors, which another program made.
 
-use conformance::cluster::{Cluster, Setup, mixed};
-use conformance::oracle::pattern::difference;
-use conformance::oracle::sealed::{key_line, own_key};
-use conformance::oracle::{self, Decoded, Keyring, Sender, TrafficChecker};
-use conformance::spec::fixtures::{self, Decode, Digest, KeyFileVector, Legacy, load};
-use conformance::spec::message;
-use conformance::verdict::Violation;
+use conformance_runner::cluster::{Cluster, Setup, mixed};
+use conformance_runner::oracle::pattern::difference;
+use conformance_runner::oracle::sealed::{key_line, own_key};
+use conformance_runner::oracle::{self, Decoded, Keyring, Sender, TrafficChecker};
+use conformance_runner::spec::fixtures::{self, Decode, Digest, KeyFileVector, Legacy, load};
+use conformance_runner::spec::message;
+use conformance_runner::verdict::Violation;
 use serde_json::{Value, json};
 use simulation::time::Micros;
 

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
 use serde_json::Value;
 
 use crate::python::python;

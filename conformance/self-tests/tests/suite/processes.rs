@@ -4,9 +4,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use conformance::implementation::{Implementation, built_in};
-use conformance::implementation::{NodeProcess, NodeSettings};
-use conformance::udp::{DatagramLog, UdpPeer};
+use conformance_runner::implementation::{Implementation, built_in};
+use conformance_runner::implementation::{NodeProcess, NodeSettings};
+use conformance_runner::udp::{DatagramLog, UdpPeer};
 use mumbai_gossip::{Config, Node as RustNode};
 use serde_json::json;
 

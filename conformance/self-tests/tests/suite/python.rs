@@ -3,9 +3,9 @@
 use std::ffi::OsString;
 use std::path::Path;
 
-use conformance::implementation::command::quote;
-use conformance::implementation::reference::{python_executable, python_packages};
-use conformance::implementation::test_paths::in_checkout;
+use conformance_runner::implementation::command::quote;
+use conformance_runner::implementation::reference::{python_executable, python_packages};
+use conformance_runner::implementation::test_paths::in_checkout;
 
 /// A script for the Python adapter that gives the wrong reason for a duplicate field.
 pub const WRONG_ADAPTER: &str = r#"

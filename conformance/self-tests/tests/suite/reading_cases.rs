@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use conformance::cases::{self, Description};
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::cases::{self, Description};
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
 use serde_json::Value;
 
 use crate::assert_none;

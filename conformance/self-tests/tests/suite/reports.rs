@@ -6,21 +6,21 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::null::{Kind, NullAdapter};
-use conformance::cases::{self, Needs, Procedure};
-use conformance::implementation::adapter::recording::RecordingAdapter;
-use conformance::implementation::test_paths::scratch_directory;
-use conformance::interop::ClusterEvidence;
-use conformance::notation::{Mark, line};
-use conformance::oracle::sealed::without_keys;
-use conformance::report::about::About;
-use conformance::report::bundle::{self, Bundle};
-use conformance::report::console::Layout;
-use conformance::report::{Screen, console, html, json, junit, summary};
-use conformance::run::{
+use conformance_runner::cases::{self, Needs, Procedure};
+use conformance_runner::implementation::adapter::recording::RecordingAdapter;
+use conformance_runner::implementation::test_paths::scratch_directory;
+use conformance_runner::interop::ClusterEvidence;
+use conformance_runner::notation::{Mark, line};
+use conformance_runner::oracle::sealed::without_keys;
+use conformance_runner::report::about::About;
+use conformance_runner::report::bundle::{self, Bundle};
+use conformance_runner::report::console::Layout;
+use conformance_runner::report::{Screen, console, html, json, junit, summary};
+use conformance_runner::run::{
     Conformance, Coverage, Mode, NotRun, Outcome, Part, ProfileVerdict, Results, Retry,
 };
-use conformance::spec::message;
-use conformance::verdict::{Direction, Gap, LoggedDatagram, Verdict, Violation};
+use conformance_runner::spec::message;
+use conformance_runner::verdict::{Direction, Gap, LoggedDatagram, Verdict, Violation};
 use serde_json::json;
 
 const HOSTILE: &str = "</script><img src=x onerror=\"document.title='owned'\">";
@@ -144,7 +144,7 @@ fn about() -> About {
 }
 
 fn without_version(report: &str) -> String {
-    let latest = conformance::spec::versions::latest();
+    let latest = conformance_runner::spec::versions::latest();
     let report = report.replace(&format!("specification {latest}"), "specification LATEST");
     let report = report.replace(&format!("value=\"{latest}\""), "value=\"LATEST\"");
     report.replace(env!("CARGO_PKG_VERSION"), "VERSION")
@@ -209,7 +209,7 @@ fn datagrams_are_shown_as_they_were_sent() {
     let sent = r#"{"type":"PING","protocolVersion":1,"senderId":"a","address":"127.0.0.1:9000","timestamp":1,"updated":1,"run":"0123456789abcdef","data":{"pingId":"p"}}"#;
     let mut results = results();
     results.outcomes[0].transcript[0].bytes =
-        conformance::oracle::frame::deflate(sent.as_bytes(), 6);
+        conformance_runner::oracle::frame::deflate(sent.as_bytes(), 6);
 
     assert!(console::problem(&results.outcomes[0], 1).unwrap().contains(sent));
     assert_eq!(json::report(&results, &about(), &[])["outcomes"][0]["datagrams"][0]["text"], sent);
@@ -439,7 +439,7 @@ fn failures_with_two_causes() -> Results {
 
 #[test]
 fn a_common_cause_counts_only_the_failures_that_violate_its_requirement() {
-    let causes = conformance::report::common_causes(&failures_with_two_causes());
+    let causes = conformance_runner::report::common_causes(&failures_with_two_causes());
     let counts =
         causes.iter().map(|cause| (&*cause.requirement, cause.failures, cause.all_failures));
     assert_eq!(Vec::from_iter(counts), [("MGP1-STO-006", 1, 36)]);

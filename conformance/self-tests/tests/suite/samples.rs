@@ -6,12 +6,12 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 
-use conformance::cases::{self, Needs, Procedure};
-use conformance::cluster::Scenario;
-use conformance::implementation::built_in;
-use conformance::implementation::test_paths::scratch_directory;
-use conformance::implementation::{Adapter, AdapterError};
-use conformance::spec::fixtures::{Digest, load};
+use conformance_runner::cases::{self, Needs, Procedure};
+use conformance_runner::cluster::Scenario;
+use conformance_runner::implementation::built_in;
+use conformance_runner::implementation::test_paths::scratch_directory;
+use conformance_runner::implementation::{Adapter, AdapterError};
+use conformance_runner::spec::fixtures::{Digest, load};
 use serde_json::{Value, json};
 
 /// The only case that uses the operation `keys`.

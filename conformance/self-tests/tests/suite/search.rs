@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use conformance::audit::{self, Copy};
-use conformance::cluster::{Datagrams, Invariant, Scenario, ScenarioResult};
-use conformance::implementation::adapter::in_process::RustInProcess;
-use conformance::implementation::adapter::mixed::Mixed;
-use conformance::implementation::build::checkout;
-use conformance::implementation::{Adapter, AdapterError};
-use conformance::oracle;
-use conformance::search::{Search, SearchResult};
+use conformance_runner::audit::{self, Copy};
+use conformance_runner::cluster::{Datagrams, Invariant, Scenario, ScenarioResult};
+use conformance_runner::implementation::adapter::in_process::RustInProcess;
+use conformance_runner::implementation::adapter::mixed::Mixed;
+use conformance_runner::implementation::build::checkout;
+use conformance_runner::implementation::{Adapter, AdapterError};
+use conformance_runner::oracle;
+use conformance_runner::search::{Search, SearchResult};
 use serde_json::{Value, json};
 
 use crate::assert_none;

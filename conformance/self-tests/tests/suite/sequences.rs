@@ -7,11 +7,11 @@ mod verdicts;
 use std::path::Path;
 use std::process::Command;
 
-use conformance::implementation::adapter::in_process::RustInProcess;
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
-use conformance::implementation::{Adapter, AdapterError, built_in};
-use conformance::oracle::model::Check;
-use conformance::sequences::{Counterexample, Detail, Sequence, Subject, Tally, generate};
+use conformance_runner::implementation::adapter::in_process::RustInProcess;
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::implementation::{Adapter, AdapterError, built_in};
+use conformance_runner::oracle::model::Check;
+use conformance_runner::sequences::{Counterexample, Detail, Sequence, Subject, Tally, generate};
 use serde_json::{Value, json};
 
 type Change = fn(&mut Value);

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use conformance::implementation::test_paths::suite_binary;
+use conformance_runner::implementation::test_paths::suite_binary;
 use serde_json::Value;
 
 const NODE: &str = r#"exec "$SUITE" reference-node run "$@""#;

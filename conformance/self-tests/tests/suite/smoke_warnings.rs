@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use conformance::implementation::test_paths::suite_binary;
+use conformance_runner::implementation::test_paths::suite_binary;
 
 /// Runs `smoke` on a shell script, in which `$SUITE reference-node run "$@"` starts the Rust node.
 /// Returns the names of the steps with a warning, and the whole output.

@@ -3,16 +3,18 @@
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
-use conformance::cases::{self, Case, Needs};
-use conformance::checks::{CheckedRequirements, expect, record};
-use conformance::implementation::Implementation;
-use conformance::implementation::command::CommandLine;
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
-use conformance::report::about::About;
-use conformance::report::{console, html, json, junit, summary};
-use conformance::run::{self, Claim, Conformance, Coverage, NotRun, Outcome, Part, Results, Retry};
-use conformance::spec::requirements;
-use conformance::verdict::{Verdict, Violation};
+use conformance_runner::cases::{self, Case, Needs};
+use conformance_runner::checks::{CheckedRequirements, expect, record};
+use conformance_runner::implementation::Implementation;
+use conformance_runner::implementation::command::CommandLine;
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::report::about::About;
+use conformance_runner::report::{console, html, json, junit, summary};
+use conformance_runner::run::{
+    self, Claim, Conformance, Coverage, NotRun, Outcome, Part, Results, Retry,
+};
+use conformance_runner::spec::requirements;
+use conformance_runner::verdict::{Verdict, Violation};
 
 use Conformance::{Conformant, Failed, NotTested, Partial};
 

@@ -1,7 +1,7 @@
 //! Chapter 13 shows real messages: the oracle reads them as the chapter says.
 
-use conformance::oracle::store::Entry;
-use conformance::oracle::{self, Decoded, frame};
+use conformance_runner::oracle::store::Entry;
+use conformance_runner::oracle::{self, Decoded, frame};
 
 const PAGE: &str = include_str!("../../../../spec/v1/13-worked-example.md");
 

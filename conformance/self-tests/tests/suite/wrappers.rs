@@ -6,10 +6,10 @@
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use conformance::implementation::command::{CommandLine, quote, template};
-use conformance::implementation::node::process::ProcessLauncher;
-use conformance::implementation::test_paths::suite_binary;
-use conformance::implementation::{Launcher, NodeSettings, SetupClock, Shutdown};
+use conformance_runner::implementation::command::{CommandLine, quote, template};
+use conformance_runner::implementation::node::process::ProcessLauncher;
+use conformance_runner::implementation::test_paths::suite_binary;
+use conformance_runner::implementation::{Launcher, NodeSettings, SetupClock, Shutdown};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;

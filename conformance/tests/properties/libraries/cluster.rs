@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use conformance::implementation::node::key_file::KeyFile;
-use conformance::implementation::node::process::free_port;
-use conformance::implementation::reference::Reference;
-use conformance::interop::relay::{Faults, Partition, Record, Relay, Role};
-use conformance::oracle::{Extensions, sealed};
-use conformance::udp::LOCALHOST;
+use conformance_runner::implementation::node::key_file::KeyFile;
+use conformance_runner::implementation::node::process::free_port;
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::interop::relay::{Faults, Partition, Record, Relay, Role};
+use conformance_runner::oracle::{Extensions, sealed};
+use conformance_runner::udp::LOCALHOST;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

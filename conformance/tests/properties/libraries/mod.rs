@@ -34,9 +34,9 @@ mod values;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, OnceLock};
 
-use conformance::implementation::reference::Reference;
-use conformance::implementation::test_paths::in_checkout;
-use conformance::oracle::source_files::is_source;
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::implementation::test_paths::in_checkout;
+use conformance_runner::oracle::source_files::is_source;
 use proptest::strategy::ValueTree;
 use serde::de::DeserializeOwned;
 

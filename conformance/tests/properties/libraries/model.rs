@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use conformance::oracle::json_equal;
+use conformance_runner::oracle::json_equal;
 use serde_json::{Value, json};
 
 use super::application::Language;

@@ -5,8 +5,8 @@ use std::mem::discriminant;
 use std::sync::atomic::AtomicI64;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use conformance::cases::values::names;
-use conformance::oracle::canonical;
+use conformance_runner::cases::values::names;
+use conformance_runner::oracle::canonical;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};

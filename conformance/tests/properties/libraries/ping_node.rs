@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use conformance::implementation::reference::Reference;
+use conformance_runner::implementation::reference::Reference;
 use serde_json::Value;
 
 use super::application::Language::{Java, Rust};

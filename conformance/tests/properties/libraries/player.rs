@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use conformance::oracle::json_equal;
+use conformance_runner::oracle::json_equal;
 use serde_json::{Map, Value, json};
 
 use super::application::{Applications, Call, Language, Outcome};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 
-use conformance::cases::values::{names, values};
+use conformance_runner::cases::values::{names, values};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;

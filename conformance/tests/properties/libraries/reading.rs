@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use conformance::oracle::json_equal;
+use conformance_runner::oracle::json_equal;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 

@@ -12,7 +12,3 @@ pub use conformance_driver::adapter::{
     Adapter, AdapterError, TimeLimit, envelope, in_process, recording,
 };
 pub(crate) use conformance_driver::adapter::{fields, prefetch};
-
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::preflight as qualify;

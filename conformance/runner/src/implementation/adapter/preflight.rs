@@ -10,10 +10,6 @@ use crate::implementation::{Needs, check_profiles};
 use crate::oracle;
 use crate::spec::message;
 
-// Names from earlier releases.
-#[doc(hidden)]
-pub use self::{AdapterInfo as Qualified, check as qualify};
-
 // Where a problem's rule is documented.
 const REQUESTS: &str = "`mumbai-conformance spec adapter`, section requests and responses";
 const STDIO: &str = "`mumbai-conformance spec adapter`, section stdio";

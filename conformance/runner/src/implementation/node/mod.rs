@@ -346,18 +346,6 @@ pub trait NodeProcess: Send {
     /// Resumes the node with SIGCONT.
     fn resume(&mut self) {}
 
-    /// The name of [`pause`](Self::pause) in earlier releases. The suite calls this method, so an
-    /// override of either name takes effect.
-    fn stop(&mut self) -> bool {
-        self.pause()
-    }
-
-    /// The name of [`resume`](Self::resume) in earlier releases. The suite calls this method, so an
-    /// override of either name takes effect.
-    fn go_on(&mut self) {
-        self.resume();
-    }
-
     /// Returns the node's recent output for a message, or a sentence that says there is none.
     fn log_tail(&self) -> String;
 

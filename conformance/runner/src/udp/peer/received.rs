@@ -52,12 +52,6 @@ impl ReceivedDatagram {
         self.get("timestamp").as_u64().unwrap_or_default()
     }
 
-    /// Whether the node sent this within 5 ms after another message. This method is obsolete,
-    /// because the specification has no such deadline.
-    pub fn follows(&self, other: &Self) -> bool {
-        (other.sent_at()..other.sent_at() + 5).contains(&self.sent_at())
-    }
-
     /// Whether recent entries can belong to this message (MGP1-DIS-002, MGP1-LIV-002). A node with
     /// keys sends those entries in a *follow-up*, a GOSSIP that looks like a broadcast.
     pub(crate) fn can_have_follow_up(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
 
 use super::{EXIT_ERROR, EXIT_OK, EXIT_USAGE, EXIT_VIOLATION, Job, NODE, PING, expect, scripted};
 

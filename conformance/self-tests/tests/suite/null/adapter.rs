@@ -5,9 +5,9 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 
 use super::Kind;
-use conformance::implementation::adapter::envelope;
-use conformance::implementation::{Adapter, AdapterError};
-use conformance::oracle::reasons::REASONS;
+use conformance_runner::implementation::adapter::envelope;
+use conformance_runner::implementation::{Adapter, AdapterError};
+use conformance_runner::oracle::reasons::REASONS;
 
 /// An adapter that ignores the contents of requests.
 pub struct NullAdapter {

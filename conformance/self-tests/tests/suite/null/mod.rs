@@ -9,13 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use conformance::cases::seed;
-use conformance::cases::{self, Procedure};
-use conformance::implementation::adapter::preflight;
-use conformance::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
-use conformance::run::{attempt_verdict, in_parallel};
-use conformance::udp::{Nodes, UdpHarness};
-use conformance::verdict::Verdict;
+use conformance_runner::cases::seed;
+use conformance_runner::cases::{self, Procedure};
+use conformance_runner::implementation::adapter::preflight;
+use conformance_runner::implementation::{
+    Launcher, NodeProcess, NodeSettings, NotLaunched, Timing,
+};
+use conformance_runner::run::{attempt_verdict, in_parallel};
+use conformance_runner::udp::{Nodes, UdpHarness};
+use conformance_runner::verdict::Verdict;
 
 use crate::assert_none;
 pub use adapter::NullAdapter;

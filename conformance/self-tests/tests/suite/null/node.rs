@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::Kind;
 use crate::node_socket;
-use conformance::spec::message::{self, wall_ms};
+use conformance_runner::spec::message::{self, wall_ms};
 
 /// Longest wait for a datagram before the node checks whether it must stop.
 const LONGEST_WAIT: Duration = Duration::from_millis(100);

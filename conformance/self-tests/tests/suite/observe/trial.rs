@@ -5,12 +5,12 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use conformance::cluster::{Cluster, EPOCH, Mixed, Recorded, Setup};
-use conformance::implementation::Adapter;
-use conformance::implementation::adapter::in_process::RustInProcess;
-use conformance::observe::capture::{Capture, CapturedDatagram};
-use conformance::oracle::sealed;
-use conformance::verdict::CaseError;
+use conformance_runner::cluster::{Cluster, EPOCH, Mixed, Recorded, Setup};
+use conformance_runner::implementation::Adapter;
+use conformance_runner::implementation::adapter::in_process::RustInProcess;
+use conformance_runner::observe::capture::{Capture, CapturedDatagram};
+use conformance_runner::oracle::sealed;
+use conformance_runner::verdict::CaseError;
 use serde_json::{Value, json};
 use simulation::network::{Latency, Link};
 use simulation::random::{Probability, Stream};

@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use conformance::implementation::test_paths::{in_checkout, suite_binary};
-use conformance::sequences::Sequence;
+use conformance_runner::implementation::test_paths::{in_checkout, suite_binary};
+use conformance_runner::sequences::Sequence;
 use serde_json::json;
 
 use super::with_one_peer;

@@ -1,8 +1,8 @@
 //! The fixed small sequences reach rare checks, and vary what peers send.
 
-use conformance::implementation::adapter::in_process::RustInProcess;
-use conformance::implementation::{Adapter, AdapterError};
-use conformance::sequences::{Detail, Subject, Tally, fixed_small_sequences};
+use conformance_runner::implementation::adapter::in_process::RustInProcess;
+use conformance_runner::implementation::{Adapter, AdapterError};
+use conformance_runner::sequences::{Detail, Subject, Tally, fixed_small_sequences};
 use serde_json::Value;
 
 /// The Rust node, and the texts that it received.

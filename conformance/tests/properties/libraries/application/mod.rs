@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{self, Sender};
 use std::time::Duration;
 
-use conformance::implementation::Adapter;
-use conformance::implementation::adapter::jni::JavaClass;
-use conformance::implementation::reference::Reference;
-use conformance::implementation::test_paths::in_checkout;
+use conformance_runner::implementation::Adapter;
+use conformance_runner::implementation::adapter::jni::JavaClass;
+use conformance_runner::implementation::reference::Reference;
+use conformance_runner::implementation::test_paths::in_checkout;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
