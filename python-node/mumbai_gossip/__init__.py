@@ -12,9 +12,6 @@ starts two nodes on free ports, and replicates a write:
 blue
 """
 
-from typing import TYPE_CHECKING
-
-from . import _moved
 from ._api.metrics import Metric
 from ._api.node import ProductionGossipProtocol
 from ._api.status import EntryStatus, EntryUpdate, MemberStatus
@@ -42,8 +39,3 @@ __all__ = [
     "StartError",
     "Subscription",
 ]
-
-_moved.install_aliases()
-# Hidden from type checkers, which would otherwise accept any misspelled attribute of this package.
-if not TYPE_CHECKING:
-    __getattr__ = _moved.moved_module

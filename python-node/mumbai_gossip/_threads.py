@@ -11,7 +11,7 @@ from .errors import StartError
 
 
 class ThreadRefused(StartError, RuntimeError):
-    """The system has refused a thread. Programs may catch this as the RuntimeError that Python itself raises."""
+    """The system has refused a thread. This is a RuntimeError, like the error that Python itself raises."""
 
     @classmethod
     def after(cls, why: RuntimeError) -> ThreadRefused:

@@ -65,7 +65,7 @@ class Parameters(_Defaults):
 
     Pass the ones to change by keyword, as in `Parameters(gossip_interval=500)`. Chapter 11 of the
     specification explains each parameter. `_replace` checks nothing, so that you can change related
-    parameters one at a time. A node that starts with an invalid result logs a warning.
+    parameters one at a time. A node's constructor checks the result.
 
     Raises:
         ConfigError: A name is unknown, or a value is out of range.

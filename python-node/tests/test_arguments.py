@@ -44,6 +44,11 @@ def new_node(**options: Any) -> ProductionGossipProtocol:
         ({"advertise": ("127.0.0.1",)}, "advertise must be a"),
         ({"metadata": {"k": b""}}, "invalid metadata: bytes is not JSON serializable"),
         ({"parameters": {"fanout": 2}}, "parameters must be a Parameters"),
+        ({"parameters": Parameters()._replace(failure_timeout=30)}, "failure_timeout must be greater"),
+        ({"host": ""}, "host must be one host name or IP address, not ''"),
+        ({"initial_nodes": ["a,b:9100"]}, "the host of a seed must be one host name"),
+        ({"initial_nodes": [("udp://a", 9100)]}, "the host of a seed must be one host name"),
+        ({"initial_nodes": [("127.0.0.1", 0)]}, "the seed 127.0.0.1:0 needs the port"),
         ({"state_dir": 3}, "state_dir must be a str or a Path"),
     ],
 )
@@ -115,72 +120,44 @@ def test_assignments_to_config_take_effect_in_any_order() -> None:
         assert json.loads(json.dumps(node.config))["failure_timeout"] == 30.0
 
 
-def test_an_assignment_to_config_that_cannot_take_effect_is_reported(caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.parametrize(
+    ("name", "value", "message"),
+    [
+        ("failure_timout", 30, r"there is no config\['failure_timout'\]"),
+        ("failure_timeout", "30", "must be a number"),
+        ("fanout", -1, "must be a number"),
+        ("fanout", True, "must be a number"),
+        ("fanout", 2.5, "must be a whole number"),
+        ("suspect_timeout", 10, "failure_timeout must be greater than suspect_timeout"),
+    ],
+)
+def test_a_node_does_not_start_with_an_invalid_item_in_config(name: str, value: Any, message: str) -> None:
     node = new_node()
-    node.config["failure_timout"] = 30.0  # Misspelled on purpose.
-    node.config["fanout"] = -1
+    node.config[name] = value
+    with pytest.raises(ConfigError, match=message):
+        node.start()
+    assert not node.running
+
+
+def test_config_takes_the_items_of_the_published_class() -> None:
+    node = new_node()
+    node.config.update(gossip_interval=3, suspect_timeout=10, failure_timeout=20, max_message_history=500)
     with node:
-        node.config["fanout"] = 2
-
-    assert node.parameters == Parameters()
-    assert caplog.text.count("ignoring config['failure_timout'] because the only settings are") == 1
-    assert caplog.text.count("ignoring config['fanout'] because it must be a number") == 1
-    assert caplog.text.count("ignoring config['fanout'] because the node is running") == 1
-    assert caplog.text.count("ignoring config[") == 3
+        assert node.parameters.gossip_interval == 3000
 
 
-def test_assignments_that_make_the_parameters_invalid_are_ignored(caplog: pytest.LogCaptureFixture) -> None:
-    node = new_node()
-    # An application mistakes the seconds for milliseconds, so the interval exceeds the timeouts.
-    node.config["gossip_interval"] *= 1000
-
-    with node:
-        assert node.parameters == Parameters()
-    assert "ignoring the assignments to config" in caplog.text
-
-
-def test_the_last_assignment_wins_even_if_it_uses_an_earlier_copy_of_config() -> None:
-    node = new_node()
-    first = node.config
-    node.config["gossip_interval"] = 0.25
-    first["gossip_interval"] = 0.5
-    assert node.parameters.gossip_interval == 500
-
-
-def test_a_node_without_a_gossip_interval_does_not_start() -> None:
-    with pytest.raises(ConfigError, match="gossip_interval"):
-        new_node(parameters=Parameters()._replace(gossip_interval=0)).start()
-
-
-def test_config_is_a_plain_dict_that_the_application_can_edit(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_running_node_keeps_its_parameters() -> None:
     with new_node() as node:
-        page = node.config
-        page["uptime"] = page.pop("fanout")
-        assert type(page) is dict
-        assert "fanout" in node.config
-        assert "uptime" not in node.config
-    assert "ignoring" not in caplog.text
+        node.config["fanout"] = 5
+        assert node.parameters == Parameters()
+    with node:
+        assert node.parameters == Parameters(fanout=5)
 
 
-def test_an_assignment_to_an_earlier_copy_of_config_takes_effect() -> None:
-    node = new_node()
-    first = node.config
-    node.config["fanout"] = 5
-    first["failure_timeout"] = 30
-    assert node.parameters == Parameters(fanout=5, failure_timeout=30_000)
-
-
-def test_parameters_can_be_replaced_one_at_a_time(caplog: pytest.LogCaptureFixture) -> None:
+def test_parameters_can_be_replaced_one_at_a_time() -> None:
     parameters = Parameters()._replace(suspect_timeout=10_000)._replace(failure_timeout=20_000)
     with new_node(parameters=parameters) as node:
-        assert node.parameters is parameters
-    assert "starting anyway" not in caplog.text
-
-
-def test_a_node_starts_with_a_replaced_parameter_that_is_out_of_range(caplog: pytest.LogCaptureFixture) -> None:
-    with new_node(parameters=Parameters()._replace(gossip_interval=10)) as node:
-        assert node.config["gossip_interval"] == 0.01
-    assert "gossip_interval must be at least 20, not 10; starting anyway" in caplog.text
+        assert node.parameters == parameters
 
 
 def test_an_advertised_port_of_none_stands_for_the_listen_port() -> None:
@@ -189,44 +166,14 @@ def test_an_advertised_port_of_none_stands_for_the_listen_port() -> None:
         assert [member.address for member in peer.members()] == [node.address]
 
 
-@pytest.mark.parametrize(
-    ("initial", "change", "published", "warns"),
-    [
-        pytest.param({}, lambda fields: fields.update(http=80), {"http": 80}, False, id="a new field"),
-        pytest.param(
-            {"ports": {}},
-            lambda fields: fields["ports"].update(http=80),
-            {"ports": {"http": 80}},
-            False,
-            id="a new nested field",
-        ),
-        pytest.param(
-            {"zone": "a"},
-            lambda fields: fields.update(zone="b", http=80),
-            {"zone": "a", "http": 80},
-            True,
-            id="a changed field",
-        ),
-        pytest.param({"zone": "a"}, lambda fields: fields.update(log=object()), {"zone": "a"}, True, id="not JSON"),
-        pytest.param(
-            {"zone": "a"}, lambda fields: fields.update(routes="x" * 512), {"zone": "a"}, True, id="too large"
-        ),
-    ],
-)
-def test_metadata_gains_new_fields_until_the_start_and_keeps_its_values(
-    initial: dict[str, Any],
-    change: Callable[[Any], None],
-    published: Any,
-    warns: bool,
-    caplog: pytest.LogCaptureFixture,
-) -> None:
-    node = new_node(metadata=initial)
-    change(initial)
+def test_the_constructor_copies_the_metadata() -> None:
+    fields: dict[str, Any] = {"zone": "a"}
+    node = new_node(metadata=fields)
+    fields.update(zone="b", http=80)
 
     with node, new_node(node_id="b", initial_nodes=[node.address]) as peer:
         assert peer.wait_until_loaded(30)
-        assert peer.members()[0].metadata == published
-    assert ("ignoring" in caplog.text) == warns
+        assert peer.members()[0].metadata == {"zone": "a"}
 
 
 @pytest.mark.parametrize("timeout", [float("inf"), 10**400, timedelta.max, -1], ids=["inf", "huge", "max", "negative"])

@@ -41,6 +41,9 @@ class Usage(unittest.TestCase):
             ("--failure-timeout-ms", "--suspect-timeout-ms", "9000"),
             ("HOST:PORT", "--seed", "127.0.0.1"),
             ("repeat --seed", "--seed", "127.0.0.1:1,127.0.0.1:2"),
+            ("repeat --seed", "--seed", "a,b:9100"),
+            ("one host name", "--seed", "[a b]:9100"),
+            ("never 0", "--seed", "127.0.0.1:0"),
             ("KEY=VALUE", "--set", "k"),
             ("entry.size", "--register", f"k={'x' * 700}"),
             ("loud", "--log", "loud"),
@@ -286,7 +289,8 @@ class Run(unittest.TestCase):
             file.write_text(
                 f'id = "file"\ncluster = "c"\nseed = ["{here.address}"]\ngossip_interval_ms = 100\n'
                 'legacy = true\n[metadata]\nzone = "bkc"\n[set]\nk = [1, 2]\n',
-                encoding="utf-16",
+                encoding="utf-8-sig",
+                newline="\r\n",
             )
             self.start("flag", "--config", str(file))
             self.expect_value(here, "k", [1, 2])
@@ -309,6 +313,9 @@ class Run(unittest.TestCase):
                 self.assertEqual(got.returncode, 2, got.stderr)
                 self.assertEqual(got.stderr.count("\n"), 1, got.stderr)
                 self.assertIn(said, got.stderr)
+
+            file.write_text("port = 0", encoding="utf-16")
+            self.assertIn("it is UTF-16", run("run", "--id", "a", "--config", str(file)).stderr)
 
     @unittest.skipUnless(OTHERS, "neither MUMBAI_GOSSIP_RUST nor MUMBAI_GOSSIP_JAVA names a node")
     def test_nodes_in_other_languages_take_part(self) -> None:

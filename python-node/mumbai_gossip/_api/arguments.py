@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 import os
+import re
 import threading
 from collections.abc import Iterable
 from datetime import timedelta
-from typing import SupportsIndex
+from typing import Any, SupportsIndex
 
+from ..errors import Refused
 from ..parameters import ConfigError
+from .values import plain_json
+
+# The characters of host names and IP addresses. A list, a URL or an unexpanded variable has others.
+_HOST = re.compile(r"[\w.:%-]+|\[[\w.:%-]+\]")
 
 
 def host(name: str, value: object) -> str:
     """Returns a host name or IP address. Raises ConfigError."""
     if not isinstance(value, str):
         raise ConfigError(f"{name} must be a str, not {value!r}")
+    if not _HOST.fullmatch(value):
+        raise ConfigError(f"{name} must be one host name or IP address, not {value!r}")
     return value
 
 
@@ -44,13 +52,21 @@ def address(name: str, value: object) -> tuple[str, int]:
     return host(f"the host of {name}", pair[0]), port(f"the port of {name}", pair[1])
 
 
+def seed(value: object) -> tuple[str, int]:
+    """Returns the host and port of a seed node. Raises ConfigError."""
+    name, number = address("a seed", value)
+    if number == 0:
+        raise ConfigError(f"the seed {name}:0 needs the port on which that node listens, which is never 0")
+    return name, number
+
+
 def seeds(value: object) -> list[tuple[str, int]]:
     """Returns the addresses in `initial_nodes`. Raises ConfigError."""
     if not value:
         return []
     if isinstance(value, str) or not isinstance(value, Iterable):
         raise ConfigError(f"initial_nodes must be a list of addresses, not {value!r}")
-    return [address("a seed", seed) for seed in value]
+    return [seed(item) for item in value]
 
 
 def advertised(value: object) -> tuple[str, int] | None:
@@ -58,6 +74,18 @@ def advertised(value: object) -> tuple[str, int] | None:
     if isinstance(value, (tuple, list)) and len(value) == 2 and not value[1]:
         value = value[0], 0
     return address("advertise", value) if value else None
+
+
+def metadata(value: object) -> dict[str, Any]:
+    """Returns a copy of a node's metadata. Raises ConfigError."""
+    fields = {} if value is None else value
+    if not isinstance(fields, dict):
+        raise ConfigError(f"metadata must be a dict, not {type(value).__name__}")
+    try:
+        copy: dict[str, Any] = plain_json(fields)
+    except Refused as why:
+        raise ConfigError(f"invalid metadata: {why.advice}") from why
+    return copy
 
 
 def path(name: str, value: object) -> str | None:

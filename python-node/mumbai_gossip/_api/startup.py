@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
-import logging
 import os
 import random
 from collections.abc import Iterable
@@ -19,15 +17,12 @@ from .._runtime.sockets import Sockets
 from .._wire.identifiers import address_of
 from ..parameters import ConfigError, Parameters
 from . import arguments
-from .metadata import Metadata
 from .queued_writes import QueuedWrites
 from .tuning import Tuning
 
 if TYPE_CHECKING:
     from .._runtime.key_file import KeyFile
     from .._runtime.state_file import StateFile
-
-_log = logging.getLogger("mumbai_gossip")
 
 
 class Startup:
@@ -67,8 +62,8 @@ class Startup:
         self._seeds = arguments.seeds(initial_nodes)
         self._advertise = arguments.advertised(advertise)
         self._options: dict[str, Any] = {"cluster": cluster, "legacy": legacy, "lease": lease_ms}
-        self._metadata = Metadata(metadata)
-        self._tuning = Tuning(parameters or Parameters(), functools.partial(_log.warning, "%s: %s", node_id))
+        self._metadata = arguments.metadata(metadata)
+        self._tuning = Tuning(parameters or Parameters())
         self._key_file = arguments.path("key_file", key_file)
         self._plain = plain
         self._state_dir = arguments.path("state_dir", state_dir)
@@ -118,8 +113,8 @@ class Startup:
             self.node_id,
             resolve_advertised(host, advertised_port or port, event_log.warn),
             seeds=None if self._seeds else (),
-            metadata=self._metadata.read(event_log.warn),
-            parameters=self._tuning.checked_parameters(),
+            metadata=self._metadata,
+            parameters=self._tuning.parameters(),
             keyring=key_file.keyring if key_file else None,
             **self._options,
         )

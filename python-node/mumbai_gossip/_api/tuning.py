@@ -1,14 +1,10 @@
-"""A node's parameters, and `node.config`, the original class's way to read and set a few of them."""
+"""A node's parameters, and `node.config`, the published class's way to read and set a few of them."""
 
 from __future__ import annotations
 
-import threading
-from collections import deque
-from collections.abc import Callable
+from ..parameters import RANGES, ConfigError, Parameters
 
-from ..parameters import ConfigError, Parameters
-
-# The settings, and the factor that converts each to the unit of its parameter.
+# The items of `config`, and the factor that converts each to the unit of its parameter.
 _FACTORS = {
     "gossip_interval": 1000,
     "suspect_timeout": 1000,
@@ -17,93 +13,51 @@ _FACTORS = {
     "compression_threshold": 1,
     "max_packet_size": 1,
 }
-_WATCHED_COPIES = 100
+# The published class has this item too, but this protocol keeps no history of messages.
+_WITHOUT_EFFECT = "max_message_history"
 
 
 class Tuning:
-    """Hands out the settings as plain dicts, and later collects what was assigned to them.
+    """The constructor's parameters, and the dict whose items override them.
 
-    A dict subclass could apply an assignment at once, but serializers such as `yaml.safe_dump` refuse subclasses.
+    A dict subclass could check each assignment at once, but serializers such as `yaml.safe_dump` refuse subclasses.
     """
 
-    def __init__(self, parameters: Parameters, warn: Callable[[str], None]) -> None:
-        self._given = self._parameters = parameters
-        self._is_frozen = False
-        self._warn = warn
-        self._lock = threading.RLock()
-        # Each recent copy, with the contents that it had when it was last collected.
-        self._copies: deque[tuple[dict[str, float], dict[str, float]]] = deque(maxlen=_WATCHED_COPIES)
-
-    def settings(self) -> dict[str, float]:
-        """Returns a new copy of the settings, with times in seconds."""
-        with self._lock:
-            values = self.parameters()._asdict()
-            copy = {name: values[name] if factor == 1 else values[name] / factor for name, factor in _FACTORS.items()}
-            self._copies.append((copy, dict(copy)))
-            return copy
+    def __init__(self, parameters: Parameters) -> None:
+        """Raises ConfigError for invalid parameters, which `_replace` can create."""
+        self.given = Parameters(*parameters)
+        self.config = _as_config(self.given)
 
     def parameters(self) -> Parameters:
-        """Returns the parameters, including all assignments so far."""
-        self._collect()
-        return self._parameters
+        """Returns the parameters with the assignments to `config`. Raises ConfigError."""
+        initial = _as_config(self.given)
+        values = self.given._asdict()
+        for name, value in self.config.copy().items():
+            if name != _WITHOUT_EFFECT and _checked(name, value) != initial[name]:
+                values[name] = round(value * _FACTORS[name])
 
-    def checked_parameters(self) -> Parameters:
-        """Returns the parameters for a start. Raises ConfigError only if no node can run with them."""
-        problem = _problem(self.parameters())
-        if problem and self._parameters != self._given:
-            # `config` was once a mere copy, so a program may have edited it for its own purposes.
-            self._warn(f"ignoring the assignments to config: {problem}")
-            self._parameters = self._given
-            problem = _problem(self._given)
+        # `config` has no items for the intervals that must be at least `gossip_interval`, so they follow it.
+        for name, (minimum, _, _) in RANGES.items():
+            if minimum == "gossip_interval":
+                values[name] = max(values[name], values["gossip_interval"])
 
-        if problem and self._parameters.gossip_interval < 1:
-            raise problem
-        if problem:
-            # `_replace` skips the checks, and programs rely on running with its results.
-            self._warn(f"{problem}; starting anyway, but the node may not work correctly")
-        return self._parameters
-
-    def freeze(self) -> None:
-        """Ignores later assignments, because the node has started."""
-        self._is_frozen = True
-
-    def unfreeze(self) -> None:
-        """Accepts later assignments, because the node has stopped."""
-        self._collect()
-        self._is_frozen = False
-
-    def abandon(self) -> None:
-        """Calls `unfreeze` in the child process after a fork."""
-        # Another thread of the parent may have held the lock.
-        self._lock = threading.RLock()
-        self.unfreeze()
-
-    def _collect(self) -> None:
-        """Applies the assignments since the last call, or warns that they have no effect."""
-        with self._lock:
-            # Creating a copy collects all others, so a pending change to an older copy is the later one.
-            for copy, collected in list(reversed(self._copies)):
-                changes = {name: value for name, value in copy.copy().items() if collected.get(name) is not value}
-                collected.update(changes)
-                for name, value in changes.items():
-                    self._assign(name, value)
-
-    def _assign(self, name: str, value: object) -> None:
-        if self._is_frozen:
-            # Other fields are the application's own, for example for a status page.
-            if name in _FACTORS:
-                self._warn(f"ignoring config[{name!r}] because the node is running; set it before start()")
-        elif name not in _FACTORS:
-            self._warn(f"ignoring config[{name!r}] because the only settings are {', '.join(_FACTORS)}")
-        elif not isinstance(value, (int, float)) or not 0 <= value < 2**53:
-            self._warn(f"ignoring config[{name!r}] because it must be a number from 0 to 2**53, not {value!r}")
-        else:
-            self._parameters = self._parameters._replace(**{name: round(value * _FACTORS[name])})
+        try:
+            return Parameters(**values)
+        except ConfigError as why:
+            raise ConfigError(f"invalid config, with times converted from seconds to milliseconds: {why}") from None
 
 
-def _problem(parameters: Parameters) -> ConfigError | None:
-    try:
-        Parameters(*parameters)
-    except ConfigError as why:
-        return why
-    return None
+def _as_config(parameters: Parameters) -> dict[str, float]:
+    values = parameters._asdict()
+    return {name: values[name] if factor == 1 else values[name] / factor for name, factor in _FACTORS.items()}
+
+
+def _checked(name: str, value: object) -> float:
+    """Returns the value of an item of `config`. Raises ConfigError."""
+    if name not in _FACTORS:
+        raise ConfigError(f"there is no config[{name!r}]; the items are {', '.join(_FACTORS)}")
+    if isinstance(value, bool) or not isinstance(value, (int, float)) or not 0 <= value < 2**53:
+        raise ConfigError(f"config[{name!r}] must be a number from 0 to 2**53, not {value!r}")
+    if _FACTORS[name] == 1 and value != round(value):
+        raise ConfigError(f"config[{name!r}] must be a whole number, not {value!r}")
+    return value

@@ -182,13 +182,13 @@ def _read_file(path: str) -> dict[str, Any]:
     import tomllib
 
     try:
-        text = text_file.decode(text_file.read(path))
+        text = text_file.read(path).decode("utf-8-sig")
         settings = tomllib.loads(text)
     except OSError as why:
         error = OSError if text_file.is_transient_error(path, why) else ValueError
         raise error(f"cannot read {path}: {why.strerror}{shell_advice(path)}") from None
     except UnicodeError:
-        raise ValueError(f"cannot read {path}: it is neither UTF-8 nor UTF-16; save it as UTF-8") from None
+        raise ValueError(f"cannot read {path}: it is UTF-16 or another encoding; save it as UTF-8") from None
     except ValueError as why:
         at = re.search(r"at line (\d+)", str(why))
         faulty = text.split("\n")[int(at[1]) - 1 if at else -1]

@@ -86,12 +86,11 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
 
     advertise = settings.get("advertise")
-    seeds = [str(seed) for seed in settings.get("seed", ())]
     node = StandaloneNode(
         node_id,
         settings.get("host", "127.0.0.1"),
         settings.get("port", 0),
-        [_seed(seed) for seed in seeds],
+        [_seed(str(seed)) for seed in settings.get("seed", ())],
         cluster=settings.get("cluster", ""),
         metadata=settings.get("metadata"),
         advertise=None if advertise is None else _advertised(advertise),
@@ -105,9 +104,6 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
 
     _start_log(node.node_id, level, log_format)
     _report_misplaced(node.node_id, settings)
-    for seed in seeds:
-        if "," in seed:
-            _log.warning("%s: %s", node.node_id, _several_seeds(seed))
     for text in nearly_json(options):
         _log.warning("%s: %r is not JSON, so it is stored as a string", node.node_id, text)
 
@@ -260,14 +256,9 @@ def _advertised(text: str) -> tuple[str, int]:
 
 
 def _seed(text: str) -> tuple[str, int]:
-    # A list with only one port, such as `a,b:9100`, parses as HOST:PORT, so it causes only a warning.
-    if "," in text and split_address(text) is None:
-        raise ValueError(_several_seeds(text))
+    if "," in text:
+        raise ValueError(f"`{text}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed")
     return _host_and_port(text)
-
-
-def _several_seeds(text: str) -> str:
-    return f"`{text}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed"
 
 
 def _host_and_port(text: str) -> tuple[str, int]:

@@ -21,7 +21,6 @@ from random import Random
 from typing import NamedTuple
 
 from .._time import ClockOffset, Clocks, Millis, Mono, Wall
-from .._time import Now as Now  # noqa: PLC0414 (released versions defined it in this module)
 from .._wire.identifiers import host_of
 from .._wire.json_text import Object
 from .._wire.message import Message

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import os
 import re
 import stat
@@ -15,6 +16,8 @@ from .literal_path import shell_advice
 # The key with which a line starts. A key that directly follows `#` was commented out on purpose.
 _LEADING_KEY = re.compile(r"^[# \t]*[0-9a-fA-F]{64}(?![0-9a-fA-F])")
 _KEY = re.compile("[0-9a-fA-F]{64}")
+# A key file that starts with one of these is invalid (chapter 15).
+_BYTE_ORDER_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
 
 class KeyFile:
@@ -76,7 +79,7 @@ class KeyFile:
             advice = shell_advice(self._path) or "; check that the key file exists and is readable"
             raise error(f"{self._path}: {why.strerror}{advice}") from why
 
-        if text_file.has_mark(data):
+        if data.startswith(_BYTE_ORDER_MARKS):
             raise ConfigError(
                 f"{self._path}: the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8"
             )
