@@ -1,7 +1,6 @@
 package mumbai.gossip;
 
 import mumbai.gossip.runtime.ShutdownSafeLogger;
-import org.jspecify.annotations.NullMarked;
 
 /**
  * Receives changes one at a time and in order. A listener may block, write or stop the node.
@@ -24,7 +23,6 @@ public interface ChangeListener<T> {
      *
      * @param reason an exception that names the key
      */
-    @NullMarked
     default void unreadable(ValueTypeException reason) {
         new ShutdownSafeLogger(ChangeListener.class)
                 .log(

@@ -10,7 +10,6 @@ import java.util.function.Supplier;
 import mumbai.gossip.runtime.RateLimitedLog;
 import mumbai.gossip.runtime.ShutdownSafeLogger;
 import mumbai.gossip.runtime.Standby;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -21,7 +20,6 @@ import org.jspecify.annotations.Nullable;
  * requested changes, and reports a failure last. No monitor is held while the listener runs, because a
  * virtual thread that blocked there would keep its carrier.
  */
-@NullMarked
 final class ChangeQueue<T> {
     static final int CAPACITY = 10_000;
     private static final System.Logger LOGGER = new ShutdownSafeLogger(ChangeQueue.class);

@@ -6,11 +6,9 @@ import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.runtime.BackgroundLogger;
 import mumbai.gossip.wire.CanonicalJson;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /** Chooses the log level and message of each event. */
-@NullMarked
 final class EventLogger {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
     /** A valid key is never longer than this, but a refused key can have any length. */

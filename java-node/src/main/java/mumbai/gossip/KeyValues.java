@@ -17,11 +17,9 @@ import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.LocalWrites;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /** The store as the application sees it: the node's entries, overlaid with the queued writes. */
-@NullMarked
 final class KeyValues {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
 

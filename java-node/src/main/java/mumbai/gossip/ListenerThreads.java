@@ -6,10 +6,8 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
-import org.jspecify.annotations.NullMarked;
 
 /** Runs one node's listeners, with a thread for each listener that is busy. */
-@NullMarked
 final class ListenerThreads implements Executor {
     /** Idle threads exit quickly, so there is nothing to shut down or restart with the node. */
     private static final long IDLE_MILLIS = 50;

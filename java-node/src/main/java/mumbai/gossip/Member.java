@@ -1,5 +1,6 @@
 package mumbai.gossip;
 
+import org.jspecify.annotations.Nullable;
 import java.net.InetSocketAddress;
 import java.time.Instant;
 import java.util.Map;
@@ -21,4 +22,4 @@ public record Member(
         NodeState state,
         Instant started,
         Instant lastSeen,
-        Map<String, Object> metadata) {}
+        Map<String, @Nullable Object> metadata) {}

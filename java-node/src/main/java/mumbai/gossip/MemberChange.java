@@ -1,5 +1,6 @@
 package mumbai.gossip;
 
+import org.jspecify.annotations.Nullable;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 
 /**
@@ -11,4 +12,4 @@ import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
  * @param oldState the previous state, or null if the member is new
  * @param newState the current state, or null if the member was removed from the list
  */
-public record MemberChange(String id, String address, NodeState oldState, NodeState newState) {}
+public record MemberChange(String id, String address, @Nullable NodeState oldState, @Nullable NodeState newState) {}

@@ -3,10 +3,8 @@ package mumbai.gossip;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.exc.InvalidDefinitionException;
 import java.util.Optional;
-import org.jspecify.annotations.NullMarked;
 
 /** Explains how to give Jackson access to a class in one of the application's modules. */
-@NullMarked
 final class ModuleAdvice {
     private ModuleAdvice() {}
 

@@ -26,7 +26,6 @@ import mumbai.gossip.runtime.StateFile;
 import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Entry;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -34,7 +33,6 @@ import org.jspecify.annotations.Nullable;
  * until it fails or is asked to stop, and only an active run takes writes. A run that has ended still answers reads.
  * No lock is held while a stop waits for the peers.
  */
-@NullMarked
 final class NodeLifecycle {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
     private static final long POLL_INTERVAL_MILLIS = 10;

@@ -21,7 +21,6 @@ import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.util.Map;
 import java.util.Set;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -30,7 +29,6 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A {@code byte[]} still takes numbers up to 255, because that is how Rust writes bytes.
  */
-@NullMarked
 final class NumberRanges extends BeanDeserializerModifier {
     private static final long serialVersionUID = 1L;
 

@@ -11,11 +11,9 @@ import mumbai.gossip.protocol.Machine;
 import mumbai.gossip.protocol.Now;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.RefusedException;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /** The writes and deletions that wait for the next start. Reads take no lock. */
-@NullMarked
 final class QueuedWrites {
     /** The timestamp of a queued entry. The node assigns the real timestamp and the digest when it starts. */
     static final long NO_TIMESTAMP = 0;

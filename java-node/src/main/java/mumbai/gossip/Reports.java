@@ -14,11 +14,9 @@ import mumbai.gossip.protocol.Status;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /** Converts a node's status to the types of the public API. */
-@NullMarked
 final class Reports {
     private Reports() {}
 

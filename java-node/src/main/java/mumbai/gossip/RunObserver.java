@@ -5,14 +5,12 @@ import java.util.List;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.runtime.Standby;
 import mumbai.gossip.runtime.UdpNode;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /**
  * Logs and publishes the events of one run. It holds them back until reads show that run, because an application that
  * subscribes during the start could otherwise miss an event and then read the previous run's state.
  */
-@NullMarked
 final class RunObserver implements UdpNode.Observer {
     private final String nodeId;
     private final Subscriptions subscriptions;

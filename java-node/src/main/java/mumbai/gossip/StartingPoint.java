@@ -11,14 +11,12 @@ import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Entry;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /**
  * What a run starts from. It ensures that each queued write beats the entry that it replaces, and that each listener
  * ends with the new run's view, no matter when the application last read the keys or members.
  */
-@NullMarked
 final class StartingPoint {
     private final Snapshot saved;
     private final Map<String, Entry> entries = new LinkedHashMap<>();

@@ -12,11 +12,9 @@ import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 import mumbai.gossip.MumbaiGossipProtocol.Subscription;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.wire.Entry;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /** Passes a node's events to its listeners and subscribers, each through its own queue. */
-@NullMarked
 final class Subscriptions {
     private final List<Subscriber<?>> subscribers = new CopyOnWriteArrayList<>();
     private final ListenerThreads threads = new ListenerThreads();

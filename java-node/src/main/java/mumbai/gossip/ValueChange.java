@@ -1,6 +1,5 @@
 package mumbai.gossip;
 
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -8,7 +7,6 @@ import org.jspecify.annotations.Nullable;
  *
  * @param <T> the type of the values
  */
-@NullMarked
 public final class ValueChange<T> {
     private final String key;
     private final @Nullable T oldValue;

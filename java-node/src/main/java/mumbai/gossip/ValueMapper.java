@@ -32,7 +32,6 @@ import mumbai.gossip.wire.Json;
 import mumbai.gossip.wire.LocalWrites;
 import mumbai.gossip.wire.Reason;
 import mumbai.gossip.wire.RefusedException;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -42,7 +41,6 @@ import org.jspecify.annotations.Nullable;
  * every digit, and {@link #copy} then checks each number of the resulting tree. Typed reads use the application's
  * mapper if there is one, whereas untyped reads always use the default mapper.
  */
-@NullMarked
 final class ValueMapper {
     /** Prices and ids have at most this many digits, while the expansion of a double is longer. */
     private static final int MAX_DECIMAL_DIGITS = 34;
@@ -278,7 +276,7 @@ final class ValueMapper {
     }
 
     /** Returns a JSON object as a map of untyped values. */
-    static Map<String, Object> toMap(JsonNode object) {
+    static Map<String, @Nullable Object> toMap(JsonNode object) {
         try {
             return Default.reader(JSON_OBJECT.getType()).readValue(CanonicalJson.bytes(object));
         } catch (IOException e) {

@@ -1,9 +1,7 @@
 package mumbai.gossip;
 
-import org.jspecify.annotations.NullMarked;
 
 /** Thrown by a typed read if the stored value cannot be converted to the requested type. */
-@NullMarked
 public final class ValueTypeException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 

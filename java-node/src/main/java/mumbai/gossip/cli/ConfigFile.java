@@ -1,5 +1,7 @@
 package mumbai.gossip.cli;
 
+import java.nio.charset.StandardCharsets;
+import java.nio.ByteBuffer;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ArrayNode;
@@ -23,9 +25,6 @@ import mumbai.gossip.runtime.TextFile;
 
 /**
  * The settings in a TOML file. The maps use the names of the flags, which have {@code -} for the file's {@code _}.
- *
- * <p>Values become strings, so {@code port = "26700"} and {@code id = 0x10} are accepted. The Rust and Python nodes
- * exit with status 2 for both, but existing files may depend on the difference.
  */
 final class ConfigFile {
     /** The settings that are tables in the file, and {@code KEY=VALUE} pairs as flags. */
@@ -51,14 +50,14 @@ final class ConfigFile {
     static ConfigFile read(String path) throws UsageException, IOException {
         String text = "";
         try {
-            text = TextFile.decode(TextFile.read(path));
+            text = readText(path);
             ConfigFile file = new ConfigFile(path, text);
             file.parse();
             return file;
         } catch (JsonProcessingException e) {
             throw syntaxError(path, text, e);
         } catch (CharacterCodingException e) {
-            throw new UsageException(path + " is neither UTF-8 nor UTF-16; save it as UTF-8");
+            throw new UsageException(path + " is not UTF-8; save it as UTF-8");
         } catch (IllegalArgumentException e) {
             throw new UsageException(path + ": " + e.getMessage());
         } catch (IOException e) {
@@ -68,6 +67,12 @@ final class ConfigFile {
             throw new UsageException(
                     path + " is not a file" + LiteralPath.shellAdvice(path).orElse(""));
         }
+    }
+
+    private static String readText(String path) throws IOException {
+        ByteBuffer bytes = ByteBuffer.wrap(TextFile.read(path));
+        String text = StandardCharsets.UTF_8.newDecoder().decode(bytes).toString();
+        return text.startsWith(TextFile.BYTE_ORDER_MARK) ? text.substring(1) : text;
     }
 
     private static UsageException syntaxError(String path, String text, JsonProcessingException cause) {
@@ -128,10 +133,18 @@ final class ConfigFile {
     }
 
     private void addValue(String name, JsonNode value) throws UsageException {
-        // An unquoted name could change, as the cluster 1.10 would become 1.1.
-        if (value.isFloatingPointNumber() && !Options.takesNumber(name)) {
+        if (Options.takesNumber(name)) {
+            if (!value.isIntegralNumber()) {
+                throw new UsageException(places.get(name) + " must be a whole number without quotes");
+            }
+        } else if (Options.takesBoolean(name)) {
+            if (!value.isBoolean()) {
+                throw new UsageException(places.get(name) + " must be true or false, without quotes");
+            }
+        } else if (!value.isTextual()) {
             throw new UsageException(places.get(name) + " must be a quoted string");
         }
+
         values.computeIfAbsent(name, any -> new ArrayList<>()).add(value.asText());
     }
 

@@ -2,11 +2,9 @@ package mumbai.gossip.cli;
 
 import java.util.Map;
 import mumbai.gossip.config.Parameter;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /** Rewrites the library's messages for the command line, where options have other names. */
-@NullMarked
 final class FlagNames {
     private static final Map<String, String> FLAGS = Map.of(
             "Builder.keyFile", "--key-file",

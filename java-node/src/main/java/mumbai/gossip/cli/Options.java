@@ -73,7 +73,8 @@ final class Options {
 
     /** Returns whether an argument is a flag that takes the next argument as its value. */
     static boolean needsValue(String argument) {
-        return argument.startsWith("--") && !argument.equals("--legacy") && TABLE.containsKey(argument.substring(2));
+        String name = argument.startsWith("--") ? argument.substring(2) : "";
+        return TABLE.containsKey(name) && !takesBoolean(name);
     }
 
     /** Returns whether a file may have a setting, which is named as in the file or like its flag. */
@@ -83,6 +84,10 @@ final class Options {
 
     static boolean takesNumber(String name) {
         return TABLE.get(name).placeholder().equals("N") || name.equals("port");
+    }
+
+    static boolean takesBoolean(String name) {
+        return TABLE.get(name).placeholder().equals("[BOOL]");
     }
 
     /** Reads the settings. A flag overrides the environment, which overrides the file. */
@@ -130,7 +135,7 @@ final class Options {
             boolean isLast = i + 1 == arguments.size();
             if (equals >= 0) {
                 flags.add(name, argument.substring(equals + 1));
-            } else if (name.equals("legacy") && (isLast || arguments.get(i + 1).startsWith("--"))) {
+            } else if (takesBoolean(name) && (isLast || arguments.get(i + 1).startsWith("--"))) {
                 flags.add(name, "true");
             } else if (isLast) {
                 throw new UsageException(flag + " needs a value");
@@ -206,7 +211,7 @@ final class Options {
     boolean flag(String name) throws UsageException {
         String text = text(name, "false");
         if (!text.equals("true") && !text.equals("false")) {
-            throw new UsageException(places.getOrDefault(name, "--" + name) + " must be true or false, not " + text);
+            throw new UsageException("--" + name + " must be true or false, not " + text);
         }
         return text.equals("true");
     }

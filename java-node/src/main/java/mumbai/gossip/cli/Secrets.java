@@ -3,10 +3,8 @@ package mumbai.gossip.cli;
 import java.util.function.UnaryOperator;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
-import org.jspecify.annotations.NullMarked;
 
 /** Keeps secrets out of errors, which quote the argument that caused them. */
-@NullMarked
 final class Secrets {
     private static final String HIDDEN = "<hidden>";
     private static final Pattern ARGUMENT = Pattern.compile("[^\\s`'\"]+");

@@ -1,6 +1,5 @@
-/**
- * The settings of a node.
- *
- * @since 0.1.0
- */
+/** The settings of a node. */
+@NullMarked
 package mumbai.gossip.config;
+
+import org.jspecify.annotations.NullMarked;

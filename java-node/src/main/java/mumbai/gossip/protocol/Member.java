@@ -94,7 +94,7 @@ final class Member {
         return isLive() && run != null && run.equals(token);
     }
 
-    /** Returns whether a message is from this member, and the member's release does not support NAT. */
+    /** Returns whether a message is from this member, and the member does not support NAT. */
     boolean sentWithoutNatSupport(Message message) {
         return isLive()
                 && !legacy

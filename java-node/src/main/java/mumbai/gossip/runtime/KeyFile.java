@@ -23,6 +23,9 @@ public final class KeyFile {
     /** The key with which a line starts. A key that directly follows {@code #} was commented out on purpose. */
     private static final Pattern LEADING_KEY = Pattern.compile("^[# \t]*[0-9a-fA-F]{64}(?![0-9a-fA-F])");
 
+    /** What the byte-order mark of UTF-16 becomes when it is read as UTF-8. */
+    private static final String UTF_16_MARK = "\uFFFD\uFFFD";
+
     private static final Set<PosixFilePermission> OF_OTHERS =
             EnumSet.of(PosixFilePermission.OTHERS_READ, PosixFilePermission.OTHERS_WRITE);
 
@@ -138,12 +141,12 @@ public final class KeyFile {
             throw new IOException(path + " is not a regular file");
         }
 
-        byte[] text = TextFile.read(path.toString());
-        if (TextFile.hasMark(text)) {
+        String text = new String(TextFile.read(path.toString()), StandardCharsets.UTF_8);
+        if (text.startsWith(TextFile.BYTE_ORDER_MARK) || text.startsWith(UTF_16_MARK)) {
             throw new IllegalArgumentException(
                     "the file is UTF-16 or starts with a byte-order mark; save it as plain UTF-8");
         }
-        return new String(text, StandardCharsets.UTF_8);
+        return text;
     }
 
     private String describe(Exception e) {

@@ -43,8 +43,9 @@ final class StateJson {
      */
     static Snapshot read(Path path, String cluster, List<String> skipped) throws IOException, RefusedException {
         // Unlike Files, FileInputStream says in words why it fails.
-        try (Reader in = new BufferedReader(
+        try (BufferedReader in = new BufferedReader(
                 new InputStreamReader(new FileInputStream(path.toFile()), StandardCharsets.UTF_8.newDecoder()))) {
+            skipByteOrderMark(in);
             Map<String, Entry> entries = new LinkedHashMap<>();
             JsonNode json = Json.object(in, "entries", (key, item) -> addEntry(key, item, entries, skipped));
 
@@ -55,6 +56,14 @@ final class StateJson {
             throw new RefusedException(Reason.JSON_ENCODING, "it is not UTF-8");
         } catch (IOException e) {
             throw new IOException("cannot read " + e.getMessage() + "; check its owner and mode", e);
+        }
+    }
+
+    /** An editor may have added the mark when someone repaired the file. */
+    private static void skipByteOrderMark(BufferedReader in) throws IOException {
+        in.mark(1);
+        if (in.read() != TextFile.BYTE_ORDER_MARK.charAt(0)) {
+            in.reset();
         }
     }
 

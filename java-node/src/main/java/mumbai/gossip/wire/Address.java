@@ -10,7 +10,9 @@ import java.net.UnknownHostException;
  * text (chapter 4), so the rest of the program keeps and compares them as strings.
  */
 public final class Address {
-    private static final int MAX_PORT = 65_535;
+    /** The highest UDP port. */
+    public static final int MAX_PORT = 65_535;
+
     private static final int MAX_PORT_DIGITS = 5;
 
     /** The number of bytes in an IPv4 address. */

@@ -97,6 +97,8 @@ class CommandLineTest {
                 "run --id a --port x",
                 "run --id a --port 65536",
                 "run --id a --port 4294967296",
+                "run --id a --host=",
+                "run --id a --host a,b",
                 "run --id b@d",
                 "run --id a --fanout 0",
                 "run --id a --metadata x",
@@ -112,6 +114,11 @@ class CommandLineTest {
                 "run --id a --seed nowhere",
                 "run --id a --seed a:1,b:2",
                 "run --id a --seed http://h:1",
+                "run --id a --seed a,b:9100",
+                "run --id a --seed 127.0.0.1:0",
+                "run --id a --seed 0.0.0.0:9100",
+                "run --id a --seed 10.0.0.256:9100",
+                "run --id a --seed [::]:9100",
                 "run --id a --seed a:1:2"
             })
     void wrongUsageIsOneLineAndStatus2(String line) {
@@ -174,14 +181,6 @@ class CommandLineTest {
     void theShortFlagPrintsHelp(String line) {
         assertEquals(0, run(line.split(" ")));
         assertTrue(output().contains("--seed"));
-    }
-
-    @Test
-    void aSeedWithPort0IsNotAUsageError() throws IOException {
-        try (DatagramSocket taken = new DatagramSocket(0, InetAddress.getLoopbackAddress())) {
-            assertEquals(1, run("run", "--id", "a", "--seed", "127.0.0.1:0", "--port=" + taken.getLocalPort()));
-            assertErrorContains("cannot listen");
-        }
     }
 
     @Test
@@ -248,10 +247,9 @@ class CommandLineTest {
         assertEquals(2, options.pairs("set").get("l").intValue());
     }
 
-    @ParameterizedTest
-    @ValueSource(strings = {"UTF-8", "UTF-16LE", "UTF-16BE"})
-    void aFileIsReadAsWindowsSavesIt(String encoding, @TempDir Path folder) throws Exception {
-        Path file = Files.write(folder.resolve("node.toml"), "\uFEFFset.k = 'caf\u00e9'\r\n".getBytes(encoding));
+    @Test
+    void aFileMayHaveAByteOrderMarkAndCrLf(@TempDir Path folder) throws Exception {
+        Path file = Files.writeString(folder.resolve("node.toml"), "\uFEFFset.k = 'caf\u00e9'\r\n");
         Map<String, JsonNode> pairs = parseFile(file).pairs("set");
         assertEquals("caf\u00e9", pairs.get("k").textValue());
     }
@@ -327,7 +325,9 @@ class CommandLineTest {
     @ParameterizedTest
     @CsvSource({
         "fan = 1, `fan` is unknown; see --help",
-        "port = \"1s\", '`port` must be a number, not 1s'",
+        "port = \"1s\", `port` must be a whole number without quotes",
+        "legacy = \"true\", '`legacy` must be true or false, without quotes'",
+        "id = 0x10, `id` must be a quoted string",
         "k = {a = [2026-12-22]}, '`k` needs quotes: JSON has no dates, inf or nan'",
         "cluster = 1.10, `cluster` must be a quoted string",
         "http = \"7100\", `http` is unknown; only the Rust node has it",
@@ -367,6 +367,10 @@ class CommandLineTest {
 
         Files.writeString(file, Keyring.generate(), StandardCharsets.UTF_16);
         assertAdvises("save it as plain UTF-8", "--key-file", file);
+        assertAdvises("save it as UTF-8", "--config", file);
+
+        Files.writeString(file, "\uFEFF" + Keyring.generate());
+        assertAdvises("byte-order mark", "--key-file", file);
 
         Files.write(file, new byte[2 << 20]);
         assertAdvises("larger than 1 MB", "--config", file);
