@@ -1,3 +1,4 @@
+import java.nio.file.Path;
 import java.time.Duration;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
@@ -21,7 +22,9 @@ public class Example {
         var context = SpringApplication.run(Example.class, args);
         var node = context.getBean(MumbaiGossipProtocol.class);
         String seedHost = context.getEnvironment().getProperty("gossip.seed");
-        try (var seed = new MumbaiGossipProtocol("seed", seedHost, node.getLocalAddress().getPort())) {
+        Path keyFile = Path.of(context.getEnvironment().getProperty("gossip.key-file"));
+        var config = GossipConfig.builder().keyFile(keyFile).build();
+        try (var seed = new MumbaiGossipProtocol("seed", seedHost, node.getLocalAddress().getPort(), config)) {
             seed.start();
             System.out.println("joined: " + (node.awaitLoaded(Duration.ofSeconds(40)) && !node.members().isEmpty()));
         }

@@ -10,4 +10,5 @@ import org.jspecify.annotations.Nullable;
  * @param newValue the current value, or null if the key was deleted or its value is JSON null
  * @param deleted whether the key was deleted, or was a registration whose node is gone
  */
-public record KeyChange(String key, @Nullable Object oldValue, @Nullable Object newValue, boolean deleted) {}
+public record KeyChange(
+        String key, @Nullable Object oldValue, @Nullable Object newValue, boolean deleted) {}

@@ -1,10 +1,10 @@
 package mumbai.gossip;
 
-import org.jspecify.annotations.Nullable;
 import java.net.InetSocketAddress;
 import java.time.Instant;
 import java.util.Map;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A snapshot of a member.

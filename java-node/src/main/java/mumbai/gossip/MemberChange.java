@@ -1,7 +1,7 @@
 package mumbai.gossip;
 
-import org.jspecify.annotations.Nullable;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A change in a member's state. Members are tracked by address, so changes with the same id can concern different
@@ -12,4 +12,8 @@ import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
  * @param oldState the previous state, or null if the member is new
  * @param newState the current state, or null if the member was removed from the list
  */
-public record MemberChange(String id, String address, @Nullable NodeState oldState, @Nullable NodeState newState) {}
+public record MemberChange(
+        String id,
+        String address,
+        @Nullable NodeState oldState,
+        @Nullable NodeState newState) {}

@@ -19,6 +19,7 @@ import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.runtime.AdvertisedName;
 import mumbai.gossip.runtime.BackgroundLogger;
+import mumbai.gossip.runtime.Hosts;
 import mumbai.gossip.runtime.KeyFile;
 import mumbai.gossip.runtime.Seeds;
 import mumbai.gossip.runtime.Standby;
@@ -107,6 +108,7 @@ final class NodeLifecycle {
 
     /** Must be called with the lock, after the previous run has ended. */
     private void startRun(@Nullable UdpNode previous, Standby next) throws IOException {
+        Hosts.checkExposure(listen, config.keyFile != null, config.allowUnencrypted);
         KeyFile keyFile = config.keyFile == null ? null : new KeyFile(config.keyFile, config.plain);
         StateFile stateFile = config.stateDir == null ? null : new StateFile(config.stateDir, config.cluster);
 

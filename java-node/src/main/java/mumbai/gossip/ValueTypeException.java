@@ -1,6 +1,5 @@
 package mumbai.gossip;
 
-
 /** Thrown by a typed read if the stored value cannot be converted to the requested type. */
 public final class ValueTypeException extends RuntimeException {
     private static final long serialVersionUID = 1L;

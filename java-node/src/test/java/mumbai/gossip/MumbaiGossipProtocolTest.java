@@ -45,6 +45,9 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.NullAndEmptySource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Real nodes on loopback; every wait is for an event, with a deadline. */
 @Timeout(value = 300, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
@@ -579,9 +582,33 @@ class MumbaiGossipProtocolTest {
 
     @Test
     void anAddressThatOthersCannotReachIsRefused() {
-        MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "0.0.0.0", 0);
-        assertThrows(IllegalArgumentException.class, node::start);
+        GossipConfig config = GossipConfig.builder().allowUnencrypted(true).build();
+        MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "0.0.0.0", 0, config);
+        String error = assertThrows(IllegalArgumentException.class, node::start).getMessage();
+        assertTrue(error.startsWith("peers cannot reach 0.0.0.0;"), error);
         assertThrows(IllegalArgumentException.class, () -> new MumbaiGossipProtocol("no id!", "127.0.0.1", 0));
+    }
+
+    @Test
+    void aNodeWithoutAKeyDoesNotListenBeyondLoopbackWhateverItAdvertises() {
+        GossipConfig config = GossipConfig.builder().advertise("127.0.0.1", 0).build();
+        MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "0.0.0.0", 0, config);
+        String error = assertThrows(IllegalArgumentException.class, node::start).getMessage();
+        assertTrue(error.contains("Builder.keyFile, or pass Builder.allowUnencrypted(true)"), error);
+    }
+
+    @ParameterizedTest
+    @NullAndEmptySource
+    @ValueSource(strings = {" ", "a,b", "http://a", "a:9100"})
+    void anInvalidHostIsRefusedWhereverItIsGiven(String host) {
+        assertThrows(IllegalArgumentException.class, () -> new MumbaiGossipProtocol("a", host, 0));
+        assertThrows(
+                IllegalArgumentException.class, () -> GossipConfig.builder().advertise(host, 0));
+        assertThrows(
+                IllegalArgumentException.class, () -> GossipConfig.builder().seed(host, 9100));
+
+        MumbaiGossipProtocol node = new MumbaiGossipProtocol("a", "127.0.0.1", 0);
+        assertThrows(IllegalArgumentException.class, () -> node.addNode("b", host, 9100));
     }
 
     @Test

@@ -202,13 +202,12 @@ class ReadmeTest {
 
     @Test
     void theNodeForSeveralHostsJoinsAnEncryptedClusterAndSavesItsEntries() throws Exception {
-        Files.writeString(folder.resolve("cluster.key"), "1".repeat(64));
         int seedPort = freePort();
         String example = example("Run on several hosts")
                 .replace("\"10.0.0.1\", 9100", loopback(seedPort))
                 .replace("\"10.0.0.2\", 9100", loopback(freePort()));
 
-        assertLoadsFromSeed(example, seedPort, "GossipConfig.builder().keyFile(Path.of(\"cluster.key\"))", Map.of());
+        assertLoadsFromSeed(example, seedPort, Map.of());
         assertTrue(Files.readString(folder.resolve("gossip-state/state.json")).contains("from the seed"));
     }
 
@@ -222,7 +221,7 @@ class ReadmeTest {
                 .replace(", 9100, ", ", 0, ");
 
         Map<String, String> pod = Map.of("POD_NAME", "api-0", "POD_IP", "127.0.0.1");
-        assertLoadsFromSeed(example, seedPort, "GossipConfig.builder()", pod);
+        assertLoadsFromSeed(example, seedPort, pod);
     }
 
     @Test
@@ -236,7 +235,7 @@ class ReadmeTest {
                 .replace("\"10.0.0.2\", 9101", loopback(port))
                 .replace("\"0.0.0.0\", 9100", loopback(port));
 
-        assertLoadsFromSeed(example, seedPort, "GossipConfig.builder()", Map.of());
+        assertLoadsFromSeed(example, seedPort, Map.of());
     }
 
     @Test
@@ -301,19 +300,20 @@ class ReadmeTest {
         assertEquals(List.of("1.0", "true"), run(program, Map.of()).lines());
     }
 
-    /** Starts the {@code node} that an example declares, and expects it to load an entry from a seed node. */
-    private void assertLoadsFromSeed(String example, int seedPort, String seedBuilder, Map<String, String> environment)
-            throws Exception {
+    /** Starts the {@code node} that an example declares, and expects it to load an entry from an encrypted seed. */
+    private void assertLoadsFromSeed(String example, int seedPort, Map<String, String> environment) throws Exception {
         assertFalse(example.contains("10.0.0."), "the example would send to another host");
+        Files.writeString(folder.resolve("cluster.key"), "1".repeat(64));
         String program = main("""
                 %s
-                try (node; var seed = started("seed", %d, %s.build())) {
+                var encrypted = GossipConfig.builder().keyFile(Path.of("cluster.key")).build();
+                try (node; var seed = started("seed", %d, encrypted)) {
                     seed.setLocalData("k", "from the seed");
                     node.start();
                     until(() -> node.awaitLoaded(Duration.ZERO));
                     System.out.println(node.get("k", String.class));
                 }
-                """.formatted(example, seedPort, seedBuilder));
+                """.formatted(example.replace("/etc/gossip/", ""), seedPort));
 
         assertEquals(List.of("from the seed"), run(program, environment).lines());
     }

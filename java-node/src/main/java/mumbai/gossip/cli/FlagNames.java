@@ -8,6 +8,7 @@ import org.jspecify.annotations.Nullable;
 final class FlagNames {
     private static final Map<String, String> FLAGS = Map.of(
             "Builder.keyFile", "--key-file",
+            "Builder.allowUnencrypted(true)", "--allow-unencrypted",
             "Builder.advertise", "--advertise",
             "Builder.cluster", "--cluster",
             "Plain.REFUSE", "--plain refuse",

@@ -38,6 +38,7 @@ final class Options {
         TABLE.put("legacy", new Option("[BOOL]", "also accept version 0 messages [false]"));
         TABLE.put("key-file", new Option("FILE", "file with the encryption keys (see keygen); reloaded on change"));
         TABLE.put("plain", new Option("MODE", "with --key-file, whether to send, accept or refuse plaintext [refuse]"));
+        TABLE.put("allow-unencrypted", new Option("[BOOL]", "listen beyond loopback without a key file [false]"));
         TABLE.put("metadata", new Option("KEY=VALUE", "metadata to publish to peers; may be repeated"));
         TABLE.put("set", new Option("KEY=VALUE", "write a JSON value or a string at startup; may be repeated"));
         TABLE.put("register", new Option("KEY=VALUE", "like --set, but visible only while this node is alive"));

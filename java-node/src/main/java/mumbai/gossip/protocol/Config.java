@@ -55,9 +55,10 @@ public record Config(
         require(
                 Names.isCluster(cluster),
                 "the cluster must be 0 to 32 characters of A-Z a-z 0-9 . _ : -, not " + cluster);
+        // The message names only the host, because the port is a placeholder until the socket is bound.
         require(
                 Address.isValid(address),
-                "peers cannot reach " + address + "; set a reachable address with Builder.advertise");
+                "peers cannot reach " + Address.host(address) + "; set a reachable address with Builder.advertise");
         checkMetadata(metadata);
         if (seeds != null) {
             for (String seed : seeds) {

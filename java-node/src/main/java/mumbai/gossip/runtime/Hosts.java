@@ -44,6 +44,16 @@ public final class Hosts {
         return InetSocketAddress.createUnresolved(host, port);
     }
 
+    /** Refuses to listen beyond loopback, unless the node has a key or its owner has opted out of encryption. */
+    public static void checkExposure(InetSocketAddress listen, boolean hasKey, boolean allowsUnencrypted) {
+        if (!listen.getAddress().isLoopbackAddress() && !hasKey && !allowsUnencrypted) {
+            throw new IllegalArgumentException("cannot listen on " + Address.format(listen.getAddress())
+                    + " without an encryption key, because anyone who can reach it could read and write the store; "
+                    + "create a key with `mumbai-gossip keygen` and pass it with Builder.keyFile, "
+                    + "or pass Builder.allowUnencrypted(true) on a trusted network");
+        }
+    }
+
     /** The JDK would take a null or empty host, as from an unset environment variable, for loopback. */
     private static void checkForm(String host) {
         if (host == null || host.isEmpty()) {

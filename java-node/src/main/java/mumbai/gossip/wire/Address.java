@@ -50,8 +50,13 @@ public final class Address {
 
     /** Formats an IP address and a port. */
     public static String of(InetAddress ip, int port) {
+        return (ip instanceof Inet4Address ? format(ip) : "[" + format(ip) + "]") + ":" + port;
+    }
+
+    /** Formats an IP address, without brackets. */
+    public static String format(InetAddress ip) {
         if (ip instanceof Inet4Address) {
-            return ip.getHostAddress() + ":" + port;
+            return ip.getHostAddress();
         }
 
         byte[] bytes = ip.getAddress();
@@ -59,7 +64,7 @@ public final class Address {
         for (int i = 0; i < GROUPS; i++) {
             groups[i] = ((bytes[2 * i] & 0xFF) << 8) | (bytes[2 * i + 1] & 0xFF);
         }
-        return "[" + formatV6(groups) + "]:" + port;
+        return formatV6(groups);
     }
 
     /** Returns the host of a valid address, including the brackets of an IPv6 address. */

@@ -476,6 +476,39 @@ class CommandLineTest {
         assertFalse(Files.exists(state));
     }
 
+    @ParameterizedTest
+    @CsvSource({"run, 0.0.0.0", "validate, 0.0.0.0", "validate, ::", "validate, 192.0.2.1"})
+    void aNodeWithoutAKeyDoesNotListenBeyondLoopback(String command, String host) {
+        assertEquals(2, run(command, "--id=a", "--host=" + host, "--advertise=127.0.0.1"));
+        assertEquals(
+                "mumbai-gossip: cannot listen on " + host + " without an encryption key, because anyone who can reach "
+                        + "it could read and write the store; create a key with `mumbai-gossip keygen` and pass it "
+                        + "with --key-file, or pass --allow-unencrypted on a trusted network",
+                error().strip());
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"localhost", "127.8.9.10", "::1", "::ffff:127.0.0.1"})
+    void loopbackNeedsNoKey(String host) {
+        assertEquals(0, run("validate", "--id=a", "--host=" + host), this::error);
+    }
+
+    @Test
+    void aKeyOrTheOptOutAllowsAnAddressBeyondLoopback(@TempDir Path folder) throws IOException {
+        Path key = Files.writeString(folder.resolve("cluster.key"), Keyring.generate());
+        Path file = Files.writeString(folder.resolve("node.toml"), "allow_unencrypted = true");
+
+        for (String flag : List.of("--allow-unencrypted", "--config=" + file, "--key-file=" + key)) {
+            assertEquals(0, run("validate", flag, "--id=a", "--host=192.0.2.1"), this::error);
+        }
+    }
+
+    @Test
+    void anUnreachableAddressIsNamedWithoutAPlaceholderPort() {
+        assertEquals(2, run("validate", "--id=a", "--host=0.0.0.0", "--allow-unencrypted"));
+        assertErrorContains("peers cannot reach 0.0.0.0; set a reachable address with --advertise");
+    }
+
     @Test
     void validateRefusesWhatRunRefuses(@TempDir Path folder) throws IOException {
         Files.writeString(folder.resolve("state.json"), "{\"version\":2}");
