@@ -2,57 +2,25 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use tempfile::NamedTempFile;
 
 /// The size limit for input files, in bytes.
 const MAX_SIZE: u64 = 16 << 20;
 
-/// The encodings in which editors and shells save text files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Encoding {
-    Utf8,
-    Utf8WithBom,
-    /// The default of Windows PowerShell.
-    Utf16LittleEndian,
-    Utf16BigEndian,
+/// Reads a UTF-8 file as it is, with its byte order mark and its line endings.
+pub(crate) fn read_verbatim(path: &Path) -> io::Result<String> {
+    // UTF-16 without a byte order mark can be valid UTF-8, but is full of NUL characters.
+    let text = String::from_utf8(read_bytes(path)?).ok().filter(|text| !text.contains('\0'));
+    text.ok_or_else(|| {
+        io::Error::other("the file is in another encoding, such as UTF-16; save it as UTF-8")
+    })
 }
 
-impl Encoding {
-    /// Encodes `text`, including the byte-order mark if this encoding has one.
-    pub(crate) fn encode(self, text: &str) -> Vec<u8> {
-        let marked = format!("\u{feff}{text}");
-        match self {
-            Self::Utf8 => text.into(),
-            Self::Utf8WithBom => marked.into_bytes(),
-            Self::Utf16LittleEndian => marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-            Self::Utf16BigEndian => marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        }
-    }
-}
-
-/// Reads a text file in any [`Encoding`], and returns the text without a byte-order mark.
-pub(crate) fn read_with_encoding(path: &Path) -> io::Result<(String, Encoding)> {
-    let bytes = read_bytes(path)?;
-    let utf8 = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().map(|pair| unit(*pair)).collect();
-        String::from_utf16(&units).ok()
-    };
-
-    let (text, encoding) = match &bytes[..] {
-        [0xff, 0xfe, rest @ ..] => (utf16(rest, u16::from_le_bytes), Encoding::Utf16LittleEndian),
-        [0xfe, 0xff, rest @ ..] => (utf16(rest, u16::from_be_bytes), Encoding::Utf16BigEndian),
-        [0xef, 0xbb, 0xbf, rest @ ..] => (utf8(rest), Encoding::Utf8WithBom),
-        all => (utf8(all), Encoding::Utf8),
-    };
-
-    let invalid = || io::Error::other("the file is neither UTF-8 nor UTF-16; save it as UTF-8");
-    Ok((text.ok_or_else(invalid)?, encoding))
-}
-
-/// Reads a text file in any [`Encoding`].
+/// Reads a UTF-8 file. A byte order mark and CRLF make no difference to the result.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
-    read_with_encoding(path).map(|(text, _)| text)
+    Ok(read_verbatim(path)?.trim_start_matches('\u{feff}').replace("\r\n", "\n"))
 }
 
 /// Reads a file of at most [`MAX_SIZE`] bytes.
@@ -74,70 +42,68 @@ pub(crate) fn check_writable(path: &Path) -> io::Result<()> {
 
     match fs::metadata(path) {
         Ok(existing) if existing.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
-        Ok(existing) if existing.is_file() => OpenOptions::new().append(true).open(path).map(drop),
+        Ok(existing) if existing.is_file() => {
+            OpenOptions::new().append(true).open(path)?;
+            temporary_beside(&path.canonicalize()?).map(drop)
+        }
         // Opening and closing a named pipe would end its reader.
         Ok(_) => Ok(()),
         Err(_) if path.to_string_lossy().ends_with(std::path::is_separator) => {
             Err(io::ErrorKind::IsADirectory.into())
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            let temporary = temporary_sibling(path);
-            File::create_new(&temporary).and_then(|_| fs::remove_file(&temporary))
-        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => temporary_beside(path).map(drop),
         Err(error) => Err(error),
     }
 }
 
 /// Writes a file. A regular file is replaced atomically and keeps its permissions, so an
 /// interrupted run or a full disk cannot leave it truncated.
-///
-/// Links, devices, mount points and files in read-only directories cannot be replaced by renaming,
-/// so they are written in place.
 pub(crate) fn write(path: &Path, contents: &[u8]) -> io::Result<()> {
-    let existing = fs::symlink_metadata(path).ok();
-    if existing.as_ref().is_some_and(|existing| !is_replaceable(existing)) {
+    let existing = fs::metadata(path).ok();
+    if existing.as_ref().is_some_and(|existing| !existing.is_file()) {
+        // A device or a pipe, such as /dev/stdout, has no contents to replace.
         return fs::write(path, contents);
     }
 
-    let temporary = temporary_sibling(path);
-    let Ok(file) = File::create_new(&temporary) else { return fs::write(path, contents) };
-    let written = fill_and_close(file, contents, existing);
-
-    let replaced =
-        written.and_then(|()| fs::rename(&temporary, path).or_else(|_| fs::write(path, contents)));
-    // After a successful rename there is nothing left to remove.
-    let _ = fs::remove_file(&temporary);
-    replaced
-}
-
-/// Writes the contents, and gives the file the permissions of the file that it will replace.
-fn fill_and_close(
-    mut file: File,
-    contents: &[u8],
-    existing: Option<fs::Metadata>,
-) -> io::Result<()> {
-    file.write_all(contents)?;
+    let target = if existing.is_some() { path.canonicalize()? } else { path.to_owned() };
+    let mut temporary = temporary_beside(&target)?;
+    temporary.write_all(contents)?;
     if let Some(existing) = existing {
-        file.set_permissions(existing.permissions())?;
+        temporary.as_file().set_permissions(existing.permissions())?;
     }
+    temporary.persist(target)?;
     Ok(())
 }
 
-fn is_replaceable(existing: &fs::Metadata) -> bool {
-    #[cfg(unix)]
-    if std::os::unix::fs::MetadataExt::nlink(existing) > 1 {
-        return false;
-    }
-    existing.is_file()
-}
-
-fn temporary_sibling(path: &Path) -> PathBuf {
-    path.with_file_name(format!(".mumbai-conformance-{:016x}.tmp", rand::random::<u64>()))
+/// Creates a temporary file with the permissions of an ordinary new file.
+fn temporary_beside(path: &Path) -> io::Result<NamedTempFile> {
+    let directory = path.parent().unwrap_or(Path::new("."));
+    let mut builder = tempfile::Builder::new();
+    builder.prefix(".mumbai-conformance-").make_in(directory, |path| File::create_new(path))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn read(bytes: &[u8]) -> io::Result<String> {
+        let file = NamedTempFile::new().unwrap();
+        fs::write(&file, bytes).unwrap();
+        read_text(file.path())
+    }
+
+    #[test]
+    fn a_byte_order_mark_and_crlf_make_no_difference() {
+        assert_eq!(read("\u{feff}a\r\nb\r\n".as_bytes()).unwrap(), "a\nb\n");
+    }
+
+    #[test]
+    fn utf_16_is_refused_by_name() {
+        for text in ["\u{feff}a = 1", "a = 1"] {
+            let bytes = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+            assert!(read(&bytes).unwrap_err().to_string().contains("UTF-16"));
+        }
+    }
 
     #[test]
     fn checking_a_new_file_leaves_nothing_behind() {

@@ -228,9 +228,7 @@ impl Interop {
         );
         for participant in participants {
             let Implementation { name, known_failures, .. } = &participant.implementation;
-            let is_strict = self.output.strict;
-            let outdated =
-                settle_known_failures(known_failures, name, &mut results.outcomes, is_strict);
+            let outdated = settle_known_failures(known_failures, name, &mut results.outcomes);
             results.outdated.extend(outdated);
 
             let ids = ids.iter().map(String::as_str);

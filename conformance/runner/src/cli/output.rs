@@ -230,7 +230,7 @@ impl Output {
             let command = if results.mode == Mode::Interop { "interop" } else { "run" };
             let shown = quote(&file.display().to_string());
             announce(write_known_failures(file, implementation, &results.outcomes).map(|count| {
-                format!("added {count} known failures and updated the revisions; next: mumbai-conformance {command} --impl {shown}")
+                format!("added {count} known failures; next: mumbai-conformance {command} --impl {shown}")
             }));
         }
         is_written

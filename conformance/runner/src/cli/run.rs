@@ -155,7 +155,7 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
         let suite = selection.cases.suite()?;
         output.check(&implementations)?;
         let about = about_this_run(selection.cases.seed());
-        let mut results = selection.run(&suite, output.strict)?;
+        let mut results = selection.run(&suite)?;
         results.fails_on_retry = output.fail_on_retry;
         results.is_strict = output.strict;
 
@@ -245,10 +245,9 @@ impl Selection {
     }
 
     /// Runs the selected test cases of `suite`, and computes the verdicts.
-    pub(super) fn run(&self, suite: &[Case], is_strict: bool) -> Result<Results, String> {
+    pub(super) fn run(&self, suite: &[Case]) -> Result<Results, String> {
         let (mut implementations, missing) = self.implementations()?;
         for implementation in &mut implementations {
-            implementation.is_strict = is_strict;
             implementation.is_verbose = self.verbose;
         }
 

@@ -16,7 +16,7 @@ use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
 use crate::spec::requirements;
 
-pub(crate) use editing::{add_known_failures, set_revisions};
+pub(crate) use editing::add_known_failures;
 
 /// Who has written a file. Only the files of this repository can use [`PROGRAM`], and transports
 /// other than stdio.
@@ -51,13 +51,12 @@ struct Known {
     case: String,
     reason: Spanned<String>,
     requirement: Option<Spanned<String>>,
-    crashes: Option<bool>,
-    revision: Option<Spanned<u32>>,
+    #[serde(default)]
+    crashes: bool,
+    /// Stored files have this field, which has no effect.
+    #[serde(rename = "revision")]
+    _revision: Option<u32>,
 }
-
-/// The first releases recorded a crash only with one of these phrases in `reason`. Such an entry
-/// still covers its crash after the user has added a `requirement`.
-const RECORDED_CRASHES: [&str; 2] = ["the process of the node ended", "an internal error on `"];
 
 /// An error in an implementation file.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -271,7 +270,7 @@ impl Source<'_> {
 
     fn known_failure(&self, known: Spanned<Known>) -> Result<KnownFailure, Mistake> {
         let place = format!("{}:{}", self.file, self.line(known.span()));
-        let Known { case, reason, requirement, crashes, revision } = known.into_inner();
+        let Known { case, reason, requirement, crashes, .. } = known.into_inner();
 
         if reason.get_ref().trim().is_empty() {
             let what = "`reason` is empty; say why the case fails, for example with a ticket";
@@ -285,13 +284,8 @@ impl Source<'_> {
         }
 
         let reason = reason.into_inner();
-        // An entry with only `case` and `reason` covers every failure of its test case.
-        let crashes = crashes.unwrap_or_else(|| {
-            requirement.is_none() || RECORDED_CRASHES.iter().any(|text| reason.contains(text))
-        });
         let requirement = requirement.map(Spanned::into_inner);
-        let revision = revision.map(Spanned::into_inner);
-        Ok(KnownFailure { case, reason, requirement, crashes, revision, place })
+        Ok(KnownFailure { case, reason, requirement, crashes, place })
     }
 }
 
@@ -385,23 +379,23 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_covers_a_crash_unless_it_names_a_requirement_or_says_otherwise() {
+    fn an_entry_covers_a_crash_only_if_it_says_so() {
         let crashes = |fields: &str| {
             let text = format!("{GOOD}[[known_failures]]\ncase = 'x'\n{fields}");
             parsed(&text).unwrap().known_failures[0].crashes
         };
 
-        assert!(crashes("reason = 'ticket 12'"));
-        assert!(!crashes("reason = 'ticket 12'\ncrashes = false"));
-        assert!(!crashes("reason = 'ticket 12'\nrequirement = 'MGP1-JSN-004'"));
-        assert!(crashes("reason = 'the process of the node ended'\nrequirement = 'MGP1-JSN-004'"));
+        assert!(!crashes("reason = 'the process of the node ended'"));
+        assert!(crashes("reason = 'ticket 12'\ncrashes = true"));
     }
 
     #[test]
-    fn a_recorded_entry_without_a_requirement_covers_no_later_crash() {
-        let text = format!("{GOOD}[[known_failures]]\ncase = 'x'\nreason = 'y'\ncrashes = false");
-        let recorded = add_known_failures(GOOD, &parsed(&text).unwrap().known_failures).unwrap();
-        assert!(!parsed(&recorded).unwrap().known_failures[0].crashes);
+    fn the_revision_of_an_entry_has_no_effect() {
+        let entries = |more: &str| {
+            let text = format!("{GOOD}[[known_failures]]\ncase = 'x'\nreason = 'y'\n{more}");
+            parsed(&text).unwrap().known_failures
+        };
+        assert_eq!(entries("revision = 6"), entries(""));
     }
 
     #[test]

@@ -84,12 +84,10 @@ pub struct KnownFailure {
     pub case: String,
     /// Why it fails.
     pub reason: String,
-    /// The only requirement whose violation the entry covers. Without one, it covers any.
+    /// The only requirement whose violation the entry covers. The default is the case's own.
     pub requirement: Option<String>,
-    /// Whether the entry also covers a crash of the node.
+    /// Whether the entry also covers a crash or a hang of the node.
     pub crashes: bool,
-    /// The revision of the test cases for which the entry was written, if the entry says so.
-    pub revision: Option<u32>,
     /// Its file and line, as `file:line`.
     pub place: String,
 }
@@ -209,8 +207,6 @@ pub struct Implementation {
     pub build: Option<CommandLine>,
     /// Whether all its nodes have keys (chapter 15). Then only its cases over UDP run.
     pub is_sealed: bool,
-    /// Whether its known failures cover only the cases that they name.
-    pub is_strict: bool,
     /// Whether the outcomes of test cases that pass keep their steps (`--verbose`).
     pub is_verbose: bool,
     /// Time limits and parallel cases.
@@ -237,7 +233,6 @@ impl Implementation {
             wire_command: None,
             build: None,
             is_sealed: false,
-            is_strict: false,
             is_verbose: false,
             limits: Limits::default(),
             setup: SetupClock::default(),

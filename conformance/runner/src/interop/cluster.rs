@@ -245,12 +245,6 @@ impl<'a> ProcessCluster<'a> {
         self.nodes.iter().any(|node| node.crash.is_some())
     }
 
-    /// Returns whether nodes have crashed, and only after a stop signal.
-    pub(super) fn has_crashed_only_during_stop(&self) -> bool {
-        let mut crashed = self.nodes.iter().filter(|node| node.crash.is_some());
-        self.has_crashed() && crashed.all(|node| node.is_crash_during_stop)
-    }
-
     /// Waits until every running node lists exactly the other running nodes as ALIVE.
     pub fn expect_connected(&mut self, summary: &str) -> StepResult {
         self.wait(self.deadline(), summary, |cluster| cluster.check_members(|_, _| true))

@@ -109,7 +109,7 @@ impl<'a> Lineup<'a> {
     /// Runs a scenario once, with timers that are longer by the factor `slowdown`.
     pub fn attempt(&self, scenario: &'static InteropScenario, slowdown: u64) -> Outcome {
         let began = Instant::now();
-        let Played { verdict, evidence, has_crashed, is_crash_during_stop } =
+        let Played { verdict, evidence, has_crashed } =
             self.play_unless_skipped(scenario, slowdown);
 
         let evidence = ClusterEvidence {
@@ -130,7 +130,6 @@ impl<'a> Lineup<'a> {
             case: self.id(scenario),
             level: if is_basic { Level::Basic } else { Level::Behaviour },
             has_crashed,
-            is_crash_during_stop,
             cluster: Some(Box::new(evidence)),
             arguments: self.arguments(),
             ..Outcome::empty(&self.name(), Needs::Wire, verdict, began.elapsed())
@@ -162,12 +161,7 @@ impl<'a> Lineup<'a> {
             }
         };
         let (verdict, evidence) = play(scenario, &mut cluster);
-        Played {
-            verdict,
-            evidence,
-            has_crashed: cluster.has_crashed(),
-            is_crash_during_stop: cluster.has_crashed_only_during_stop(),
-        }
+        Played { verdict, evidence, has_crashed: cluster.has_crashed() }
     }
 
     /// Returns the options that select this lineup again, quoted for a shell.
@@ -199,13 +193,12 @@ struct Played {
     verdict: Verdict,
     evidence: ClusterEvidence,
     has_crashed: bool,
-    is_crash_during_stop: bool,
 }
 
 impl Played {
     fn without_cluster(verdict: Verdict) -> Self {
         let evidence = ClusterEvidence::default();
-        Self { verdict, evidence, has_crashed: false, is_crash_during_stop: false }
+        Self { verdict, evidence, has_crashed: false }
     }
 }
 

@@ -39,8 +39,6 @@ pub struct ProcessNode<'a> {
     previous_logs: Vec<String>,
     /// How the node crashed, if any of its runs did.
     pub(super) crash: Option<String>,
-    /// Whether that crash followed a stop signal.
-    pub(super) is_crash_during_stop: bool,
     /// The invalid datagrams that the node sent to the launcher, which the relay does not see.
     pub invalid_answers: Vec<Vec<u8>>,
 }
@@ -80,7 +78,6 @@ impl<'a> ProcessNode<'a> {
             observer: Observer::attach(relay, number, public, OBSERVER_TIMEOUT_ROUNDS * round)?,
             process: None,
             previous_logs: Vec::from_iter(crash.as_ref().and_then(|exit| exit.log.clone())),
-            is_crash_during_stop: crash.as_ref().is_some_and(|exit| exit.is_during_stop()),
             crash: crash.map(|exit| exit.to_string()),
             invalid_answers: Vec::new(),
         })
@@ -114,9 +111,6 @@ impl<'a> ProcessNode<'a> {
     pub(super) fn note_crash(&mut self) {
         if self.crash.is_none() {
             self.crash = self.process.as_mut().and_then(|process| process.unexpected_exit());
-            let exit = self.process.as_mut().and_then(|process| process.exit());
-            self.is_crash_during_stop =
-                exit.is_some_and(|exit| exit.is_crash() && exit.is_during_stop());
         }
     }
 

@@ -128,7 +128,6 @@ mod tests {
             place: "n.toml:7".to_owned(),
             requirement: None,
             crashes: false,
-            revision: None,
         }
     }
 

@@ -57,9 +57,8 @@ pub fn run(
             Err(why) => not_set_up(&implementation, why),
         };
 
-        let Implementation { known_failures, name, is_strict, .. } = &implementation;
-        results.outdated =
-            settle_known_failures(known_failures, name, &mut results.outcomes, *is_strict);
+        let Implementation { known_failures, name, .. } = &implementation;
+        results.outdated = settle_known_failures(known_failures, name, &mut results.outcomes);
         if implementations.len() > 1 {
             progress.finish(name, &results);
         }

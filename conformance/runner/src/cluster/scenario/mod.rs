@@ -233,13 +233,10 @@ mod tests {
 
     #[test]
     fn a_file_is_read_as_people_and_windows_save_it() {
-        let utf_16: Vec<u8> =
-            "\u{feff}nodes = 3\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         for (name, bytes) in [
             ("a.toml", &b"nodes = 3"[..]),
             ("a.TOML", b"\xef\xbb\xbfnodes = 3\r\n"),
-            ("a.toml", &utf_16),
-            ("a.JSON", br#"{"nodes": 3}"#),
+            ("a.JSON", b"\xef\xbb\xbf{\"nodes\": 3}\r\n"),
         ] {
             assert_eq!(read(name, bytes).map(|scenario| scenario.nodes), Ok(3), "{name}");
         }

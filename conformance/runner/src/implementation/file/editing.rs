@@ -1,4 +1,4 @@
-//! Updates the known failures in the text of an implementation file, and keeps the rest of the text
+//! Adds known failures to the text of an implementation file, and keeps the rest of the text
 //! as it is.
 //!
 //! A file has its entries either *inline*, as in `known_failures = [{ … }]`, or as
@@ -6,45 +6,11 @@
 
 use toml::Spanned;
 
-use super::{Fields, Known, Source};
+use super::{Fields, Known};
 use crate::implementation::KnownFailure;
 
 /// The field `known_failures`, with the places of the list and of each entry.
 type KnownList = Spanned<Vec<Spanned<Known>>>;
-
-/// Gives each known failure in the text of a file the revision that `revise` returns.
-pub(crate) fn set_revisions(
-    text: &str,
-    revise: impl Fn(&KnownFailure) -> Option<u32>,
-) -> Result<String, String> {
-    let source = Source { newlines: Vec::new(), file: "" };
-    let mut changed = text.to_owned();
-    let entries = fields_of(text)?.known_failures.map(Spanned::into_inner).unwrap_or_default();
-
-    // The last entry comes first, so that the offsets of the earlier entries stay valid.
-    for known in entries.into_iter().rev() {
-        let is_inline = text[known.span()].starts_with('{');
-        let old_revision_span = known.get_ref().revision.as_ref().map(Spanned::span);
-        let before_reason = &text[..known.get_ref().reason.span().start];
-        let entry = source.known_failure(known).map_err(|mistake| mistake.what)?;
-        let Some(revision) = revise(&entry) else { continue };
-        if entry.revision == Some(revision) {
-            continue;
-        }
-
-        // A new `revision` goes just before `reason`.
-        if let Some(span) = old_revision_span {
-            changed.replace_range(span, &revision.to_string());
-        } else if is_inline {
-            let at = before_reason.rfind([',', '{', '\n']).map_or(0, |separator| separator + 1);
-            changed.insert_str(at, &format!(" revision = {revision},"));
-        } else {
-            let at = before_reason.rfind('\n').map_or(0, |line_feed| line_feed + 1);
-            changed.insert_str(at, &format!("revision = {revision}{}", newline(text)));
-        }
-    }
-    Ok(changed)
-}
 
 fn fields_of(text: &str) -> Result<Fields, String> {
     toml::from_str(text).map_err(|error| error.message().to_owned())
@@ -108,11 +74,8 @@ fn fields(entry: &KnownFailure) -> Vec<String> {
     if let Some(id) = &entry.requirement {
         pairs.push(pair("requirement", id));
     }
-    if entry.crashes || entry.requirement.is_none() {
-        pairs.push(format!("crashes = {}", entry.crashes));
-    }
-    if let Some(revision) = entry.revision {
-        pairs.push(format!("revision = {revision}"));
+    if entry.crashes {
+        pairs.push("crashes = true".to_owned());
     }
     pairs.push(pair("reason", &entry.reason));
     pairs

@@ -202,11 +202,6 @@ impl Exit {
         self.ending == Ending::Abort
     }
 
-    /// Returns whether the suite had asked the node to leave.
-    pub(crate) fn is_during_stop(&self) -> bool {
-        matches!(self.stage(), Stage::Stopping | Stage::Interrupting)
-    }
-
     pub(crate) fn stage(&self) -> Stage {
         *lock(&self.stage)
     }

@@ -1,12 +1,11 @@
 //! Writes the failures of a run to an implementation file.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde::Serialize;
 
-use super::history::HISTORY;
-use super::settle_known_failures;
-use crate::files::{self, Encoding};
+use crate::files;
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::implementation::{self, Implementation, KnownFailure, file};
 use crate::run::outcome::Outcome;
@@ -59,10 +58,7 @@ pub fn check_known_failures(path: &Path, implementation: &Implementation) -> Res
 }
 
 /// Adds the failures of a run to the implementation file, or creates the file. Returns the number
-/// of added entries. An existing file keeps its comments, encoding and line endings.
-///
-/// Each entry whose test case ran gets the current revision. It then covers only what it lists, so
-/// the failures that it has covered in newer cases get entries of their own.
+/// of added entries. An existing file keeps its comments, byte order mark and line endings.
 ///
 /// # Errors
 /// A message that says why the file cannot be written. The file is then unchanged.
@@ -74,50 +70,30 @@ pub fn write_known_failures(
     check_known_failures(path, implementation)?;
 
     let own = outcomes.iter().filter(|outcome| outcome.involves(&implementation.name));
-    let revise = |entry: &KnownFailure| {
-        let has_run = own.clone().any(|outcome| {
-            entry.is_for_interop() == outcome.cluster.is_some()
-                && entry.names(&outcome.case)
-                && outcome.status() != OutcomeStatus::Skipped
-        });
-        if !has_run {
-            return entry.clone();
-        }
-        KnownFailure { revision: entry.revision.max(Some(HISTORY.current())), ..entry.clone() }
-    };
-
-    // Find the problems that the entries no longer cover once they have the current revision.
-    let revised = Vec::from_iter(implementation.known_failures.iter().map(revise));
-    let mut problems = Vec::from_iter(own.clone().filter(|outcome| outcome.is_problem()).cloned());
-    let is_strict = false;
-    settle_known_failures(&revised, &implementation.name, &mut problems, is_strict);
-    let entries = new_entries(&problems, &revised);
+    let problems = Vec::from_iter(own.filter(|outcome| outcome.is_problem()));
+    let entries = new_entries(&problems, &implementation.known_failures);
 
     let cannot = |error: String| format!("cannot write {}: {error}", path.display());
-    let (text, encoding) = if path.exists() {
-        files::read_with_encoding(path).map_err(|error| cannot(error.to_string()))?
+    let text = if path.exists() {
+        files::read_verbatim(path).map_err(|error| cannot(error.to_string()))?
     } else {
-        (new_file(path, implementation).map_err(cannot)?, Encoding::Utf8)
+        new_file(path, implementation).map_err(cannot)?
     };
 
-    let changed = file::set_revisions(&text, |entry| revise(entry).revision)
-        .and_then(|text| file::add_known_failures(&text, &entries))
-        .map_err(cannot)?;
+    let changed = file::add_known_failures(&text, &entries).map_err(cannot)?;
     if changed != text || !path.exists() {
-        files::write(path, &encoding.encode(&changed))
-            .map_err(|error| cannot(error.to_string()))?;
+        files::write(path, changed.as_bytes()).map_err(|error| cannot(error.to_string()))?;
     }
     Ok(entries.len())
 }
 
 /// Returns the entries that these problems need in addition to the `existing` entries.
-fn new_entries(problems: &[Outcome], existing: &[KnownFailure]) -> Vec<KnownFailure> {
+fn new_entries(problems: &[&Outcome], existing: &[KnownFailure]) -> Vec<KnownFailure> {
     let entry = |outcome: &Outcome| KnownFailure {
         case: outcome.case.clone(),
         reason: outcome.summary(),
         requirement: outcome.violated().first().map(|id| (*id).to_owned()),
         crashes: outcome.has_crashed,
-        revision: Some(HISTORY.current()),
         place: String::new(),
     };
     let is_new = |outcome: &&Outcome| {
@@ -125,15 +101,25 @@ fn new_entries(problems: &[Outcome], existing: &[KnownFailure]) -> Vec<KnownFail
     };
 
     let mut entries = Vec::new();
-    for outcome in problems {
+    for &outcome in problems {
         let further = Vec::from_iter(outcome.further_findings().map(|(_, alone)| alone));
         entries.extend([outcome].into_iter().chain(&further).filter(is_new).map(entry));
+
+        let findings = outcome.cluster.iter().flat_map(|cluster| &cluster.findings);
+        if is_new(&outcome) && !outcome.has_crashed {
+            entries.extend(findings.filter(|blame| !blame.is_proven).map(|blame| KnownFailure {
+                requirement: Some(blame.requirement.to_owned()),
+                ..entry(outcome)
+            }));
+        }
     }
-    // Several checks of the model can be about one requirement.
-    entries.dedup_by_key(|entry| (entry.case.clone(), entry.requirement.clone(), entry.crashes));
+    // Several findings can be about one requirement.
+    let key = |entry: &KnownFailure| (entry.case.clone(), entry.requirement.clone(), entry.crashes);
+    let mut listed = BTreeSet::from_iter(existing.iter().map(key));
+    entries.retain(|entry| listed.insert(key(entry)));
 
     // A known failure hides no further proof, so each needs an entry that names its requirement.
-    for outcome in problems.iter().filter(is_new) {
+    for outcome in problems.iter().copied().filter(is_new) {
         for proof in &outcome.further_proofs {
             let requirement = Some(proof.requirement.to_string());
             if !existing.iter().chain(&entries).any(|known| known.requirement == requirement) {
@@ -202,7 +188,6 @@ mod tests {
             let read = implementation::read(&path).unwrap();
             assert_eq!(read.known_failures.len(), count + 1);
             assert_eq!(read.known_failures[count].case, *id);
-            assert_eq!(read.known_failures[count].revision, Some(HISTORY.current()));
             assert_eq!(read.known_failures[count].reason, "expected \"x\", got y");
             assert_eq!(read.wire_command.unwrap().words()[0], "my node");
         }
@@ -213,9 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_keeps_its_text_in_every_encoding_and_form() {
-        use Encoding::{Utf8, Utf8WithBom, Utf16BigEndian, Utf16LittleEndian};
-
+    fn a_file_keeps_its_text_in_every_form() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("n.toml");
         let implementation = Implementation::named("n", String::new());
@@ -233,22 +216,16 @@ mod tests {
             ("known_failures = [\n  { case = 'x', reason = 'y' }, # first\n]\n", 1),
             ("[[known_failures]]\ncase = 'x'\nreason = 'y'\n\n[environment]\nA = 'b'\n", 1),
         ] {
-            for (encoding, newline) in [
-                (Utf8, "\n"),
-                (Utf8WithBom, "\r\n"),
-                (Utf16LittleEndian, "\r\n"),
-                (Utf16BigEndian, "\n"),
-            ] {
-                let before = format!("{head}{rest}").replace('\n', newline);
-                std::fs::write(&path, encoding.encode(&before)).unwrap();
+            for (mark, newline) in [("", "\n"), ("\u{feff}", "\r\n")] {
+                let before = format!("{mark}{head}{rest}").replace('\n', newline);
+                std::fs::write(&path, &before).unwrap();
                 assert_eq!(
                     write_known_failures(&path, &implementation, &outcomes),
                     Ok(2),
                     "{rest}"
                 );
 
-                let (after, found) = files::read_with_encoding(&path).unwrap();
-                assert_eq!(found, encoding);
+                let after = std::fs::read_to_string(&path).unwrap();
                 assert_eq!(after.matches('\n').count(), after.matches(newline).count(), "{after}");
 
                 // The old text is a subsequence of the new text.
@@ -259,59 +236,6 @@ mod tests {
                 assert_eq!(read.len(), entries + 2, "{after}");
                 assert_eq!(read[entries].requirement.as_deref(), Some("MGP1-FRM-010"));
             }
-        }
-    }
-
-    #[test]
-    fn recording_updates_old_entries_and_lists_the_newer_failures_that_they_excused() {
-        const OWN: &str = "MGP1-STO-006/tie-name-order";
-        const NEWER: &str = "MGP1-STO-006/generated-messages";
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("n.toml");
-        let now = format!("revision = {}", HISTORY.current());
-        let table = |rest: &str| format!("[[known_failures]]\r\ncase = '{OWN}'{rest}\r\n");
-        let inline = |rest: &str| format!("known_failures = [{{ case = '{OWN}', {rest} }}");
-
-        // Each row has an entry before and after recording, and the text that ends the file.
-        for (before, after, end) in [
-            (
-                table(" # ours\r\nreason = 'y'"),
-                table(&format!(" # ours\r\n{now}\r\nreason = 'y'")),
-                "",
-            ),
-            (
-                table("\r\nreason = 'y'\r\nrevision = 1"),
-                table(&format!("\r\nreason = 'y'\r\n{now}")),
-                "",
-            ),
-            (inline("reason = 'y'"), inline(&format!("{now}, reason = 'y'")), "]"),
-        ] {
-            std::fs::write(&path, format!("name = 'n'\r\nadapter = 'a'\r\n{before}{end}")).unwrap();
-            let implementation = implementation::read(&path).unwrap();
-            assert_eq!(write_known_failures(&path, &implementation, &[]), Ok(0));
-            assert!(std::fs::read_to_string(&path).unwrap().contains(&before));
-
-            let mut outcomes =
-                [OWN, NEWER].map(|id| outcome(id, Verdict::fail("MGP1-STO-006", "x", "y")));
-            settle_known_failures(&implementation.known_failures, "n", &mut outcomes, false);
-            assert_eq!(outcomes[1].status(), OutcomeStatus::Known);
-            assert_eq!(write_known_failures(&path, &implementation, &outcomes), Ok(1));
-
-            let text = std::fs::read_to_string(&path).unwrap();
-            assert!(text.contains(&after), "{text}");
-            let written = implementation::read(&path).unwrap().known_failures;
-            assert!(settle_known_failures(&written, "n", &mut outcomes, false).is_empty());
-            assert!(outcomes.iter().all(|outcome| outcome.status() == OutcomeStatus::Known));
-        }
-    }
-
-    #[test]
-    fn the_template_and_the_manual_show_the_current_revision() {
-        let manual = include_str!("../../../../../docs/implementation-file.md");
-        for text in [&file::template("n"), manual] {
-            let entries = text.matches("[[known_failures]]").count();
-            let line = format!("revision = {}\n", HISTORY.current());
-            assert_eq!(text.matches(&line).count(), entries, "expected {line} in {text}");
         }
     }
 

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use super::history::{CaseRevisions, HISTORY};
-use crate::cases::glob::matches;
+use crate::cases::{OVER_UDP, glob::matches};
 use crate::implementation::KnownFailure;
 use crate::run::outcome::{INTEROP_ID_PREFIX, Outcome};
 use crate::verdict::Verdict;
@@ -26,31 +25,21 @@ pub struct StaleFailure {
 /// scenario, because an entry is not stale just because this run left out its case.
 ///
 /// A stale entry gives the exit status 1. A pass does not make an entry stale if the case is a
-/// timeline over UDP, or if the case or its check has changed since the entry's revision.
+/// timeline over UDP, which can miss a bug that it finds in another run, or if the check of the
+/// node's history has found the entry's bug in another case.
 pub fn stale_failures<'a>(
     known: &[KnownFailure],
     implementation: &str,
     outcomes: &[Outcome],
     ids: impl Iterator<Item = &'a str>,
 ) -> Vec<StaleFailure> {
-    stale(known, implementation, outcomes, ids, &HISTORY)
-}
-
-pub(super) fn stale<'a>(
-    known: &[KnownFailure],
-    implementation: &str,
-    outcomes: &[Outcome],
-    ids: impl Iterator<Item = &'a str>,
-    history: &CaseRevisions,
-) -> Vec<StaleFailure> {
     /// The number of passing test cases that a message names.
     const SHOWN: usize = 5;
 
     let ids: BTreeSet<&str> = ids.collect();
     let is_interop = ids.first().is_some_and(|id| id.starts_with(INTEROP_ID_PREFIX));
-    let passed = outcomes
-        .iter()
-        .filter(|outcome| outcome.involves(implementation) && outcome.verdict == Verdict::Pass);
+    let own = outcomes.iter().filter(|outcome| outcome.involves(implementation));
+    let passed = own.clone().filter(|outcome| outcome.verdict == Verdict::Pass);
     let passed: BTreeSet<&str> = passed.map(|outcome| outcome.case.as_str()).collect();
 
     let problem = |entry: &KnownFailure| {
@@ -64,9 +53,9 @@ pub(super) fn stale<'a>(
         }
 
         let pattern = entry.pattern();
-        let passing = matching(&passed, &pattern).filter(|id| entry.is_refuted_by(id, history));
+        let passing = matching(&passed, &pattern).filter(|id| !id.ends_with(OVER_UDP));
         let passing: Vec<&str> = passing.take(SHOWN).collect();
-        if passing.is_empty() {
+        if passing.is_empty() || own.clone().any(|outcome| entry.covers_history(outcome)) {
             return None;
         }
         Some(format!("passes: {}", passing.join(", ")))
@@ -74,6 +63,29 @@ pub(super) fn stale<'a>(
 
     let relevant = known.iter().filter(|entry| entry.is_for_interop() == is_interop);
     relevant.filter_map(|entry| Some(entry.stale(problem(entry)?))).collect()
+}
+
+/// Returns a warning for each entry whose cases have had no problem, and have passed over UDP.
+pub(super) fn doubtful_failures(
+    known: &[KnownFailure],
+    implementation: &str,
+    outcomes: &[Outcome],
+) -> Vec<String> {
+    let is_doubtful = |entry: &&KnownFailure| {
+        let mut own = outcomes
+            .iter()
+            .filter(|outcome| outcome.involves(implementation) && entry.names(&outcome.case));
+        !own.clone().any(Outcome::is_problem)
+            && own
+                .any(|outcome| outcome.verdict == Verdict::Pass && outcome.case.ends_with(OVER_UDP))
+    };
+    let warning = |KnownFailure { place, case, .. }: &KnownFailure| {
+        format!(
+            "{place}: known failure `{case}` passed in a timeline over UDP, which can miss a bug; \
+             remove the entry if its bug is fixed"
+        )
+    };
+    known.iter().filter(is_doubtful).map(warning).collect()
 }
 
 /// Returns the ids that match a pattern, and looks only at those that start like the pattern.

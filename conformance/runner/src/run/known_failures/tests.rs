@@ -1,15 +1,17 @@
 use std::time::Duration;
 
-use super::stale::{stale, stale_failures};
+use super::stale::stale_failures;
 use super::*;
 use crate::cases::Needs;
+use crate::run::outcome::cluster_evidence::{Blame, ClusterEvidence};
+use crate::run::outcome::status::OutcomeStatus;
 use crate::spec::requirements::RequirementId;
 
 pub(super) fn outcome(case: &str, verdict: Verdict) -> Outcome {
     Outcome { case: case.to_owned(), ..Outcome::empty("n", Needs::Wire, verdict, Duration::ZERO) }
 }
 
-/// Returns an entry with neither a requirement nor a revision.
+/// Returns an entry without a requirement.
 fn entry_for(case: &str) -> KnownFailure {
     KnownFailure {
         case: case.to_owned(),
@@ -17,7 +19,6 @@ fn entry_for(case: &str) -> KnownFailure {
         place: "n.toml:7".to_owned(),
         requirement: None,
         crashes: false,
-        revision: None,
     }
 }
 
@@ -35,42 +36,6 @@ fn an_entry_whose_case_passes_is_stale_and_shows_the_lines_to_remove() {
     let line = stale[0].to_string();
     assert!(line.starts_with("n.toml:7: "), "{line}");
     assert!(line.contains(r#"case = "MGP1-FRM-010""#), "{line}");
-}
-
-#[test]
-fn an_entry_of_a_release_covers_its_failure_under_the_new_requirement_but_nothing_else() {
-    let mut entries = known("*");
-    entries[0].requirement = Some("MGP1-STO-005".to_owned());
-    let apply = |requirement, has_crashed| {
-        let failure = outcome(IDS[0], Verdict::fail(requirement, "x", "y"));
-        let mut failure = Outcome { has_crashed, ..failure };
-        apply_known_failures(&mut failure, &entries);
-        (failure.status(), failure.note.unwrap_or_default())
-    };
-
-    let (status, note) = apply("MGP1-STO-001", false);
-    assert_eq!(status, OutcomeStatus::Known);
-    assert!(note.contains("n.toml:7 to MGP1-STO-001"), "{note}");
-    assert_eq!(apply("MGP1-STO-005", false), (OutcomeStatus::Known, String::new()));
-    assert_eq!(apply("MGP1-STO-006", false).0, OutcomeStatus::Fail);
-    assert_eq!(apply("MGP1-STO-001", true).0, OutcomeStatus::Fail);
-}
-
-#[test]
-fn only_an_entry_of_a_release_covers_the_cause_of_a_symptom_that_the_model_used_to_name() {
-    const CASE: &str = "MGP1-ERR-004/sequences-1";
-    let status = |revision, violated| {
-        let requirement = Some("MGP1-LEA-004".to_owned());
-        let entry = KnownFailure { requirement, revision, ..entry_for(CASE) };
-        let mut failure = outcome(CASE, Verdict::fail(violated, "x", "y"));
-        apply_known_failures(&mut failure, [&entry]);
-        failure.status()
-    };
-
-    assert_eq!(status(None, "MGP1-LEA-002"), OutcomeStatus::Known);
-    assert_eq!(status(None, "MGP1-NET-002"), OutcomeStatus::Known);
-    assert_eq!(status(None, "MGP1-LEA-003"), OutcomeStatus::Fail);
-    assert_eq!(status(Some(EXACT_ENTRIES), "MGP1-LEA-002"), OutcomeStatus::Fail);
 }
 
 #[test]
@@ -98,267 +63,115 @@ fn an_interop_entry_may_name_the_cluster_in_any_order() {
     }
 }
 
-const ADDED: &str = "MGP1-FRM-010/added";
-const CHANGED: &str = "MGP1-JSN-004/changed";
-
-/// Returns a history whose second revision has added one case and changed another.
-fn history() -> CaseRevisions {
-    let text = format!("[[revisions]]\nrevision = 2\nadded = ['{ADDED}']\nchanged = ['{CHANGED}']");
-    CaseRevisions::parse(&text).unwrap()
-}
-
-/// Returns the status of an outcome in a run in which the entry's own case still fails.
-fn status(entry: &KnownFailure, outcome: Outcome) -> OutcomeStatus {
-    let own = violates(&entry.case, entry.requirement.as_deref().unwrap_or("MGP1-FRM-010"));
-    let mut outcomes = [outcome, own];
-    settle(std::slice::from_ref(entry), "n", &mut outcomes, false, &history());
-    outcomes[0].status()
+fn entry_with(case: &str, requirement: &str) -> KnownFailure {
+    KnownFailure { requirement: Some(requirement.to_owned()), ..entry_for(case) }
 }
 
 fn violates(case: &str, requirement: &str) -> Outcome {
     outcome(case, Verdict::fail(requirement, "x", "y"))
 }
 
+/// Returns the outcome that a run reports for a node with these entries.
+fn settled(entries: &[KnownFailure], mut outcome: Outcome) -> Outcome {
+    apply_known_failures(&mut outcome, entries);
+    settle_known_failures(entries, "n", std::slice::from_mut(&mut outcome));
+    outcome
+}
+
+fn is_known(entry: &KnownFailure, outcome: Outcome) -> bool {
+    settled(std::slice::from_ref(entry), outcome).status() == OutcomeStatus::Known
+}
+
 #[test]
-fn a_newer_case_may_find_a_listed_bug_again_but_no_other_bug() {
-    let requirement = Some("MGP1-STO-006".to_owned());
-    let entry = KnownFailure { requirement, ..entry_for(IDS[0]) };
-    for case in [ADDED, CHANGED] {
-        assert_eq!(status(&entry, violates(case, "MGP1-STO-006")), OutcomeStatus::Known);
-        assert_eq!(status(&entry, violates(case, "MGP1-FRM-010")), OutcomeStatus::Fail);
-        let crash = Outcome { has_crashed: true, ..violates(case, "MGP1-STO-006") };
-        assert_eq!(status(&entry, crash), OutcomeStatus::Fail);
-        let inconclusive = outcome(case, Verdict::inconclusive("x", "y"));
-        assert_eq!(status(&entry, inconclusive), OutcomeStatus::Known);
+fn an_entry_covers_no_other_case() {
+    assert!(!is_known(&entry_for(IDS[0]), violates(IDS[1], "MGP1-FRM-010")));
+}
+
+#[test]
+fn an_entry_without_a_requirement_covers_only_the_own_requirement_of_each_case() {
+    for pattern in [IDS[0], "MGP1-FRM-*", "*"] {
+        assert!(is_known(&entry_for(pattern), violates(IDS[0], "MGP1-FRM-010")));
+        assert!(!is_known(&entry_for(pattern), violates(IDS[0], "MGP1-FRM-002")));
     }
 }
 
 #[test]
-fn an_older_entry_for_a_failed_stop_covers_a_crash_only_during_a_stop() {
-    const CASE: &str = "MGP1-LIV-020/before-joining";
-    let check = |revision, case, is_crash_during_stop| {
-        let entry = KnownFailure { revision: Some(revision), ..entry_for(CASE) };
-        let failure = violates(case, "MGP1-ERR-004");
-        status(&entry, Outcome { has_crashed: true, is_crash_during_stop, ..failure })
-    };
-
-    let older = CRASHES_DURING_STOP - 1;
-    assert_eq!(check(older, CASE, true), OutcomeStatus::Known);
-    assert_eq!(check(1, CHANGED, true), OutcomeStatus::Known, "in a case that has changed");
-    assert_eq!(check(older, CASE, false), OutcomeStatus::Fail, "no stop signal");
-    assert_eq!(check(CRASHES_DURING_STOP, CASE, true), OutcomeStatus::Fail, "a newer entry");
+fn an_entry_with_a_requirement_covers_no_inconclusive_result() {
+    let inconclusive = || outcome(IDS[0], Verdict::inconclusive("x", "y"));
+    assert!(is_known(&entry_for(IDS[0]), inconclusive()));
+    assert!(!is_known(&entry_with(IDS[0], "MGP1-FRM-010"), inconclusive()));
 }
 
 #[test]
-fn a_pass_refutes_an_older_entry_unless_the_check_of_its_requirement_has_changed() {
-    let history = "[[revisions]]\nrevision = 10\nchanged = ['MGP1-ENV-007']\nadded = []";
-    let history = CaseRevisions::parse(history).unwrap();
-    let is_refuted = |requirement: &str| {
-        let case = "MGP1-JSN-004/datagrams";
-        let requirement = Some(requirement.to_owned());
-        let entry = KnownFailure { requirement, revision: Some(9), ..entry_for(case) };
-        entry.is_refuted_by(case, &history)
-    };
+fn an_entry_for_a_symptom_does_not_cover_its_cause() {
+    let symptom = Some(RequirementId::new("MGP1-NET-004"));
+    let traced = Violation { symptom, ..Violation::new("MGP1-LIV-009", "x", "y") };
+    let traced = outcome(IDS[0], Verdict::Fail(Box::new(traced)));
 
-    assert!(is_refuted("MGP1-JSN-004"));
-    assert!(!is_refuted("MGP1-ENV-007"));
+    assert!(is_known(&entry_with(IDS[0], "MGP1-LIV-009"), traced.clone()));
+    assert!(!is_known(&entry_with(IDS[0], "MGP1-NET-004"), traced));
+}
+
+fn found_in_history(requirement: &str) -> Outcome {
+    let violation = Violation { history_check: Some(0), ..Violation::new(requirement, "x", "y") };
+    outcome("MGP1-LIV-001/other", Verdict::Fail(violation.into()))
 }
 
 #[test]
-fn an_older_entry_covers_its_requirement_in_a_case_that_has_gained_vectors() {
-    let history = format!("[[revisions]]\nrevision = 14\nextended = [{:?}]", IDS[1]);
-    let history = CaseRevisions::parse(&history).unwrap();
-    for (revision, status) in [(13, OutcomeStatus::Known), (14, OutcomeStatus::Fail)] {
-        let requirement = Some("MGP1-FRM-010".to_owned());
-        let revision = Some(revision);
-        let entry = KnownFailure { requirement, revision, ..entry_for(IDS[0]) };
-        let mut outcomes = IDS.map(|case| violates(case, "MGP1-FRM-010"));
-        settle(&[entry], "n", &mut outcomes, false, &history);
-        assert_eq!(outcomes[1].status(), status);
-    }
-}
-
-/// Returns the status of `failure` in an unchanged case, if an entry without a requirement lists
-/// the same failure in a case about stops.
-fn status_beside_a_known_stop(revision: Revision, failure: Outcome) -> OutcomeStatus {
-    const LISTED: &str = "MGP1-LIV-019/sigterm";
-    let entry = KnownFailure { revision: Some(revision), crashes: true, ..entry_for(LISTED) };
-    let mut outcomes = ["MGP1-NET-001/each-start", LISTED]
-        .map(|case| Outcome { case: case.to_owned(), ..failure.clone() });
-    settle(&[entry], "n", &mut outcomes, false, &HISTORY);
-    outcomes[0].status()
+fn the_history_may_show_a_listed_bug_in_any_case_but_no_other_bug() {
+    assert!(is_known(&entry_for(IDS[0]), found_in_history("MGP1-FRM-010")));
+    assert!(!is_known(&entry_for(IDS[0]), found_in_history("MGP1-SYN-001")));
+    assert!(!is_known(&entry_for("MGP1-FRM-*"), found_in_history("MGP1-FRM-010")));
 }
 
 #[test]
-fn an_older_entry_without_a_requirement_covers_its_failed_stop_in_any_case() {
-    let panic =
-        Outcome { has_crashed: true, is_crash_during_stop: true, ..violates("", "MGP1-ERR-004") };
-    for failure in [violates("", "MGP1-LIV-020"), panic] {
-        assert_eq!(status_beside_a_known_stop(9, failure.clone()), OutcomeStatus::Known);
-        assert_eq!(status_beside_a_known_stop(10, failure), OutcomeStatus::Fail);
-    }
+fn an_entry_is_not_stale_while_the_history_shows_its_bug_in_another_case() {
+    let outcomes = [outcome(IDS[0], Verdict::Pass), found_in_history("MGP1-FRM-010")];
+    assert_eq!(stale_failures(&known(IDS[0]), "n", &outcomes, IDS.into_iter()), []);
 }
 
 #[test]
-fn the_history_may_show_a_listed_bug_in_any_case_and_any_bug_to_an_older_file() {
-    let check = |revision, requirement| {
-        let violation =
-            Violation { history_check: Some(0), ..Violation::new(requirement, "x", "y") };
-        let entry = KnownFailure { revision: Some(revision), ..entry_for(IDS[0]) };
-        status(&entry, outcome("MGP1-LIV-001/other", Verdict::Fail(violation.into())))
-    };
+fn a_timeline_that_passes_over_udp_gives_a_warning_instead_of_making_an_entry_stale() {
+    const TIMELINE: &str = "MGP1-LIV-008/suspect/over-udp";
+    let entries = known("MGP1-LIV-008/suspect");
+    let mut outcomes = [outcome(TIMELINE, Verdict::Pass)];
 
-    assert_eq!(check(9, "MGP1-FRM-010"), OutcomeStatus::Known, "the listed bug");
-    assert_eq!(check(9, "MGP1-SYN-001"), OutcomeStatus::Fail, "another bug");
-    assert_eq!(check(8, "MGP1-SYN-001"), OutcomeStatus::Known, "another bug, in an older file");
-}
-
-const TIMELINE: &str = "MGP1-LIV-008/suspect/over-udp";
-
-#[test]
-fn a_case_that_the_file_cannot_know_only_warns_until_the_file_is_recorded_again() {
-    let check = |revision, case| {
-        let entries = [KnownFailure { revision, ..entry_for(IDS[0]) }];
-        let mut outcomes = [violates(case, "MGP1-LIV-008"), violates(IDS[0], "MGP1-FRM-010")];
-        let warnings = settle_known_failures(&entries, "n", &mut outcomes, false);
-        (outcomes[0].status(), warnings.concat().contains(case))
-    };
-
-    let warns = (OutcomeStatus::Known, true);
-    let fails = (OutcomeStatus::Fail, false);
-    // Revision 7 has added the timelines over UDP.
-    assert_eq!(check(None, TIMELINE), warns);
-    assert_eq!(check(Some(6), TIMELINE), warns);
-    assert_eq!(check(Some(7), TIMELINE), fails);
-    assert_eq!(check(Some(5), "MGP1-DIS-003/renewal"), warns);
-    assert_eq!(check(Some(6), "MGP1-DIS-003/renewal"), fails);
-    assert_eq!(check(None, "MGP1-LIV-008/silent-member"), fails);
-}
-
-#[test]
-fn only_an_entry_that_fails_in_this_run_covers_a_newer_case_and_only_without_strict() {
-    let status = |own: Option<Verdict>, is_strict| {
-        let entries = [KnownFailure { revision: Some(6), ..entry_for(IDS[0]) }];
-        let mut outcomes = vec![violates(TIMELINE, "MGP1-FRM-010")];
-        outcomes.extend(own.map(|verdict| outcome(IDS[0], verdict)));
-        settle_known_failures(&entries, "n", &mut outcomes, is_strict);
-        outcomes[0].status()
-    };
-
-    let failure = || Some(Verdict::fail("MGP1-FRM-010", "x", "y"));
-    assert_eq!(status(failure(), false), OutcomeStatus::Known);
-    assert_eq!(status(failure(), true), OutcomeStatus::Fail);
-    for own in [None, Some(Verdict::Pass), Some(Verdict::Skipped(String::new()))] {
-        assert_eq!(status(own, false), OutcomeStatus::Fail);
-    }
-}
-
-#[test]
-fn a_timeline_that_passes_over_udp_makes_no_entry_stale() {
-    let entries = [KnownFailure { revision: Some(7), ..entry_for("MGP1-LIV-008/suspect") }];
-    let outcomes = [outcome(TIMELINE, Verdict::Pass)];
     assert_eq!(stale_failures(&entries, "n", &outcomes, [TIMELINE].into_iter()), []);
+    assert_eq!(settle_known_failures(&entries, "n", &mut outcomes).len(), 1);
 }
 
-#[test]
-fn a_case_that_passed_when_the_entry_was_written_must_still_pass() {
-    let old = entry_for(IDS[0]);
-    assert_eq!(status(&old, violates(IDS[1], "MGP1-FRM-010")), OutcomeStatus::Fail);
-    assert_eq!(status(&old, violates(ADDED, "MGP1-FRM-010")), OutcomeStatus::Known);
-    let new = KnownFailure { revision: Some(2), ..old };
-    assert_eq!(status(&new, violates(ADDED, "MGP1-FRM-010")), OutcomeStatus::Fail);
-}
+const CELL: &str = "interop/leave/n+rust";
 
-#[test]
-fn an_entry_without_a_requirement_lists_what_its_case_violates() {
-    let entries = known(IDS[0]);
-    let mut outcomes = [
-        violates(ADDED, "MGP1-STO-006"),
-        violates(CHANGED, "MGP1-STO-007"),
-        violates(IDS[0], "MGP1-STO-006"),
-    ];
-    settle(&entries, "n", &mut outcomes, false, &history());
-    assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
-    assert_eq!(outcomes[1].status(), OutcomeStatus::Fail);
-}
-
-#[test]
-fn a_newer_case_that_passes_gives_advice_instead_of_making_an_entry_stale() {
-    let check = |pattern, revision, case| {
-        let entries = [KnownFailure { revision, ..entry_for(pattern) }];
-        let mut outcomes = [outcome(case, Verdict::Pass)];
-        let stale = stale(&entries, "n", &outcomes, [case].into_iter(), &history());
-        let warnings = settle(&entries, "n", &mut outcomes, false, &history());
-        let advice = warnings.iter().filter(|warning| warning.contains("passed in this run"));
-        (stale.len(), advice.count())
+fn failed_cluster(violations: &[Violation]) -> Outcome {
+    let blame = |violation: &Violation| Blame::new("n", "n-1", violation.clone());
+    let cluster = ClusterEvidence {
+        nodes: vec!["n".to_owned(), "rust".to_owned()],
+        findings: violations.iter().map(blame).collect(),
+        ..ClusterEvidence::default()
     };
-
-    let only_advice = (0, 1);
-    let only_stale = (1, 0);
-    assert_eq!(check("MGP1-FRM-010/*", None, ADDED), only_advice);
-    assert_eq!(check(CHANGED, None, CHANGED), only_advice);
-    assert_eq!(check("MGP1-FRM-010/*", None, IDS[0]), only_stale);
-    assert_eq!(check(ADDED, None, ADDED), only_stale);
-    assert_eq!(check(CHANGED, Some(2), CHANGED), only_stale);
-}
-
-fn warnings(revision: Option<Revision>, outcomes: &mut [Outcome]) -> Vec<String> {
-    let entries = [KnownFailure { revision, ..entry_for(IDS[0]) }];
-    settle(&entries, "n", outcomes, false, &history())
-}
-
-#[test]
-fn an_entry_without_a_revision_gets_a_warning_with_the_line_to_add() {
-    let mut outcomes = [violates(IDS[0], "MGP1-FRM-010")];
-    let [warning] = &warnings(None, &mut outcomes)[..] else { panic!("expected one warning") };
-    assert!(warning.starts_with("n.toml:7: "), "{warning}");
-    assert!(warning.contains("`revision = 2`"), "{warning}");
-    assert_eq!(outcomes[0].status(), OutcomeStatus::Known);
-    assert!(warnings(Some(1), &mut outcomes).is_empty());
-}
-
-#[test]
-fn run_does_not_warn_about_an_entry_for_interop() {
-    let mut outcomes = [outcome(IDS[0], Verdict::Pass)];
-    assert!(settle(&known("interop/leave"), "n", &mut outcomes, false, &history()).is_empty());
-}
-
-#[test]
-fn a_warning_names_the_cases_that_an_entry_covers_beyond_its_own() {
-    let mut outcomes = [IDS[0], ADDED, CHANGED].map(|case| violates(case, "MGP1-FRM-010"));
-    for revision in [None, Some(1)] {
-        let warning = warnings(revision, &mut outcomes).remove(0);
-        assert!(warning.contains(&format!(" in {ADDED}, {CHANGED}; ")), "{warning}");
-        assert!(warning.contains("`revision = 2`"), "{warning}");
+    Outcome {
+        cluster: Some(Box::new(cluster)),
+        further_proofs: violations.iter().filter(|found| found.is_certain()).cloned().collect(),
+        ..outcome(CELL, Verdict::ClusterFailed("no".to_owned()))
     }
-    assert!(warnings(Some(2), &mut outcomes).is_empty());
-    assert_eq!(outcomes[1].status(), OutcomeStatus::Fail);
 }
 
 #[test]
-fn an_entry_whose_own_case_passes_excuses_no_inconclusive_case() {
-    let status = |own: Outcome| {
-        let mut outcomes = [own, outcome(CHANGED, Verdict::inconclusive("x", "y"))];
-        warnings(None, &mut outcomes);
-        outcomes[1].status()
-    };
-    assert_eq!(status(violates(IDS[0], "MGP1-FRM-010")), OutcomeStatus::Known);
-    assert_eq!(status(outcome(IDS[0], Verdict::Pass)), OutcomeStatus::Inconclusive);
+fn an_interop_entry_without_a_requirement_covers_the_failed_step_but_no_proof() {
+    let entry = entry_for("interop/leave");
+    assert!(is_known(&entry, failed_cluster(&[])));
+    assert!(is_known(&entry, failed_cluster(&[Violation::new("MGP1-LIV-019", "x", "y")])));
+    assert!(!is_known(&entry, failed_cluster(&[Violation::proven("MGP1-FRM-002", "x", "y")])));
 }
 
 #[test]
-fn an_entry_covers_its_failure_after_it_was_traced_to_a_precondition() {
-    let status = |listed: &str| {
-        let requirement = Some(listed.to_owned());
-        let entry = KnownFailure { requirement, revision: Some(2), ..entry_for(IDS[0]) };
-        let symptom = Some(RequirementId::new("MGP1-NET-004"));
-        let traced = Violation { symptom, ..Violation::new("MGP1-LIV-009", "x", "y") };
-        status(&entry, outcome(IDS[0], Verdict::Fail(Box::new(traced))))
-    };
+fn each_requirement_that_a_cluster_violates_needs_an_entry() {
+    let ids = ["MGP1-LIV-019", "MGP1-STO-006"];
+    let failure = failed_cluster(&ids.map(|id| Violation::new(id, "x", "y")));
+    let entries = ids.map(|id| entry_with(CELL, id));
 
-    assert_eq!(status("MGP1-NET-004"), OutcomeStatus::Known);
-    assert_eq!(status("MGP1-LIV-009"), OutcomeStatus::Known);
-    assert_eq!(status("MGP1-NET-002"), OutcomeStatus::Fail);
+    assert!(!is_known(&entries[0], failure.clone()));
+    assert_eq!(settled(&entries, failure).status(), OutcomeStatus::Known);
 }
 
 /// Returns the status of a case whose listed failure shows an invalid datagram, and which also
@@ -368,15 +181,12 @@ fn status_after_invalid_datagram(
     direction: Direction,
     further: &str,
 ) -> &'static str {
-    let requirement = Some(listed.to_owned());
-    let entry = KnownFailure { requirement, revision: Some(10), ..entry_for(IDS[0]) };
     let evidence = vec![LoggedDatagram { at_ms: 0, direction, peer: None, bytes: b"{".to_vec() }];
     let failure = Violation { evidence, ..Violation::proven(listed, "x", "y") };
 
-    let mut outcomes = [outcome(IDS[0], Verdict::Fail(Box::new(failure)))];
-    outcomes[0].further_proofs.push(Violation::proven(further, "x", "y"));
-    settle(&[entry], "n", &mut outcomes, true, &CaseRevisions::default());
-    outcomes[0].status().name()
+    let mut failure = outcome(IDS[0], Verdict::Fail(Box::new(failure)));
+    failure.further_proofs.push(Violation::proven(further, "x", "y"));
+    settled(&[entry_with(IDS[0], listed)], failure).status().name()
 }
 
 #[test]
@@ -405,24 +215,14 @@ fn another_known_failure_that_shows_an_invalid_datagram_covers_no_effects() {
 
 #[test]
 fn a_known_failure_hides_no_proof_about_a_requirement_that_no_entry_names() {
-    // Returns the status, the requirement that is reported, and the number of warnings.
-    let settled = |requirements: &[&str], revision, is_strict| {
-        let entry = |id: &&str| KnownFailure {
-            requirement: Some((*id).to_owned()),
-            revision: Some(revision),
-            ..entry_for(IDS[0])
-        };
-        let entries = Vec::from_iter(requirements.iter().map(entry));
-
-        let mut outcomes = [outcome(IDS[0], Verdict::fail("MGP1-FRM-010", "x", "y"))];
-        outcomes[0].further_proofs.push(Violation::proven("MGP1-LIV-001", "x", "y"));
-        let warnings = settle(&entries, "n", &mut outcomes, is_strict, &CaseRevisions::default());
-        (outcomes[0].status().name(), outcomes[0].violated()[0], warnings.len())
+    let reported = |requirements: &[&str]| {
+        let entries = Vec::from_iter(requirements.iter().map(|id| entry_with(IDS[0], id)));
+        let mut failure = violates(IDS[0], "MGP1-FRM-010");
+        failure.further_proofs.push(Violation::proven("MGP1-LIV-001", "x", "y"));
+        let outcome = settled(&entries, failure);
+        (outcome.status().name(), outcome.violated()[0])
     };
 
-    assert_eq!(settled(&["MGP1-FRM-010"], 10, false), ("fail", "MGP1-LIV-001", 0));
-    assert_eq!(settled(&["MGP1-FRM-010", "MGP1-LIV-001"], 10, true), ("known", "MGP1-FRM-010", 0));
-    // The file of an older suite keeps its exit status, with a warning.
-    assert_eq!(settled(&["MGP1-FRM-010"], 9, false), ("known", "MGP1-FRM-010", 1));
-    assert_eq!(settled(&["MGP1-FRM-010"], 9, true), ("fail", "MGP1-LIV-001", 0));
+    assert_eq!(reported(&["MGP1-FRM-010"]), ("fail", "MGP1-LIV-001"));
+    assert_eq!(reported(&["MGP1-FRM-010", "MGP1-LIV-001"]), ("known", "MGP1-FRM-010"));
 }

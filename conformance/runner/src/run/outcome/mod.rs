@@ -65,8 +65,6 @@ pub struct Outcome {
     pub log: Option<String>,
     /// Whether a node exited on its own, or its adapter reported an internal error.
     pub has_crashed: bool,
-    /// Whether that crash followed a stop signal.
-    pub is_crash_during_stop: bool,
     /// Why this case reports the crash, if another case may have caused it.
     pub crash_note: Option<&'static str>,
     /// The few lines in which a node that has exited most likely says why.
@@ -179,7 +177,6 @@ impl Outcome {
             transcript: Vec::new(),
             log: None,
             has_crashed: false,
-            is_crash_during_stop: false,
             crash_note: None,
             crash_message: None,
             omission: None,
@@ -214,7 +211,6 @@ impl Outcome {
             verdict: other.verdict,
             omission: other.omission,
             has_crashed: other.has_crashed,
-            is_crash_during_stop: other.is_crash_during_stop,
             crash_message: other.crash_message,
             crash_note: other.crash_note,
             known_failure: other.known_failure,

@@ -44,7 +44,6 @@ pub(in crate::run) fn judge(attempt: &Attempt) -> Outcome {
     };
     let outcome = Outcome {
         has_crashed: attempt.ended.is_some(),
-        is_crash_during_stop: attempt.is_crash_during_stop,
         further_proofs: further_proofs(attempt, &verdict),
         ..verdict.into()
     };

@@ -40,7 +40,6 @@ pub(super) fn report_crash(
         took: outcome.took,
         log: exit.log.clone(),
         has_crashed: true,
-        is_crash_during_stop: exit.is_during_stop(),
         crash_note: Some(
             "no case reproduced the crash of this shared node, so another case may be the cause",
         ),

@@ -21,7 +21,6 @@ use self::crashes::report_crash;
 use self::speed::{describe_speed, missing_timing_placeholders};
 use self::timelines::{Schedule, TimelineRun};
 use super::case::run_case;
-use super::known_failures::may_be_known;
 use super::outcome::status::OutcomeStatus;
 use super::outcome::{Omission, Outcome};
 use super::progress::Progress;
@@ -205,17 +204,13 @@ impl<'a> UdpSession<'a> {
         self.blockers.of(Scope::All).or(self.blockers.of(scope)).cloned().map(Outcome::blocked)
     }
 
-    /// Counts an outcome toward `--max-failures`, and returns its status at the end of the run.
+    /// Counts an outcome toward `--max-failures`, and returns its status.
     pub(super) fn count(&self, outcome: &Outcome) -> OutcomeStatus {
-        let Implementation { limits, known_failures, .. } = self.implementation;
         if outcome.status() != OutcomeStatus::Fail {
             return outcome.status();
         }
-        if may_be_known(outcome, known_failures) {
-            return OutcomeStatus::Known;
-        }
 
-        let limit = limits.failures.unwrap_or(MAX_FAILURES);
+        let limit = self.implementation.limits.failures.unwrap_or(MAX_FAILURES);
         if self.failures.fetch_add(1, Ordering::Relaxed) + 1 >= limit {
             let reason = format!("{} failed (--max-failures)", counted(limit, "other case"));
             self.blockers.add(Scope::All, reason);

@@ -35,8 +35,6 @@ pub struct Attempt {
     pub datagrams: Vec<LoggedDatagram>,
     /// Whether all crashed nodes were shared with other cases.
     pub(crate) is_crash_shared: bool,
-    /// Whether the crash in `ended` followed a stop signal.
-    pub(crate) is_crash_during_stop: bool,
     /// Whether `result` is a violation of a profile that the node does not claim.
     pub(crate) is_result_unclaimed: bool,
     /// Every proven violation of a requirement that applies, whichever case reports it.
@@ -75,7 +73,6 @@ impl Attempt {
             was_machine_busy: false,
             datagrams: Vec::new(),
             is_crash_shared: false,
-            is_crash_during_stop: false,
             is_result_unclaimed: false,
             proofs: Vec::new(),
             invalid_reply: None,
@@ -157,7 +154,6 @@ impl UdpHarness<'_> {
         }
 
         let crash = self.exits().into_iter().find(|exit| exit.is_crash());
-        attempt.is_crash_during_stop = crash.as_ref().is_some_and(|exit| exit.is_during_stop());
         attempt.ended = crash.map(|exit| exit.to_string()).or(disappearance);
         let has_own_crash = own.iter().any(|node| node.process().has_crashed())
             || lock(&self.failed_starts).iter().any(|exit| exit.is_crash());
