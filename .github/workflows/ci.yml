@@ -78,7 +78,6 @@ jobs:
 
   compatibility:
     uses: ./.github/workflows/compatibility.yml
-    with: { steps: '["surface", "compat"]' }
 
   action:
     runs-on: ubuntu-24.04

@@ -11,9 +11,9 @@ import tempfile
 from pathlib import Path
 
 from playwright.sync_api import sync_playwright
-from samples import write_broken_node
 
 from support import ROOT, SUITE, built, run
+from support.samples import write_broken_node
 
 PICTURE = ROOT / "docs/report.png"
 WIDTH = 1100

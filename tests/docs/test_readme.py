@@ -7,10 +7,10 @@ import shlex
 import sys
 
 import pytest
-from samples import DUPLICATE_NAMES, is_shown, write_broken_node
 
 from support import ROOT, SUITE, built, run
 from support.releases import CHECKOUT
+from support.samples import DUPLICATE_NAMES, is_shown, write_broken_node
 
 README = (ROOT / "README.md").read_text("utf-8")
 

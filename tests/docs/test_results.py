@@ -9,9 +9,9 @@ import sys
 import textwrap
 
 import pytest
-from samples import is_shown, write_broken_node
 
 from support import ROOT, SUITE, built, require, run
+from support.samples import is_shown, write_broken_node
 
 pytestmark = pytest.mark.binaries
 

@@ -1,27 +1,13 @@
 """Runs the functions in the Rust library's README, which the doctests only compile."""
 
-import json
 import re
-import shutil
 
 import pytest
 
-from support import ROOT, TARGET, free_port, require, run
+from support import ROOT, free_port, run
+from support.readme_project import PAGE, SHARED_TARGET, write_project
 from support.releases import CHECKOUT
 
-PAGE = "rust-node/README.md"
-MANIFEST = """
-[workspace]
-
-[package]
-name = "readme"
-edition = "2024"
-
-[profile.dev]
-debug = false
-
-[dependencies]
-"""
 # The tests to append to the example that defines each function.
 CALLERS = {
     "report_members": """
@@ -107,27 +93,17 @@ async fn main() {
 """
 
 
-def write_project(directory, more_dependencies=""):
-    """Writes a Cargo project, without sources, that has the page's dependencies."""
-    require("cargo")
-    [dependencies] = CHECKOUT.code_blocks(PAGE, "toml")
-    dependencies = dependencies.replace('"../rust-node"', json.dumps(str(ROOT / "rust-node")))
-    (directory / "Cargo.toml").write_text(MANIFEST + dependencies + more_dependencies)
-    shutil.copy(ROOT / "Cargo.lock", directory)
-    (directory / "src").mkdir()
-
-
 @pytest.mark.binaries
 def test_rust_log_selects_what_the_page_says(tmp_path):
     section = (ROOT / PAGE).read_text("utf-8").split("\n## Logging\n")[1].split("\n## ")[0]
     [dependency] = re.findall(r"`(tracing-subscriber = .+?)`", section)
     [call] = re.findall(r"`(tracing_subscriber::.+?)`", section)
     [setting] = re.findall(r"`RUST_LOG=(.+?)`", section)
-    write_project(tmp_path, dependency)
+    write_project(tmp_path, CHECKOUT, dependency)
     (tmp_path / "src/main.rs").write_text(LOGGING_PROGRAM.replace("INSTALL_SUBSCRIBER", call))
 
     def logged(level):
-        command = ["cargo", "run", "--target-dir", TARGET / "readme"]
+        command = ["cargo", "run", *SHARED_TARGET]
         return run(*command, cwd=tmp_path, RUST_LOG=setting.replace("warn", level)).stdout
 
     assert logged("off") == ""
@@ -140,14 +116,14 @@ def test_rust_log_selects_what_the_page_says(tmp_path):
 
 @pytest.mark.binaries
 def test_the_functions_run_with_the_dependencies_that_the_page_lists(tmp_path):
-    write_project(tmp_path)
+    write_project(tmp_path, CHECKOUT)
     (tmp_path / "cluster.key").write_text("1" * 64)
 
     _program, *examples = CHECKOUT.code_blocks(PAGE, "rust")
     modules = [f"mod {name} {{\n{code}{CALLERS[name]}}}\n" for name, code in zip(CALLERS, examples, strict=True)]
     (tmp_path / "src/lib.rs").write_text("".join(modules).replace("9100", "0"))
 
-    command = ["cargo", "test", "--lib", "--target-dir", TARGET / "readme", "--", "--show-output"]
+    command = ["cargo", "test", "--lib", *SHARED_TARGET, "--", "--show-output"]
     printed = run(*command, cwd=tmp_path, NODE_ID="a", NODE_IP="127.0.0.1", SEED=f"localhost:{free_port()}").stdout
     assert f"{len(examples)} passed" in printed
     assert "leaver is up\nleaver left\ncrasher is up\ncrasher crashed or is unreachable\n" in printed

@@ -17,9 +17,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import pytest
-from samples import is_shown
 
 from support import NODE, ROOT, SUITE, built, run
+from support.samples import is_shown
 
 PAGE = (ROOT / "docs/test-your-node.md").read_text("utf-8")
 ADAPTER = "import adapter, sys; adapter.PROFILES = {profiles}; adapter.serve(sys.stdin.buffer, sys.stdout.buffer)"

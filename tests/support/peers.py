@@ -14,7 +14,7 @@ from typing import IO, Any, cast
 from urllib.parse import quote
 
 from support import PATIENCE, ROOT, free_port, wait_until
-from support.releases import FIRST, Version
+from support.releases import PREVIOUS, Version
 
 EMBEDDERS = ROOT / "tests/compatibility/embedders"
 # With these timeouts, a member becomes DEAD during a test only if it leaves.
@@ -158,9 +158,9 @@ class AgentPeer(Peer):
 
 
 def compile_java_embedder(classes: Path) -> Path:
-    """Compiles the embedder against the first release, like a user's program that is never compiled again."""
+    """Compiles the embedder against the previous release, like a user's program that is never compiled again."""
     source = EMBEDDERS / "Embedder.java"
-    subprocess.run(["javac", "-proc:none", "-cp", FIRST.jar, "-d", classes, source], check=True)
+    subprocess.run(["javac", "-proc:none", "-cp", PREVIOUS.jar, "-d", classes, source], check=True)
     return classes
 
 

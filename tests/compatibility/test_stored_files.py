@@ -1,0 +1,104 @@
+"""What any release stored opens whole in the checkout. `data` has a file for each version of each format."""
+
+import json
+import os
+import shlex
+import shutil
+import sys
+from pathlib import Path
+
+import pytest
+from jsonschema import Draft202012Validator
+
+from support import LANGUAGES, SUITE, run, wait_until
+from support.peers import Settings
+from support.releases import CHECKOUT, PREVIOUS
+from support.samples import write_broken_node
+
+DATA = Path(__file__).with_name("data")
+# The stored bundle, report and implementation files are about a node that fails this test case.
+CASE = "MGP1-JSN-004/datagrams"
+
+
+@pytest.fixture
+def suite(tmp_path):
+    """Runs the suite with the command `careless-node` on its PATH, and returns the result."""
+    write_broken_node(tmp_path)
+    node = tmp_path / "careless-node"
+    node.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m mumbai_gossip "$@"\n')
+    node.chmod(0o755)
+
+    variables = {"PATH": f"{tmp_path}:{os.environ['PATH']}", "PYTHONPATH": str(tmp_path)}
+    return lambda *arguments, status=0: run(SUITE, *arguments, status=status, cwd=tmp_path, **variables)
+
+
+@pytest.mark.parametrize("reader", LANGUAGES)
+@pytest.mark.parametrize("stored", sorted(DATA.glob("state-*/*")), ids=lambda path: str(path.relative_to(DATA)))
+def test_a_node_continues_from_a_stored_state(stored, reader, peers, tmp_path):
+    member = peers.start("rust", CHECKOUT, "member", Settings(cluster="mumbai"))
+    settings = Settings(cluster="mumbai", state_dir=shutil.copytree(stored, tmp_path / "state"))
+    file = settings.state_dir / "state.json"
+    text = file.read_text()
+    state = json.loads(text)
+    # The stored members are gone, so a running node takes their place.
+    for address in state["members"]:
+        text = text.replace(address, member.address)
+    file.write_text(text)
+
+    node = peers.start(reader, CHECKOUT, "reader", settings)
+    values = {key: entry["value"] for key, entry in state["entries"].items() if not entry.get("deleted")}
+    assert node.entries() == values
+    wait_until("the node finds the stored member", lambda: "member" in node.members())
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_the_previous_release_continues_from_the_state_of_the_checkout(language, peers, tmp_path):
+    node = peers.start(language, CHECKOUT, "a", Settings(state_dir=tmp_path))
+    node.set("kept", "größer")
+    node.set("deleted", "1")
+    node.delete("deleted")
+    node.leave()
+    node.close()
+
+    assert peers.start(language, PREVIOUS, "a", Settings(state_dir=tmp_path)).entries() == {"kept": "größer"}
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_node_uses_a_stored_key_file(language, peers):
+    old = peers.start("rust", PREVIOUS, settings=Settings(key_file=DATA / "cluster.key"))
+    new = peers.start(language, CHECKOUT, settings=Settings(old.address, key_file=DATA / "cluster.key"))
+    wait_until("both nodes are members", lambda: new.members() and old.members())
+
+
+@pytest.mark.parametrize("name", ["my-node.toml", "with-revision.toml"])
+def test_the_known_failure_of_a_stored_implementation_file_is_accepted(name, suite, tmp_path):
+    suite("run", "--impl", shutil.copy(DATA / name, tmp_path), "--case", CASE)
+
+
+def test_a_stored_bundle_replays_its_failure(suite):
+    suite("replay", DATA / "bundle", status=1)
+
+
+def test_a_stored_report_fits_the_schema():
+    schema = json.loads(CHECKOUT.read("conformance/report.schema.json"))
+    Draft202012Validator(schema).validate(json.loads((DATA / "report.json").read_text()))
+
+
+def test_a_stored_scenario_replays(suite):
+    suite("simulate", "replay", DATA / "scenario.toml")
+
+
+def test_a_stored_sequence_replays(suite):
+    suite("sequences", "--impl", "rust", "--replay", DATA / "sequence.json")
+
+
+@pytest.mark.parametrize(
+    ("capture", "options", "status"),
+    [
+        ("plain.pcap", [], 0),
+        ("sealed.pcap", ["--key-file", DATA / "cluster.key", "--max-packet-size", 1400], 0),
+        ("bundle/datagrams.pcap", [], 1),
+    ],
+)
+def test_a_stored_capture_keeps_its_verdict(capture, options, status, suite):
+    suite("observe", *options, DATA / capture, status=status)
