@@ -49,6 +49,8 @@ def new_node(**options: Any) -> ProductionGossipProtocol:
         ({"initial_nodes": ["a,b:9100"]}, "the host of a seed must be one host name"),
         ({"initial_nodes": [("udp://a", 9100)]}, "the host of a seed must be one host name"),
         ({"initial_nodes": [("127.0.0.1", 0)]}, "the seed 127.0.0.1:0 needs the port"),
+        ({"allow_unencrypted": "false"}, "allow_unencrypted must be True or False"),
+        ({"legacy": "false"}, "legacy must be True or False"),
         ({"state_dir": 3}, "state_dir must be a str or a Path"),
     ],
 )

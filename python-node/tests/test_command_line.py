@@ -52,7 +52,7 @@ class Usage(unittest.TestCase):
             ("cluster", "--cluster", "a b"),
             ("/none", "--config", "/none"),
             ("512", "--metadata", f"k={'x' * 600}"),
-            ("reach", "--host", "0.0.0.0"),
+            ("peers cannot reach 0.0.0.0;", "--host", "0.0.0.0", "--allow-unencrypted"),
             ("node id", "--id", "a b"),
             ("raise --max-entries", "--max-entries", "1", "--set", "a=1", "--set", "b=2"),
             ("twice", "--set", 'k={"a":1,"a":2}'),
@@ -259,7 +259,8 @@ class Run(unittest.TestCase):
     def test_id_and_advertised_address_can_come_from_the_environment(self) -> None:
         names = {"MUMBAI_GOSSIP_ID": "pod-1", "MUMBAI_GOSSIP_ADVERTISE": "127.0.0.1"}
         with ProductionGossipProtocol("here", "127.0.0.1", 0) as here, mock.patch.dict(ENVIRONMENT, names):
-            process = NodeProcess("pod-1", "--host", "0.0.0.0", "--seed", here.address, id_flag=False)
+            flags = ["--host", "0.0.0.0", "--allow-unencrypted", "--seed", here.address]
+            process = NodeProcess("pod-1", *flags, id_flag=False)
             self.addCleanup(process.close)
             eventually(here.members, "it joins")
             self.assertEqual(here.members()[0][:2], ("pod-1", process.address.replace("0.0.0.0", "127.0.0.1")))

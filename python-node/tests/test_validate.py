@@ -33,11 +33,11 @@ def test_valid_settings_are_printed_without_secrets_and_without_using_the_port_o
 def test_settings_that_only_a_start_would_refuse_are_refused(tmp_path: Path) -> None:
     (tmp_path / "state.json").write_text('{"version":2}')
     for flag, said in (
-        ("--host=0.0.0.0", "cannot reach"),
+        ("--host=0.0.0.0", "peers cannot reach 0.0.0.0;"),
         ("--key-file=~/none", "not expanded"),
         (f"--state-dir={tmp_path}", "version 2"),
     ):
-        got = run("validate", "--id=a", flag)
+        got = run("validate", "--id=a", "--allow-unencrypted", flag)
         assert got.returncode == 2
         assert got.stdout == ""
         assert said in got.stderr

@@ -36,6 +36,13 @@ def port(name: str, value: object) -> int:
     return number
 
 
+def flag(name: str, value: object) -> bool:
+    """Returns a bool. Raises ConfigError, because a string such as "false" would count as true."""
+    if not isinstance(value, bool):
+        raise ConfigError(f"{name} must be True or False, not {value!r}")
+    return value
+
+
 def split_address(text: str) -> tuple[str, int] | None:
     """Returns the parts of `host:port` or `[IPv6]:port`, or None if the string has another form."""
     name, _, digits = text.rpartition(":")

@@ -1,4 +1,4 @@
-"""Writes that wait for the next start of a node."""
+"""Writes that wait for the first start of a node."""
 
 from __future__ import annotations
 

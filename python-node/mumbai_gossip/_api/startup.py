@@ -14,7 +14,7 @@ from .._runtime.event_log import EventLog
 from .._runtime.loop import Runtime, read_clocks
 from .._runtime.seeds import resolve, resolve_advertised
 from .._runtime.sockets import Sockets
-from .._wire.identifiers import address_of
+from .._wire.identifiers import address_of, is_loopback, socket_address
 from ..parameters import ConfigError, Parameters
 from . import arguments
 from .queued_writes import QueuedWrites
@@ -33,6 +33,9 @@ class Startup:
 
     # Whether log messages name command-line flags rather than this class's arguments.
     _logs_flags = False
+    _encryption_advice = (
+        "create a key with `mumbai-gossip-python keygen` and pass it with key_file, or pass allow_unencrypted=True"
+    )
 
     def __init__(
         self,
@@ -50,6 +53,7 @@ class Startup:
         plain: str | None,
         state_dir: str | os.PathLike[str] | None,
         lease_ms: int,
+        allow_unencrypted: bool,
     ) -> None:
         if parameters and not isinstance(parameters, Parameters):
             raise ConfigError(f"parameters must be a Parameters object, not {type(parameters).__name__}")
@@ -61,11 +65,16 @@ class Startup:
         self.port = arguments.port("port", port)
         self._seeds = arguments.seeds(initial_nodes)
         self._advertise = arguments.advertised(advertise)
-        self._options: dict[str, Any] = {"cluster": cluster, "legacy": legacy, "lease": lease_ms}
+        self._options: dict[str, Any] = {
+            "cluster": cluster,
+            "legacy": arguments.flag("legacy", legacy),
+            "lease": lease_ms,
+        }
         self._metadata = arguments.metadata(metadata)
         self._tuning = Tuning(parameters or Parameters())
         self._key_file = arguments.path("key_file", key_file)
         self._plain = plain
+        self._allows_unencrypted = arguments.flag("allow_unencrypted", allow_unencrypted)
         self._state_dir = arguments.path("state_dir", state_dir)
 
         # The last runtime is kept after a stop, for reads and for the next start.
@@ -119,8 +128,19 @@ class Startup:
             **self._options,
         )
 
+    def _listen_address(self) -> str:
+        """Returns the address to bind. Raises ConfigError if that would expose an unencrypted node by mistake."""
+        local = resolve(arguments.host("host", self.host), arguments.port("port", self.port))
+        host, _ = socket_address(local)
+        if self._key_file is None and not self._allows_unencrypted and not is_loopback(host):
+            raise ConfigError(
+                f"cannot listen on {host} without an encryption key, because anyone who can reach it could read and "
+                f"write the store; {self._encryption_advice} on a trusted network"
+            )
+        return local
+
     def _listen(self) -> Sockets:
-        local = resolve(self.host, self.port)
+        local = self._listen_address()
         try:
             return Sockets(local)
         except OSError as why:
@@ -144,11 +164,7 @@ class Startup:
 
     def _previous_run(self, state_file: StateFile | None) -> Snapshot | None:
         if self._runtime is not None:
-            previous = self._runtime.machine
-            # A queued write must be dated after the entry that it replaces, and a snapshot has no registrations.
-            replaced = [entry for entry in previous.store if entry.registered and self._queued.get(entry.key)]
-            kept = previous.snapshot()
-            return kept._replace(entries=kept.entries + replaced)
+            return self._runtime.machine.snapshot()
 
         snapshot = state_file.read() if state_file else None
         if state_file and snapshot:

@@ -97,6 +97,7 @@ OPTIONS = {
     "legacy": Option(bool, "BOOL", "also accept version 0 messages"),
     "key_file": Option(str, "FILE", "file with the encryption keys (see `keygen`); reloaded when it changes"),
     "plain": Option(str, "MODE", "with --key-file, whether to send, accept or refuse plaintext [default: refuse]"),
+    "allow_unencrypted": Option(bool, "BOOL", "listen beyond loopback without --key-file, on a trusted network"),
     "state_dir": Option(str, "DIR", "directory for state that survives restarts; each node needs its own"),
     "lease_ms": Option(
         int, "N", "keep registrations visible for this long after the node is gone [default: 0]", _number

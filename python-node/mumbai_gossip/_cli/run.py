@@ -19,7 +19,7 @@ from .._api.node import ProductionGossipProtocol
 from .._protocol.machine import Machine
 from .._runtime.event_log import EventLog
 from .._runtime.loop import read_clocks
-from .._runtime.seeds import Seeds, resolve
+from .._runtime.seeds import Seeds
 from ..errors import Refused
 from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
@@ -45,6 +45,9 @@ class StandaloneNode(ProductionGossipProtocol):
     """The node of the command line."""
 
     _logs_flags = True
+    _encryption_advice = (
+        "create a key with `mumbai-gossip keygen` and pass it with --key-file, or pass --allow-unencrypted"
+    )
 
     def check(self) -> None:
         """Takes the steps of `start`, with their errors and warnings, but opens no port and changes no file."""
@@ -53,7 +56,7 @@ class StandaloneNode(ProductionGossipProtocol):
         key_path = anchored(self._key_file)
         state_path = anchored(self._state_dir)
         with contextlib.closing(EventLog(self.node_id, names_flags=True)) as event_log:
-            family = socket.AF_INET6 if resolve(self.host, self.port).startswith("[") else socket.AF_INET
+            family = socket.AF_INET6 if self._listen_address().startswith("[") else socket.AF_INET
             config = self._config(self.port or 1, self._open_key_file(key_path, event_log), event_log)
             retention = self.parameters.tombstone_retention
             earlier = None if state_path is None else inspect(state_path, config.cluster, retention, event_log.warn)
@@ -100,6 +103,7 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
         plain=settings.get("plain"),
         state_dir=settings.get("state_dir"),
         lease_ms=settings.get("lease_ms", 0),
+        allow_unencrypted=settings.get("allow_unencrypted", False),
     )
 
     _start_log(node.node_id, level, log_format)

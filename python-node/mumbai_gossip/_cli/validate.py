@@ -15,6 +15,7 @@ _DEFAULTS = {
     "seed": [],
     "cluster": "",
     "legacy": False,
+    "allow_unencrypted": False,
     "metadata": {},
     "lease_ms": 0,
     "log": "info",

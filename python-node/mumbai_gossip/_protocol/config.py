@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from .._time import Millis
-from .._wire.identifiers import is_address, is_cluster, is_id, is_integer
+from .._wire.identifiers import host_of, is_address, is_cluster, is_id, is_integer
 from .._wire.json_text import NOT_JSON, Object, canonical, changed_integer, parse
 from .._wire.message import MAX_METADATA
 from ..errors import Rejected
@@ -43,7 +43,7 @@ class Config:
         if not is_id(node_id):
             raise ConfigError(f"node id {node_id!r} is not 1 to 64 characters of A-Z a-z 0-9 . _ : -")
         if not is_address(address):
-            raise ConfigError(f"peers cannot reach {address}; advertise an address that they can reach")
+            raise ConfigError(f"peers cannot reach {host_of(address)}; advertise an address that they can reach")
         if not is_cluster(cluster):
             raise ConfigError(f"cluster {cluster!r} is not up to 32 characters of A-Z a-z 0-9 . _ : -")
         if not is_integer(lease):

@@ -71,6 +71,11 @@ def _is_address(text: str) -> bool:
     return str(IPv6Address(v6)) == host[1:-1]
 
 
+def is_loopback(host: str) -> bool:
+    """Whether the host of a canonical address is reachable only from its own machine."""
+    return host == "::1" or host.startswith("127.")
+
+
 def host_of(address: str) -> str:
     """The host in an address."""
     return address[: address.rindex(":")]
