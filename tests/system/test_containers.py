@@ -75,7 +75,7 @@ def the_agents_name_is_resolved_again(site: Site) -> None:
     hosts.write_text("127.0.0.2 agent.test\n")
     subprocess.run(["mount", "--bind", hosts, "/etc/hosts"], check=True)
     start_agent(site, "127.0.0.2")
-    site.start("follow", *follow(site, "list", "--http=agent.test:7100"))
+    site.start("follow", *follow(site, "list", "--http=agent.test:7100", "--host-header=localhost"))
     until_file_is(site.directory / "list", "a:1")
     site.stop("agent")
     hosts.write_text("127.0.0.3 agent.test\n")

@@ -9,11 +9,15 @@ use hyper::Method;
 use super::arguments::host_and_port;
 use super::error::CliError;
 use super::{follow, register, table, watch};
-use crate::client::{Client, ClientError, NO_TLS, encoded, is_https, path};
+use crate::client::{Client, ClientError, encoded, is_https, path};
 use crate::services::{Address, Retirement};
 use crate::terminal::{printable, report};
 use crate::text::json_or_text;
 use crate::token::Token;
+
+/// The advice for an `https://` address.
+const NO_TLS: &str = "client commands do not support TLS; use an agent on this host, or open a \
+    tunnel with `ssh -L` or stunnel and pass its local port to --http";
 
 #[derive(Debug, Subcommand)]
 enum Action {
@@ -95,7 +99,7 @@ struct Server {
     /// File that contains the node's token [default: the value of MUMBAI_GOSSIP_HTTP_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_token_file: Option<String>,
-    /// Send this Host header, and never another [default: the host from --http]
+    /// Host header to send, by which a proxy chooses the site [default: the host from --http]
     #[arg(long, value_name = "HOST")]
     host_header: Option<String>,
 }
@@ -189,8 +193,7 @@ async fn execute(
 }
 
 async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {
-    let body =
-        client.request(Method::DELETE, &format!("/hosts/{}?hints", encoded(host)), "").await?;
+    let body = client.request(Method::DELETE, &format!("/hosts/{}", encoded(host)), "").await?;
     let Retirement { instances, live, unknown, similar } =
         serde_json::from_slice(&body).map_err(CliError::failure)?;
 
@@ -206,15 +209,19 @@ async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {
     Ok(format!("retired {host}; {effect}: {instances}"))
 }
 
-/// An `https://` address with a port fails only when it is used, so that its fallbacks still work.
+/// Turns a value of `--http` into `HOST:PORT`.
 fn agent_address(text: &str) -> Result<String, String> {
+    if is_https(text) {
+        return Err(NO_TLS.to_owned());
+    }
+
     // A URL without a port stands for port 80.
     if let Some(host) = text.strip_prefix("http://")
         && let Some(address) = Address::parse(&format!("{}:80", host.trim_end_matches('/')))
     {
         return Ok(address.to_string());
     }
-    host_and_port(text).map_err(|why| if is_https(text) { NO_TLS.to_owned() } else { why })
+    host_and_port(text)
 }
 
 /// Applies `--missing-status`.

@@ -12,9 +12,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinHandle;
 
 pub(crate) struct Connection {
-    peer: SocketAddr,
     sender: SendRequest<Body>,
-    has_responded: bool,
     /// Drives the connection, and finishes when it closes.
     task: JoinHandle<hyper::Result<()>>,
 }
@@ -27,25 +25,13 @@ impl Connection {
         addresses.sort_by_key(SocketAddr::is_ipv6);
 
         let stream = TcpStream::connect(&addresses[..]).await?;
-        let peer = stream.peer_addr()?;
         let (sender, driver) = handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
-        Ok(Self { peer, sender, has_responded: false, task: tokio::spawn(driver) })
-    }
-
-    pub(super) fn peer(&self) -> SocketAddr {
-        self.peer
-    }
-
-    /// Whether the server has responded on this connection.
-    pub(super) fn has_responded(&self) -> bool {
-        self.has_responded
+        Ok(Self { sender, task: tokio::spawn(driver) })
     }
 
     pub(crate) async fn send(&mut self, request: Request<Body>) -> io::Result<Response<Incoming>> {
         self.sender.ready().await.map_err(io::Error::other)?;
-        let response = self.sender.send_request(request).await.map_err(io::Error::other)?;
-        self.has_responded = true;
-        Ok(response)
+        self.sender.send_request(request).await.map_err(io::Error::other)
     }
 
     /// Waits until the connection closes.

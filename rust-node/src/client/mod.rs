@@ -1,14 +1,12 @@
 //! A client of the HTTP API that keeps its connection open and fails over between agents.
 
 mod connection;
-mod host;
 mod keys;
 mod lines;
-mod refusal;
+mod origin;
 mod selection;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
@@ -19,8 +17,7 @@ use serde_json::Value;
 use thiserror::Error;
 use tokio::time::timeout;
 
-use self::host::History;
-use self::refusal::Refusal;
+use self::origin::is_from_agent;
 use crate::secrets;
 use crate::token::Token;
 use mumbai_gossip::wire::Reason;
@@ -38,10 +35,6 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The time that an agent gets for a request that must not hold up the requests to another agent.
 pub(crate) const SIDE_REQUEST: Duration = Duration::from_secs(1);
-
-/// The advice for an `https://` address.
-pub(crate) const NO_TLS: &str = "client commands do not support TLS; use an agent on this host, or \
-    open a tunnel with `ssh -L` or stunnel and pass its local port to --http";
 
 /// Why a request failed. Each variant has a message for the user.
 #[derive(Debug, Clone, Error)]
@@ -83,7 +76,6 @@ pub(crate) struct Client {
     token: Option<Token>,
     /// The `Host` of every request, if the user has chosen one.
     host_header: Option<String>,
-    history: Arc<Mutex<History>>,
     /// The idle connection to the agent in use.
     session: Option<Session>,
     /// The last search found no ready agent, and settled for one that responds.
@@ -103,7 +95,6 @@ impl Client {
             agents,
             token,
             host_header,
-            history: Arc::default(),
             session: None,
             has_settled: false,
             suspects: BTreeSet::new(),
@@ -132,8 +123,7 @@ impl Client {
 
     /// Another client for the same agents.
     pub(crate) fn duplicate(&self) -> Self {
-        let client = Self::new(self.agents.clone(), self.token.clone(), self.host_header.clone());
-        Self { history: Arc::clone(&self.history), ..client }
+        Self::new(self.agents.clone(), self.token.clone(), self.host_header.clone())
     }
 
     /// A client that uses only this agent.
@@ -203,7 +193,7 @@ impl Client {
         // No registration can expire here, so even a slow agent is better than one that is not ready.
         self.has_settled = false;
         let (_, response) = self.send(&Method::GET, path, "").await?;
-        if response.status().is_success() && Refusal::in_response(&response).is_none() {
+        if response.status().is_success() && is_from_agent(&response) {
             return Ok(Lines::new(response.into_body(), silence));
         }
         Err(self.error_in(response).await)
@@ -251,8 +241,7 @@ impl Client {
         let attempt = match result {
             Ok(response) => {
                 let status = response.status();
-                let refusal = Refusal::in_response(&response);
-                let is_from_agent = matches!(refusal, None | Some(Refusal::ByAgent));
+                let is_from_agent = is_from_agent(&response);
                 let is_final = is_from_agent || !self.can_fail_over();
                 // A caller that asks whether this agent is ready needs the response itself.
                 if is_probe(path) || (is_final && status != StatusCode::SERVICE_UNAVAILABLE) {
@@ -275,11 +264,6 @@ impl Client {
     }
 
     async fn open(&self) -> Result<Connection, ClientError> {
-        if is_https(self.agent()) {
-            let agent = secrets::hide(self.agent());
-            return Err(ClientError::Unreachable(format!("cannot connect to {agent}: {NO_TLS}")));
-        }
-
         let opened = timeout(CONNECT_TIMEOUT, Connection::open(self.agent())).await;
         opened.map_err(std::io::Error::from).flatten().map_err(|error| {
             ClientError::Unreachable(format!(
@@ -299,17 +283,19 @@ impl Client {
         body: &str,
     ) -> std::io::Result<Response<Body>> {
         let limit = if self.can_fail_over() { FAILOVER_TIMEOUT } else { RESPONSE_TIMEOUT };
-        timeout(limit, self.send_with_fallback(connection, method, path, body)).await?
+        timeout(limit, self.exchange(connection, method, path, body)).await?
     }
 
-    async fn send_once(
+    async fn exchange(
         &self,
         connection: &mut Connection,
-        host: &str,
         method: &Method,
         path: &str,
         body: &str,
     ) -> std::io::Result<Response<Body>> {
+        // Some proxies compare the whole header with a name, so the default port is left out.
+        let agent = self.agent().strip_suffix(":80").unwrap_or(self.agent());
+        let host = self.host_header.as_deref().unwrap_or(agent);
         let mut request = Request::builder().method(method).uri(path).header(header::HOST, host);
         request = request.header(header::USER_AGENT, "mumbai-gossip");
         if let Some(token) = &self.token {
@@ -318,14 +304,14 @@ impl Client {
         let request = request.body(Body::from(body.to_owned())).map_err(std::io::Error::other)?;
 
         let response = connection.send(request).await?.map(Body::new);
-        Ok(refusal::mark(response, method, path, self.agent().ends_with(":80")).await)
+        Ok(origin::mark(response, method, path).await)
     }
 
     /// Reads the whole body, and turns an error status into an error.
     async fn read(&self, response: Response<Body>) -> Result<Bytes, ClientError> {
         let status = response.status();
-        if let Some(refusal @ Refusal::OtherSite(_)) = Refusal::in_response(&response) {
-            return Err(self.failure(refusal));
+        if status.is_success() && !is_from_agent(&response) {
+            return Err(self.failure(format!("{status}, but not from an agent")));
         }
 
         let body = timeout(RESPONSE_TIMEOUT, response.into_body().collect()).await;
@@ -340,10 +326,14 @@ impl Client {
     /// Converts an error status, and the JSON object that an agent sends with it.
     fn error_from(&self, status: StatusCode, body: &[u8]) -> ClientError {
         let error: Value = serde_json::from_slice(body).unwrap_or_default();
-        let message = error["error"].as_str().map_or_else(|| status.to_string(), str::to_owned);
-        let message = match error["detail"].as_str() {
-            Some(detail) => format!("{message}; {detail}"),
-            None => message,
+        let message = match (error["error"].as_str(), error["detail"].as_str()) {
+            (Some(message), Some(detail)) => format!("{message}; {detail}"),
+            (Some(message), None) => message.to_owned(),
+            (None, _) => format!(
+                "the server at {} responded with {status}; check that --http and --host-header \
+                 lead to an agent",
+                secrets::hide(self.agent())
+            ),
         };
 
         match status {

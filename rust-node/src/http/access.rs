@@ -118,8 +118,8 @@ fn check_host(headers: &HeaderMap) -> Result<(), Failure> {
     if header_text(headers, header::HOST).is_some_and(is_own_name) {
         return Ok(());
     }
-    let error = "the Host header must be localhost or an IP address; to use another \
-                 name, start the node with --http-token-file";
+    let error = "the Host header must be localhost or an IP address; put one of those into the \
+                 URL, or start the node with --http-token-file to accept any name";
     Err(Failure::new(StatusCode::FORBIDDEN, error))
 }
 

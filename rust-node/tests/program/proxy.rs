@@ -1,7 +1,6 @@
 //! Client commands that reach an agent by name, directly or through a proxy.
 //!
-//! A proxy chooses a *site* by the `Host` header. A command *falls back* when it repeats a request
-//! with the address in place of the name, which takes that request to the proxy's default site.
+//! A proxy chooses a *site* by the `Host` header, and its default site may be another cluster.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -9,15 +8,14 @@ use std::process::Stdio;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 
+use crate::DEADLINE;
 use crate::agent::Agent;
 use crate::process::program;
-use crate::{DEADLINE, until};
 
 /// Resolves to 127.0.0.1 without DNS, but is a name to an agent.
 const NAME: &str = "127.1";
-/// Part of the warning about a fallback.
-const FALLBACK: &str = "using `Host: 127.0.0.1:";
-const WRITES: [&[&str]; 3] = [&["set", "k", "1"], &["delete", "k"], &["retire", "h"]];
+const REQUESTS: [&[&str]; 4] =
+    [&["get", "k"], &["set", "k", "1"], &["delete", "k"], &["retire", "h"]];
 
 /// Both outputs of a command that has a token.
 fn says(address: &str, arguments: &[&str]) -> String {
@@ -53,11 +51,7 @@ struct Proxy {
 
 impl Proxy {
     /// The named site replies according to the method and the path, and the default site accepts all.
-    fn new(named: impl FnMut(&str) -> Reply + Send + 'static) -> Self {
-        Self::with_default(OK, named)
-    }
-
-    fn with_default(other: Reply, mut reply: impl FnMut(&str) -> Reply + Send + 'static) -> Self {
+    fn new(mut reply: impl FnMut(&str) -> Reply + Send + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = format!("{NAME}:{}", listener.local_addr().unwrap().port());
         let named_header = format!("host: {address}");
@@ -76,7 +70,7 @@ impl Proxy {
                     reply(request)
                 } else {
                     let _ = to_default.send(request.to_owned());
-                    other
+                    OK
                 };
                 if let Some(response) = response {
                     let _ = write!(stream, "HTTP/1.0 {response}");
@@ -88,14 +82,6 @@ impl Proxy {
 
     fn says(&self, arguments: &[&str]) -> String {
         says(&self.address, arguments)
-    }
-
-    /// Runs each writing command, which must fail without a request to the default site.
-    fn assert_writes_fail(&self) {
-        for write in WRITES {
-            assert_ne!(self.says(write), "");
-            assert_eq!(self.default.try_recv().ok(), None, "{write:?}");
-        }
     }
 }
 
@@ -120,79 +106,24 @@ fn a_request_that_succeeds_is_the_only_one() {
 }
 
 #[test]
-fn an_agent_that_refuses_the_name_gets_a_write_once_by_address_with_one_warning() {
-    let proxy = Proxy::new(|_| NAME_REFUSED);
-    let said = proxy.says(&["delete", "k"]);
-    assert!(said.contains(FALLBACK), "{said}");
-    assert!(said.contains("pass --http 127.0.0.1:"), "{said}");
-    assert_eq!(said.lines().count(), 1, "{said}");
-    assert_eq!(Vec::from_iter(proxy.default.try_iter()), ["DELETE /keys/k"]);
-}
-
-#[test]
-fn only_a_read_falls_back_after_the_refusal_of_a_proxy() {
-    for refusal in [FORBIDDEN, NOT_FOUND, MISDIRECTED, REDIRECT, BAD_REQUEST, None] {
-        let proxy = Proxy::new(move |_| refusal);
-        proxy.assert_writes_fail();
-        assert!(proxy.says(&["delete", "k"]).contains("pass --http 127.0.0.1:"));
-
-        let said = proxy.says(&["get", "k"]);
-        assert!(said.starts_with("1\n"), "{said}");
-        assert!(said.contains(FALLBACK), "{said}");
-    }
-}
-
-#[test]
-fn a_site_that_refuses_only_writes_keeps_them() {
-    let failures =
-        [NAME_REFUSED, FORBIDDEN, NOT_FOUND, REDIRECT, Some("502 Bad Gateway\r\n\r\n"), None];
-    for failure in failures {
-        for readable in ["GET /", "GET /k"] {
-            let proxy = Proxy::new(move |request| match request {
-                _ if request.starts_with(readable) => OK,
-                _ if request.starts_with("GET /hosts") => Some("405 Method Not Allowed\r\n\r\n"),
-                _ => failure,
-            });
-            proxy.assert_writes_fail();
-        }
-    }
-}
-
-#[test]
-fn a_missing_key_is_not_looked_up_or_deleted_at_the_default_site() {
-    // The first site forwards only keys. The second site replaces an agent's errors with its own.
-    for (of_key, of_others) in [(NO_SUCH_KEY, NOT_FOUND), (NOT_FOUND, OK)] {
-        let proxy =
-            Proxy::new(move |request| if request.contains("/keys") { of_key } else { of_others });
-        for command in ["get", "delete"] {
-            assert_eq!(proxy.says(&[command, "k"]).lines().count(), 1);
-        }
-        assert!(proxy.default.try_recv().is_err());
-    }
-}
-
-#[test]
-fn a_site_that_is_down_gets_no_fallback() {
-    for reply in [UNAVAILABLE, WEB_PAGE, WELCOME] {
+fn a_request_that_the_named_site_does_not_serve_fails_without_reaching_the_default_site() {
+    let refusals = [NAME_REFUSED, FORBIDDEN, NOT_FOUND, MISDIRECTED, REDIRECT, BAD_REQUEST, None];
+    for reply in refusals.into_iter().chain([UNAVAILABLE, WEB_PAGE, WELCOME]) {
         let proxy = Proxy::new(move |_| reply);
-        assert_ne!(proxy.says(&["get", "k"]), "1\n");
-        proxy.assert_writes_fail();
-        assert_eq!(proxy.named.try_iter().count(), 1 + WRITES.len());
+        for request in REQUESTS {
+            let said = proxy.says(request);
+            assert!(said.starts_with("mumbai-gossip: "), "{request:?} after {reply:?}: {said}");
+        }
+        assert_eq!(proxy.named.try_iter().count(), REQUESTS.len());
+        assert_eq!(proxy.default.try_recv().ok(), None);
     }
 }
 
 #[test]
-fn both_results_are_reported_if_the_name_and_the_address_fail() {
-    let said = Proxy::with_default(NOT_FOUND, |_| NAME_REFUSED).says(&["delete", "k"]);
-    assert!(said.contains("403 Forbidden"), "{said}");
-    assert!(said.ends_with(": 404 Not Found\n"), "{said}");
-}
-
-#[test]
-fn a_chosen_host_gets_no_fallback() {
+fn a_chosen_host_selects_the_site() {
     let proxy = Proxy::new(|_| NOT_FOUND);
     let said = proxy.says(&["delete", "k", "--host-header", &proxy.address]);
-    assert_eq!(said, "mumbai-gossip: 404 Not Found\n");
+    assert!(said.contains(&format!("{} responded with 404 Not Found", proxy.address)), "{said}");
 
     assert_eq!(proxy.says(&["delete", "k", "--host-header", "other.test"]), "");
     assert_eq!(proxy.named.try_iter().count(), 1);
@@ -223,33 +154,6 @@ fn register_behind(proxy: &Proxy) -> String {
 
 #[cfg(unix)]
 #[test]
-fn register_writes_by_name_although_its_probes_fall_back_and_warns_once() {
-    let proxy = Proxy::new(|request| match request.split_once(' ') {
-        Some(("GET", "/keys/k")) => NO_SUCH_KEY,
-        Some((_, path)) if path.starts_with("/keys") => OK,
-        _ => NOT_FOUND,
-    });
-    assert_eq!(register_behind(&proxy).matches(FALLBACK).count(), 1);
-    assert!(proxy.default.try_iter().all(|request| request.starts_with("GET /ready")));
-}
-
-#[cfg(unix)]
-#[test]
-fn register_keeps_to_a_name_that_has_worked() {
-    let mut is_removed = false;
-    let proxy = Proxy::new(move |request| {
-        if is_removed {
-            return NOT_FOUND;
-        }
-        is_removed = request.starts_with("PUT");
-        if request == "GET /keys/k" { NO_SUCH_KEY } else { OK }
-    });
-    register_behind(&proxy);
-    assert!(proxy.default.try_iter().all(|request| request.starts_with("GET /ready")));
-}
-
-#[cfg(unix)]
-#[test]
 fn register_accepts_a_proxys_own_response_to_ready() {
     let proxy = Proxy::new(|request| match request {
         "GET /ready" => WEB_PAGE,
@@ -260,25 +164,22 @@ fn register_accepts_a_proxys_own_response_to_ready() {
     assert!(log.contains("registered k"), "{log}");
 }
 
-#[tokio::test]
-async fn an_agent_without_a_token_can_be_used_by_name() {
+#[test]
+fn an_agent_without_a_token_refuses_a_name_and_says_what_to_use() {
     let agent = Agent::new();
     let _node = agent.start(&["--set=k=1"]);
     let address = format!("{NAME}:{}", agent.port);
 
-    until("a read works", async || says(&address, &["get", "k"]).starts_with("1\n")).await;
-    assert!(says(&address, &["set", "k", "2"]).contains(FALLBACK));
-    assert_eq!(says(&agent.port, &["get", "k"]), "2\n");
+    assert!(says(&address, &["get", "k"]).contains("must be localhost or an IP address"));
+    assert_eq!(says(&address, &["get", "k", "--host-header=localhost"]), "1\n");
 }
 
 #[test]
-fn an_https_address_gets_advice_and_does_not_disable_a_fallback() {
+fn an_https_address_is_a_usage_error_with_advice() {
     for address in ["https://localhost", "https://localhost:1/"] {
-        assert!(says(address, &["members"]).contains("open a tunnel"), "{address}");
+        let output = program(&["members", "--http=1", "--http", address]).output().unwrap();
+        assert_eq!(output.status.code(), Some(2));
+        assert!(String::from_utf8_lossy(&output.stderr).contains("open a tunnel"), "{output:?}");
         assert!(says(address, &["validate", "--id=a"]).contains("TLS to a proxy"), "{address}");
     }
-
-    let agent = Agent::new();
-    let _node = agent.start(&["--set=k=1"]);
-    assert_eq!(says(&agent.port, &["get", "k", "--http=https://localhost:1"]), "1\n");
 }

@@ -436,12 +436,11 @@ fn table<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<(String, Val
 
 /// The address for a server: a port of 127.0.0.1, or HOST:PORT.
 fn listen_address(text: &str) -> Result<SocketAddr, CliError> {
-    let address = host_and_port(text).map_err(CliError::usage);
     if is_https(text) {
         let line = format!("cannot serve `{text}`; write HOST:PORT, and leave TLS to a proxy");
-        return Err(if address.is_ok() { CliError::failure(line) } else { CliError::usage(line) });
+        return Err(CliError::usage(line));
     }
-    resolve(address?, text)
+    resolve(host_and_port(text).map_err(CliError::usage)?, text)
 }
 
 /// An address with or without a port. Kubernetes gives a pod's address without a port.
