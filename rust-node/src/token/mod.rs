@@ -70,7 +70,8 @@ impl Token {
         };
 
         let contents = parse::parse(&text).map_err(|why| format!("{source}: {why}"))?;
-        let Loaded { secrets, warnings } = contents.at_startup();
+        let Loaded { secrets, warnings } =
+            contents.load(&[]).map_err(|why| format!("{source}: {why}"))?;
         format.check(&secrets).map_err(|why| format!("{source}: {why}"))?;
         for warning in warnings {
             warn(&format!("{source}: {warning}"));
@@ -108,18 +109,10 @@ impl Token {
     }
 }
 
-/// The secret that a client with this file would send. A text that a reload would refuse is an
-/// error, because a rotation would turn its first word into a valid token.
+/// The secret that a client with this file would send.
 pub(crate) fn first_in(path: &str) -> Result<String, String> {
-    let text = read_file(path)?;
-    let contents = parse::parse(&text).map_err(|why| format!("{path}: {why}"))?;
-    let Loaded { secrets, warnings } =
-        contents.at_reload(&[]).map_err(|why| format!("{path}: {why}"))?;
-
-    for warning in warnings {
-        report(&format!("{path}: {warning}"));
-    }
-    Ok(secrets.into_iter().next().unwrap_or_default())
+    let token = Token::read(Some(path), VARIABLE, TokenFormat::Any, report)?;
+    Ok(token.as_ref().map(Token::current).unwrap_or_default())
 }
 
 /// Reads a token file. A passphrase can be a token, so an error does not repeat a long bare word.

@@ -5,8 +5,7 @@
 //! THE-TOKEN-THAT-CLIENTS-SEND also-accept=A-TOKEN-THAT-IS-BEING-ROTATED
 //! ```
 //!
-//! A token with a [`Flaw`] can be refused, whereas a [`Remark`] only causes a warning. The rules
-//! are stricter for a reload than at startup, because a reload can keep the old token.
+//! A token with a [`Flaw`] is refused, whereas a [`Remark`] only causes a warning.
 
 use std::fmt::Display;
 
@@ -59,17 +58,10 @@ pub(super) struct Loaded {
 
 /// The primary token is the first word that is not in a comment.
 pub(super) fn parse(text: &str) -> Result<Contents<'_>, Flaw> {
-    let mut words: Vec<_> = text.lines().flat_map(words).collect();
-    if words.is_empty() {
-        words.push(lone_comment(text).ok_or(Flaw::Missing)?);
-    }
+    let words: Vec<_> = text.lines().flat_map(words).collect();
+    let (first, following) = words.split_first().ok_or(Flaw::Missing)?;
 
-    let primary = Token::new(words[0], Role::Primary, &words[1..]);
-    if let Some(flaw @ (Flaw::Malformed | Flaw::OnlyFurtherToken)) = primary.flaw {
-        return Err(flaw);
-    }
-
-    let mut tokens = vec![primary];
+    let mut tokens = vec![Token::new(first, Role::Primary, following)];
     for (at, word) in words.iter().enumerate().skip(1) {
         if let Some(further) = word.strip_prefix(ALSO_ACCEPT) {
             tokens.push(Token::new(further, Role::Further, &words[at + 1..]));
@@ -83,69 +75,19 @@ fn words(line: &str) -> impl Iterator<Item = &str> {
     line.trim_start_matches('\u{feff}').split_whitespace().take_while(|word| !word.starts_with('#'))
 }
 
-/// Finds a token that starts with `#`, in a text that seems to have only comments. The text must be
-/// one line, on which nothing but a `# comment` follows the token.
-///
-/// ```text
-/// #0123456789abcdef           a token
-/// #0123456789abcdef # ours    a token and a comment
-/// #managed-by-ansible today   only a comment
-/// ################# # ours    only a comment, because its first word has no letter or digit
-/// ```
-fn lone_comment(text: &str) -> Option<&str> {
-    let text = text.trim_start_matches('\u{feff}').trim();
-    if text.lines().count() != 1 {
-        return None;
-    }
-
-    let mut words = text.split_whitespace();
-    let first = words.next()?;
-    let is_banner = !first.contains(char::is_alphanumeric);
-    match words.next() {
-        None => Some(first),
-        Some(second) if second.starts_with('#') && !is_banner => Some(first),
-        Some(_) => None,
-    }
-}
-
 impl Contents<'_> {
-    /// A process that starts has no old token to keep, so it uses even a flawed primary token.
-    pub(super) fn at_startup(&self) -> Loaded {
+    /// The secrets that replace `current`. Fails if a token has a flaw, because a template that has
+    /// lost its secret must not open the API to whoever knows the template.
+    pub(super) fn load(&self, current: &[String]) -> Result<Loaded, String> {
         let mut loaded = Loaded::default();
         for token in &self.tokens {
-            if let Some(flaw) = token.flaw {
-                let why = token.describe(flaw);
-                if token.role == Role::Further {
-                    loaded.warnings.push(format!("{why}; not accepting that token"));
-                    continue;
-                }
-                loaded.warnings.push(why);
-            } else if let Some(remark) = flaws::remark(token.text) {
-                loaded.warnings.push(token.describe(remark));
-            }
-            loaded.secrets.push(token.text.to_owned());
-        }
-
-        if self.has_ignored_words {
-            loaded.warnings.push(Remark::Ignored.to_string());
-        }
-        loaded
-    }
-
-    /// Replaces the secrets in `current`. Fails if a new token has a flaw, because a template that
-    /// has lost its secret must not open the API to whoever knows the template.
-    pub(super) fn at_reload(&self, current: &[String]) -> Result<Loaded, String> {
-        let mut loaded = Loaded::default();
-        for token in &self.tokens {
-            let is_new = current.iter().all(|old| old != token.text);
-
             // The shell's `>>` joins its text to a token without a final line feed. Both stay
             // valid, because running clients send the old token, and new ones the joined text.
             if let Some(old) = self.extended_by(token.text, current) {
                 let why = token.describe(Remark::Appended);
                 loaded.secrets.push(old.clone());
                 loaded.warnings.push(why + "; the old token is valid until a restart");
-            } else if is_new && let Some(flaw) = token.flaw {
+            } else if let Some(flaw) = token.flaw {
                 return Err(token.describe(flaw));
             } else if let Some(remark) = flaws::remark(token.text) {
                 loaded.warnings.push(token.describe(remark));
@@ -187,14 +129,14 @@ mod tests {
 
     /// The secrets, and the number of warnings.
     fn at_startup(text: &str) -> (Vec<String>, usize) {
-        let Loaded { secrets, warnings } = parse(text).unwrap().at_startup();
+        let Loaded { secrets, warnings } = parse(text).unwrap().load(&[]).unwrap();
         (secrets, warnings.len())
     }
 
     /// The secrets that replace [`TOKEN`], and whether there is a warning.
     fn at_reload(text: &str) -> Result<(Vec<String>, bool), String> {
         let contents = parse(text).map_err(|why| why.to_string())?;
-        let Loaded { secrets, warnings } = contents.at_reload(&[TOKEN.to_owned()])?;
+        let Loaded { secrets, warnings } = contents.load(&[TOKEN.to_owned()])?;
         Ok((secrets, !warnings.is_empty()))
     }
 
@@ -206,14 +148,14 @@ mod tests {
 
     #[test]
     fn a_banner_is_no_token() {
-        assert!(parse(BANNER).is_err());
-        assert!(parse(&format!("{BANNER}short")).is_err());
+        assert!(at_reload(BANNER).is_err());
+        assert!(at_reload(&format!("{BANNER}short")).is_err());
     }
 
     #[test]
     fn a_comment_with_further_words_is_no_token() {
         for rest in ["\nshort", "\n#end-of-managed-block", "\n# end", " do not edit"] {
-            assert!(parse(&format!("#managed-by-ansible{rest}")).is_err(), "{rest}");
+            assert!(at_reload(&format!("#managed-by-ansible{rest}")).is_err(), "{rest}");
         }
     }
 
@@ -225,7 +167,7 @@ mod tests {
             ("Bearer 0123456789abcdef", Flaw::Malformed),
             ("“0123456789abcdef”", Flaw::Malformed),
         ] {
-            assert_eq!(parse(text), Err(error));
+            assert_eq!(at_reload(text), Err(error.to_string()));
         }
     }
 
@@ -246,13 +188,12 @@ mod tests {
     fn an_unusable_second_token_is_never_accepted() {
         for second in ["", "short", "${THE_PREVIOUS_TOKEN}", BANNER] {
             let text = format!("{OTHER} {ALSO_ACCEPT}{second}");
-            assert_eq!(at_startup(&text), (vec![OTHER.into()], 1));
             assert!(at_reload(&text).is_err());
         }
     }
 
     #[test]
-    fn a_listed_form_works_at_startup_with_a_warning_but_is_not_reloaded() {
+    fn a_comment_a_placeholder_or_an_error_page_is_no_token() {
         for text in [
             "################\n",
             "#0123456789abcdef # ours",
@@ -268,9 +209,6 @@ mod tests {
             r#"{"errors":["permission denied"]}"#,
             "<html><head><title>502 Bad Gateway</title></head>",
         ] {
-            let (secrets, warnings) = at_startup(text);
-            assert!(secrets == [first_word(text)], "{text}");
-            assert!(warnings > 0, "{text}");
             assert!(at_reload(text).is_err(), "{text}");
             assert!(at_reload(&format!("{OTHER} {ALSO_ACCEPT}{text}")).is_err(), "{text}");
         }
@@ -332,15 +270,5 @@ mod tests {
     fn a_new_token_that_starts_with_the_old_token_replaces_it() {
         let text = format!("{TOKEN}-8f3a9c1e77d2b640");
         assert_eq!(at_reload(&text), Ok((vec![text], false)));
-    }
-
-    #[test]
-    fn a_flawed_token_that_is_in_use_can_be_rotated() {
-        let current = ["$a-token-of-our-own".to_owned()];
-        for (first, second) in [(&*current[0], OTHER), (OTHER, &current[0])] {
-            let text = format!("{first} {ALSO_ACCEPT}{second}");
-            let loaded = parse(&text).unwrap().at_reload(&current).unwrap();
-            assert_eq!(loaded.secrets, [first, second]);
-        }
     }
 }

@@ -77,7 +77,7 @@ impl TokenFile {
     fn adopt(&mut self, text: &str, all: &[Token]) -> Result<Option<String>, String> {
         let current = self.token.accepted();
         let contents = parse(text).map_err(|why| why.to_string())?;
-        let Loaded { secrets, mut warnings } = contents.at_reload(&current)?;
+        let Loaded { secrets, mut warnings } = contents.load(&current)?;
         self.source.format.check(&secrets)?;
         if text == self.adopted {
             return Ok(None);

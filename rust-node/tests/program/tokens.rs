@@ -62,7 +62,7 @@ fn the_token_command_finds_the_token_of_a_file_below_its_comments() {
 }
 
 #[test]
-fn the_token_command_prints_nothing_from_a_file_that_a_reload_would_refuse() {
+fn the_token_command_prints_nothing_from_a_file_without_a_token() {
     for text in ["####################", r#"{"error":"permission denied"}"#] {
         let file = TokenFile::new(text);
         let output = program(&["token", "--from", file.path()]).output().unwrap();
