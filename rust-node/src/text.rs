@@ -1,4 +1,4 @@
-//! Text as people save and type it: files in other encodings, and values that are nearly JSON.
+//! Text as people save and type it: files with a byte-order mark, and values that are nearly JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,26 +25,14 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
     if bytes.len() as u64 > MAX_FILE {
         return Err(error(&"it is larger than 1 MiB; check the path"));
     }
-    decode(&bytes).ok_or_else(|| error(&"it is neither UTF-8 nor UTF-16; save it as UTF-8"))
+    let text = decode(&bytes).ok_or_else(|| error(&"it is not UTF-8; save it as UTF-8"))?;
+    Ok(text.to_owned())
 }
 
-/// Decodes UTF-8, or UTF-16 with a byte-order mark.
-pub(crate) fn decode(bytes: &[u8]) -> Option<String> {
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
-        _ => String::from_utf8(bytes.to_vec()).ok(),
-    }
-}
-
-fn decode_utf16(bytes: &[u8], read_unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, odd_byte) = bytes.as_chunks::<2>();
-    if !odd_byte.is_empty() {
-        return None;
-    }
-    let units: Vec<_> = pairs.iter().copied().map(read_unit).collect();
-    String::from_utf16(&units).ok()
+/// Decodes UTF-8, and drops a leading byte-order mark.
+pub(crate) fn decode(bytes: &[u8]) -> Option<&str> {
+    let text = str::from_utf8(bytes).ok()?;
+    Some(text.strip_prefix('\u{feff}').unwrap_or(text))
 }
 
 /// Parses a value from the command line as JSON, or else takes it as a string.
@@ -162,19 +150,10 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_text_is_the_same_in_each_encoding() {
-        let utf_16 =
-            |unit: fn(u16) -> [u8; 2]| "\u{feff}id".encode_utf16().flat_map(unit).collect();
-        let forms: [Vec<u8>; 4] = [
-            b"id".to_vec(),
-            b"\xef\xbb\xbfid".to_vec(),
-            utf_16(u16::to_le_bytes),
-            utf_16(u16::to_be_bytes),
-        ];
-        for form in &forms {
-            assert_eq!(decode(form).as_deref(), Some("id"));
-        }
-        assert_eq!(decode(b"\xff\xfea"), None);
+    fn a_byte_order_mark_is_dropped_and_utf_16_is_refused() {
+        assert_eq!(decode(b"id"), Some("id"));
+        assert_eq!(decode(b"\xef\xbb\xbfid"), Some("id"));
+        assert_eq!(decode(b"\xff\xfei\0d\0"), None);
     }
 
     #[test]

@@ -181,7 +181,6 @@ impl Changes {
         let shared = &self.shared;
         let incomplete = if self.was_loaded { "" } else { "\"complete\":false," };
         let members = text(&members::list(&shared.node, &shared.own).await?);
-        // The uptime is a comment, because clients of the first release may refuse new fields.
         let uptime = shared.serves_since.elapsed().as_secs();
         let begin = format!(
             ": uptime {uptime}\n\nevent: state\ndata: {{{incomplete}\"members\":{members},\"entries\":"

@@ -17,7 +17,7 @@ pub(super) const MAX_STREAMS: usize = 128;
 pub(super) struct Owner {
     pub(super) address: IpAddr,
     pub(super) user_agent: Option<HeaderValue>,
-    /// An older `follow` sends no `User-Agent`, but asks for `retain`.
+    /// `follow` and `watch` have the same `User-Agent`, but only `follow` asks for `retain`.
     pub(super) retains: bool,
 }
 

@@ -67,8 +67,8 @@ pub(crate) struct Retirement {
     pub(crate) instances: usize,
     /// The host is still a live member, so its instances stay until it is lost.
     pub(crate) live: bool,
-    /// No member or instance has this id. Agents of earlier releases do not send this field.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    /// No member or instance has this id.
+    #[serde(default)]
     pub(crate) unknown: bool,
     /// The id of a host that resembles the unknown host.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -2,8 +2,8 @@
 //!
 //! A deletion does not say whether a service was stopped or has failed, and a hidden registration
 //! does not say whether its host crashed or was cut off. A note is the tombstone of a key that says
-//! so. Nodes of every release replicate a tombstone and drop it after a day, and no program that
-//! reads keys ever sees one.
+//! so. Every node replicates a tombstone and drops it after a day, and no program that reads keys
+//! ever sees one.
 
 use super::Address;
 use mumbai_gossip::protocol::{Machine, Now};

@@ -197,7 +197,7 @@ fn check_a_store_for_one_entry(api: &mut Description, node: &Node) {
     let [largest, large] = [581, 582].map(|length| format!("\"{}\"", "x".repeat(length)));
     let huge = " ".repeat(1 << 17);
 
-    api.check(node, "DELETE /hosts/h", "", 200, r#"{"instances":0,"live":false}"#);
+    api.check(node, "DELETE /hosts/h", "", 200, r#"{"instances":0,"live":false,"unknown":true}"#);
     api.check(node, "PUT /keys/a", &large, 413, "must fit into 585 bytes");
     api.check(node, "PUT /keys/a", &huge, 413, r#""reason":"entry.size""#);
     api.check(node, "GET /keys/a", "", 404, r#""reason":"entry.unknown""#);

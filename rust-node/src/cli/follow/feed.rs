@@ -100,15 +100,9 @@ impl Feed<'_> {
     }
 
     async fn connect(&mut self) -> Result<Stream, ClientError> {
-        let path = format!("/events?prefix={}", encoded(self.prefix));
-        let lines = match self.client.stream(&format!("{path}&retain"), SILENCE).await {
-            // Older agents refuse the parameter.
-            Err(ClientError::Invalid(_)) => self.client.stream(&path, SILENCE).await?,
-            lines => lines?,
-        };
-
+        let path = format!("/events?prefix={}&retain", encoded(self.prefix));
         Ok(Stream {
-            lines,
+            lines: self.client.stream(&path, SILENCE).await?,
             event: String::new(),
             comment: String::new(),
             has_state: false,
@@ -198,8 +192,7 @@ impl Feed<'_> {
         progress
     }
 
-    /// Compares the view with the agent's catalog. Does nothing if the agent is busy, or is too old
-    /// to have a catalog.
+    /// Compares the view with the agent's catalog. Does nothing if the agent is busy.
     async fn review(&self) {
         let mut client = self.client.only(self.client.agent());
         let path = format!("/services?prefix={}", encoded(self.prefix));

@@ -8,15 +8,11 @@ use http_body_util::BodyExt;
 use hyper::header::{self, HeaderMap};
 use hyper::http::uri::Scheme;
 use hyper::{Request, Uri};
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use percent_encoding::percent_decode_str;
 
 use crate::cli::shell::Capture;
 use crate::client::Connection;
 use crate::services::Address;
-use crate::terminal::report;
-
-/// The characters to escape in `USER:PASSWORD`, which may already have escapes.
-const IN_CREDENTIALS: &AsciiSet = &NON_ALPHANUMERIC.remove(b':').remove(b'%');
 
 #[derive(Debug, Clone)]
 pub(super) struct Url {
@@ -29,8 +25,10 @@ pub(super) struct Url {
 
 impl Url {
     pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
-        let url = Self::parse_valid(text).or_else(|| Self::parse_with_raw_credentials(text));
-        url.ok_or("write http://HOST:PORT/PATH, or use --check-tcp or --check-command")
+        Self::parse_valid(text).ok_or(
+            "write http://HOST:PORT/PATH and percent-encode any password, or use --check-tcp or \
+             --check-command",
+        )
     }
 
     fn parse_valid(text: &str) -> Option<Self> {
@@ -43,28 +41,6 @@ impl Url {
 
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         Some(Self { address, path: format!("{}{query}", uri.path()), credentials })
-    }
-
-    /// Accepts a URL that is invalid only because its password has a character such as `#` or a
-    /// space, as released versions did.
-    fn parse_with_raw_credentials(text: &str) -> Option<Self> {
-        // If the text up to a `?` or `#` is a URL, its host is meant, and the mistake is elsewhere.
-        if text.split(['?', '#']).next().and_then(Self::parse_valid).is_some() {
-            return None;
-        }
-
-        let rest = text.strip_prefix("http://")?;
-        let authority = rest.split('/').next()?;
-        let (user, rest) = rest.split_at(authority.rfind('@')?);
-        let user = utf8_percent_encode(user, IN_CREDENTIALS);
-        let url = Self::parse_valid(&format!("http://{user}{rest}"))?;
-
-        report(&format!(
-            "a --check URL is not valid; checking {} with the text before `@` as the user name \
-             and password; percent-encode their special characters",
-            url.address
-        ));
-        Some(url)
     }
 
     /// The URL without its credentials.
@@ -144,15 +120,9 @@ mod tests {
     }
 
     #[test]
-    fn a_password_may_have_special_characters_with_or_without_escapes() {
+    fn a_password_is_percent_decoded() {
         assert_eq!(request("http://me:p%40ss@a/").1, "me:p@ss");
         assert_eq!(request("http://me@a/").1, "me:");
-
-        for password in ["p@ss", "p#ss", "p?ss", "p ss", "p:s:s", "p[ss", "{p}^\\", "päss", "100%"]
-        {
-            let expected = ("http://a:81/x".to_owned(), format!("me:{password}"));
-            assert_eq!(request(&format!("http://me:{password}@a:81/x")), expected);
-        }
     }
 
     #[test]
@@ -164,6 +134,7 @@ mod tests {
             "http://a:0/",
             "http://a:x/",
             "http://me@/",
+            "http://me:p#ss@a:81/",
             "http://a:81?q=x y&u=me@b",
         ] {
             assert!(Url::parse(text).is_err(), "{text}");

@@ -187,7 +187,6 @@ impl Registration {
         }
     }
 
-    /// An agent of an earlier release ignores the parameters.
     fn deletion_query(&self, ending: Ending) -> String {
         match (ending, Address::of(&self.value)) {
             (Ending::Stopped, _) => "?force&keep-maintenance".to_owned(),
@@ -300,17 +299,8 @@ impl Registration {
 
     /// Writes the key. If it `is_guarded`, the agent makes sure that no maintenance has begun.
     async fn write(&mut self, is_guarded: bool) -> Result<(), ClientError> {
-        let path = self.renewal_path();
-        let value = self.value.to_string();
-        if is_guarded {
-            let guarded_path = format!("{path}&keep-maintenance");
-            match self.client.request(Method::PUT, &guarded_path, &value).await {
-                // Older agents refuse the parameter.
-                Err(ClientError::Invalid(_)) => {}
-                result => return result.map(drop),
-            }
-        }
-        self.client.request(Method::PUT, &path, &value).await.map(drop)
+        let path = self.renewal_path() + if is_guarded { "&keep-maintenance" } else { "" };
+        self.client.request(Method::PUT, &path, &self.value.to_string()).await.map(drop)
     }
 
     fn report_registration(&self) {

@@ -67,7 +67,7 @@ impl Catalog {
         let stored = remains.entries.get(key);
         let stored_status = remains.entries.get(&CheckStatus::key(key));
 
-        // An agent of an earlier release writes no notes, so a status has to count as well.
+        // A failure has no note if its value has no address, so a hidden status counts as well.
         let hidden_status = stored_status.filter(|status| {
             let is_deleted_by_same_host =
                 |entry: &Arc<Entry>| entry.deleted && entry.source_node == status.source_node;
