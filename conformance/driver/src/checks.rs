@@ -37,7 +37,7 @@ pub struct CheckedRequirements {
     requirements: BTreeSet<RequirementId>,
     /// For each requirement, the number of generated sequences in which the model applied it.
     pub sequences: BTreeMap<RequirementId, u64>,
-    #[doc(hidden)]
+    /// What the model found.
     pub model: ModelReport,
     /// The field that the last assertion read, if the adapter had not sent it.
     missing_field: Option<String>,
@@ -114,7 +114,6 @@ impl CheckedRequirements {
     }
 
     /// Adds the checks of another thread.
-    #[doc(hidden)]
     pub fn merge(&mut self, other: &Self) {
         self.requirements.extend(&other.requirements);
     }

@@ -6,18 +6,18 @@ use super::timeline::run_recorded;
 use super::{Medium, Narrator, Playback, TimelineRunner};
 use crate::adapter::{Adapter, AdapterError};
 use crate::journal;
-use crate::spec::fixtures::{Timeline, WaitingTimeline};
+use crate::spec::fixtures::Timeline;
 use crate::verdict::CaseError;
 
 /// Creates the node of a script, and lets `body` run the script's steps with it.
 pub fn run_script(
     adapter: &mut dyn Adapter,
     rule: &str,
-    script: &WaitingTimeline,
+    script: &Timeline,
     random_seed: u64,
     body: impl FnOnce(&mut TimelineRunner<'_>) -> Result<(), CaseError>,
 ) -> Result<(), CaseError> {
-    let Timeline { config, wall, peers, .. } = &script.timeline;
+    let Timeline { config, wall, peers, .. } = script;
     let mut config = config.clone();
     config.insert("randomSeed".to_owned(), json!(random_seed));
 

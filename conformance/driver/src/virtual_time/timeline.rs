@@ -16,7 +16,7 @@ use crate::checks::{Evidence, Expectation, expect};
 use crate::journal;
 use crate::oracle::Key;
 use crate::spec::fixtures::{
-    Arrival, Expect, LocalWrite, PeerSpec, TimelineStep, WaitingTimeline, one_peer,
+    Arrival, Expect, LocalWrite, PeerSpec, Timeline, TimelineStep, one_peer,
 };
 use crate::verdict::{CaseError, Direction, LoggedDatagram, push};
 
@@ -214,60 +214,54 @@ impl<'a> TimelineRunner<'a> {
     }
 
     /// The wall clock at the node's start, which is also the default `updated` of its peers.
-    #[doc(hidden)]
     pub fn created(&self) -> u64 {
         self.created
     }
 
     /// How late a timer may be (chapter 1).
-    #[doc(hidden)]
     pub fn tolerance(&self) -> u64 {
         self.tolerance
     }
 
     /// Runs the steps of a vector. Each wait postpones all later steps.
-    #[doc(hidden)]
-    pub fn run(&mut self, vector: &WaitingTimeline) -> Result<(), CaseError> {
+    pub fn run(&mut self, vector: &Timeline) -> Result<(), CaseError> {
         let mut delay = self.now.mono;
-        for (step, within) in vector.timeline.steps.iter().zip(&vector.waits) {
-            self.step_at(step.at + delay, step, *within)
-                .map_err(|error| self.explain(step, error))?;
+        for step in &vector.steps {
+            self.step_at(step.at + delay, step).map_err(|error| self.explain(step, error))?;
             delay = self.now.mono - step.at;
         }
         Ok(())
     }
 
     /// Runs the steps of a vector one right after the other, with ticks only while a step waits.
-    #[doc(hidden)]
-    pub fn run_at_once(&mut self, vector: &WaitingTimeline) -> Result<(), CaseError> {
-        let mut steps = vector.timeline.steps.iter().zip(&vector.waits);
-        steps.try_for_each(|(step, within)| {
-            self.step_now(step, *within).map_err(|error| self.explain(step, error))
-        })
+    pub fn run_at_once(&mut self, vector: &Timeline) -> Result<(), CaseError> {
+        vector
+            .steps
+            .iter()
+            .try_for_each(|step| self.step_now(step).map_err(|error| self.explain(step, error)))
     }
 
     /// Notes a check that has held after the steps of a vector, as in "expect that …".
-    #[doc(hidden)]
     pub fn note_check(&mut self, claim: String) {
         self.playback.further_checks.push(claim);
     }
 
     /// Runs one step of a script.
     pub fn step(&mut self, step: &TimelineStep) -> Result<(), CaseError> {
-        self.step_at(step.at, step, 0)
+        self.step_at(step.at, step)
     }
 
-    fn step_at(&mut self, at: u64, step: &TimelineStep, within: u64) -> Result<(), CaseError> {
+    fn step_at(&mut self, at: u64, step: &TimelineStep) -> Result<(), CaseError> {
         if step.paused {
             self.pause_until(at);
         } else {
             self.advance(at)?;
             self.tick(at)?;
         }
-        self.step_now(step, within)
+        self.step_now(step)
     }
 
-    fn step_now(&mut self, step: &TimelineStep, within: u64) -> Result<(), CaseError> {
+    fn step_now(&mut self, step: &TimelineStep) -> Result<(), CaseError> {
         self.outcome = None;
         self.refused = None;
         self.playback.steps.push(PlayedStep { at_ms: self.now.mono, ..PlayedStep::default() });
@@ -285,7 +279,7 @@ impl<'a> TimelineRunner<'a> {
         // A step can test another requirement than the rest of its script.
         let tested = step.requirement.as_ref().unwrap_or(&self.requirement).clone();
         let usual = std::mem::replace(&mut self.requirement, tested);
-        let result = self.check_within(within, expect);
+        let result = self.check_within(step.within, expect);
         self.requirement = usual;
         result
     }
@@ -313,13 +307,11 @@ impl<'a> TimelineRunner<'a> {
     }
 
     /// Checks the expectations now and after each tick, until they hold or `within` has passed.
-    #[doc(hidden)]
     pub fn check_within(&mut self, within: u64, expect: &Expect) -> Result<(), CaseError> {
         self.wait_for(within, |runner| runner.check(expect))
     }
 
     /// Ticks the node until an assertion holds. Returns its violation once `within` has passed.
-    #[doc(hidden)]
     pub fn wait_for<T>(
         &mut self,
         within: u64,
@@ -561,12 +553,13 @@ impl<'a> TimelineRunner<'a> {
 mod tests {
     use super::*;
     use crate::adapter::in_process::RustInProcess;
+    use crate::spec::fixtures::Kind;
 
     /// The peer falls silent at 1,000 ms, so it is SUSPECT from about 4,500 ms, and DEAD 2,500 ms later.
     fn run_after_silence(steps: &[Value]) -> Result<(), CaseError> {
         let last = json!({"from": "127.0.0.1:9001", "message": {"type": "GOSSIP"}});
         let steps = [&[json!({"at": 1_000, "silence": ["p1"], "receive": last})], steps].concat();
-        let vector = WaitingTimeline::try_from(json!({"wall": WALL, "steps": steps})).unwrap();
+        let vector = Timeline::read(json!({"wall": WALL, "steps": steps})).unwrap();
         let adapter = &mut RustInProcess::default();
         let peers = one_peer();
         run_timeline(adapter, "MGP1-LIV-008", &Map::new(), WALL, &peers, |runner| {

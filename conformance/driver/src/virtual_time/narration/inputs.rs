@@ -32,6 +32,7 @@ impl Narrator<'_> {
             stop,
             leave,
             requirement: _,
+            within: _,
             expect: _,
         } = &self.steps()[index];
 
@@ -110,13 +111,13 @@ impl Narrator<'_> {
 
     /// Returns the address of the peer that has this id as its [name](Self::name).
     fn address_of(&self, id: &str) -> Option<String> {
-        let peer = self.script.timeline.peers.iter().find(|peer| peer.id == id)?;
+        let peer = self.script.peers.iter().find(|peer| peer.id == id)?;
         Some(peer.address.to_string()).filter(|address| self.name(address) == id)
     }
 
     fn arrival(&self, arrival: &Arrival) -> String {
         let Arrival { from, message, datagram } = arrival;
-        let timeline = &self.script.timeline;
+        let timeline = self.script;
         let is_peer = timeline.peers.iter().any(|peer| peer.address == *from);
         let sender = self.name(&from.to_string());
         let stranger = if is_peer { "" } else { ", which is not a peer," };

@@ -22,7 +22,7 @@ pub use self::start::key_file;
 pub(super) use self::unscripted::{note_changes, note_peers};
 use super::{Claim, Miss, Playback, PlayedStep};
 use crate::notation::{self, Mark, Step, values};
-use crate::spec::fixtures::{TimelineStep, WaitingTimeline};
+use crate::spec::fixtures::{Timeline, TimelineStep};
 use crate::verdict::Violation;
 
 /// How the player reaches the node.
@@ -48,7 +48,7 @@ pub struct Process {
 pub struct Narrator<'a> {
     /// The requirement that the script tests, unless a step names another.
     pub rule: &'a str,
-    pub script: &'a WaitingTimeline,
+    pub script: &'a Timeline,
     pub medium: Medium,
 }
 
@@ -69,10 +69,10 @@ impl Narrator<'_> {
         let mut visits = Vec::new();
         let mut anchor = Moment::at(0);
         let mut anchor_ms = 0;
-        for (step, within) in self.steps().iter().zip(&self.script.waits) {
+        for step in self.steps() {
             let at = Moment { ms: step.at.saturating_sub(anchor_ms), ..anchor };
             let mut checked = at;
-            if *within > 0 {
+            if step.within > 0 {
                 anchor = anchor.end_of_next_wait();
                 anchor_ms = step.at;
                 checked = anchor;
@@ -153,9 +153,8 @@ impl Narrator<'_> {
 
             let (Some(expect), Some(checked)) = (&step.expect, visit.checked) else { continue };
             let claims = Claim::all(expect);
-            let within = self.script.waits[index];
-            if within > 0 {
-                rows.push(action(wait(within, checked)));
+            if step.within > 0 {
+                rows.push(action(wait(step.within, checked)));
             }
 
             if !claims.is_empty() {
@@ -175,7 +174,7 @@ impl Narrator<'_> {
     }
 
     fn steps(&self) -> &[TimelineStep] {
-        &self.script.timeline.steps
+        &self.script.steps
     }
 
     fn is_over_udp(&self) -> bool {
@@ -184,17 +183,17 @@ impl Narrator<'_> {
 
     /// Returns a value as JSON, with timestamps relative to T.
     fn json(&self, value: &Value) -> String {
-        values::json(value, Some(self.script.timeline.wall))
+        values::json(value, Some(self.script.wall))
     }
 
     fn node_id(&self) -> &str {
-        self.script.timeline.config.get("nodeId").and_then(Value::as_str).unwrap_or("iut")
+        self.script.config.get("nodeId").and_then(Value::as_str).unwrap_or("iut")
     }
 
     /// Returns the id of the peer at an address if that id names only this peer throughout the
     /// script, and otherwise the address.
     fn name(&self, address: &str) -> String {
-        let peers = &self.script.timeline.peers;
+        let peers = &self.script.peers;
         let Some(peer) = peers.iter().find(|peer| peer.address.to_string() == address) else {
             return address.to_owned();
         };

@@ -49,7 +49,7 @@ impl Narrator<'_> {
 
     fn introduction(&self) -> String {
         let id = values::string(self.node_id());
-        let t = self.script.timeline.wall;
+        let t = self.script.wall;
         let start = match &self.medium {
             Medium::Adapter { .. } => {
                 format!("the node {id} starts at {NODE}; its wall clock and `updated` are T = {t}")
@@ -73,7 +73,7 @@ impl Narrator<'_> {
         let of_steps = self.steps().iter().filter_map(|step| step.requirement.as_deref());
         let rules = of_steps.chain([self.rule]).filter_map(requirements::find);
         profiles.extend(rules.map(|rule| rule.profile.as_str()));
-        if self.script.timeline.config.contains_key("keys") {
+        if self.script.config.contains_key("keys") {
             profiles.push("sealed");
         }
         if let Medium::Udp { profiles: further, .. } = &self.medium {
@@ -87,7 +87,7 @@ impl Narrator<'_> {
     }
 
     fn settings(&self) -> String {
-        let config = &self.script.timeline.config;
+        let config = &self.script.config;
         let seeds = self.seeds();
         let mut settings = vec![match &seeds[..] {
             [] => "no seeds".to_owned(),
@@ -120,7 +120,7 @@ impl Narrator<'_> {
         let mut defaults = Vec::new();
         for parameter in parameters::all() {
             let is_named = sentence.contains(&format!("`{}`", parameter.name));
-            if is_named && !self.script.timeline.config.contains_key(parameter.name) {
+            if is_named && !self.script.config.contains_key(parameter.name) {
                 defaults.push(format!("{} is {}", parameter.name, parameter.default));
             }
         }
@@ -128,7 +128,7 @@ impl Narrator<'_> {
     }
 
     fn seeds(&self) -> Vec<String> {
-        let Timeline { config, peers, .. } = &self.script.timeline;
+        let Timeline { config, peers, .. } = self.script;
         match config.get("seeds").and_then(Value::as_array) {
             Some(seeds) => seeds.iter().filter_map(Value::as_str).map(str::to_owned).collect(),
             None => peers.iter().map(|peer| peer.address.to_string()).collect(),
@@ -145,7 +145,7 @@ impl Narrator<'_> {
 
     /// Says who the peers are, and what every peer does.
     pub(super) fn peers(&self) -> Vec<String> {
-        let peers = &self.script.timeline.peers;
+        let peers = &self.script.peers;
         if peers.is_empty() {
             return vec!["no address answers the node".to_owned()];
         }
@@ -160,7 +160,7 @@ impl Narrator<'_> {
 
     /// Says how some peers differ from the defaults.
     pub(super) fn exceptions(&self) -> Vec<String> {
-        let peers = &self.script.timeline.peers;
+        let peers = &self.script.peers;
         let usual = config(json!(one_peer()[0]));
         let differences = |peer: &PeerSpec| {
             let mut fields = config(json!(peer));
@@ -224,7 +224,7 @@ impl Narrator<'_> {
 
     /// Says what the messages of the script and the replies of the peers have in common.
     fn envelope(&self) -> Option<String> {
-        let Timeline { config, peers, steps, .. } = &self.script.timeline;
+        let Timeline { config, peers, steps, .. } = self.script;
         let has_message = |arrival: &Arrival| arrival.message.is_some();
         if peers.is_empty()
             && !steps.iter().filter_map(|step| step.receive.as_ref()).any(has_message)
@@ -265,7 +265,7 @@ impl Narrator<'_> {
         let names = |addresses: &[&SocketAddr]| {
             self.names(&Vec::from_iter(addresses.iter().map(ToString::to_string)))
         };
-        let peers = &self.script.timeline.peers;
+        let peers = &self.script.peers;
         let answers = |address: &&SocketAddr| {
             peers.iter().any(|peer| peer.address == **address && peer.answers)
         };

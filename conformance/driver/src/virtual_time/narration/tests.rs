@@ -5,15 +5,15 @@ use serde_json::{Value, json};
 use crate::adapter::in_process::RustInProcess;
 use crate::adapter::{Adapter, AdapterError};
 use crate::notation::values::UNKNOWN;
-use crate::spec::fixtures::WaitingTimeline;
+use crate::spec::fixtures::{Kind, Timeline};
 use crate::verdict::CaseError;
 use crate::virtual_time::{Medium, Narrator, WALL, run_script};
 
 const RULE: &str = "MGP1-LIV-009";
 const P1: &str = "127.0.0.1:9001";
 
-fn script(steps: &[Value]) -> WaitingTimeline {
-    WaitingTimeline::try_from(json!({"wall": WALL, "steps": steps})).unwrap()
+fn script(steps: &[Value]) -> Timeline {
+    Timeline::read(json!({"wall": WALL, "steps": steps})).unwrap()
 }
 
 fn plan(steps: &[Value]) -> Vec<String> {

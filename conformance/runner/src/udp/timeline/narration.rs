@@ -2,7 +2,7 @@
 
 use super::Script;
 use crate::journal;
-use crate::spec::fixtures::{Vector, WaitingTimeline};
+use crate::spec::fixtures::{Timeline, Vector};
 use crate::verdict::Violation;
 use crate::virtual_time::{Medium, Narrator, Playback, Process};
 
@@ -11,7 +11,7 @@ use crate::virtual_time::{Medium, Narrator, Playback, Process};
 pub(super) struct Narration {
     pub(super) rule: String,
     /// The timeline with the addresses and the timestamps of the attempt.
-    pub(super) script: WaitingTimeline,
+    pub(super) script: Timeline,
     pub(super) medium: Medium,
     pub(super) playback: Playback,
     /// The time of the first step in the case's log of datagrams, which includes the node's start.

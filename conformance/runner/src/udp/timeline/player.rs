@@ -28,7 +28,7 @@ use super::reading;
 use super::script::Script;
 use super::stage::{self, HANDLING, Stage};
 use super::{Layout, Link, Play, PlayOptions};
-use crate::spec::fixtures::{Expect, PeerSpec, WaitingTimeline, one_peer};
+use crate::spec::fixtures::{Expect, PeerSpec, Timeline, one_peer};
 use crate::verdict::CaseError;
 use crate::virtual_time::{Claim, FirstProbes, Playback, Process, SentDatagram, TimelinePeers};
 
@@ -73,12 +73,12 @@ fn play_from_first_datagram(
     let updated = first.message["updated"].as_u64().unwrap_or_default();
     let origin = first.message["timestamp"].as_u64().unwrap_or_default();
     let mut vector = script.at_time(updated, origin).parse()?;
-    vector.timeline.wall = updated;
+    vector.wall = updated;
     let first_step_at = origin + options.clock_lag;
     let log_offset = link.log_start().map_or(0, |start| first_step_at.saturating_sub(start));
 
     // A runtime such as the JVM is slow at first, which is harmless long before the first step.
-    let first_step = vector.timeline.steps.first().map_or(0, |step| step.at);
+    let first_step = vector.steps.first().map_or(0, |step| step.at);
     let warm_up = if first_step >= 2 * WARM_UP && !layout.depends_on_start { WARM_UP } else { 0 };
     let mut clock = Clock::new(origin, warm_up);
     if layout.depends_on_start {
@@ -90,7 +90,7 @@ fn play_from_first_datagram(
         address,
         ..one_peer().remove(0)
     });
-    let peers = Vec::from_iter(vector.timeline.peers.iter().cloned().chain(observer));
+    let peers = Vec::from_iter(vector.peers.iter().cloned().chain(observer));
     let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock, options);
     stage.receive(SentDatagram { at: 0, ..first });
 
@@ -183,7 +183,7 @@ impl From<CaseError> for Halt {
 /// One attempt at a timeline. Times are milliseconds since the first step.
 struct Player<'a> {
     stage: Stage<'a>,
-    vector: &'a WaitingTimeline,
+    vector: &'a Timeline,
     requirement: &'a str,
     /// Returns whether the node claims the profile of a requirement.
     applies: &'a dyn Fn(&str) -> bool,
@@ -220,7 +220,7 @@ impl Player<'_> {
     fn run(&mut self, warm_up: u64, is_patient: bool) -> Result<(), Halt> {
         self.prepare(warm_up, is_patient)?;
 
-        for index in 0..self.vector.waits.len() {
+        for index in 0..self.vector.steps.len() {
             if self.stage.clock().is_late() {
                 return self.play_untimed(index);
             }
@@ -269,14 +269,14 @@ impl Player<'_> {
     }
 
     fn requirement_of(&self, step: usize) -> &str {
-        self.vector.timeline.steps[step].requirement.as_deref().unwrap_or(self.requirement)
+        self.vector.steps[step].requirement.as_deref().unwrap_or(self.requirement)
     }
 
     /// Plays one step, and checks all of its expectations except for its window.
     fn play_step(&mut self, index: usize) -> Result<(), CaseError> {
         let vector = self.vector;
-        let step = &vector.timeline.steps[index];
-        let within = vector.waits[index];
+        let step = &vector.steps[index];
+        let within = step.within;
         let at = step.at + self.postponed;
 
         self.confirmed = 0;
@@ -303,7 +303,7 @@ impl Player<'_> {
         if index >= self.first_checked_step && !(self.applies)(self.requirement_of(index)) {
             self.confirm_precondition(expect)?;
         }
-        if index + 1 == vector.waits.len() {
+        if index + 1 == vector.steps.len() {
             self.watch_dead_members(expect);
         } else if !is_wholly_visible(expect, self.stage.layout.has_legacy_members) {
             // The later steps count from an event that may be still to come, such as the removal

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::Plain;
-use crate::spec::fixtures::{self, Kind, LocalWrite, Timeline, Vector, WaitingTimeline};
+use crate::spec::fixtures::{self, Kind, LocalWrite, Timeline, Vector};
 use crate::verdict::CaseError;
 
 /// The node's address in every timeline.
@@ -73,9 +73,8 @@ impl Kind for Script {
 }
 
 impl Script {
-    pub(super) fn parse(&self) -> Result<WaitingTimeline, CaseError> {
-        WaitingTimeline::try_from(self.json.clone())
-            .map_err(|why| CaseError::Invalid(why.to_string()))
+    pub(super) fn parse(&self) -> Result<Timeline, CaseError> {
+        Timeline::read(self.json.clone()).map_err(|why| CaseError::Invalid(why.to_string()))
     }
 
     pub(super) fn steps(&self) -> impl Iterator<Item = &Value> {

@@ -202,7 +202,7 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
         "nodeId": "iut", "host": "127.0.0.1", "port": 9000,
         "randomSeed": seed, "seeds": settings.seeds,
     });
-    config.as_object_mut().unwrap().extend(script.parse().unwrap().timeline.config);
+    config.as_object_mut().unwrap().extend(script.parse().unwrap().config);
 
     // A process takes a while from reading its clock to sending, and the suite to notice the process.
     let start_time = max_delay * 20 * (seed % 4);

@@ -10,7 +10,7 @@ use crate::cases::{Case, Needs};
 use crate::implementation::Adapter;
 use crate::notation::{self, Mark, values};
 use crate::oracle::MAX_INTEGER;
-use crate::spec::fixtures::{Digest, Expect, Merge, Timeline, Vector, WaitingTimeline, one_peer};
+use crate::spec::fixtures::{Digest, Expect, Kind, Merge, Timeline, Vector, one_peer};
 use crate::spec::parameters;
 use crate::verdict::CaseError;
 use crate::virtual_time::{Medium, Narrator, run_script};
@@ -28,7 +28,7 @@ pub(crate) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
             check_merge(rule, vector, seed, adapter)
         }));
     }
-    for vector in vectors::<WaitingTimeline>() {
+    for vector in vectors::<Timeline>() {
         cases.push(timeline_case(vector, seed, repetitions));
     }
     for vector in vectors::<Digest>() {
@@ -38,10 +38,10 @@ pub(crate) fn cases(seed: Seed, repetitions: usize) -> Vec<Case> {
     cases
 }
 
-fn timeline_case(vector: Vector<WaitingTimeline>, seed: Seed, repetitions: usize) -> Case {
+fn timeline_case(vector: Vector<Timeline>, seed: Seed, repetitions: usize) -> Case {
     let to_check = checked_by_steps(&vector);
-    let is_conditional = needs_optional_feature(&vector.data.timeline);
-    let has_keys = vector.data.timeline.config.contains_key("keys");
+    let is_conditional = needs_optional_feature(&vector.data);
+    let has_keys = vector.data.config.contains_key("keys");
     let profiles = if has_keys { vec!["sealed"] } else { Vec::new() };
 
     let case =
@@ -69,7 +69,7 @@ fn check_merge(
 }
 
 /// Returns the steps of a merge vector, with its messages in this order.
-fn merge_script(vector: &Merge, order: &[usize]) -> WaitingTimeline {
+fn merge_script(vector: &Merge, order: &[usize]) -> Timeline {
     let interval = vector.config.get("gossipInterval").and_then(Value::as_u64);
     // A node may apply the limits of its store in its next tick.
     let tick = interval.unwrap_or_else(|| parameters::default("gossipInterval")).div_ceil(4);
@@ -79,7 +79,7 @@ fn merge_script(vector: &Merge, order: &[usize]) -> WaitingTimeline {
     steps.extend_from_within(..);
 
     let mut script = script_of(&vector.config, vector.wall, &steps);
-    for step in script.timeline.steps.iter_mut().filter(|step| step.receive.is_none()) {
+    for step in script.steps.iter_mut().filter(|step| step.receive.is_none()) {
         step.expect = Some(vector.expect.clone());
     }
     script
@@ -91,12 +91,12 @@ fn gossip(entries: &Value) -> Value {
     json!({"at": 0, "receive": {"from": one_peer()[0].address, "message": message}})
 }
 
-fn script_of(config: &Map<String, Value>, wall: u64, steps: &[Value]) -> WaitingTimeline {
+fn script_of(config: &Map<String, Value>, wall: u64, steps: &[Value]) -> Timeline {
     let timeline = json!({"config": config, "wall": wall, "steps": steps});
-    WaitingTimeline::try_from(timeline).expect("the steps have the form of a timeline")
+    Timeline::read(timeline).expect("the steps have the form of a timeline")
 }
 
-fn plan(rule: &str, script: &WaitingTimeline) -> Vec<String> {
+fn plan(rule: &str, script: &Timeline) -> Vec<String> {
     Narrator { rule, script, medium: Medium::Adapter { random_seed: None } }.plan()
 }
 
@@ -128,7 +128,7 @@ fn orders(count: usize, seed: Seed) -> Vec<Vec<usize>> {
 /// Runs a timeline with several random seeds, the last of which is the largest valid seed.
 fn check_timeline(
     rule: &str,
-    vector: &WaitingTimeline,
+    vector: &Timeline,
     seed: Seed,
     repetitions: usize,
     adapter: &mut dyn Adapter,
@@ -141,8 +141,8 @@ fn check_timeline(
 }
 
 /// Returns the requirement of each step of a timeline that expects something.
-fn checked_by_steps(vector: &Vector<WaitingTimeline>) -> Vec<String> {
-    let steps = vector.data.timeline.steps.iter();
+fn checked_by_steps(vector: &Vector<Timeline>) -> Vec<String> {
+    let steps = vector.data.steps.iter();
     steps
         .filter(|step| step.expect.as_ref().is_some_and(|expect| *expect != Expect::default()))
         .map(|step| step.requirement.as_ref().unwrap_or(&vector.requirements[0]).clone())
@@ -180,7 +180,7 @@ fn check_digests(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Resu
 }
 
 /// Returns the steps that fill the store. One entry at a time always fits into a datagram.
-fn digest_script(vector: &Digest) -> WaitingTimeline {
+fn digest_script(vector: &Digest) -> Timeline {
     let steps = vector.local_data.iter().map(|(key, entry)| gossip(&json!({key: entry})));
     script_of(&vector.config, vector.wall, &Vec::from_iter(steps))
 }

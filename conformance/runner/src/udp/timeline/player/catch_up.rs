@@ -12,7 +12,7 @@ const CATCH_UP_TIMEOUT: u64 = 5_000;
 impl Player<'_> {
     /// Plays what is left of the untimed steps at the node's own pace.
     pub(super) fn play_untimed(&mut self, first: usize) -> Result<(), Halt> {
-        for (index, step) in self.vector.timeline.steps.iter().enumerate().skip(first) {
+        for (index, step) in self.vector.steps.iter().enumerate().skip(first) {
             // An input can end the untimed steps early.
             if index >= self.untimed_steps {
                 break;
@@ -29,7 +29,7 @@ impl Player<'_> {
 
     /// Checks the entries of this step without its deadline, so that being slow hides no wrong entry.
     pub(super) fn check_entries_once_caught_up(&mut self) -> Result<(), Halt> {
-        let expect = self.vector.timeline.steps[self.step].expect.iter();
+        let expect = self.vector.steps[self.step].expect.iter();
         let mut entries = Vec::from_iter(expect.flat_map(reading::expectations));
         entries.retain(|(subject, _)| matches!(subject, Subject::StoredEntry(_)));
         let is_checked = (self.first_checked_step..self.untimed_steps).contains(&self.step);

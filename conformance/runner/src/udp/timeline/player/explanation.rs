@@ -54,7 +54,7 @@ impl<'a> Player<'a> {
     }
 
     pub(super) fn claims(&self, step: usize) -> Vec<Claim<'a>> {
-        self.vector.timeline.steps[step].expect.as_ref().map(Claim::all).unwrap_or_default()
+        self.vector.steps[step].expect.as_ref().map(Claim::all).unwrap_or_default()
     }
 
     /// Completes the playback once the attempt is over.
@@ -89,7 +89,7 @@ impl<'a> Player<'a> {
         };
         violation.actual = format!("{when}: {}", violation.actual);
 
-        let steps = &self.vector.timeline.steps[..=self.step];
+        let steps = &self.vector.steps[..=self.step];
         let count = steps.iter().filter(|step| step.receive.is_some()).count();
         let inputs = &self.stage.evidence[..count.min(self.stage.evidence.len())];
         self.playback.left_out = add_triggers(&mut violation.evidence, inputs);

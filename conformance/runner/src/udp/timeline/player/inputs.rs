@@ -130,7 +130,7 @@ impl Player<'_> {
             let arrival = step.receive.as_ref().filter(|arrival| is_greeting(arrival))?;
             self.stage.peers.get(arrival.from).map(|peer| peer.address)
         };
-        let steps = &self.vector.timeline.steps;
+        let steps = &self.vector.steps;
         let pair = index.checked_sub(1).and_then(|previous| steps.get(previous..=index));
         let Some([first, second]) = pair else { return false };
 

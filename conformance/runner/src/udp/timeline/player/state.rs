@@ -22,7 +22,7 @@ type Pending = Vec<(Subject, Value)>;
 impl Player<'_> {
     /// Waits for the writes of the node's command line. Skips the timeline if the node delays them.
     pub(super) fn check_writes(&mut self) -> Result<(), CaseError> {
-        let mut writes = self.vector.timeline.steps.iter().filter_map(|step| step.set.as_ref());
+        let mut writes = self.vector.steps.iter().filter_map(|step| step.set.as_ref());
         let Some(last) = writes.next_back() else { return Ok(()) };
         let stored = [(Subject::StoredEntry(last.key.clone()), json!({}))];
 
@@ -44,9 +44,8 @@ impl Player<'_> {
     /// Reads the state shortly before a step that is about a timer, because the state may be as
     /// expected only until just before the step's time `at`.
     pub(super) fn look_ahead(&mut self, pending: &mut Pending, at: u64) -> Result<(), CaseError> {
-        let step = &self.vector.timeline.steps[self.step];
-        let within = self.vector.waits[self.step];
-        let is_about_timer = step.receive.is_none() && within == 0 && !step.paused;
+        let step = &self.vector.steps[self.step];
+        let is_about_timer = step.receive.is_none() && step.within == 0 && !step.paused;
         let has_time = at > self.last_input.max(self.stage.clock().planned()) + SLACK;
 
         if is_about_timer && has_time && !pending.is_empty() {
@@ -69,7 +68,7 @@ impl Player<'_> {
         let has_sign = is_visible(&Expect { not_sent: Vec::new(), ..expect.clone() });
 
         // A slow reply must not be taken for a reply to the next input.
-        let step = &self.vector.timeline.steps[self.step];
+        let step = &self.vector.steps[self.step];
         let reply_time = if step.receive.is_some() || step.leave { self.slack_after() } else { 0 };
 
         let mut time = at;
@@ -135,7 +134,7 @@ impl Player<'_> {
 
     /// Returns what a reading may do to the node without disturbing the rest of the timeline.
     fn intrusion(&self) -> Intrusion {
-        let steps = &self.vector.timeline.steps;
+        let steps = &self.vector.steps;
         let step = &steps[self.step];
         let counts_datagrams = step.expect.as_ref().is_some_and(|expect| !expect.sent.is_empty());
         if counts_datagrams && self.stage.clock().planned() < step.at + self.postponed {
