@@ -136,13 +136,22 @@ def wait_for_cluster(engine: Engine, key: str) -> None:
         engine.wait_until(f"{service} has the keys below {key}", " && ".join(reads))
 
 
+def copy_compose_file_and_create_key(engine: Engine) -> None:
+    """Runs the first commands of the file's comment, in a copy that keeps the key out of the checkout."""
+    text = (ROOT / "deploy/compose.yaml").read_text("utf-8")
+    (engine.directory / "deploy").mkdir()
+    (engine.directory / "deploy/compose.yaml").write_text(text)
+    engine.shell("\n".join(re.findall(r"^#   (?:sudo )?(.*deploy/keys.*)", text, re.MULTILINE)))
+
+
 def compose_survives_a_restart_and_a_crash(engine: Engine, context: Path) -> None:
     engine.build(IMAGE, context)
     engine.serve_docker_clients()
     os.environ["MUMBAI_GOSSIP_HTTP_TOKEN"] = engine.shell("mumbai-gossip token")
     (engine.directory / "second.json").write_text(json.dumps(SECOND_NETWORK))
     program = "docker-compose" if shutil.which("docker-compose") else "docker compose"
-    compose = f"{program} -f {ROOT / 'deploy/compose.yaml'} -f second.json"
+    copy_compose_file_and_create_key(engine)
+    compose = f"{program} -f deploy/compose.yaml -f second.json"
     engine.shell(f"{compose} up --no-build --detach")
     wait_for_cluster(engine, "started")
     assert engine.shell("mumbai-gossip members --http localhost:7100").count("node-") == 3
@@ -160,10 +169,13 @@ def compose_survives_a_restart_and_a_crash(engine: Engine, context: Path) -> Non
     wait_until("the engine restarts the node", lambda: process() not in (crashed, "0"), PATIENCE)
     wait_for_cluster(engine, "recovered")
     for service in SERVICES:
-        assert "several addresses" not in engine.shell(f"podman logs {container(service)}")
+        log = engine.shell(f"podman logs {container(service)}")
+        assert "gossip is encrypted" in log
+        assert "several addresses" not in log
 
 
 def test_compose_on_two_networks_survives_a_restart_and_a_crash(deployment: Path) -> None:
+    require("openssl")
     if not shutil.which("docker-compose"):
         require("docker")
         if os.system("docker compose version >/dev/null 2>&1"):

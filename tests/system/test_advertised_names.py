@@ -14,6 +14,7 @@ HOSTS = """
 10.1.0.2 one
 fd00::2 one
 """
+COMMON_FLAGS = ("--id=a", "--allow-unencrypted")
 WARNING = "`two` has several addresses"
 
 
@@ -25,7 +26,8 @@ def check_names(node, directory):
         run("mount", "--bind", directory / name, f"/etc/{name}")
 
     def warnings(*flags):
-        return [line for line in run(*node, "validate", "--id=a", *flags).stderr.splitlines() if "several" in line]
+        log = run(*node, "validate", *COMMON_FLAGS, *flags).stderr
+        return [line for line in log.splitlines() if "several" in line]
 
     for flags in (["--host=0.0.0.0", "--advertise=two"], ["--advertise=two:9100"], ["--host=two"]):
         [warning] = warnings(*flags)
@@ -36,7 +38,7 @@ def check_names(node, directory):
 
     log = directory / "log"
     with log.open("w") as file:
-        subprocess.Popen([*node, "run", "--id=a", "--host=0.0.0.0", "--advertise=two"], stderr=file)
+        subprocess.Popen([*node, "run", *COMMON_FLAGS, "--host=0.0.0.0", "--advertise=two"], stderr=file)
     wait_until("the running node warns", lambda: WARNING in log.read_text())
 
 

@@ -70,6 +70,7 @@ class Cluster:
 
     def start(self, name: str, host: Host, language: str, *options: str) -> None:
         command = [*self._programs[language], "run", "--id", name, "--port", "9100", "--log", "debug"]
+        command.append("--allow-unencrypted")
         with self._log(name).open("wb") as log:
             self._nodes[name] = subprocess.Popen(
                 ["ip", "netns", "exec", host.space, *command, "--set", f"from/{name}=1", *options],

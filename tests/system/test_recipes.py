@@ -116,7 +116,10 @@ def test_gunicorn_workers_with_a_node_stop_without_failing_a_request(
     site: Site, worker: str, how: signal.Signals
 ) -> None:
     require("gunicorn")
-    site.start_agent(0)
+    key_file = site.directory / "cluster.key"
+    key_file.touch(0o600)
+    key_file.write_bytes(subprocess.check_output([site.node, "keygen"]))
+    site.start_agent(0, f"--key-file={key_file}")
     section = (ROOT / "docs/service-recipes.md").read_text().split("\n## A node in each worker\n")[1]
     address, seed = f"127.0.0.1:{free_port()}", f'"127.0.0.1", {site.agents[0][0]}'
     used = {"0.0.0.0": "192.0.2.10", "192.0.2.10:8000": address, "192.0.2.10": "127.0.0.1", "--threads 8": worker}

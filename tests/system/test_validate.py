@@ -27,6 +27,7 @@ def state(**entries):
 
 
 KEY = "0" * 64
+SEED = "--seed=127.0.0.1:9100"
 # Each case has a shell command that prepares the files, further flags, and whether the node starts.
 UNWRITABLE = {
     "unwritable parent": ("mkdir -m 555 p", ["--state-dir=p/new/s"], False),
@@ -35,7 +36,7 @@ UNWRITABLE = {
     "unwritable directory with a lock": ("mkdir s; touch s/lock; chmod 555 s", [], False),
     "unwritable lock": ("mkdir s; touch s/lock; chmod 444 s/lock", [], False),
     "read-only file system": ("mkdir s; mount -t tmpfs -o ro none s", [], False),
-    "unwritable damaged state": ("mkdir s; echo { > s/state.json; chmod 555 s", [], False),
+    "unwritable damaged state": ("mkdir s; echo { > s/state.json; chmod 555 s", [SEED], False),
     "unwritable invalid entry": (f"{state(k=5)}; chmod 555 s", [], False),
     "unwritable state": (f"{state(k=ENTRY)}; chmod 555 s", [], True),
 }
@@ -47,7 +48,9 @@ CASES = {
     "below a file": ("touch p", ["--state-dir=p/s"], False),
     "unreadable state": (f"{state()}; chmod 0 s/state.json", [], False),
     "no room in the store": (state(k=ENTRY), ["--max-entries=1", "--set=new=1"], False),
-    "damaged state": ("mkdir s; echo { > s/state.json", [], True),
+    "damaged state": ("mkdir s; echo { > s/state.json", [], False),
+    "damaged state with a seed": ("mkdir s; echo { > s/state.json", [SEED], True),
+    "no key beyond loopback": ("true", ["--host=0.0.0.0", "--advertise=127.0.0.1"], False),
     "invalid entry": (state(k=5), [], True),
     "long downtime": (f"{state(k=ENTRY)}; touch -d '3 days ago' s/lock", [], True),
     "unexpanded directory": ("true", ["--state-dir=$HOME/s"], True),
