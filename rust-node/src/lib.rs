@@ -66,7 +66,7 @@
 //! # let node = Node::start(Config::new("router", "127.0.0.1:0".parse()?)).await?;
 //! let mut changes = node.watch_keys("worker/");
 //! let mut workers = node.entries("worker/").await?;
-//! # node.set("worker/1", 8001.into()).await?;
+//! # node.try_set("worker/1", 8001.into()).await?;
 //! # node.stop().await;
 //! while let Some(change) = changes.next().await {
 //!     match change {

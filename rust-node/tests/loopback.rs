@@ -40,7 +40,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
 async fn a_node_that_stops_before_it_has_joined_sends_its_entries_first() {
     let a = Node::start(config("a", &[])).await.unwrap();
     let b = Node::start(config("b", &[a.local_addr()])).await.unwrap();
-    b.set("early", json!(1)).await.unwrap();
+    b.try_set("early", json!(1)).await.unwrap();
     b.stop().await;
     until("the entry arrives", async || a.get("early").await.unwrap().is_some()).await;
 }
@@ -55,7 +55,7 @@ async fn a_node_that_ends_after_many_writes_sends_them_all_first() {
         until("b has joined", async || state(&b, a_address).await == Some(State::Alive)).await;
 
         for number in 0..1_000 {
-            b.set(format!("{is_dropped}/{number}"), json!(number)).await.unwrap();
+            b.try_set(format!("{is_dropped}/{number}"), json!(number)).await.unwrap();
         }
         if is_dropped {
             drop(b);
@@ -84,8 +84,8 @@ async fn three_nodes_join_share_entries_and_leave() {
 
     let mut changes = c.watch_keys("lo");
     let value = json!({"x": 0.5, "name": "é\u{1F600}"});
-    a.set("load", value.clone()).await.unwrap();
-    b.register("service", json!(1)).await.unwrap();
+    a.try_set("load", value.clone()).await.unwrap();
+    b.try_register("service", json!(1)).await.unwrap();
     until("the value arrives", async || c.get("load").await.unwrap().as_ref() == Some(&value))
         .await;
     until("the registration arrives", async || c.get("service").await.unwrap().is_some()).await;
@@ -99,8 +99,8 @@ async fn three_nodes_join_share_entries_and_leave() {
 
     let refused = Err(NodeError::Refused(Reason::EntryUnknown));
     assert_eq!(b.delete("load").await, refused);
-    b.set("exact", json!(10_u64.pow(18))).await.unwrap();
-    let refused = b.set("id", json!([1_234_567_890_123_456_789_u64])).await.unwrap_err();
+    b.try_set("exact", json!(10_u64.pow(18))).await.unwrap();
+    let refused = b.try_set("id", json!([1_234_567_890_123_456_789_u64])).await.unwrap_err();
     assert!(refused.to_string().ends_with("write it as a string"), "{refused}");
 
     let b_address = b.local_addr();
@@ -193,10 +193,10 @@ async fn subscribers_see_what_readers_see() {
         |before, after| Some(Ok(MemberChange { id: "b".to_owned(), address, before, after }));
     assert_eq!(members.next().await, member(None, Some(State::Alive)));
 
-    a.set("other", json!(1)).await.unwrap();
-    a.set("service/a", json!(1)).await.unwrap();
-    a.set("service/a", json!(1)).await.unwrap();
-    a.set("service/a", json!(2)).await.unwrap();
+    a.try_set("other", json!(1)).await.unwrap();
+    a.try_set("service/a", json!(1)).await.unwrap();
+    a.try_set("service/a", json!(1)).await.unwrap();
+    a.try_set("service/a", json!(2)).await.unwrap();
 
     let change = |key: &str, before: Option<i32>, after: Option<i32>| {
         let value = |number: Option<i32>| number.map(|number| json!(number));
@@ -205,7 +205,7 @@ async fn subscribers_see_what_readers_see() {
     assert_eq!(keys.next().await, change("service/a", None, Some(1)));
     assert_eq!(keys.next().await, change("service/a", Some(1), Some(2)), "not one without effect");
 
-    b.register("service/b", json!(3)).await.unwrap();
+    b.try_register("service/b", json!(3)).await.unwrap();
     assert_eq!(keys.next().await, change("service/b", None, Some(3)));
     let entries = a.entries("service/").await.unwrap();
     assert_eq!(json!(entries), json!({"service/a": 2, "service/b": 3}));
@@ -229,7 +229,7 @@ async fn subscribers_see_what_readers_see() {
 async fn busy_readers_do_not_keep_a_node_from_its_members() {
     let node = Arc::new(Node::start(config("a", &[])).await.unwrap());
     for key in 0..5_000 {
-        node.set(key.to_string(), json!(key)).await.unwrap();
+        node.try_set(key.to_string(), json!(key)).await.unwrap();
     }
 
     // These tasks request the status faster than the node builds it, so calls are always queued.

@@ -88,7 +88,7 @@ async fn main() {
 
     seed.kill().await;
     node.try_set("some/key", 1.into()).await.unwrap();
-    node.stop_timeout(std::time::Duration::ZERO).await;
+    assert!(!node.stop_confirmed(std::time::Duration::ZERO).await);
 }
 """
 

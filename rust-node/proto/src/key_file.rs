@@ -1,5 +1,5 @@
 //! Reads the file with the keys of a node (chapter 15). This is the crate's only I/O. It is here
-//! because `Keyring::from_file` is a released name, and only the crate of a type can give it methods.
+//! because only the crate of `Keyring` can give it the method `from_file`.
 
 extern crate std;
 

@@ -87,7 +87,7 @@ impl NodeBuilder {
 
     /// Keeps the previous run's registrations for `lease` after this node starts, so that external
     /// services have time to renew them. This run's registrations outlive the node by at least as
-    /// long. Set it on a node that uses [`Node::register_leased`].
+    /// long. Set it on a node that uses [`Node::try_register_leased`].
     pub fn lease(mut self, lease: Duration) -> Self {
         self.lease = lease;
         self

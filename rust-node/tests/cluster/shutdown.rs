@@ -788,10 +788,12 @@ fn a_fast_stop_repeats_its_entries_at_the_slow_pace() {
     net.call(host(0), |machine, now| machine.stop(now, Duration::from_millis(1_400)));
     net.run(1_000);
 
-    // The backlog is the time that the queue takes at the slow pace.
-    let before = net.machine(host(0)).broadcast_backlog();
+    // Each entry takes a datagram of 500 to 1,000 bytes. In 100 ms, the slow pace sends 40 of them,
+    // and the fast pace 160.
+    let before = net.bytes;
     net.run(100);
-    assert_eq!(before - net.machine(host(0)).broadcast_backlog(), Duration::from_millis(100));
+    let sent = net.bytes - before;
+    assert!((40 * 500..40 * 1_000).contains(&sent), "{sent} bytes");
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn park(future: std::pin::Pin<&mut impl Future>, on_wake: impl Fn() + Send + Syn
 #[tokio::test]
 async fn a_panic_in_a_condition_reaches_only_its_caller() {
     let node = Arc::new(start().await);
-    node.set("k", json!(1)).await.unwrap();
+    node.try_set("k", json!(1)).await.unwrap();
 
     let shared = Arc::clone(&node);
     let caller = tokio::spawn(async move { shared.delete_if("k", |_| panic!("a bug")).await });
@@ -44,7 +44,7 @@ async fn a_subscriber_whose_waker_panics_affects_no_other_subscriber() {
     let mut healthy = node.watch_keys("");
 
     park(pin!(broken.next()), || panic!("a bug"));
-    node.set("k", json!(1)).await.unwrap();
+    node.try_set("k", json!(1)).await.unwrap();
     assert_eq!(soon(healthy.next()).await.unwrap().unwrap().key, "k");
     assert_eq!(soon(broken.next()).await.unwrap().unwrap().key, "k");
 
@@ -56,7 +56,7 @@ async fn a_subscriber_whose_waker_panics_affects_no_other_subscriber() {
 #[tokio::test]
 async fn a_caller_whose_waker_panics_does_not_stop_the_node() {
     let node = start().await;
-    let mut write = pin!(node.set("k", json!(1)));
+    let mut write = pin!(node.try_set("k", json!(1)));
     park(write.as_mut(), || panic!("a bug"));
     assert_eq!(soon(node.get("k")).await, Ok(Some(json!(1))));
 }
@@ -72,7 +72,7 @@ fn a_waker_can_subscribe() {
             let mut changes = node.watch_keys("");
             let shared = Arc::clone(&node);
             park(pin!(changes.next()), move || drop(shared.watch_members()));
-            node.set("k", json!(1)).await.unwrap();
+            node.try_set("k", json!(1)).await.unwrap();
             done.send(node.get("k").await).unwrap();
         });
     });

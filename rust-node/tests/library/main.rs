@@ -31,7 +31,7 @@ async fn start_with_silent_seed() -> (Node, UdpSocket) {
     let mut config = Config::new("a", "127.0.0.1:0".parse().unwrap());
     config.seeds.push(seed.local_addr().unwrap());
     let node = Node::start(config).await.unwrap();
-    node.set("unsent", json!(1)).await.unwrap();
+    node.try_set("unsent", json!(1)).await.unwrap();
     (node, seed)
 }
 

@@ -51,7 +51,7 @@ fn a_relative_state_directory_does_not_follow_the_working_directory() {
         let node = builder.start().await.unwrap();
 
         env::set_current_dir("..").unwrap();
-        node.set("written-late", json!(1)).await.unwrap();
+        node.try_set("written-late", json!(1)).await.unwrap();
         soon(node.stop()).await;
         assert!(fs::read_to_string("state/state.json").unwrap().contains("written-late"));
     });
@@ -132,8 +132,8 @@ fn a_write_after_stop_fails_and_the_first_one_is_logged() {
         let node = start().await;
         soon(node.stop()).await;
 
-        assert_eq!(node.set("k", json!(1)).await, Err(NodeError::Stopped));
-        assert_eq!(node.register("k", json!(1)).await, Err(NodeError::Stopped));
+        assert_eq!(node.try_set("k", json!(1)).await.unwrap_err().kind, NodeError::Stopped);
+        assert_eq!(node.try_register("k", json!(1)).await.unwrap_err().kind, NodeError::Stopped);
         assert_eq!(node.delete("k").await, Err(NodeError::Stopped));
         assert_eq!(log().matches("because the node has stopped").count(), 1, "{}", log());
     });
@@ -144,7 +144,7 @@ fn a_stop_that_gives_up_warns_of_lost_writes() {
     in_own_process(async || {
         capture_log();
         let (node, _seed) = start_with_silent_seed().await;
-        soon(node.stop_timeout(Duration::ZERO)).await;
+        assert!(!soon(node.stop_confirmed(Duration::ZERO)).await);
         assert!(log().contains("recent writes may be lost"), "{}", log());
     });
 }

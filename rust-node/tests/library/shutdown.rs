@@ -14,14 +14,14 @@ async fn a_write_during_stop_is_either_handed_off_or_refused() {
     let node = Node::builder(config("b")).seed(peer.local_addr().to_string());
     let node = node.start().await.unwrap();
     soon(node.loaded()).await.unwrap();
-    node.set("before", json!(1)).await.unwrap();
+    node.try_set("before", json!(1)).await.unwrap();
 
     let write = async {
         let mut accepted = Vec::new();
         for key in (0..50).map(|number| format!("during/{number:02}")) {
-            match node.set(&key, json!(1)).await {
+            match node.try_set(&key, json!(1)).await {
                 Ok(()) => accepted.push(key),
-                Err(error) => assert_eq!(error, NodeError::Stopped),
+                Err(error) => assert_eq!(error.kind, NodeError::Stopped),
             }
         }
         accepted
@@ -39,7 +39,7 @@ async fn a_registration_during_stop_ends_like_the_earlier_ones() {
     let (node, _seed) = start_with_silent_seed().await;
     let register = async {
         node.get("unsent").await.unwrap();
-        node.register("service", json!(1)).await.unwrap();
+        node.try_register("service", json!(1)).await.unwrap();
         node.get("service").await
     };
     tokio::select! {
@@ -68,7 +68,7 @@ async fn extreme_durations_saturate() {
     parameters.clock_warning = max;
 
     let node = Node::builder(config).lease(Duration::MAX).start().await.unwrap();
-    node.register_leased("k", json!(1), Duration::MAX).await.unwrap();
+    node.try_register_leased("k", json!(1), Duration::MAX).await.unwrap();
     assert_eq!(node.get("k").await, Ok(Some(json!(1))));
     soon(node.stop()).await;
 }
@@ -76,10 +76,10 @@ async fn extreme_durations_saturate() {
 #[tokio::test]
 async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
     let (node, _seed) = start_with_silent_seed().await;
-    let mut patient = pin!(node.stop_timeout(Duration::MAX));
+    let mut patient = pin!(node.stop());
 
     let calls = async {
-        node.set("k", json!(1)).await.unwrap();
+        node.try_set("k", json!(1)).await.unwrap();
         assert_eq!(node.get("k").await, Ok(Some(json!(1))));
     };
     tokio::select! {
@@ -89,8 +89,8 @@ async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
     }
 
     // The node leaves as soon as it sees the new deadline, so it never gets to the read.
-    let impatient = node.stop_timeout(Duration::ZERO);
-    let ((), read) = soon(async { tokio::join!(biased; impatient, node.get("k")) }).await;
+    let impatient = node.stop_confirmed(Duration::ZERO);
+    let (_, read) = soon(async { tokio::join!(biased; impatient, node.get("k")) }).await;
     assert_eq!(read, Err(NodeError::Stopped));
 
     soon(patient).await;
@@ -106,8 +106,8 @@ async fn a_stop_without_waiting_still_saves_the_state_and_tells_the_peers() {
     soon(node.loaded()).await.unwrap();
     until(async || peer.statistics().await.unwrap().alive == 1).await;
 
-    node.set("k", json!(1)).await.unwrap();
-    soon(node.stop_timeout(Duration::ZERO)).await;
+    node.try_set("k", json!(1)).await.unwrap();
+    soon(node.stop_confirmed(Duration::ZERO)).await;
     until(async || peer.departed_members().await.unwrap().contains(&node.local_addr())).await;
 
     peer.kill().await;

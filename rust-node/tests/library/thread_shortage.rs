@@ -108,7 +108,7 @@ fn a_stop_saves_the_state_without_a_new_thread() {
 
         let _shortage = Shortage::begin();
         node.follow_key_file("keys").unwrap();
-        node.set("last-write", json!(1)).await.unwrap();
+        node.try_set("last-write", json!(1)).await.unwrap();
         soon(node.stop()).await;
         assert!(fs::read_to_string("state/state.json").unwrap().contains("last-write"));
     });

@@ -67,7 +67,7 @@ fn values_survive_reads_subscriptions_the_network_and_a_restart() {
         runtime.block_on(async {
             let key = format!("{}/{key}", node.statistics().await?.entries);
             let mut changes = node.watch_keys(&key);
-            node.set(&key, value.clone()).await?;
+            node.try_set(&key, value.clone()).await?;
 
             let read = node.get(&key).await?.unwrap();
             prop_assert!(is_same(&value, &read), "read {}", read);
@@ -106,10 +106,10 @@ fn an_integer_keeps_all_its_digits_or_is_refused() {
     let round_trip = |value: Value| {
         runtime.block_on(async {
             let before = node.get("k").await?;
-            let expected = match node.set("k", value.clone()).await {
+            let expected = match node.try_set("k", value.clone()).await {
                 Ok(()) => Some(value),
                 Err(error) => {
-                    prop_assert_eq!(error, NodeError::Refused(Reason::EntryShape));
+                    prop_assert_eq!(error.kind, NodeError::Refused(Reason::EntryShape));
                     prop_assert!(value.as_i64().is_none_or(|n| n.unsigned_abs() > 1 << 53));
                     before
                 }
@@ -122,15 +122,7 @@ fn an_integer_keeps_all_its_digits_or_is_refused() {
 }
 
 #[tokio::test]
-async fn a_plain_refusal_explains_its_reason() {
-    let node = start().await;
-    let refusal = node.set("k", json!("x".repeat(600))).await.unwrap_err().to_string();
-    assert!(refusal.starts_with("refused: entry.size; "), "{refusal}");
-    assert!(refusal.contains("585"), "{refusal}");
-}
-
-#[tokio::test]
-async fn a_detailed_refusal_names_the_key_and_the_problem() {
+async fn a_refusal_names_the_key_and_the_problem() {
     let mut config = config("a");
     config.parameters.max_entries = 1;
     let node = Node::start(config).await.unwrap();
@@ -153,7 +145,7 @@ async fn a_detailed_refusal_names_the_key_and_the_problem() {
     assert!(error.len() < 1_000, "{error}");
     assert!(error.contains("the key is 200000 bytes"), "{error}");
 
-    node.stop_timeout(Duration::ZERO).await;
+    soon(node.stop_confirmed(Duration::ZERO)).await;
     let error = node.try_register_leased("k", json!(1), Duration::MAX).await.unwrap_err();
     assert_eq!(error.to_string(), "cannot store 'k': the node has stopped");
 }

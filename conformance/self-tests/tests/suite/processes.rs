@@ -111,7 +111,7 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
     let full = executor.block_on(async {
         let full = RustNode::start(Config::new("full", any)).await.expect("a node");
         for number in 0..KEYS {
-            full.set(format!("key-{number}"), json!(number)).await.expect("room for the key");
+            full.try_set(format!("key-{number}"), json!(number)).await.expect("room for the key");
         }
         full
     });

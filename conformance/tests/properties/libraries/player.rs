@@ -145,7 +145,7 @@ impl Player<'_> {
         let is_renewed_later = content.is_registration() && self.phases[&writer] != Phase::Ready;
         let dated_by = (!is_renewed_later).then_some(self.step);
 
-        // Rust's `register_leased` does nothing if the node has registered the same value before.
+        // Rust's `try_register_leased` does nothing if the node has registered the same value before.
         let may_do_nothing = writer == Language::Rust
             && self.program.nodes[&writer].lease != Lease::None
             && self.has_registered(writer, &key, &content);

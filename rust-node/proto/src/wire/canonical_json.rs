@@ -71,11 +71,6 @@ impl CanonicalJson {
     pub fn is_null(&self) -> bool {
         &*self.0 == "null"
     }
-
-    /// Returns whether the value is `{}`.
-    pub fn is_empty_object(&self) -> bool {
-        &*self.0 == "{}"
-    }
 }
 
 impl fmt::Debug for CanonicalJson {

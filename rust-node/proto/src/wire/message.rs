@@ -73,8 +73,8 @@ pub struct Message {
     pub data: Data,
 }
 
-/// The envelope fields of later profiles. They are kept apart because adding a field to the public
-/// [`Message`] would break programs that construct one.
+/// The envelope fields of later profiles. They are kept apart from the public [`Message`], because
+/// only the machine reads and writes them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Extensions {
     /// A secret that the sender draws when it starts (chapter 17).

@@ -226,10 +226,7 @@ impl Settings {
                 && !misplaced.disables_encryption(has_key_file)
         };
         let relevant = self.misplaced.iter().filter(is_relevant);
-        let misplaced = relevant.map(move |misplaced| misplaced.describe(has_key_file));
-
-        let lists = self.seed.iter().filter(|seed| seed.contains(','));
-        misplaced.chain(lists.map(|list| several_seeds(list)))
+        relevant.map(move |misplaced| misplaced.describe(has_key_file))
     }
 
     /// Combines the flags with the settings of a file. A flag wins.
@@ -380,11 +377,10 @@ impl Settings {
 
     /// Fails if a seed is a list of seeds.
     fn check_seeds(&self) -> Result<(), CliError> {
-        // A list with only one port, such as `a,b:9100`, parses as HOST:PORT, so it causes only a
-        // warning.
-        let is_list = |seed: &&String| seed.contains(',') && seed.matches(':').count() != 1;
-        match self.seed.iter().find(is_list) {
-            Some(list) => Err(CliError::usage(several_seeds(list))),
+        match self.seed.iter().find(|seed| seed.contains(',')) {
+            Some(list) => Err(CliError::usage(format!(
+                "`{list}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed"
+            ))),
             None => Ok(()),
         }
     }
@@ -414,10 +410,6 @@ impl Settings {
     }
 }
 
-fn several_seeds(list: &str) -> String {
-    format!("`{list}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed")
-}
-
 /// Parses `KEY=VALUE`.
 fn pair(text: &str) -> Result<(String, Value), String> {
     let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
@@ -437,8 +429,9 @@ fn table<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<(String, Val
 /// The address for a server: a port of 127.0.0.1, or HOST:PORT.
 fn listen_address(text: &str) -> Result<SocketAddr, CliError> {
     if is_https(text) {
-        let line = format!("cannot serve `{text}`; write HOST:PORT, and leave TLS to a proxy");
-        return Err(CliError::usage(line));
+        return Err(CliError::usage(format!(
+            "cannot serve `{text}`; write HOST:PORT, and leave TLS to a proxy"
+        )));
     }
     resolve(host_and_port(text).map_err(CliError::usage)?, text)
 }
@@ -506,11 +499,10 @@ mod tests {
 
     #[test]
     fn seeds_with_commas_get_the_advice_to_repeat_the_flag() {
-        assert!(parse("id = 'a'\nseed = ['a:1,b:1']").unwrap_err().contains("repeat --seed"));
-
-        let settings = Settings::from_toml("id = 'a'\nseed = ['a,b:1']").unwrap();
-        assert!(settings.node().is_ok());
-        assert!(settings.warnings().any(|warning| warning.contains("repeat --seed")));
+        for list in ["a:1,b:1", "a,b:1"] {
+            let error = parse(&format!("id = 'a'\nseed = ['{list}']")).unwrap_err();
+            assert!(error.contains("repeat --seed"), "{error}");
+        }
     }
 
     #[test]

@@ -151,12 +151,16 @@ impl Run {
     async fn call(&self, call: &Call) -> Result<Value, NodeError> {
         let node = &self.node;
         match call.clone() {
-            Call::Stop { timeout_ms } => node.stop_timeout(Duration::from_millis(timeout_ms)).await,
-            Call::Set { key, value } => node.set(key, value).await?,
-            Call::Register { key, value } if self.lease.is_zero() => {
-                node.register(key, value).await?;
+            Call::Stop { timeout_ms } => {
+                let _is_confirmed = node.stop_confirmed(Duration::from_millis(timeout_ms)).await;
             }
-            Call::Register { key, value } => node.register_leased(key, value, self.lease).await?,
+            Call::Set { key, value } => node.try_set(key, value).await?,
+            Call::Register { key, value } if self.lease.is_zero() => {
+                node.try_register(key, value).await?;
+            }
+            Call::Register { key, value } => {
+                node.try_register_leased(key, value, self.lease).await?
+            }
             Call::Delete { key } => {
                 return match node.delete(key).await {
                     Err(NodeError::Refused(Reason::EntryUnknown)) => Ok(json!(false)),
