@@ -152,7 +152,8 @@ async fn a_taken_port_and_an_unusable_address_are_start_errors() {
     nowhere.address = anywhere;
     assert!(matches!(Node::start(nowhere).await, Err(StartError::Config(_))));
 
-    let node = Node::builder(config("a", &[])).listen(anywhere).start().await.unwrap();
+    let node =
+        Node::builder(config("a", &[])).listen(anywhere).allow_unencrypted().start().await.unwrap();
     let advertised = node.status().await.unwrap().address;
     assert_eq!(advertised.ip().to_string(), "127.0.0.1");
     assert_eq!(advertised.port(), node.local_addr().port());

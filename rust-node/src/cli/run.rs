@@ -189,6 +189,9 @@ fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
 
 pub(super) fn builder(settings: &Settings, listen: SocketAddr, config: Config) -> NodeBuilder {
     let mut builder = Node::builder(config).listen(listen).lease(settings.lease());
+    if settings.allows_unencrypted() {
+        builder = builder.allow_unencrypted();
+    }
     for seed in &settings.seed {
         builder = builder.seed(seed);
     }
@@ -216,6 +219,11 @@ async fn start(settings: &Settings, listen: SocketAddr, config: Config) -> Resul
 pub(super) fn start_error(error: StartError) -> CliError {
     match &error {
         StartError::Config(ConfigError::Parameter(parameter)) => with_flags(parameter),
+        StartError::Config(ConfigError::Unencrypted(host)) => CliError::usage(format!(
+            "cannot listen on {host} without an encryption key, because anyone who can reach it \
+             could read and write the store; create a key with `mumbai-gossip keygen` and pass it \
+             with --key-file, or pass --allow-unencrypted on a trusted network"
+        )),
         StartError::Config(_) | StartError::State(StateError::Cluster { .. }) => {
             CliError::usage(error)
         }

@@ -55,6 +55,7 @@ pub struct NodeBuilder {
     pub(super) resolver: Resolver,
     state_dir: Option<PathBuf>,
     lease: Duration,
+    allows_unencrypted: bool,
 }
 
 impl Node {
@@ -67,7 +68,7 @@ impl Node {
     /// a free port.
     ///
     /// # Errors
-    /// Fails if the configuration is invalid, or if the address cannot be used.
+    /// Fails like [`NodeBuilder::start`].
     pub async fn start(config: Config) -> Result<Self, StartError> {
         Self::builder(config).start().await
     }
@@ -82,6 +83,7 @@ impl NodeBuilder {
             resolver: seeds::resolve,
             state_dir: None,
             lease: Duration::ZERO,
+            allows_unencrypted: false,
         }
     }
 
@@ -97,6 +99,14 @@ impl NodeBuilder {
     /// advertised to peers.
     pub fn listen(mut self, address: SocketAddr) -> Self {
         self.listen = address;
+        self
+    }
+
+    /// Lets a node without [keys](Config::keyring) listen beyond loopback. Anyone who can reach the
+    /// node can then read and write the store, so use this only on a trusted network. It changes
+    /// nothing on loopback, or for a node with keys.
+    pub fn allow_unencrypted(mut self) -> Self {
+        self.allows_unencrypted = true;
         self
     }
 
@@ -129,8 +139,9 @@ impl NodeBuilder {
     pub(crate) fn checked_config(&self) -> Result<(Config, Vec<(String, u16)>), StartError> {
         let mut config = self.config.clone();
         let mut names = Vec::new();
-        for seed in &self.seeds {
-            match seed.parse()? {
+        let given = std::mem::take(&mut config.seeds).into_iter().map(Seed::try_from);
+        for seed in given.chain(self.seeds.iter().map(|seed| seed.parse())) {
+            match seed? {
                 Seed::Address(address) => config.seeds.push(address),
                 Seed::Name(host, port) => names.push((host, port)),
             }
@@ -139,10 +150,20 @@ impl NodeBuilder {
         config.address = canonical_address(config.address);
 
         // Validate with a placeholder port, so that errors are reported before binding.
+        let given_address = config.address;
         if config.address.port() == 0 {
             config.address.set_port(1);
         }
-        config.check()?;
+        config.check().map_err(|error| match error {
+            ConfigError::Address(_) => ConfigError::Address(given_address),
+            error => error,
+        })?;
+
+        let host = self.listen.ip();
+        let is_exposed = config.keyring.is_none() && !host.to_canonical().is_loopback();
+        if is_exposed && !self.allows_unencrypted {
+            return Err(ConfigError::Unencrypted(host).into());
+        }
         Ok((config, names))
     }
 
@@ -150,7 +171,8 @@ impl NodeBuilder {
     ///
     /// # Errors
     /// Fails if the configuration is invalid, or if the address or the state directory cannot be
-    /// used.
+    /// used. An address beyond loopback needs [keys](Config::keyring) or
+    /// [`allow_unencrypted`](Self::allow_unencrypted).
     pub async fn start(self) -> Result<Node, StartError> {
         let (mut config, names) = self.checked_config()?;
         let any_port = self.config.address.port() == 0;

@@ -19,7 +19,7 @@ mod workers;
 pub(crate) use error::Attempt;
 pub(crate) use rate_limit::Interval;
 #[cfg(feature = "cli")]
-pub(crate) use seeds::check_seed_names;
+pub(crate) use seeds::{check_seed_names, is_host_name};
 pub(crate) use workers::Worker;
 
 pub use builder::{NodeBuilder, StartError};

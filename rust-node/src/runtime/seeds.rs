@@ -26,23 +26,39 @@ pub(super) enum Seed {
     Name(String, u16),
 }
 
+impl TryFrom<SocketAddr> for Seed {
+    type Error = ConfigError;
+
+    fn try_from(given: SocketAddr) -> Result<Self, ConfigError> {
+        let address = canonical_address(given);
+        if !is_usable(address) {
+            return Err(ConfigError::Seed(given.to_string()));
+        }
+        Ok(Self::Address(address))
+    }
+}
+
 impl FromStr for Seed {
     type Err = ConfigError;
 
     fn from_str(text: &str) -> Result<Self, ConfigError> {
-        if let Ok(address) = text.parse() {
-            return Ok(Self::Address(canonical_address(address)));
+        if let Ok(address) = text.parse::<SocketAddr>() {
+            return address.try_into();
         }
 
         if let Some((host, port)) = text.rsplit_once(':')
-            && !host.is_empty()
-            && !host.contains(':')
-            && let Ok(port) = port.parse()
+            && is_host_name(host)
+            && let Ok(port @ 1..) = port.parse()
         {
             return Ok(Self::Name(host.to_owned(), port));
         }
         Err(ConfigError::Seed(text.to_owned()))
     }
+}
+
+/// Whether a name service could ever resolve this text. Container names can have underscores.
+pub(crate) fn is_host_name(text: &str) -> bool {
+    !text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-._".contains(c))
 }
 
 /// A name service.
@@ -193,7 +209,10 @@ mod tests {
         assert_eq!(parse("gossip:9100"), Ok(Seed::Name("gossip".to_owned(), 9100)));
         assert_eq!(parse("10.0.0.1:9100"), Ok(Seed::Address(address(1))));
         assert_eq!(parse("[::ffff:10.0.0.1]:9100"), Ok(Seed::Address(address(1))));
-        for wrong in ["", "gossip", ":9100", "gossip:", "gossip:70000", "::1:9100"] {
+        let malformed = ["", "gossip", ":9100", "gossip:", "gossip:70000", "::1:9100"];
+        let impossible =
+            ["a,b:9100", "a b:9100", "$SEED:9100", "a:0", "10.0.0.1:0", "0.0.0.0:9100"];
+        for wrong in malformed.into_iter().chain(impossible) {
             assert_eq!(parse(wrong), Err(ConfigError::Seed(wrong.to_owned())));
         }
     }

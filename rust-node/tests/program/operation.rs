@@ -89,8 +89,15 @@ fn only_wrong_usage_ends_with_status_2() {
 
     for (flags, status, expected) in [
         (["--state-dir", state], 1, "state.json"),
-        (["--advertise", "nowhere.invalid:9100"], 1, "cannot resolve `nowhere.invalid:9100`"),
+        (["--advertise", "nowhere.invalid:9100"], 1, "cannot resolve `nowhere.invalid`"),
         (["--host", "nowhere.invalid"], 1, "cannot resolve `nowhere.invalid`"),
+        (["--host", ""], 2, "`` is not a valid host name"),
+        (["--host", "127.0.0.1:9100"], 2, "`127.0.0.1:9100` is not a valid host name"),
+        (["--host", "0.0.0.0"], 2, "`0.0.0.0` cannot be a node's address"),
+        (["--advertise", "a,b:9100"], 2, "`a,b` is not a valid host name"),
+        (["--seed", "a,b:9100"], 2, "repeat --seed"),
+        (["--seed", "a:0"], 2, "`a:0` is not a valid seed"),
+        (["--http", "https://localhost:7100"], 2, "leave TLS to a proxy"),
         (["--seeds", "127.0.0.1:9100"], 2, "a similar argument exists: '--seed'"),
         (["--advertise", "nowhere.invalid:x"], 2, "`nowhere.invalid:x` is not a valid address"),
         (

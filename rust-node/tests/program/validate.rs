@@ -54,6 +54,38 @@ fn invalid_settings_get_the_error_and_the_status_of_run() {
     }
 }
 
+#[test]
+fn listening_beyond_loopback_needs_a_key_or_the_opt_out() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("keys"), "1".repeat(64)).unwrap();
+    fs::write(folder.path().join("open.toml"), "allow_unencrypted = true").unwrap();
+    let output = |name, flags: &[&str]| {
+        let mut command = program(&[name, "--id=a", "--advertise=127.0.0.1"]);
+        command.args(flags).current_dir(&folder).output().unwrap()
+    };
+
+    for host in ["0.0.0.0", "::", "192.0.2.1"] {
+        for name in ["validate", "run"] {
+            let refused = output(name, &["--host", host]);
+            let error = String::from_utf8(refused.stderr).unwrap();
+            assert_eq!(refused.status.code(), Some(2), "{error}");
+            assert!(error.contains(&format!("listen on {host} without an encryption")), "{error}");
+        }
+    }
+
+    for flags in [
+        &["--host=0.0.0.0", "--allow-unencrypted"][..],
+        &["--host=0.0.0.0", "--config=open.toml"],
+        &["--host=0.0.0.0", "--key-file=keys", "--plain=send"],
+        &["--allow-unencrypted", "--key-file=keys"],
+        &["--host=localhost"],
+        &["--host=127.0.0.2"],
+        &["--host=::ffff:127.0.0.1"],
+    ] {
+        assert!(output("validate", flags).status.success(), "{flags:?}");
+    }
+}
+
 #[cfg(unix)]
 #[test]
 fn a_state_directory_that_cannot_be_created_or_is_full_gets_the_error_of_run() {

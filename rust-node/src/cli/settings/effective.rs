@@ -25,6 +25,7 @@ impl Settings {
             "set": keys(&self.set),
             "register": keys(&self.register),
             "key_file": self.key_file,
+            "allow_unencrypted": self.allows_unencrypted(),
             "plain": self.key_file.as_ref().map(|_| self.plain.as_deref().unwrap_or("refuse")),
             "http": self.http,
             "http_token_file": self.http.as_ref().and(self.http_token_file.as_ref()),

@@ -6,7 +6,6 @@ mod file;
 mod misplaced;
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ use super::error::CliError;
 use super::log::{Format, warn};
 use crate::client::is_https;
 use crate::http::Access;
+use crate::runtime::is_host_name;
 use crate::text::json_or_text;
 use crate::token::{READ_VARIABLE, Token, TokenFormat, VARIABLE};
 use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
@@ -71,6 +71,10 @@ pub(super) struct Settings {
     /// File with the cluster's encryption keys (see `keygen`); reloaded when it changes
     #[arg(long, value_name = "FILE")]
     pub(super) key_file: Option<String>,
+    /// Listen beyond loopback without --key-file, so that anyone who can reach the node can read and
+    /// write the store
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    allow_unencrypted: Option<bool>,
     /// Whether an encrypting node should send, accept or refuse plaintext [default: refuse]
     #[arg(long, value_name = "MODE")]
     plain: Option<String>,
@@ -251,6 +255,7 @@ impl Settings {
             set: join(file.set, self.set),
             register: join(file.register, self.register),
             key_file: self.key_file.or(file.key_file),
+            allow_unencrypted: self.allow_unencrypted.or(file.allow_unencrypted),
             plain: self.plain.or(file.plain),
             http: self.http.or(file.http),
             http_token_file: self.http_token_file.or(file.http_token_file),
@@ -304,6 +309,10 @@ impl Settings {
         Ok(Some((address, access)))
     }
 
+    pub(super) fn allows_unencrypted(&self) -> bool {
+        self.allow_unencrypted.unwrap_or(false)
+    }
+
     pub(super) fn http_drain(&self) -> Option<Duration> {
         self.http_drain.map(|seconds| Duration::from_secs(seconds.into()))
     }
@@ -346,7 +355,7 @@ impl Settings {
         self.check_seeds()?;
         let host = self.host.as_deref().unwrap_or("127.0.0.1");
         let host = host.trim_matches(['[', ']']);
-        let listen = resolve((host, self.port.unwrap_or(0)), host)?;
+        let listen = resolve(host, self.port.unwrap_or(0))?;
 
         let mut config = Config::new(id, listen);
         if let Some(advertise) = &self.advertise {
@@ -433,29 +442,37 @@ fn listen_address(text: &str) -> Result<SocketAddr, CliError> {
             "cannot serve `{text}`; write HOST:PORT, and leave TLS to a proxy"
         )));
     }
-    resolve(host_and_port(text).map_err(CliError::usage)?, text)
+    resolve_with_port(&host_and_port(text).map_err(CliError::usage)?)
 }
 
 /// An address with or without a port. Kubernetes gives a pod's address without a port.
 fn advertised(text: &str) -> Result<SocketAddr, CliError> {
     let host = text.trim_matches(['[', ']']);
-    match host.parse::<IpAddr>() {
-        Ok(ip) => Ok((ip, 0).into()),
-        Err(_) if !text.contains(':') => resolve((text, 0), text),
-        Err(_) => resolve(text, text),
-    }
+    let has_port = text.contains(':') && host.parse::<IpAddr>().is_err();
+    if has_port { resolve_with_port(text) } else { resolve(host, 0) }
+}
+
+/// The address of `HOST:PORT`.
+fn resolve_with_port(text: &str) -> Result<SocketAddr, CliError> {
+    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let invalid = || CliError::usage(format!("`{text}` is not a valid address; write HOST:PORT"));
+    let (host, port) = parts.ok_or_else(invalid)?;
+    resolve(host.trim_matches(['[', ']']), port)
 }
 
 /// The address of a name or literal, IPv4 first. A failed lookup is not a usage error, because
 /// DNS may not be available yet.
-fn resolve(address: impl ToSocketAddrs, text: &str) -> Result<SocketAddr, CliError> {
-    let found = address.to_socket_addrs().map_err(|why| match why.kind() {
-        ErrorKind::InvalidInput => {
-            CliError::usage(format!("`{text}` is not a valid address: {why}"))
-        }
-        _ => CliError::failure(format!("cannot resolve `{text}`: {why}")),
-    })?;
-    let nothing = || CliError::failure(format!("cannot resolve `{text}`"));
+fn resolve(host: &str, port: u16) -> Result<SocketAddr, CliError> {
+    // A link-local IPv6 address names its interface after `%`.
+    let literal = host.split('%').next().unwrap_or_default();
+    if literal.parse::<IpAddr>().is_err() && !is_host_name(host) {
+        return Err(CliError::usage(format!("`{host}` is not a valid host name or IP address")));
+    }
+
+    let found = (host, port).to_socket_addrs();
+    let found =
+        found.map_err(|why| CliError::failure(format!("cannot resolve `{host}`: {why}")))?;
+    let nothing = || CliError::failure(format!("cannot resolve `{host}`"));
     found.min_by_key(SocketAddr::is_ipv6).ok_or_else(nothing)
 }
 
