@@ -165,3 +165,17 @@ def test_a_renewal_does_not_fill_the_store_beyond_twice_its_limit() -> None:
 
 if __name__ == "__main__":
     unittest.main()
+
+
+def test_heartbeats_keep_a_version_0_member_alive() -> None:
+    cluster = Cluster(0)
+    cluster.add(0, legacy=True)
+    peer = cluster.add(1)
+    cluster.run(2_000)
+    cluster.send(address(2), address(0), b'{"type":"GOSSIP","senderId":"old","timestamp":1,"data":{}}', 0)
+
+    for _ in range(10):
+        data = {"heartbeats": {address(2): 1}}
+        cluster.forge(address(1), address(0), type="GOSSIP", senderId="n1", updated=peer.updated, data=data)
+        cluster.run(1_000)
+    assert cluster.states(0)[address(2)] == "ALIVE"

@@ -240,6 +240,11 @@ class KeyFiles(unittest.TestCase):
             self.assertIn("line 2 has a key in its comment", warning)
             self.assertNotIn(NEW, warning)
 
+    def test_a_carriage_return_ends_a_line_only_before_a_line_feed(self) -> None:
+        self.assertEqual(Keyring(f"{OLD}\r\n").ids, Keyring(OLD).ids)
+        with self.assertRaisesRegex(ConfigError, "line 1"):
+            Keyring(f"{OLD}\r")
+
     def test_errors_and_objects_show_no_key(self) -> None:
         keyring = Keyring(OLD)
         shown = [repr(vars(keyring))]

@@ -200,7 +200,7 @@ class Members:
         back = []
         for address, tenths in (message.heartbeats or {}).items():
             member, heard = self._members.get(address), sent - tenths * 100
-            if member is None or member.is_legacy:
+            if member is None:
                 continue
             if member.state == DEAD:
                 if mono - heard < self._me.parameters.suspect_timeout:

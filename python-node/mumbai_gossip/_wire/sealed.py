@@ -81,9 +81,9 @@ class Keyring:
     def replace(self, text: str) -> None:
         """Uses the keys of another text. Raises ConfigError if it is invalid, and keeps its keys."""
         keys: dict[bytes, _Key] = {}
-        for number, line in enumerate(text.split("\n"), 1):
+        for number, line in enumerate(re.split("\r?\n", text), 1):
             where = f"{self._source}: line {number}"
-            digits = line.partition("#")[0].strip(" \t\r")
+            digits = line.partition("#")[0].strip(" \t")
             if not digits:
                 continue
 
