@@ -12,19 +12,21 @@ from collections import OrderedDict
 from collections.abc import Iterator
 from http import HTTPStatus
 from typing import Any
+from unittest import mock
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from support import eventually
 
-from mumbai_gossip import EntryChanged, ProductionGossipProtocol, Refused
+from mumbai_gossip import EntryChanged, Parameters, ProductionGossipProtocol, Refused
+from mumbai_gossip._protocol.store import Store
 from mumbai_gossip.aio import AsyncNode
 
 SEEDED = settings(derandomize=True, database=None, deadline=None, max_examples=60)
 # Any of these values fits into an entry.
 STRINGS = st.text(st.characters(exclude_categories=["Cs"]), max_size=4)
-NUMBERS = st.integers(-(2**53), 2**53) | st.floats(allow_nan=False, allow_infinity=False)
+NUMBERS = st.integers(-(2**53), 2**53) | st.floats(-(2**53), 2**53) | st.floats(1e21, allow_infinity=False)
 SCALARS = st.none() | st.booleans() | NUMBERS | STRINGS
 FLAT = (
     SCALARS | st.lists(SCALARS, max_size=2) | st.tuples(SCALARS) | st.dictionaries(st.integers(), SCALARS, max_size=2)
@@ -104,8 +106,9 @@ def test_a_queued_asyncio_write_reads_back(value: object) -> None:
 
 
 @SEEDED
-@given(number=st.integers(-(2**80), 2**80))
-def test_an_integer_is_stored_exactly_or_refused(number: int) -> None:
+@given(number=st.integers(-(2**80), 2**80) | st.integers(-(2**80), 2**80).map(float))
+@example(2.0**60)
+def test_a_number_is_stored_exactly_or_refused(number: float) -> None:
     node = ProductionGossipProtocol("a", "127.0.0.1", 0)
     try:
         node.set_local_data("k", number)
@@ -119,6 +122,8 @@ def test_an_integer_is_stored_exactly_or_refused(number: int) -> None:
     "value",
     [
         Float64(0.75),
+        1e20,
+        1798765432123000000,
         Level.HIGH,
         Zone.WEST,
         HTTPStatus.OK,
@@ -154,6 +159,7 @@ def test_metadata_takes_the_same_values_and_is_copied(
         (float("inf"), "the float inf is not JSON serializable"),
         ({1: "a", "1": "b"}, "two keys of a dict both become the string '1'"),
         (2**53 + 1, "the int 9007199254740993 has more digits"),
+        ({"ns": [2.0**60]}, "the float 1.152921504606847e+18 would read back as the unequal int"),
         ([10**400], "an int is too large"),
         (["\ud800"], "a str with a surrogate"),
         (nested(29), "the value contains itself, or is nested more than 28 levels deep"),
@@ -196,3 +202,30 @@ def test_a_value_is_copied_at_the_call(node: ProductionGossipProtocol) -> None:
         node.register(name, service)
     node.start()
     assert {key: entry.value["port"] for key, entry in node.entries().items()} == {"web": 80, "db": 5432}
+
+
+@SEEDED
+@given(
+    st.lists(st.tuples(st.sampled_from(["set", "delete", "read"]), st.text("ab\U0010ffff", max_size=3)), min_size=20)
+)
+def test_a_read_of_a_prefix_agrees_with_a_dict(steps: list[tuple[str, str]]) -> None:
+    expected: dict[str, int] = {}
+    with ProductionGossipProtocol("a", "127.0.0.1", 0, parameters=Parameters(max_tombstones=1)) as node:
+        for number, (step, key) in enumerate(steps):
+            if step == "set" and key:
+                node.set_local_data(key, number)
+                expected[key] = number
+            elif step == "delete" and key in expected:
+                node.delete_local_data(key)
+                del expected[key]
+            else:
+                read = {name: entry.value for name, entry in node.entries(key[:2]).items()}
+                assert read == {name: value for name, value in expected.items() if name.startswith(key[:2])}
+
+
+def test_a_read_of_a_prefix_does_not_visit_the_whole_store_again() -> None:
+    with ProductionGossipProtocol("a", "127.0.0.1", 0) as node:
+        node.entries("web/")
+        node.set_local_data("web/1", 1)
+        with mock.patch.object(Store, "__iter__", side_effect=AssertionError):
+            assert list(node.entries("web/")) == ["web/1"]

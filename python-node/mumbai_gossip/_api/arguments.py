@@ -107,17 +107,13 @@ def path(name: str, value: object) -> str | None:
 def anchored(name: str | None) -> str | None:
     """Returns a path that still means the same file after `os.chdir`."""
     # Unlike `abspath`, this keeps `..`, whose meaning depends on symbolic links.
-    # An empty name stays empty, so `--state-dir ""` exits with status 1. Rust and Java use the current directory.
     return os.path.join(os.getcwd(), name) if name and not os.path.isabs(name) else name
 
 
-def prefix(value: str) -> str:
-    """Returns a key prefix. Raises TypeError for anything that `str.startswith` does not accept."""
-    try:
-        "".startswith(value)
-    except TypeError as why:
-        raise TypeError(f"prefix must be a str, not {value!r}") from why
-    return value
+def prefix(value: object) -> None:
+    """Raises TypeError unless a key prefix is a string."""
+    if not isinstance(value, str):
+        raise TypeError(f"prefix must be a str, not {value!r}")
 
 
 def seconds(timeout: float | timedelta) -> float:

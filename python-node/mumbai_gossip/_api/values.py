@@ -8,7 +8,7 @@ from math import isfinite
 from typing import Any
 
 from .._wire.entry import Entry
-from .._wire.identifiers import is_id
+from .._wire.identifiers import MAX_INTEGER, is_id
 from .._wire.json_text import canonical, changed_integer, quote
 from ..errors import Refused
 
@@ -87,6 +87,9 @@ def _float(value: float) -> float:
     number = float.__float__(value)
     if not isfinite(number):
         raise _not_json(f"the float {number} is not JSON serializable")
+    # JSON prints a large double with too few digits for an int, but Python reads that text as an int.
+    if abs(number) > MAX_INTEGER and (read := json.loads(canonical(number))) != number:
+        raise _not_json(f"the float {number} would read back as the unequal int {read}; store it as a string")
     return number
 
 
