@@ -16,7 +16,7 @@ from ._api.metrics import Metric
 from ._api.node import ProductionGossipProtocol
 from ._api.status import EntryStatus, EntryUpdate, MemberStatus
 from ._api.subscription import Subscription
-from .errors import GossipError, NodeStopped, Refused, StartError
+from .errors import GossipError, NodeStopped, Refused, StartError, StopError
 from .events import EntryChanged, Event, MemberChanged, Missed
 from .parameters import ConfigError, Parameters
 
@@ -37,5 +37,6 @@ __all__ = [
     "ProductionGossipProtocol",
     "Refused",
     "StartError",
+    "StopError",
     "Subscription",
 ]

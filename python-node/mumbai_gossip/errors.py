@@ -59,5 +59,9 @@ class StartError(GossipError):
     errno: int | None = None
 
 
+class StopError(GossipError):
+    """Writes were lost in a stop. The node has stopped, and has released its port and its state directory."""
+
+
 class NodeStopped(GossipError, RuntimeError):
     """The call needs a running node. Nothing changed."""

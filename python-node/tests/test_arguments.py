@@ -25,7 +25,9 @@ from mumbai_gossip import (
     ProductionGossipProtocol,
     Refused,
     StartError,
+    StopError,
 )
+from mumbai_gossip.aio import AsyncNode
 
 
 def new_node(**options: Any) -> ProductionGossipProtocol:
@@ -51,6 +53,8 @@ def new_node(**options: Any) -> ProductionGossipProtocol:
         ({"initial_nodes": [("127.0.0.1", 0)]}, "the seed 127.0.0.1:0 needs the port"),
         ({"allow_unencrypted": "false"}, "allow_unencrypted must be True or False"),
         ({"legacy": "false"}, "legacy must be True or False"),
+        ({"state_dir": ""}, "state_dir must not be empty"),
+        ({"metadata": {"ns": 2.0**60}}, "invalid metadata: the float"),
         ({"state_dir": 3}, "state_dir must be a str or a Path"),
     ],
 )
@@ -60,7 +64,7 @@ def test_the_constructor_names_a_malformed_argument(options: dict[str, Any], mes
 
 
 def test_all_exceptions_share_a_base_class() -> None:
-    for kind in (ConfigError, NodeStopped, Refused, StartError):
+    for kind in (ConfigError, NodeStopped, Refused, StartError, StopError):
         assert issubclass(kind, GossipError)
 
 
@@ -183,6 +187,11 @@ def test_extreme_timeouts_saturate(timeout: Any) -> None:
     with new_node() as node:
         assert node.wait_until_loaded(timeout)
         node.stop(timeout)
+
+
+@pytest.mark.parametrize("kind", [ProductionGossipProtocol, AsyncNode])
+def test_the_default_wait_outlasts_the_search_for_silent_members(kind: Any) -> None:
+    assert inspect.signature(kind.wait_until_loaded).parameters["timeout"].default == 60
 
 
 def test_the_longest_intervals_do_not_overflow(caplog: pytest.LogCaptureFixture) -> None:

@@ -145,20 +145,22 @@ class MisplacedSettings(unittest.TestCase):
     def test_a_key_file_that_was_appended_to_a_comment_is_found(self) -> None:
         for text in ("port = 1 # endkey_file = 'k'\nfanout = 2", "# end key_file='k'\n"):
             [found] = self.misplaced(text)
-            self.assertIn("line 1: `key_file` is part of a comment", found.describe(is_encrypted=False))
+            self.assertIn("line 1: `key_file` is part of a comment", found.describe())
 
     def test_a_misspelled_key_file_is_recognized(self) -> None:
         for key in ("keyfile", "Key-File", "key_flie", "keys_file", "key_fil"):
             [found] = self.misplaced(f"[metadata]\n{key} = 'k'")
-            self.assertTrue(found.disables_encryption(is_encrypted=False))
+            self.assertIn("as `key_file`", found.describe())
 
-    def test_a_node_starts_and_warns_that_it_is_unencrypted(self) -> None:
-        process = NodeProcess("a", "--log", "off", "--config", self.file("[metadata]\nkey_file = 'k'"))
-        self.addCleanup(process.close)
-        self.assertIn("line 2: `key_file`", process.read_log("this node is unencrypted")[-1])
+    def test_a_misplaced_setting_is_an_error_with_its_line(self) -> None:
+        for command in ("run", "validate"):
+            for text in ("[metadata]\nkey_file = 'k'", "[set]\nseed = ['a:1']", "\n# endkey_file = 'k'"):
+                got = run(command, "--id", "a", "--log", "off", "--config", self.file(text))
+                self.assertEqual(got.returncode, 2)
+                self.assertRegex(got.stderr, "line 2: `(key_file|seed)` is .*; move it")
 
-    def test_a_node_with_another_key_file_is_not_called_unencrypted(self) -> None:
-        self.assertNotIn("unencrypted", Misplaced("line 1", "key_file").describe(is_encrypted=True))
+    def test_an_id_is_data_if_the_node_has_its_id_from_elsewhere(self) -> None:
+        self.assertEqual(run("validate", "--id", "a", "--config", self.file("[metadata]\nid = 7")).returncode, 0)
 
     def test_an_id_below_a_section_is_named_instead_of_reported_missing(self) -> None:
         self.assertIn("line 2: `id` is below a [section]", run("run", "--config", self.file("[set]\nid = 'a'")).stderr)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import socket
 import subprocess
 
@@ -43,3 +44,29 @@ def test_an_error_does_not_repeat_a_secret_in_the_wrong_place(argument: str, sec
     got = run("validate", "--id=a", argument.format(secret))
     assert got.returncode != 0
     assert secret not in got.stderr
+
+
+PRINTING = ["keygen", "validate --id=a --log=off", "decode", "--help", "--version"]
+
+
+def run_with_output(arguments: str, redirection: str, *, unbuffered: str) -> subprocess.CompletedProcess[str]:
+    command = f"{shlex.join(COMMAND)} {arguments} {redirection}"
+    environment = {**ENVIRONMENT, "PYTHONUNBUFFERED": unbuffered}
+    return subprocess.run(
+        command, shell=True, input="00\n", capture_output=True, text=True, env=environment, timeout=60, check=False
+    )
+
+
+@pytest.mark.skipif(not os.path.exists("/dev/full"), reason="needs /dev/full")
+@pytest.mark.parametrize("unbuffered", ["", "1"])
+@pytest.mark.parametrize("arguments", PRINTING)
+def test_output_that_cannot_be_written_is_status_1(arguments: str, unbuffered: str) -> None:
+    got = run_with_output(arguments, ">/dev/full", unbuffered=unbuffered)
+    assert got.returncode == 1
+    assert got.stderr == "mumbai-gossip: cannot write the output: No space left on device\n"
+
+
+@pytest.mark.skipif(os.name != "posix", reason="needs a shell that closes standard output")
+@pytest.mark.parametrize("arguments", PRINTING)
+def test_a_closed_output_is_status_0(arguments: str) -> None:
+    assert run_with_output(arguments, ">&-", unbuffered="").returncode == 0

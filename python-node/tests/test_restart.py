@@ -142,7 +142,8 @@ class Restarts(unittest.TestCase):
         full = OSError(errno.ENOSPC, "No space left on device")
         with mock.patch("os.fsync", side_effect=full), self.assertRaisesRegex(OSError, "No space left"):
             file.write(Snapshot(2, [], []))
-        self.assertEqual(file.read(), first)
+        self.assertEqual(file.read(has_other_seed=lambda: False), first)
+        self.assertEqual(sorted(os.listdir(self.folder)), ["lock", "state.json"])
 
     def test_the_java_node_writes_the_same_file(self) -> None:
         # StateFileTest.java has the same text.
@@ -154,7 +155,7 @@ class Restarts(unittest.TestCase):
         (self.folder / "state.json").write_text(text, "utf-8")
 
         file = self.open(self.folder, "c")
-        state = file.read()
+        state = file.read(has_other_seed=lambda: False)
         assert state is not None
         self.assertEqual(state.updated, 5)
         self.assertEqual(state.members, ["127.0.0.1:9100", "[::1]:9101"])
@@ -179,13 +180,12 @@ class Restarts(unittest.TestCase):
             valid.replace('"version":1', f'"version":{version}')
             for version in ("0", "-2", "2.5", '"2"', "true", "null")
         ]
-        for text in ("", "[]", '{"version":1}', valid[:-3], valid.replace('"version"', '"v"'), *versions):
+        no_valid_entry = valid.replace('"entries":{}', '"entries":{"k":{}}')
+        for text in ("", "[]", '{"version":1}', valid[:-3], valid.replace("version", "v"), no_valid_entry, *versions):
             path.write_text(text)
-            with self.subTest(text), self.assertLogs("mumbai_gossip", "WARNING") as logs:
-                with self.node("a"):
-                    pass
-                self.assertIn("state.json.invalid", logs.output[0])
-            self.assertEqual((self.folder / "a" / "state.json.invalid").read_text(), text)
+            with self.subTest(text), self.assertRaisesRegex(ConfigError, "is damaged: .*; restore it from a backup"):
+                self.node("a").start()
+            self.assertEqual(path.read_text(), text)
 
     def test_a_node_names_an_unexpanded_directory_and_the_line_at_which_its_state_is_damaged(self) -> None:
         warnings: list[str] = []
@@ -193,7 +193,7 @@ class Restarts(unittest.TestCase):
         self.addCleanup(file.close)
 
         (self.folder / "~" / "state.json").write_text('{\n"version":1,}')
-        self.assertIsNone(file.read())
+        self.assertIsNone(file.read(has_other_seed=lambda: True))
         self.assertRegex(" ".join(warnings), "are not expanded.*line 2")
 
     def test_the_file_of_a_later_version_stays(self) -> None:
@@ -219,11 +219,12 @@ class Restarts(unittest.TestCase):
         path.write_text(text)
 
         file = StateFile(str(self.folder), "", warnings.append)
-        state = file.read()
+        state = file.read(has_other_seed=lambda: False)
         file.close()
 
         assert state is not None
         self.assertEqual((self.folder / "state.json.invalid").read_text(), text)
+        (self.folder / "state.json.invalid").unlink()
         self.assertEqual(len(warnings), 1, warnings)
         return state, warnings[0]
 

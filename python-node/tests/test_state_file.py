@@ -1,16 +1,26 @@
-"""The state file in directories that have links or cannot be written."""
+"""The state directory: its modes, its lock, damaged files and failed saves."""
 
+import asyncio
 import errno
 import os
+import shutil
+import signal
+import socket
+import stat
+import subprocess
+import sys
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
 import pytest
+from process import NodeProcess, run
 from support import eventually
 
-from mumbai_gossip import ProductionGossipProtocol, StartError
+from mumbai_gossip import ConfigError, ProductionGossipProtocol, StartError, StopError
 from mumbai_gossip._runtime.state_file import StateFile
+from mumbai_gossip.aio import AsyncNode
 
 
 def test_links_in_the_state_directory_are_not_written_through(tmp_path: Path) -> None:
@@ -24,18 +34,18 @@ def test_links_in_the_state_directory_are_not_written_through(tmp_path: Path) ->
         (directory / name).symlink_to(other)
 
     file = StateFile(str(directory), "", lambda _: None)
-    snapshot = file.read()
+    snapshot = file.read(has_other_seed=lambda: False)
     assert snapshot is not None
     file.write(snapshot)
     file.close()
 
     assert other.read_text() == "precious"
-    assert (directory / "state.json.invalid").read_text() == with_invalid_entry
-    assert not any(path.is_symlink() for path in directory.iterdir())
+    assert (directory / "state.json.invalid.2").read_text() == with_invalid_entry
+    assert [path.name for path in directory.iterdir() if path.is_symlink()] == ["state.json.invalid"]
 
 
-def new_node(directory: Path) -> ProductionGossipProtocol:
-    return ProductionGossipProtocol("a", "127.0.0.1", 0, state_dir=directory)
+def new_node(directory: Path, *seeds: str, port: int = 0) -> ProductionGossipProtocol:
+    return ProductionGossipProtocol("a", "127.0.0.1", port, seeds, state_dir=directory)
 
 
 def failed_saves(node: ProductionGossipProtocol) -> int:
@@ -71,8 +81,208 @@ def test_a_read_only_directory_is_used_only_if_it_has_a_state(tmp_path: Path) ->
     with mock.patch("os.open", open_for_reading), mock.patch("os.replace", side_effect=read_only):
         with pytest.raises(StartError, match="Read-only"):
             new_node(tmp_path / "empty").start()
-        with new_node(tmp_path / "used") as node:
+        with pytest.raises(StopError, match="Read-only"), new_node(tmp_path / "used") as node:
             assert node.get_cluster_data("k") == 1
             assert failed_saves(node) > 0
             with pytest.raises(StartError, match="locked by another node"):
                 new_node(tmp_path / "used").start()
+
+
+def mode(path: Path) -> int:
+    return stat.S_IMODE(path.stat().st_mode)
+
+
+@pytest.fixture
+def silent_seed() -> Iterator[str]:
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as silent:
+        silent.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{silent.getsockname()[1]}"
+
+
+@pytest.mark.skipif(os.name != "posix", reason="needs file modes")
+def test_everything_that_a_node_creates_is_private(tmp_path: Path, silent_seed: str) -> None:
+    directory = tmp_path / "new" / "state"
+    tmp_path.chmod(0o755)
+    previous = os.umask(0)
+    try:
+        with new_node(directory):
+            pass
+        for text in ("damaged", '{"cluster":"","entries":{"k":5},"members":[],"updated":5,"version":1}'):
+            (directory / "state.json").write_text(text)
+            (directory / "state.json").chmod(0o644)
+            with new_node(directory, silent_seed) as node:
+                assert mode(directory / "state.json") == 0o600
+                node.kill()
+    finally:
+        os.umask(previous)
+
+    assert [mode(path) for path in (tmp_path, directory.parent, directory)] == [0o755, 0o700, 0o700]
+    names = ["lock", "state.json", "state.json.invalid", "state.json.invalid.2"]
+    assert {path.name: mode(path) for path in directory.iterdir()} == dict.fromkeys(names, 0o600)
+
+
+@pytest.mark.parametrize("removes_directory", [False, True])
+def test_a_stop_saves_an_unchanged_state_that_was_removed(tmp_path: Path, removes_directory: bool) -> None:
+    directory = tmp_path / "state"
+    with new_node(directory) as node:
+        node.set_local_data("k", 1)
+    with new_node(directory):
+        (directory / "state.json").unlink()
+        if removes_directory:
+            shutil.rmtree(directory)
+
+    with new_node(directory) as node:
+        assert node.get_cluster_data("k") == 1
+
+
+def test_a_node_does_not_save_over_the_node_that_took_its_removed_directory(tmp_path: Path) -> None:
+    directory = tmp_path / "state"
+    with new_node(directory) as node:
+        node.set_local_data("first", 1)
+
+    with new_node(directory) as first:
+        shutil.rmtree(directory)
+        with new_node(directory):
+            with pytest.raises(StopError, match="locked by another node"):
+                first.stop()
+            assert "first" not in (directory / "state.json").read_text()
+
+
+@pytest.mark.skipif(os.name != "posix", reason="needs fcntl")
+def test_a_node_and_the_holder_of_an_fcntl_lock_exclude_each_other(tmp_path: Path) -> None:
+    # The Java node takes this kind of lock.
+    code = "import fcntl, sys; fcntl.lockf(lock := open(sys.argv[1], 'a'), fcntl.LOCK_EX | fcntl.LOCK_NB); input('!')"
+    command = [sys.executable, "-c", code, str(tmp_path / "lock")]
+
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as holder:
+        assert holder.stdout is not None
+        assert holder.stdout.read(1) == b"!"
+        with pytest.raises(StartError, match="locked by another node"):
+            new_node(tmp_path).start()
+        holder.communicate(b"\n")
+
+    with new_node(tmp_path):
+        # A refused node closes its own descriptor, which must not release the first node's lock.
+        with pytest.raises(StartError, match="locked by another node"):
+            new_node(tmp_path).start()
+        refused = subprocess.run(command, input=b"\n", capture_output=True, check=False)
+        assert b"BlockingIOError" in refused.stderr
+
+
+@pytest.mark.parametrize("command", ["run", "validate"])
+@pytest.mark.parametrize("own_seed", [None, "127.0.0.1", "localhost"])
+def test_a_damaged_state_is_refused_without_another_seed(tmp_path: Path, command: str, own_seed: str | None) -> None:
+    with new_node(tmp_path) as node:
+        pass
+    (tmp_path / "state.json").write_text("")
+
+    seeds = [f"--seed={own_seed}:{node.port}"] if own_seed else []
+    got = run(command, "--id=a", f"--port={node.port}", f"--state-dir={tmp_path}", *seeds)
+
+    assert got.returncode == 2
+    assert got.stderr == (
+        f"mumbai-gossip: {tmp_path}/state.json is damaged: the file is empty; restore it from a backup, "
+        "add a seed to recover from peers, or remove it to start with an empty store\n"
+    )
+    assert sorted(os.listdir(tmp_path)) == ["lock", "state.json"]
+
+
+def test_a_damaged_state_stays_until_a_seed_resolves(tmp_path: Path) -> None:
+    (tmp_path / "state.json").write_text("{")
+    unknown = mock.patch("mumbai_gossip._api.startup.resolve_all", side_effect=OSError("cannot resolve `gossip`"))
+    with unknown, pytest.raises(StartError, match=r"is damaged: .*needs a seed, but cannot resolve `gossip`"):
+        new_node(tmp_path, "gossip:9100").start()
+    with pytest.raises(ConfigError, match="is damaged"):
+        new_node(tmp_path).start()
+
+
+def test_a_node_with_a_damaged_state_keeps_every_copy_and_waits_for_its_peers(tmp_path: Path, silent_seed: str) -> None:
+    for text in ("first", "second", None):
+        if text is not None:
+            (tmp_path / "state.json").write_text(text)
+        with new_node(tmp_path, silent_seed) as node:
+            assert not node.wait_until_loaded(0.2)
+            node.kill()
+
+    with ProductionGossipProtocol("peer", "127.0.0.1", 0) as peer:
+        peer.set_local_data("k", 1)
+        (tmp_path / "state.json").write_text("third")
+        with new_node(tmp_path, peer.address) as node:
+            assert node.wait_until_loaded()
+            assert node.get_cluster_data("k") == 1
+
+    copies = [(tmp_path / f"state.json.invalid{suffix}").read_text() for suffix in ("", ".2", ".3")]
+    assert copies == ["first", "second", "third"]
+
+
+def test_a_state_with_a_byte_order_mark_is_not_damaged(tmp_path: Path) -> None:
+    with new_node(tmp_path) as node:
+        node.set_local_data("k", 1)
+    path = tmp_path / "state.json"
+    path.write_text(path.read_text(), encoding="utf-8-sig", newline="\r\n")
+    with new_node(tmp_path) as node:
+        assert node.get_cluster_data("k") == 1
+
+
+@pytest.fixture
+def full_disk() -> Iterator[None]:
+    with mock.patch("os.fsync", side_effect=OSError(errno.ENOSPC, "No space left on device")):
+        yield
+
+
+LOST = "recent writes are lost: no peer confirmed them, and the state could not be saved: "
+
+
+@pytest.mark.usefixtures("full_disk")
+def test_the_first_stop_fails_if_writes_are_neither_saved_nor_confirmed(tmp_path: Path) -> None:
+    with pytest.raises(StopError) as error, new_node(tmp_path) as node:
+        node.set_local_data("k", 1)
+    assert str(error.value) == (
+        f"{LOST}cannot write {tmp_path}/state.json: No space left on device; "
+        "free space or fix the directory, and write them again"
+    )
+    node.stop()
+
+    assert os.listdir(tmp_path) == ["lock"]
+    # The port and the lock are free, and this node has nothing to lose.
+    with new_node(tmp_path, port=node.port):
+        pass
+
+
+@pytest.mark.usefixtures("full_disk")
+def test_a_failed_save_does_not_fail_a_confirmed_stop_or_a_kill(tmp_path: Path) -> None:
+    with ProductionGossipProtocol("peer", "127.0.0.1", 0) as peer, new_node(tmp_path, peer.address) as node:
+        assert node.wait_until_loaded()
+        node.set_local_data("k", 1)
+
+    with new_node(tmp_path) as node:
+        node.set_local_data("k", 1)
+        node.kill()
+
+
+@pytest.mark.usefixtures("full_disk")
+def test_a_failed_stop_never_replaces_an_exception(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    async def write(error: Exception | None) -> None:
+        async with AsyncNode(new_node(tmp_path)) as node:
+            await node.set_local_data("k", 1)
+            if error is not None:
+                raise error
+
+    with pytest.raises(KeyError), new_node(tmp_path) as node:
+        node.set_local_data("k", 1)
+        raise KeyError
+    with pytest.raises(KeyError):
+        asyncio.run(write(KeyError()))
+    assert caplog.text.count(LOST) == 2
+
+    with pytest.raises(StopError):
+        asyncio.run(write(None))
+
+
+def test_the_command_exits_with_1_after_losing_writes(tmp_path: Path) -> None:
+    (tmp_path / "state.json").write_text('{"cluster":"","entries":{},"members":[],"updated":5,"version":1}')
+    (tmp_path / "state.json.new").mkdir()
+    process = NodeProcess("a", f"--state-dir={tmp_path}", "--set=k=1")
+    status, log = process.end(signal.SIGTERM)
+    assert status == 1
+    assert log.splitlines()[-1].startswith(f"mumbai-gossip: {LOST}")

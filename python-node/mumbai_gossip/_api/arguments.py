@@ -101,7 +101,10 @@ def path(name: str, value: object) -> str | None:
         return None
     if not isinstance(value, (str, bytes, os.PathLike)):
         raise ConfigError(f"{name} must be a str or a Path, not {type(value).__name__}")
-    return os.fsdecode(value)
+    text = os.fsdecode(value)
+    if not text:
+        raise ConfigError(f"{name} must not be empty")
+    return text
 
 
 def anchored(name: str | None) -> str | None:

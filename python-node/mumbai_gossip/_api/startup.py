@@ -5,15 +5,15 @@ from __future__ import annotations
 import contextlib
 import os
 import random
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
 from .._protocol.config import Config
 from .._protocol.machine import Machine, Snapshot
 from .._runtime.event_log import EventLog
 from .._runtime.loop import Runtime, read_clocks
-from .._runtime.seeds import resolve, resolve_advertised
-from .._runtime.sockets import Sockets
+from .._runtime.seeds import resolve, resolve_advertised, resolve_all
+from .._runtime.sockets import Sockets, reaches
 from .._wire.identifiers import address_of, is_loopback, socket_address
 from ..parameters import ConfigError, Parameters
 from . import arguments
@@ -106,8 +106,10 @@ class Startup:
         if state_file is not None:
             on_failure.callback(state_file.close)
 
+        earlier = self._previous_run(state_file, lambda: self._has_other_seed(config.address, sockets.port))
+
         # The system's random source, because an attacker must not be able to predict a `pingId`.
-        machine = Machine(config, read_clocks(), random.SystemRandom(), self._previous_run(state_file))
+        machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
         if state_file is not None:
             state_file.write_first(machine.snapshot())
         self._apply_queued_writes(machine)
@@ -162,11 +164,28 @@ class Startup:
 
         return StateFile(directory, self._options["cluster"], event_log.warn)
 
-    def _previous_run(self, state_file: StateFile | None) -> Snapshot | None:
+    def _has_other_seed(self, advertised: str, port: int) -> bool:
+        """Returns whether a seed is another node. Raises OSError if that depends on a name that does not resolve."""
+        host, _ = socket_address(self._listen_address())
+        failure = None
+        for seed in self._seeds:
+            try:
+                addresses = resolve_all(*seed)
+            except OSError as why:
+                failure = why
+                continue
+            if any(address != advertised and not reaches(address, host, port) for address in addresses):
+                return True
+
+        if failure is not None:
+            raise failure
+        return False
+
+    def _previous_run(self, state_file: StateFile | None, has_other_seed: Callable[[], bool]) -> Snapshot | None:
         if self._runtime is not None:
             return self._runtime.machine.snapshot()
 
-        snapshot = state_file.read() if state_file else None
+        snapshot = state_file.read(has_other_seed) if state_file else None
         if state_file and snapshot:
             state_file.check_age(snapshot, self._tuning.parameters().tombstone_retention)
         return snapshot

@@ -10,6 +10,7 @@ from .._wire.json_text import Object, canonical, parse, utf16
 from .._wire.legacy import read_legacy
 from .._wire.message import Skip, inflate, meaning, read
 from ..errors import Rejected
+from .output import writing
 
 _HEX = re.compile(rb"(?:[0-9a-fA-F]{2})*").fullmatch
 
@@ -42,5 +43,5 @@ def decode_lines(lines: BinaryIO, output: BinaryIO, legacy: bool) -> None:
             result = describe(bytes.fromhex(digits.decode()), legacy)
         else:
             result = {"error": f"line {number} is not hexadecimal"}
-        output.write(canonical(result).encode() + b"\n")
-        output.flush()
+        with writing(output):
+            output.write(canonical(result).encode() + b"\n")

@@ -1,12 +1,11 @@
 """The command line: `run`, `validate`, `keygen`, `decode` and `demo`.
 
-Exit status: 0 for success, 1 for an error of this host, 2 for wrong usage. Errors are one line.
+Exit status: 0 for success, 1 for an error of this host or lost writes, 2 for wrong usage. Errors are one line.
 """
 
 from __future__ import annotations
 
 import argparse
-import os
 import re
 import sys
 from collections.abc import Sequence
@@ -14,7 +13,7 @@ from difflib import get_close_matches
 from typing import Any, NoReturn
 
 from .. import __version__
-from ..errors import StartError
+from ..errors import StartError, StopError
 from .decode import decode_lines
 from .demo import mumbai_distributed_system_demo
 from .options import OPTIONS
@@ -30,6 +29,10 @@ class _Parser(argparse.ArgumentParser):
         options["formatter_class"] = lambda prog: argparse.HelpFormatter(prog, width=100)
         super().__init__(allow_abbrev=False, **options)
 
+    def _print_message(self, message: str, file: Any = None) -> None:
+        # `argparse` itself would ignore a full disk when it prints the help or the version.
+        write_line(message.removesuffix("\n"), file)
+
     def error(self, message: str) -> NoReturn:
         given = next((word.strip(":") for word in message.split() if word.startswith("--")), "")
         # Misspelt names, for which `argparse` has no advice.
@@ -44,9 +47,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     try:
         _run_command(_parse(arguments))
     except BrokenPipeError:
-        # The reader closed the output: the interpreter must not write the rest at its end.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-    except (StartError, OSError, ValueError) as why:
+        # The reader has closed the output, so it wants no more.
+        return 0
+    except (StartError, StopError, OSError, ValueError) as why:
         write_line(" ".join(["mumbai-gossip:", *hide_secrets(str(why)).split()]), sys.stderr)
         return 2 if isinstance(why, ValueError) else 1
     except KeyboardInterrupt:
@@ -65,7 +68,9 @@ def _run_command(options: dict[str, Any]) -> None:
 
         write_line(new_key(), sys.stdout)
     elif command == "decode":
-        decode_lines(sys.stdin.buffer, sys.stdout.buffer, legacy=options["legacy"] == "true")
+        # A stream is None if the process started without it.
+        if sys.stdin is not None and sys.stdout is not None:
+            decode_lines(sys.stdin.buffer, sys.stdout.buffer, legacy=options["legacy"] == "true")
     else:
         mumbai_distributed_system_demo(options["first_port"])
 

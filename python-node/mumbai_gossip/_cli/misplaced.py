@@ -20,20 +20,15 @@ class Misplaced(NamedTuple):
     is_in_comment: bool = False
     """Whether the key is at the end of a comment instead."""
 
-    def disables_encryption(self, *, is_encrypted: bool) -> bool:
-        """Whether the node would be encrypted if this key were a setting."""
-        return not is_encrypted and _setting_name(self.key) == "key_file"
-
-    def describe(self, *, is_encrypted: bool) -> str:
+    def describe(self) -> str:
         """Says what the key does instead, and what to do."""
         if self.is_in_comment:
             return (
-                f"{self.place}: `{self.key}` is part of a comment, so this node is unencrypted; "
+                f"{self.place}: `{self.key}` is part of a comment, so this node would be unencrypted; "
                 "move it to a line of its own above the first [section]"
             )
-        effect = ", and this node is unencrypted" if self.disables_encryption(is_encrypted=is_encrypted) else ""
         return (
-            f"{self.place}: `{self.key}` is below a [section], so it is data and not a setting{effect}; "
+            f"{self.place}: `{self.key}` is below a [section], so it is data and not a setting; "
             f"move it above the first [section] as `{_setting_name(self.key)}`, or write the table inline if it is data"
         )
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import logging
 import os
@@ -26,8 +27,6 @@ from .options import gather, nearly_json, with_flags
 from .output import write_line
 
 _log = logging.getLogger("mumbai_gossip")
-# This logger has a level of its own, so that --log cannot hide its lines.
-_alerts = _log.getChild("alerts")
 _LEVELS = {
     "off": logging.CRITICAL + 1,
     "error": logging.ERROR,
@@ -58,8 +57,11 @@ class StandaloneNode(ProductionGossipProtocol):
         with contextlib.closing(EventLog(self.node_id, names_flags=True)) as event_log:
             family = socket.AF_INET6 if self._listen_address().startswith("[") else socket.AF_INET
             config = self._config(self.port or 1, self._open_key_file(key_path, event_log), event_log)
-            retention = self.parameters.tombstone_retention
-            earlier = None if state_path is None else inspect(state_path, config.cluster, retention, event_log.warn)
+            earlier = None
+            if state_path is not None:
+                retention = self.parameters.tombstone_retention
+                has_other_seed = functools.partial(self._has_other_seed, config.address, self.port)
+                earlier = inspect(state_path, config.cluster, retention, has_other_seed, event_log.warn)
 
             machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
             self._apply_queued_writes(machine)
@@ -77,8 +79,9 @@ class StandaloneNode(ProductionGossipProtocol):
 
 def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode:
     """Starts the log, and returns a node with its writes queued; raises OSError or ValueError."""
+    _refuse_misplaced(settings)
     if "id" not in settings:
-        raise ValueError(_describe_missing_id(settings))
+        raise ValueError("--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help")
     node_id = socket.gethostname() if settings["id"] == "@hostname" else settings["id"]
 
     level = str(settings.get("log", "info")).lower()
@@ -107,7 +110,6 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
     )
 
     _start_log(node.node_id, level, log_format)
-    _report_misplaced(node.node_id, settings)
     for text in nearly_json(options):
         _log.warning("%s: %r is not JSON, so it is stored as a string", node.node_id, text)
 
@@ -119,30 +121,19 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
     return node
 
 
-def _describe_missing_id(settings: dict[str, Any]) -> str:
+def _refuse_misplaced(settings: dict[str, Any]) -> None:
+    """Raises ValueError for the first setting that the file has in a place where it has no effect."""
     for misplaced in settings["misplaced"]:
-        if misplaced.key == "id":
-            description: str = misplaced.describe(is_encrypted="key_file" in settings)
-            return description
-    return "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help"
+        # An `id` is usual as data, and a comment is usual as an example, if the setting comes from elsewhere.
+        is_harmless = (misplaced.key == "id" or misplaced.is_in_comment) and misplaced.key in settings
+        if not is_harmless:
+            raise ValueError(misplaced.describe())
 
 
 def _start_log(node_id: str, level: str, log_format: str) -> None:
     logging.basicConfig(level=_LEVELS[level], format="%(asctime)s %(levelname)-7s %(message)s")
     if log_format == "json":
         logging.root.handlers[0].setFormatter(JsonLines(node_id))
-    _alerts.setLevel(logging.ERROR)
-
-
-def _report_misplaced(node_id: str, settings: dict[str, Any]) -> None:
-    """Warns about each setting in the wrong place. One that leaves the node unencrypted is an alert."""
-    is_encrypted = "key_file" in settings
-    for misplaced in settings["misplaced"]:
-        # A node that starts has its id from elsewhere.
-        if misplaced.key == "id" or (misplaced.is_in_comment and is_encrypted):
-            continue
-        report = _alerts.error if misplaced.disables_encryption(is_encrypted=is_encrypted) else _log.warning
-        report("%s: %s", node_id, misplaced.describe(is_encrypted=is_encrypted))
 
 
 @contextlib.contextmanager
@@ -158,7 +149,7 @@ def naming_flags() -> Iterator[None]:
 
 
 def run(options: dict[str, Any]) -> None:
-    """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, OSError or ValueError."""
+    """Runs a node until SIGINT, SIGTERM or SIGHUP, then leaves; raises StartError, StopError, OSError or ValueError."""
     settings = gather(options)
     node = prepare(options, settings)
 
@@ -172,7 +163,7 @@ def run(options: dict[str, Any]) -> None:
     with naming_flags():
         node.start()
     node.log(describe_encryption(settings))
-    # A closed output does not stop the node.
+    # An output that cannot be written does not stop the node.
     with contextlib.suppress(OSError):
         write_line(f"mumbai-gossip {node.node_id} listening on {node.address}", sys.stdout)
 

@@ -48,12 +48,12 @@ def _is_name(host: str) -> bool:
 
 def resolve(host: str, port: int) -> str:
     """The address of a host name or IP literal, IPv4 first. Raises OSError."""
-    return _candidates(host, port)[0]
+    return resolve_all(host, port)[0]
 
 
 def resolve_advertised(host: str, port: int, warn: Callable[[str], None]) -> str:
     """Works like `resolve`, but warns if the choice depends on the order of the name's addresses."""
-    candidates = _candidates(host, port)
+    candidates = resolve_all(host, port)
     hosts = [address.rpartition(":")[0].strip("[]") for address in candidates]
     if len(hosts) > 1:
         warn(
@@ -63,7 +63,7 @@ def resolve_advertised(host: str, port: int, warn: Callable[[str], None]) -> str
     return candidates[0]
 
 
-def _candidates(host: str, port: int) -> list[str]:
+def resolve_all(host: str, port: int) -> list[str]:
     """The distinct IPv4 addresses of a host, or its IPv6 addresses if it has none. Raises OSError."""
     try:
         addresses = list(dict.fromkeys(find_addresses(host, port)))

@@ -33,6 +33,14 @@ class Datagram(NamedTuple):
     """Whether it was sent to an address of this host other than the advertised one."""
 
 
+def reaches(address: str, listen_host: str, listen_port: int) -> bool:
+    """Whether a datagram to an address arrives at the socket of this host that listens there."""
+    host, port = socket_address(address)
+    if port != listen_port:
+        return False
+    return is_own(host) if listen_host in _ALL_ADDRESSES else host == listen_host
+
+
 class Sockets:
     """The socket of a node, and one for the address that it advertises.
 

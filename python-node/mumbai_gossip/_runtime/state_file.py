@@ -3,14 +3,15 @@
 A state directory holds these files:
 
 - `state.json` is the last snapshot. Each write goes to `state.json.new` first, and replaces it atomically.
-- `state.json.invalid` keeps a file that was damaged in whole or in part.
-- `lock` keeps other nodes out, except Java nodes on Linux. Its modification time shows when a node last ran.
+- `state.json.invalid`, `state.json.invalid.2` and so on keep files that were damaged in whole or in part.
+- `lock` keeps other nodes out.
 """
 
 from __future__ import annotations
 
 import contextlib
 import errno
+import itertools
 import json
 import math
 import os
@@ -25,15 +26,15 @@ from .._wire.json_text import NOT_JSON, canonical, parse
 from ..errors import Refused, Rejected
 from ..parameters import ConfigError
 from .literal_path import shell_advice
-
-try:
-    import fcntl
-except ImportError:  # Windows
-    fcntl = None  # type: ignore[assignment]
+from .state_lock import FILE_MODE, DirectoryInUse, StateLock, create_directories
 
 _VERSION = 1
 _DISK_FULL = (errno.ENOSPC, errno.EDQUOT)
 _TOUCH_INTERVAL_SECONDS = 60
+
+
+class _Damaged(Exception):
+    """Nothing in the file can be used. The message says why."""
 
 
 class _Repeating:
@@ -63,7 +64,7 @@ _DECODER = json.JSONDecoder(object_pairs_hook=_object, parse_int=_integer)
 def _parse(data: bytes) -> dict[str, Any]:
     """The fields of a file, in which single values may break the rules of chapter 3; empty if it is not an object."""
     try:
-        found = _DECODER.decode(data.decode())
+        found = _DECODER.decode(data.decode("utf-8-sig"))
     except (ValueError, RecursionError):
         return {}
     return found if type(found) is dict else {}
@@ -80,8 +81,8 @@ def _read(path: str) -> bytes | None:
         raise OSError(f"cannot read {path}: {why.strerror}; check its owner and mode") from why
 
 
-def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any] | None:
-    """None if the file is damaged. Raises ConfigError for the state of a later version or of another cluster."""
+def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any]:
+    """Raises _Damaged, or ConfigError for the state of a later version or of another cluster."""
     found = _parse(data)
     version = found.get("version")
     cluster = found.get("cluster")
@@ -102,7 +103,7 @@ def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any] 
         or type(members) is not list
         or not isinstance(entries, (dict, _Repeating))
     ):
-        return None
+        raise _Damaged(_describe_damage(data))
 
     if cluster != own_cluster:
         raise ConfigError(f"{path}: the state belongs to cluster `{cluster}`; use another state directory")
@@ -110,8 +111,10 @@ def _checked_fields(path: str, data: bytes, own_cluster: str) -> dict[str, Any] 
 
 
 def _describe_damage(data: bytes) -> str:
+    if not data:
+        return "the file is empty"
     try:
-        _DECODER.decode(data.decode())
+        _DECODER.decode(data.decode("utf-8-sig"))
     except (ValueError, RecursionError) as why:
         return str(why)
     return "it needs the fields version, cluster, updated, members and entries, each once and valid"
@@ -140,11 +143,17 @@ def _replace(path: str, temporary: str, data: bytes) -> None:
     # Unlink rather than open whatever has the temporary name, because it may be a link to another file.
     with contextlib.suppress(OSError):
         os.unlink(temporary)
-    with open(temporary, "xb") as file:
-        file.write(data)
-        file.flush()
-        os.fsync(file.fileno())
-    os.replace(temporary, path)
+    try:
+        with open(temporary, "xb", opener=lambda name, flags: os.open(name, flags, FILE_MODE)) as file:
+            file.write(data)
+            file.flush()
+            os.fsync(file.fileno())
+        os.replace(temporary, path)
+    except OSError:
+        # A partial file would keep a full disk full.
+        with contextlib.suppress(OSError):
+            os.unlink(temporary)
+        raise
 
     # Windows and some network file systems cannot flush a directory, and the file has been replaced either way.
     with contextlib.suppress(OSError):
@@ -161,8 +170,11 @@ def _warn_if_unexpanded(directory: str, warn: Callable[[str], None]) -> None:
 
 
 def _snapshot(fields: dict[str, Any]) -> tuple[Snapshot, str | None]:
-    """The valid part of a file, and a description of the rest."""
+    """The valid part of a file, and a description of the rest. Raises _Damaged if all of its entries are invalid."""
     entries, skipped = _entries(fields["entries"].items())
+    if skipped and not entries:
+        raise _Damaged("none of its entries is valid")
+
     members = [member for member in fields["members"] if is_address(member)]
     skipped += [(member, "envelope.address") for member in fields["members"] if not is_address(member)]
 
@@ -175,12 +187,23 @@ def _snapshot(fields: dict[str, Any]) -> tuple[Snapshot, str | None]:
     return snapshot, f"has invalid entries or members: skipping {len(skipped)}, starting with {first}"
 
 
-def _downtime(directory: str) -> float:
-    """The seconds since a node last ran, by the time of the lock file."""
-    lock = os.path.join(directory, "lock")
-    if not os.path.exists(lock) or os.path.islink(lock):
-        return 0
-    return time.time() - os.path.getmtime(lock)
+def _free_name_for_copy(path: str) -> str:
+    names = (f"{path}.invalid" if number == 1 else f"{path}.invalid.{number}" for number in itertools.count(1))
+    return next(name for name in names if not os.path.lexists(name))
+
+
+def _check_recovery(path: str, cause: str, has_other_seed: Callable[[], bool]) -> None:
+    """Raises ConfigError if a node that starts without its damaged file would be ready with an empty store."""
+    try:
+        can_recover = has_other_seed()
+    except OSError as why:
+        # The name may resolve at the next attempt, so this is no error of the settings.
+        raise OSError(f"{path} is damaged: {cause}; recovering from peers needs a seed, but {why}") from why
+    if not can_recover:
+        raise ConfigError(
+            f"{path} is damaged: {cause}; restore it from a backup, add a seed to recover from peers, "
+            "or remove it to start with an empty store"
+        )
 
 
 def _check_age(directory: str, away: float, snapshot: Snapshot, retention: int, warn: Callable[[str], None]) -> None:
@@ -195,6 +218,8 @@ def _check_age(directory: str, away: float, snapshot: Snapshot, retention: int, 
 def _naming_directory(directory: str) -> Iterator[None]:
     try:
         yield
+    except DirectoryInUse as why:
+        raise OSError(f"{directory}: {why.strerror}") from why
     except FileExistsError as why:
         raise ConfigError(f"{directory} is not a directory; use another state directory") from why
     except OSError as why:
@@ -210,11 +235,13 @@ def _is_writable(directory: str) -> bool:
     if not os.path.isdir(existing):
         # A file is in the way, so this creates nothing and raises the error of a start.
         with _naming_directory(directory):
-            os.makedirs(directory)
+            create_directories(directory)
     return os.access(existing, os.W_OK | os.X_OK, effective_ids=os.access in os.supports_effective_ids)
 
 
-def inspect(directory: str, cluster: str, retention: int, warn: Callable[[str], None]) -> Snapshot | None:
+def inspect(
+    directory: str, cluster: str, retention: int, has_other_seed: Callable[[], bool], warn: Callable[[str], None]
+) -> Snapshot | None:
     """The state with which a node would start. Neither changes nor locks the directory."""
     _warn_if_unexpanded(directory, warn)
     path = os.path.join(directory, "state.json")
@@ -228,12 +255,12 @@ def inspect(directory: str, cluster: str, retention: int, warn: Callable[[str], 
 
     if (data := _read(path)) is None:
         return None
-    if fields := _checked_fields(path, data, cluster):
-        snapshot, damage = _snapshot(fields)
-        _check_age(directory, _downtime(directory), snapshot, retention, warn)
-    else:
-        snapshot = None
-        damage = f"is invalid, so the node would start without it: {_describe_damage(data)}"
+    try:
+        snapshot, damage = _snapshot(_checked_fields(path, data, cluster))
+        _check_age(directory, StateLock(directory).downtime(), snapshot, retention, warn)
+    except _Damaged as cause:
+        _check_recovery(path, str(cause), has_other_seed)
+        snapshot, damage = None, f"is damaged, so the node would recover from its peers: {cause}"
 
     if damage:
         # A node does not start unless it can keep an invalid file under another name.
@@ -256,41 +283,19 @@ class StateFile:
         self._warn = warn
         self._written: Snapshot | None = None
         self.failed_saves = 0
-        self._touched = time.monotonic()
+        self._lock = StateLock(directory)
 
         _warn_if_unexpanded(directory, warn)
         with _naming_directory(directory):
-            os.makedirs(directory, exist_ok=True)
-            self._downtime = _downtime(directory)
-            # The system releases the lock when the process exits.
-            self._lock = self._open_lock(os.path.join(directory, "lock"))
-            self._touch()
-
-        if fcntl is not None and self._lock >= 0:
+            create_directories(directory)
+            self._downtime = self._lock.downtime()
             try:
-                fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                self._lock.acquire()
             except OSError as why:
-                # Some file systems have no locks.
-                if why.errno in (errno.EWOULDBLOCK, errno.EACCES):
-                    self.close()
-                    raise OSError(
-                        f"{directory}: state directory is locked by another node; give each node its own"
-                    ) from why
-
-    def _open_lock(self, path: str) -> int:
-        """Returns the descriptor of the lock file, or -1 if the node has to run without it."""
-        no_links = getattr(os, "O_NOFOLLOW", 0)
-        try:
-            if os.path.islink(path):
-                os.unlink(path)
-            return os.open(path, os.O_CREAT | os.O_RDWR | no_links, 0o666)
-        except OSError as why:
-            if not self._may_start_despite(why):
-                raise
-        try:
-            return os.open(path, os.O_RDONLY | no_links)
-        except OSError:
-            return -1
+                if isinstance(why, DirectoryInUse) or not self._may_start_despite(why):
+                    raise
+                self._lock.acquire_without_writing()
+        self._touch()
 
     def _may_start_despite(self, why: BaseException | None) -> bool:
         """An unwritable directory without a state is probably a wrong path, unless the disk is full."""
@@ -298,46 +303,49 @@ class StateFile:
 
     def _touch(self) -> None:
         self._touched = time.monotonic()
-        # A failure only affects the warning about a long downtime.
-        with contextlib.suppress(OSError):
-            os.utime(os.path.join(os.path.dirname(self._path), "lock"))
+        self._lock.touch()
 
     def close(self) -> None:
         """Lets other nodes use the directory."""
-        lock, self._lock = self._lock, -1
-        if lock >= 0:
-            os.close(lock)
+        self._lock.release()
 
-    def read(self) -> Snapshot | None:
-        """The last state; None if there is none. An invalid file is renamed, and the node begins without it.
+    def read(self, has_other_seed: Callable[[], bool]) -> Snapshot | None:
+        """The last state; None if there is none. A damaged file is renamed if the node has a seed to recover from.
 
         Invalid entries and members are skipped, and a copy of their file is kept. Raises OSError if the file cannot be
-        read, and ConfigError if it belongs to another cluster or a later version of the node wrote it.
+        read. Raises ConfigError if it is damaged and there is no such seed, if it belongs to another cluster, or if it
+        has a later format version.
         """
         data = _read(self._path)
         if data is None:
             return None
 
-        found = _checked_fields(self._path, data, self._cluster)
-        if found is None:
-            self._set_aside(_describe_damage(data))
+        try:
+            snapshot, skipped = _snapshot(_checked_fields(self._path, data, self._cluster))
+        except _Damaged as cause:
+            _check_recovery(self._path, str(cause), has_other_seed)
+            self._set_aside(str(cause))
             return None
 
-        snapshot, skipped = _snapshot(found)
         if skipped:
             self._keep_copy(data, skipped)
         return snapshot
 
     def _set_aside(self, cause: str) -> None:
+        copy = _free_name_for_copy(self._path)
+        # The file may belong to another user, and a link may lead out of the directory.
+        with contextlib.suppress(OSError):
+            if not os.path.islink(self._path):
+                os.chmod(self._path, FILE_MODE)
         try:
-            os.replace(self._path, self._path + ".invalid")
+            os.rename(self._path, copy)
         except OSError as why:
             raise OSError(f"cannot rename the invalid file {self._path}: {why.strerror}; remove it") from why
-        self._warn(f"{self._path} is invalid; renamed it to {self._path}.invalid and starting without it: {cause}")
+        self._warn(f"{self._path} is damaged; renamed it to {copy} and recovering from peers: {cause}")
 
     def _keep_copy(self, data: bytes, skipped: str) -> None:
         """Saves a copy of the file, because the next write loses its invalid parts."""
-        copy = self._path + ".invalid"
+        copy = _free_name_for_copy(self._path)
         try:
             _replace(copy, self._path + ".new", data)
         except OSError as why:
@@ -357,11 +365,11 @@ class StateFile:
                 raise
             self._warn(f"{why}; starting anyway and retrying")
 
-    def write(self, snapshot: Snapshot) -> None:
+    def write(self, snapshot: Snapshot, *, even_if_unchanged: bool = False) -> None:
         """Replaces the file if the state changed; raises OSError."""
         if time.monotonic() - self._touched > _TOUCH_INTERVAL_SECONDS:
             self._touch()
-        if snapshot == self._written:
+        if snapshot == self._written and not even_if_unchanged:
             return
 
         # Entries already have their canonical text, so they are spliced in before the other fields.
@@ -370,6 +378,8 @@ class StateFile:
         text = f'{{"cluster":"{self._cluster}","entries":{{{entries}}},{others[1:]}\n'
 
         try:
+            # The directory may have been removed, and another node may have taken its place.
+            self._lock.acquire()
             _replace(self._path, self._path + ".new", text.encode())
         except OSError as why:
             self.failed_saves += 1
