@@ -12,7 +12,7 @@ import pytest
 from support import NODE, ROOT, built, require
 from support.pages import SIZES, Checks, check_looks
 
-TOKEN = "0123456789abcdef"
+TOKEN = "0123456789abcdef" * 4
 HOSTILE = "<img src=x onerror=document.title='owned'>"
 
 

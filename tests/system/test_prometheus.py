@@ -44,8 +44,8 @@ def test_prometheus_discovers_agents_and_forgets_a_deleted_one(site: Site) -> No
     require("prometheus")
     for agent in (0, 1):
         site.start_agent(agent)
-    (site.directory / "http.token").write_text("w" * 16)
-    (site.directory / "read.token").write_text(f"{'r' * 16} also-accept={'o' * 16} # during a rotation\n")
+    (site.directory / "http.token").write_text("a" * 64)
+    (site.directory / "read.token").write_text(f"{'b' * 64} also-accept={'c' * 64} # during a rotation\n")
     site.start_agent(2, "--http-token-file=http.token", "--http-read-token-file=read.token")
     wait_until("agents are ready", lambda: all(site.keys(agent) == {} for agent in (0, 1)))
     for agent in (0, 1):

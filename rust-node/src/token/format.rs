@@ -1,5 +1,5 @@
 //! Tells the output of `mumbai-gossip token` from other text. No rule can tell a password from an
-//! error message, but an operator who uses only generated tokens needs no such rule.
+//! error message, so by default an agent accepts only generated tokens.
 
 use super::flaws::is_generated;
 
@@ -16,8 +16,10 @@ impl TokenFormat {
         if self == Self::Any || secrets.iter().all(|secret| is_generated(secret)) {
             return Ok(());
         }
-        Err("--http-strict-tokens accepts only tokens of 64 hexadecimal digits; generate one with \
-             `mumbai-gossip token`, or check the program that writes the token")
+        Err(
+            "a token must be 64 hexadecimal digits; generate one with `mumbai-gossip token`, or pass \
+             --http-strict-tokens=false if it is a secret from another generator",
+        )
     }
 }
 
@@ -28,8 +30,7 @@ pub(super) fn warning_about_change(old: &[String], new: &[String]) -> Option<&'s
     if has_generated(old) && (adds_other || !has_generated(new)) {
         return Some(
             "unlike the previous token, a token that is now valid does not have the format of \
-             `mumbai-gossip token`; check that it is a secret, and start agents with \
-             --http-strict-tokens to refuse such text",
+             `mumbai-gossip token`; check that it is a secret",
         );
     }
     None

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use self::client::{DEADLINE, Node, Response, program, until};
 use self::description::Description;
 
-const TOKEN: &str = "0123456789abcdef";
+const TOKEN: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
 /// The names of the fields of an object.
 fn fields(object: &Value) -> BTreeSet<&String> {

@@ -20,7 +20,7 @@ const REQUESTS: [&[&str]; 4] =
 /// Both outputs of a command that has a token.
 fn says(address: &str, arguments: &[&str]) -> String {
     let mut command = program(&[arguments, &["--http", address]].concat());
-    let output = command.env("MUMBAI_GOSSIP_HTTP_TOKEN", "a-token-of-our-own").output().unwrap();
+    let output = command.env("MUMBAI_GOSSIP_HTTP_TOKEN", "1f".repeat(32)).output().unwrap();
     String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
 }
 

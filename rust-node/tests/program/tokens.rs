@@ -11,6 +11,9 @@ use crate::agent::{Agent, List, Running};
 use crate::process::program;
 use crate::{DEADLINE, until};
 
+/// Lets the tests use tokens that say what they are for.
+const ANY_TOKEN: &str = "--http-strict-tokens=false";
+
 struct TokenFile(NamedTempFile);
 
 impl TokenFile {
@@ -78,7 +81,7 @@ async fn an_agent_and_its_running_clients_switch_to_a_replaced_token() {
     fs::write(&file, OLD).unwrap();
     let flags = ["--http-token-file", file.path().to_str().unwrap()];
     let agent = Agent::new();
-    let _node = agent.start(&flags);
+    let _node = agent.start(&[flags[0], flags[1], ANY_TOKEN]);
     let _service = agent.register_with("a:1", &flags, "cat");
     let is_registered = async || agent.says("get", &flags).contains("a:1");
     until("the service is registered", is_registered).await;
@@ -102,6 +105,7 @@ async fn register_and_follow_work_at_every_step_of_a_rotation_of_both_tokens() {
     let list = List::new();
     let [full, read_only] = &at_agent;
     let _node = agent.start(&[
+        ANY_TOKEN,
         "--http-token-file",
         full.path(),
         "--http-read-token-file",
@@ -156,6 +160,7 @@ async fn a_stream_closes_when_its_token_is_revoked_and_other_streams_stay_open()
     let files = [full, &format!("{old} also-accept={new}")].map(TokenFile::new);
     let agent = Agent::new();
     let _node = agent.start(&[
+        ANY_TOKEN,
         "--http-token-file",
         files[0].path(),
         "--http-read-token-file",
@@ -176,7 +181,7 @@ async fn watch_waits_for_its_file_to_get_the_new_token_but_exits_if_it_has_no_fi
     let [at_agent, at_client] = [old, old].map(TokenFile::new);
     let agent = Agent::new();
     let output = List::new();
-    let _node = agent.start(&at_agent.flag());
+    let _node = agent.start(&["--http-token-file", at_agent.path(), ANY_TOKEN]);
 
     let [with_file, mut without] =
         [("with", &at_client.flag()[..]), ("without", &[])].map(|(name, flags)| {
@@ -201,14 +206,14 @@ async fn watch_waits_for_its_file_to_get_the_new_token_but_exits_if_it_has_no_fi
 }
 
 #[test]
-fn with_strict_tokens_a_reload_takes_only_a_generated_token() {
+fn by_default_a_reload_takes_only_a_generated_token() {
     const ERROR: &str = "AccessDeniedException";
     let generate = || String::from_utf8(program(&["token"]).output().unwrap().stdout).unwrap();
     let old = generate();
     let new = generate();
     let agent = Agent::new();
     let file = TokenFile::new(&old);
-    let flags = ["--id=a", "--http-strict-tokens", "--http-token-file", file.path()];
+    let flags = ["--id=a", "--http-token-file", file.path()];
     let node = Running::start(agent.command("run", &flags));
     node.told("synchronized");
 
@@ -224,7 +229,7 @@ fn with_strict_tokens_a_reload_takes_only_a_generated_token() {
 }
 
 #[test]
-fn with_strict_tokens_any_other_token_is_a_usage_error_at_startup() {
+fn by_default_any_other_token_is_a_usage_error_at_startup() {
     let first = "1f".repeat(32);
     let second = "2e".repeat(32);
     let other = "a-token-of-our-own";
@@ -233,7 +238,7 @@ fn with_strict_tokens_any_other_token_is_a_usage_error_at_startup() {
     for (full, read_only, status) in
         [(&*first, &*second, 0), (other, &second, 2), (&first, other, 2), (&both, &second, 2)]
     {
-        let mut command = program(&["validate", "--id=a", "--http=0", "--http-strict-tokens"]);
+        let mut command = program(&["validate", "--id=a", "--http=0"]);
         command.env("MUMBAI_GOSSIP_HTTP_TOKEN", full);
         command.env("MUMBAI_GOSSIP_HTTP_READ_TOKEN", read_only);
         assert_eq!(command.output().unwrap().status.code(), Some(status), "{full}, {read_only}");

@@ -20,10 +20,11 @@ fn valid_settings_are_printed_without_secrets_and_without_using_the_port_or_the_
 
     let mut command = program(&["validate", "--id=a", "--http=0", "--set=k=secret"]);
     command.arg(format!("--port={port}")).arg("--state-dir=state").current_dir(&folder);
-    let output = command.env("MUMBAI_GOSSIP_HTTP_TOKEN", "secret".repeat(3)).output().unwrap();
+    let output = command.env("MUMBAI_GOSSIP_HTTP_TOKEN", "5ec2e700".repeat(8)).output().unwrap();
 
     assert!(output.status.success(), "{output:?}");
     assert!(!format!("{output:?}").contains("secret"), "{output:?}");
+    assert!(!format!("{output:?}").contains("5ec2e7"), "{output:?}");
     let shown: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(shown["port"], port);
     assert_eq!(shown["set"], json!(["k"]));

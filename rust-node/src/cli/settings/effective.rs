@@ -30,7 +30,7 @@ impl Settings {
             "http": self.http,
             "http_token_file": self.http.as_ref().and(self.http_token_file.as_ref()),
             "http_read_token_file": self.http.as_ref().and(self.http_read_token_file.as_ref()),
-            "http_strict_tokens": self.http_strict_tokens.unwrap_or(false),
+            "http_strict_tokens": self.http_strict_tokens.unwrap_or(true),
             "http_drain": self.http_drain,
             "lease_ms": self.lease().as_millis(),
             "dns": self.dns,

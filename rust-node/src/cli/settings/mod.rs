@@ -90,8 +90,8 @@ pub(super) struct Settings {
     /// [default: the value of MUMBAI_GOSSIP_HTTP_READ_TOKEN]
     #[arg(long, value_name = "FILE")]
     http_read_token_file: Option<String>,
-    /// Accept only tokens in the format of `token`, so that an error message in a token file never
-    /// becomes a token
+    /// Accept only tokens in the format of `token`, so that a weak password or an error message
+    /// never becomes a token [default: true]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     http_strict_tokens: Option<bool>,
     /// Seconds to keep serving HTTP after SIGTERM, while `/ready` turns load balancers away
@@ -289,8 +289,8 @@ impl Settings {
         };
 
         let format = match self.http_strict_tokens {
-            Some(true) => TokenFormat::Generated,
-            Some(false) | None => TokenFormat::Any,
+            Some(true) | None => TokenFormat::Generated,
+            Some(false) => TokenFormat::Any,
         };
         let token = Token::read(self.http_token_file.as_deref(), VARIABLE, format, warn)
             .map_err(CliError::usage)?;
