@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import json
 import re
 import signal
 import socket
@@ -27,7 +28,9 @@ from support.site import HAPROXY, NGINX_TEMPORARY_FILES, Site
 Request = Callable[[], set[str]]
 Consumer = Callable[[Site], Request]
 
-FIRST, SECOND = "127.20.0.1", "127.20.0.2"
+FIRST, SECOND, THIRD = "127.20.0.1", "127.20.0.2", "127.20.0.3"
+# Makes the file of any proxy invalid if it is printed bare.
+SYNTAX = ' backup; } "{\n[nonsense #'
 SO_ATTACH_FILTER = 26
 
 
@@ -170,6 +173,23 @@ def test_a_consumer_follows_instances_down_to_zero(site: Site, instances: list[I
     wait_until("it drops the last", lambda: hosts(request) == set())
     write("api/3", instances[0].address)
     wait_until("it uses a new instance", lambda: hosts(request) == {FIRST})
+
+
+@pytest.mark.usefixtures("instances")
+@pytest.mark.parametrize("consumer", [traefik, nginx, haproxy])
+def test_configuration_syntax_in_keys_and_values_does_not_affect_a_proxy(site: Site, consumer: Consumer) -> None:
+    def write(key: str, value: str) -> None:
+        run(site.node, "set", key, value, f"--http={site.agents[1][1]}")
+
+    request = consumer(site)
+    wait_until("it uses both instances", lambda: hosts(request) == {FIRST, SECOND})
+    with Instance(THIRD) as third:
+        write("api/setting", SYNTAX)
+        write("api/not-an-address", f"{third.address}{SYNTAX}")
+        write(f"api/3{SYNTAX}", json.dumps({"address": third.address, "note": SYNTAX}))
+        write("api/1", "in maintenance")
+        wait_until("it uses the new instance", lambda: hosts(request) == {SECOND, THIRD})
+        third.shutdown()
 
 
 def steady_gaps() -> Iterator[float]:

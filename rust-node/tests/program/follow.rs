@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use crate::agent::{Agent, List};
@@ -121,8 +122,8 @@ async fn follow_switches_to_the_next_agent_when_its_agent_hangs() {
 async fn the_read_only_token_is_enough_to_follow_but_not_to_write() {
     let agent = Agent::new();
     let list = List::new();
-    let [full, read_only] = ["f", "r"].map(|name| {
-        fs::write(list.path(name), name.repeat(16)).unwrap();
+    let [full, read_only] = ["f", "e"].map(|name| {
+        fs::write(list.path(name), name.repeat(64)).unwrap();
         list.path(name).display().to_string()
     });
 
@@ -171,7 +172,8 @@ async fn a_file_that_fails_validation_does_not_replace_the_old_one() {
 
     agent.set("better:1");
     until("only valid files are loaded", async || list.read("all") == "[good:1][better:1]").await;
-    assert_eq!(fs::read_dir(list.path("")).unwrap().count(), 3, "no temporary file is left");
+    until("no hidden file is left", async || fs::read_dir(list.path("")).unwrap().count() == 3)
+        .await;
 }
 
 #[tokio::test]
@@ -187,6 +189,49 @@ async fn once_writes_the_file_and_exits_with_the_outcome() {
     assert_eq!(list.follow(&agent, &["--once", "--exec=touch ran"]).status().await, Some(0));
     assert_eq!(list.read("list"), "[a:1]");
     assert!(list.path("ran").exists());
+}
+
+#[tokio::test]
+async fn once_writes_and_loads_a_file_without_a_skipped_service_but_fails() {
+    let agent = Agent::new();
+    let list = List::of("{% for entry in entries %}[{{ entry.name }}]{% endfor %}");
+    let _node = agent.start(&["--set=api/a=a:1", "--set=api/b c=b:1"]);
+
+    assert_eq!(list.follow(&agent, &["--once", "--exec=cp list loaded"]).status().await, Some(1));
+    assert_eq!(list.read("loaded"), "[a]");
+    assert_eq!(list.follow(&agent, &["--dry-run"]).status().await, Some(1));
+}
+
+#[tokio::test]
+async fn the_next_run_repeats_a_command_that_failed_or_was_interrupted_but_no_other() {
+    let agent = Agent::new();
+    let _node = agent.start(&["--set=api/1=a:1"]);
+
+    for unfinished in ["--exec=false", "--exec=kill -KILL $FOLLOW"] {
+        let list = List::new();
+        let mut first = Command::new("sh");
+        first.args(["-c", r#"FOLLOW=$$ exec "$@""#, "sh", env!("CARGO_BIN_EXE_mumbai-gossip")]);
+        first.args(["follow", "--template=template", "--output=list", "--once", unfinished]);
+        first.args(["--http", &agent.port]).current_dir(list.path(""));
+        assert!(!first.output().unwrap().status.success());
+
+        for _ in 0..2 {
+            let mut next = list.follow(&agent, &["--once", "--exec=cat list >> loaded"]);
+            assert_eq!(next.status().await, Some(0));
+            assert_eq!(list.read("loaded"), "[a:1]");
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_template_is_refused_as_the_output_under_any_name() {
+    for link in [fs::hard_link, std::os::unix::fs::symlink] {
+        let list = List::new();
+        link(list.path("template"), list.path("list")).unwrap();
+        let mut follow = list.follow(&Agent::new(), &[]);
+        follow.told("is the template itself");
+        assert_eq!(follow.status().await, Some(2));
+    }
 }
 
 #[tokio::test]

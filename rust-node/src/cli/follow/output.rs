@@ -41,6 +41,19 @@ impl Output {
         matches!(self, Self::File(path) if path.metadata().is_ok_and(|file| file.len() > 0))
     }
 
+    /// Whether the output is this regular file, under any of its names.
+    pub(super) fn is_same_file(&self, other: &Path) -> bool {
+        #[cfg(unix)]
+        let identity = |path: &Path| {
+            use std::os::unix::fs::MetadataExt;
+            path.metadata().ok().map(|file| (file.dev(), file.ino()))
+        };
+        #[cfg(not(unix))]
+        let identity = |path: &Path| path.canonicalize().ok();
+
+        matches!(self, Self::File(path) if path.is_file() && identity(path) == identity(other))
+    }
+
     /// The current contents, unless the output is a stream or a device.
     pub(super) fn contents(&self) -> Option<Vec<u8>> {
         match self {
@@ -172,7 +185,7 @@ fn temporary_name() -> String {
     format!(".mumbai-gossip-{:016x}.new", rand::random::<u64>())
 }
 
-fn is_read_only(error: &io::Error) -> bool {
+pub(super) fn is_read_only(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem)
 }
 

@@ -24,11 +24,7 @@ pub(super) enum Kind {
 impl Kind {
     /// Returns `Service` if any of the items is a service.
     pub(super) fn of<'a>(items: impl IntoIterator<Item = &'a Arc<Item>>) -> Self {
-        if items.into_iter().any(|item| item.address.is_some()) {
-            Self::Service
-        } else {
-            Self::Other
-        }
+        if items.into_iter().any(|item| item.is_service()) { Self::Service } else { Self::Other }
     }
 }
 

@@ -1,133 +1,155 @@
-//! The objects in the template's variable `entries`. They record what the template looks up.
+//! The objects in the template's variable `entries`. They record what the template reads.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use minijinja::Value;
-use minijinja::value::{Enumerator, Object};
+use minijinja::value::{Enumerator, Object, ObjectRepr};
+use serde_json::Value as Json;
 
+use super::injection::{Specials, is_harmless, mask};
 use super::item::Item;
 
 /// The attributes of an element of `entries`.
 pub(super) const ATTRIBUTES: &[&str] = &["key", "name", "value", "address"];
 
-/// What a template looked up during one rendering.
-#[derive(Debug, Clone, Default)]
-pub(super) struct Lookups(Arc<Mutex<Names>>);
-
+/// What one run of a template has read and printed.
 #[derive(Debug, Default)]
-pub(super) struct Names {
+pub(super) struct Trace {
     /// Attributes that no entry has.
     pub(super) attributes: BTreeSet<String>,
-    /// Fields that a value lacked, each with the key of the first such value.
-    pub(super) fields: BTreeMap<String, String>,
-    /// The entry that was read last, which probably caused an error if there was one.
-    pub(super) last_item: Option<Arc<Item>>,
-    pub(super) has_read_address: bool,
+    /// Fields that a value lacked.
+    pub(super) fields: BTreeSet<String>,
+    /// The special characters in the text that was read from the cluster.
+    pub(super) read: Specials,
+    /// The special characters that expressions have printed.
+    pub(super) printed: Specials,
 }
 
-impl Lookups {
-    pub(super) fn lock(&self) -> MutexGuard<'_, Names> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
+/// Passes the cluster's data to one run of a template. All clones share their trace.
+#[derive(Debug, Clone)]
+pub(super) struct Reader {
+    trace: Arc<Mutex<Trace>>,
+    masks_text: bool,
 }
 
-/// Tells a template that asks for `address` from one that reads all fields, as `tojson` and `items`
-/// do. Those filters list an object's names, and then read each field once.
-#[derive(Debug, Default)]
-struct Listing(AtomicBool);
-
-impl Listing {
-    fn begin(&self) {
-        self.0.store(true, Ordering::Relaxed);
+impl Reader {
+    pub(super) fn new(masks_text: bool) -> Self {
+        Self { trace: Arc::default(), masks_text }
     }
 
-    /// Records a read of `address`, and returns whether the template asked for it by name.
-    fn read_address(&self) -> bool {
-        !self.0.swap(false, Ordering::Relaxed)
+    pub(super) fn trace(&self) -> MutexGuard<'_, Trace> {
+        self.trace.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The attribute `name` is the key without its first `prefix_length` bytes.
+    pub(super) fn entry(&self, item: &Arc<Item>, prefix_length: usize) -> Value {
+        Value::from_object(Entry { item: Arc::clone(item), prefix_length, reader: self.clone() })
+    }
+
+    fn text(&self, text: &str) -> String {
+        if is_harmless(text) {
+            return text.to_owned();
+        }
+        self.trace().read.add(text);
+        if self.masks_text { mask(text) } else { text.to_owned() }
+    }
+
+    fn json(&self, json: &Json, is_whole_value: bool) -> Value {
+        match json {
+            Json::String(text) => self.text(text).into(),
+            Json::Array(_) | Json::Object(_) => {
+                let structure =
+                    Structure { json: json.clone(), is_whole_value, reader: self.clone() };
+                Value::from_object(structure)
+            }
+            _ => Value::from_serialize(json),
+        }
     }
 }
 
 /// An element of `entries`. Its attributes are converted only when the template uses them.
 #[derive(Debug)]
-pub(super) struct Entry {
+struct Entry {
     item: Arc<Item>,
     prefix_length: usize,
-    lookups: Lookups,
-    listing: Listing,
-}
-
-impl Entry {
-    /// The attribute `name` is the key without its first `prefix_length` bytes.
-    pub(super) fn new(item: Arc<Item>, prefix_length: usize, lookups: Lookups) -> Self {
-        Self { item, prefix_length, lookups, listing: Listing::default() }
-    }
+    reader: Reader,
 }
 
 impl Object for Entry {
-    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
-        let Item { key, value, address, .. } = &*self.item;
-        self.lookups.lock().last_item = Some(Arc::clone(&self.item));
+    fn get_value(self: &Arc<Self>, attribute: &Value) -> Option<Value> {
+        let Item { key, value, address } = &*self.item;
+        // The prefix comes from the command line, so it is trusted.
+        let (prefix, name) = key.split_at_checked(self.prefix_length).unwrap_or(("", key));
 
-        Some(match name.as_str()? {
-            "key" => key.as_str().into(),
-            "name" => key.get(self.prefix_length..).unwrap_or(key).into(),
-            "value" if value.is_object() => {
-                Value::from_object(Fields { entry: Arc::clone(self), listing: Listing::default() })
+        Some(match attribute.as_str()? {
+            "key" => format!("{prefix}{}", self.reader.text(name)).into(),
+            "name" => self.reader.text(name).into(),
+            "value" => {
+                let is_whole_value = true;
+                self.reader.json(value, is_whole_value)
             }
-            "value" => Value::from_serialize(value),
-            "address" => {
-                self.lookups.lock().has_read_address |= self.listing.read_address();
-                address.as_deref().into()
-            }
+            "address" => address.as_deref().into(),
             unknown => {
-                self.lookups.lock().attributes.insert(unknown.to_owned());
+                self.reader.trace().attributes.insert(unknown.to_owned());
                 return None;
             }
         })
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.listing.begin();
         Enumerator::Str(ATTRIBUTES)
     }
+}
 
-    /// The default would begin a listing for a mere `if entry`.
-    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
-        Some(ATTRIBUTES.len())
+/// A JSON array or object. If it is printed, its brackets and quotes are text from the cluster.
+#[derive(Debug)]
+struct Structure {
+    json: Json,
+    is_whole_value: bool,
+    reader: Reader,
+}
+
+impl Structure {
+    fn field(&self, name: &str) -> Option<&Json> {
+        let fields = self.json.as_object()?;
+        // A loop over the fields passes back the names that it got, which may be masked.
+        let by_masked_name = || fields.iter().find(|(known, _)| mask(known) == name);
+        let field = fields.get(name).or_else(|| Some(by_masked_name()?.1));
+
+        if field.is_none() && self.is_whole_value {
+            self.reader.trace().fields.insert(name.to_owned());
+        }
+        field
     }
 }
 
-/// An entry's value, if it is a JSON object.
-#[derive(Debug)]
-struct Fields {
-    entry: Arc<Entry>,
-    listing: Listing,
-}
+impl Object for Structure {
+    fn repr(self: &Arc<Self>) -> ObjectRepr {
+        if self.json.is_array() { ObjectRepr::Seq } else { ObjectRepr::Map }
+    }
 
-impl Object for Fields {
-    fn get_value(self: &Arc<Self>, name: &Value) -> Option<Value> {
-        let name = name.as_str()?;
-        let field = self.entry.item.value.get(name);
-
-        let mut lookups = self.entry.lookups.lock();
-        if name == "address" {
-            lookups.has_read_address |= self.listing.read_address();
-        }
-        if field.is_none() {
-            lookups.fields.entry(name.to_owned()).or_insert_with(|| self.entry.item.key.clone());
-        }
-        field.map(Value::from_serialize)
+    fn get_value(self: &Arc<Self>, key: &Value) -> Option<Value> {
+        let part = match key.as_str() {
+            Some(name) => self.field(name),
+            None => self.json.get(key.as_usize()?),
+        };
+        let is_whole_value = false;
+        Some(self.reader.json(part?, is_whole_value))
     }
 
     fn enumerate(self: &Arc<Self>) -> Enumerator {
-        self.listing.begin();
-        let names = self.entry.item.value.as_object().into_iter().flat_map(|fields| fields.keys());
-        Enumerator::Values(names.map(|name| name.as_str().into()).collect())
+        match &self.json {
+            Json::Object(fields) => {
+                let names = fields.keys().map(|name| self.reader.text(name).into());
+                Enumerator::Values(names.collect())
+            }
+            other => Enumerator::Seq(other.as_array().map_or(0, Vec::len)),
+        }
     }
 
-    fn enumerator_len(self: &Arc<Self>) -> Option<usize> {
-        self.entry.item.value.as_object().map(|fields| fields.len())
+    fn render(self: &Arc<Self>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.reader.text(&self.json.to_string()))
     }
 }

@@ -9,8 +9,9 @@ use thiserror::Error;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::marker::Marker;
 use super::output::{Candidate, Output};
-use super::template::Template;
+use super::template::{Rendering, Template};
 use super::view::View;
 use crate::cli::shell;
 use crate::terminal::report;
@@ -53,9 +54,12 @@ pub(super) struct Writer {
     output: Output,
     validate: Option<Hook>,
     exec: Option<Hook>,
+    marker: Option<Marker>,
     /// What was written last, for a stream, which cannot be read back.
     printed: Option<String>,
     progress: Progress,
+    /// The number of services that the last rendering has left out.
+    skipped: usize,
 }
 
 impl Writer {
@@ -65,7 +69,9 @@ impl Writer {
         validate: Option<Hook>,
         exec: Option<Hook>,
     ) -> Self {
-        Self { template, output, validate, exec, printed: None, progress: Progress::NeverWritten }
+        let marker = exec.as_ref().and_then(|_| Marker::of(&output));
+        let progress = Progress::NeverWritten;
+        Self { template, output, validate, exec, marker, printed: None, progress, skipped: 0 }
     }
 
     pub(super) fn output(&self) -> &Output {
@@ -85,7 +91,9 @@ impl Writer {
         if self.output.has_old_contents() {
             self.template.check_not_empty().map_err(WriteError::Template)?;
         }
-        let text = self.template.render(&items).map_err(WriteError::Template)?;
+        let Rendering { text, skipped } =
+            self.template.render(&items).map_err(WriteError::Template)?;
+        self.skipped = skipped;
 
         let is_current = match self.output {
             Output::File(_) => {
@@ -97,11 +105,23 @@ impl Writer {
             self.replace(&text).await?;
             self.progress = Progress::AwaitingCommand;
             self.printed = Some(text);
+        } else if self.progress == Progress::NeverWritten
+            && self.marker.as_ref().is_some_and(Marker::may_be_set)
+        {
+            self.progress = Progress::AwaitingCommand;
         }
 
         let has_changed = self.progress == Progress::AwaitingCommand;
         self.run_command().await?;
         Ok(has_changed)
+    }
+
+    /// Fails if the last update has left services out.
+    pub(super) fn check_complete(&self) -> Result<(), String> {
+        match self.skipped {
+            0 => Ok(()),
+            count => Err(format!("{} is incomplete; services skipped: {count}", self.output)),
+        }
     }
 
     /// Runs `--exec`, unless it has succeeded since the last change.
@@ -110,6 +130,7 @@ impl Writer {
             && let Some(hook) = &self.exec
         {
             hook.run(None).await.map_err(WriteError::Command)?;
+            self.marker.iter().for_each(Marker::clear);
         }
         self.progress = Progress::Done;
         Ok(())
@@ -123,7 +144,10 @@ impl Writer {
                 WriteError::NotReplaced(format!("not replacing {}: {error}", self.output))
             })?;
         }
-        candidate.install().map_err(|error| self.io_error(&error))
+
+        // The marker comes first, because this process can be killed at any time.
+        let marked = self.marker.as_ref().map_or(Ok(()), Marker::set);
+        marked.and_then(|()| candidate.install()).map_err(|error| self.io_error(&error))
     }
 
     fn io_error(&self, error: &io::Error) -> WriteError {

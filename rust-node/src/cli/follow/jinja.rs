@@ -1,0 +1,180 @@
+//! Runs MiniJinja so that a *gap*, which is an undefined value or none, can be tested but not printed.
+//!
+//! MiniJinja's lenient mode prints a gap as nothing or as `None`, and its strict modes refuse tests
+//! such as `entry.value.role == "backup"`. So templates run in the lenient mode, each operation
+//! that would turn a gap into text returns an undefined value, and the formatter refuses gaps.
+
+use std::sync::LazyLock;
+
+use minijinja::machinery::{
+    Instruction, Instructions, Vm, get_compiled_template, make_string_output,
+};
+use minijinja::value::{Rest, ValueKind};
+use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, Value};
+
+use super::variables::Reader;
+
+/// The name of the only template in the environment.
+const NAME: &str = "template";
+/// The filter that takes the place of the operator `~`.
+const CONCATENATE: &str = "~";
+/// The filters after which text from the cluster may have any character.
+const TRUSTED_FILTERS: [&str; 2] = ["raw", "tojson"];
+/// The built-in filters that would turn a gap into something printable.
+const CONVERTING_FILTERS: [&str; 16] = [
+    "capitalize",
+    "e",
+    "escape",
+    "float",
+    "format",
+    "indent",
+    "int",
+    "join",
+    "lower",
+    "pprint",
+    "replace",
+    "safe",
+    "string",
+    "title",
+    "trim",
+    "upper",
+];
+
+/// Has the original filters, and tells an undefined value from an inline `if` without `else`.
+static STRICT: LazyLock<Environment<'static>> = LazyLock::new(|| {
+    let mut environment = Environment::new();
+    environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
+    environment
+});
+
+/// A compiled template.
+pub(super) struct Program(Environment<'static>);
+
+impl Program {
+    pub(super) fn compile(source: String) -> Result<Self, Error> {
+        let mut environment = Environment::new();
+        environment.set_auto_escape_callback(|_| AutoEscape::None);
+        environment.set_keep_trailing_newline(true);
+        environment.set_trim_blocks(true);
+        environment.set_lstrip_blocks(true);
+
+        for name in CONVERTING_FILTERS {
+            environment.add_filter(name, move |arguments: Rest<Value>| {
+                unless_gap(arguments.iter(), || STRICT.empty_state().apply_filter(name, &arguments))
+            });
+        }
+        environment.add_filter(CONCATENATE, |left: Value, right: Value| {
+            unless_gap([&left, &right], || Ok(format!("{left}{right}").into()))
+        });
+        environment.add_filter("slug", |value: Value| {
+            unless_gap([&value], || Ok(slug(&value.to_string()).into()))
+        });
+        environment.add_filter("raw", |value: Value| value);
+        // JSON has `null` for none, but nothing for an undefined value.
+        environment.add_filter("tojson", |arguments: Rest<Value>| match arguments.first() {
+            Some(value) if value.is_undefined() => Ok(value.clone()),
+            _ => STRICT.empty_state().apply_filter("tojson", &arguments),
+        });
+
+        environment.add_template_owned(NAME, source)?;
+        Ok(Self(environment))
+    }
+
+    /// The same program, but its trusted filters print no special characters.
+    pub(super) fn without_trusted_text(&self) -> Self {
+        let mut environment = self.0.clone();
+        for name in TRUSTED_FILTERS {
+            environment.add_filter(name, move |_: Rest<Value>| name);
+        }
+        Self(environment)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.get_template(NAME).is_ok_and(|template| template.source().is_empty())
+    }
+
+    /// The variables that the template uses, but that neither it nor MiniJinja defines.
+    pub(super) fn free_variables(&self) -> Result<Vec<String>, Error> {
+        let template = self.0.get_template(NAME)?;
+        let mut names = template.undeclared_variables(false);
+        names.retain(|name| self.0.globals().all(|(global, _)| global != name));
+
+        // MiniJinja reports a variable that is assigned inside a branch as undeclared.
+        let compiled = &get_compiled_template(&template).instructions;
+        for instruction in (0..).map_while(|at| compiled.get(at)) {
+            if let Instruction::StoreLocal(assigned) = instruction {
+                names.remove(*assigned);
+            }
+        }
+        Ok(names.into_iter().collect())
+    }
+
+    /// Renders the template, and adds what its expressions print to the reader's trace.
+    pub(super) fn run(&self, variables: Value, reader: Reader) -> Result<String, Error> {
+        let mut environment = self.0.clone();
+        environment.set_formatter(move |output, _: &State, value| {
+            if has_gap(value) {
+                let advice = "cannot print an undefined value or none; add `default` or `if`";
+                return Err(Error::new(ErrorKind::UndefinedError, advice));
+            }
+            let text = value.to_string();
+            reader.trace().printed.add(&text);
+            Ok(output.write_str(&text)?)
+        });
+
+        let template = environment.get_template(NAME)?;
+        let compiled = get_compiled_template(&template);
+        let instructions = with_concatenation_filter(&compiled.instructions);
+        let mut text = String::new();
+        let output = &mut make_string_output(&mut text);
+        Vm::new(&environment).eval(
+            &instructions,
+            variables,
+            &compiled.blocks,
+            output,
+            AutoEscape::None,
+        )?;
+        Ok(text)
+    }
+}
+
+/// MiniJinja lets a program replace filters, but not operators.
+fn with_concatenation_filter<'a>(original: &Instructions<'a>) -> Instructions<'a> {
+    /// Makes MiniJinja look the filter up by its name.
+    const UNCACHED: u8 = u8::MAX;
+
+    let mut copy = Instructions::new(original.name(), original.source());
+    for (at, instruction) in (0..).map_while(|at| Some((at, original.get(at)?))) {
+        let instruction = match instruction {
+            Instruction::StringConcat => Instruction::ApplyFilter(CONCATENATE, Some(2), UNCACHED),
+            other => other.clone(),
+        };
+        let line = original.get_line(at).and_then(|line| line.try_into().ok());
+        copy.add_with_line(instruction, line.unwrap_or(0));
+    }
+    copy
+}
+
+fn unless_gap<'a>(
+    arguments: impl IntoIterator<Item = &'a Value>,
+    operation: impl FnOnce() -> Result<Value, Error>,
+) -> Result<Value, Error> {
+    if arguments.into_iter().any(has_gap) { Ok(Value::UNDEFINED) } else { operation() }
+}
+
+/// Whether a value is a gap, or a list with a gap.
+fn has_gap(value: &Value) -> bool {
+    match value.kind() {
+        ValueKind::None => true,
+        ValueKind::Undefined => STRICT.empty_state().format(value.clone()).is_err(),
+        ValueKind::Seq | ValueKind::Iterable => {
+            value.try_iter().is_ok_and(|mut items| items.any(|item| has_gap(&item)))
+        }
+        _ => false,
+    }
+}
+
+/// The `slug` filter, which makes any text safe to use as a name in a configuration file.
+fn slug(text: &str) -> String {
+    text.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "-")
+}
