@@ -269,6 +269,22 @@ fn deleting_instances_empties_their_hosts_only_once_the_outage_has_no_other_inst
 }
 
 #[test]
+fn a_path_has_the_addresses_of_the_served_instances_at_it_and_below_it() {
+    let mut agent = Agent::with("");
+    for (port, key) in (1..).zip(["api", "api/a", "api/v2/a", "api-2/a", "apis/a", "api/gone"]) {
+        agent.catalog.show(&registration(key, "a", &json!(format!("10.0.0.1:{port}"))));
+    }
+    agent.catalog.show(&registration("api/setting", "a", &json!(true)));
+    agent.catalog.remove("api/gone");
+    agent.sees(1, "a0 b0 c0 d0", "");
+
+    let ports = |path| Vec::from_iter(agent.catalog.addresses(path).iter().map(Address::port));
+    assert_eq!(ports("api"), [1, 2, 3]);
+    assert_eq!(ports("api/a"), [2]);
+    assert_eq!(ports("ap"), [0; 0]);
+}
+
+#[test]
 fn a_setting_is_not_an_instance() {
     let mut agent = Agent::with("api/a");
     let setting =
