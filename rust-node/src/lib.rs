@@ -158,6 +158,8 @@ mod dns;
 #[cfg(feature = "cli")]
 mod http;
 mod key_file;
+#[cfg(feature = "cli")]
+mod open_files;
 mod runtime;
 pub mod sealed;
 #[cfg(feature = "cli")]

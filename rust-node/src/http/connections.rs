@@ -7,8 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::task::JoinHandle;
 
-/// The number of connections that are served at once.
-const MAX_CONNECTIONS: usize = 256;
+use crate::open_files;
 
 /// Whether a connection has had a request, and whether one is in progress.
 #[derive(Debug, Default)]
@@ -60,7 +59,7 @@ impl Connections {
     /// out others, such as the probes of Kubernetes.
     pub(super) fn make_room(&mut self, client: IpAddr) -> bool {
         self.0.retain(|connection| !connection.task.is_finished());
-        if self.0.len() < MAX_CONNECTIONS {
+        if self.0.len() < open_files::http_connections() {
             return true;
         }
 

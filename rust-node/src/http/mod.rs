@@ -153,6 +153,8 @@ async fn serve(
                     stopping.clone(),
                 );
                 connections.add(client.ip(), activity, tokio::spawn(task));
+                // A connection that has made room releases its file only once its task has run.
+                tokio::task::yield_now().await;
             }
             Ok((_, client)) => tracing::debug!(%client, "refused: too many connections"),
             Err(why) => {

@@ -9,8 +9,13 @@ use std::sync::{Mutex, PoisonError};
 use axum::http::HeaderValue;
 use tokio::sync::oneshot;
 
-/// Streams served at once. The other connections stay free for requests that end.
-pub(super) const MAX_STREAMS: usize = 128;
+use crate::open_files;
+
+/// The number of streams that are served at once. The other connections stay free for requests
+/// that end.
+pub(super) fn max_streams() -> usize {
+    open_files::http_connections() / 2
+}
 
 /// What tells clients apart. Local programs all have the same address.
 #[derive(Debug, PartialEq)]
@@ -35,7 +40,7 @@ impl Streams {
         let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         open.retain(|(_, place)| !place.is_closed());
 
-        if open.len() >= MAX_STREAMS {
+        if open.len() >= max_streams() {
             let count = |owner: &Owner| open.iter().filter(|(other, _)| other == owner).count();
             // `max_by_key` returns the last of equal elements, which here is the oldest.
             let (oldest, (busiest, _)) =
