@@ -133,7 +133,7 @@ def test_commands_reach_their_second_agent_within_a_second(cluster: Site, backlo
         socket.create_server(("127.0.0.1", 0), backlog=backlog) as first,
         socket.create_connection(first.getsockname()),
     ):
-        for command in (["set", "k", "1"], ["get", "k"], ["services"], ["retire", "gone"]):
+        for command in (["set", "k", "1"], ["get", "k"], ["services"], ["retire", "agent-0"]):
             times = [seconds(*command) for _ in range(3)]
             print(f"{command[0]}: {min(times):.2f} to {max(times):.2f} s")
             assert min(times) < 1

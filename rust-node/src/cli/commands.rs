@@ -11,7 +11,7 @@ use super::error::CliError;
 use super::{follow, register, table, watch};
 use crate::client::{Client, ClientError, encoded, is_https, path};
 use crate::services::{Address, Retirement};
-use crate::terminal::{printable, report};
+use crate::terminal::printable;
 use crate::text::json_or_text;
 use crate::token::Token;
 
@@ -202,7 +202,10 @@ async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {
             Some(id) => format!("did you mean {id}?"),
             None => "use the node id, as in the HOST column of `services`".to_owned(),
         };
-        report(&format!("the node at {} knows no host {host}; {advice}", client.agent()));
+        let agent = client.agent();
+        return Err(CliError::failure(format!(
+            "the node at {agent} knows no host {host}; {advice}"
+        )));
     }
 
     let effect = if live { "instances to remove once it stops" } else { "instances removed" };

@@ -60,7 +60,11 @@ impl Client {
             }
 
             let Some(error) = &doubt else { continue };
-            let current = self.value_of(key).await?;
+            let current = match self.value_of(key).await {
+                // An agent that is not ready still accepts writes.
+                Err(ClientError::NotReady(_)) => None,
+                result => result?,
+            };
             if current != before && current != after {
                 return Err(ClientError::Failed(format!(
                     "{error}; that node may have applied the write, and {key} has a different \

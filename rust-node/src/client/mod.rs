@@ -17,7 +17,7 @@ use serde_json::Value;
 use thiserror::Error;
 use tokio::time::timeout;
 
-use self::origin::is_from_agent;
+use self::origin::{is_from_agent, is_premature};
 use crate::secrets;
 use crate::token::Token;
 use mumbai_gossip::wire::Reason;
@@ -44,6 +44,9 @@ pub(crate) enum ClientError {
     Unreachable(String),
     #[error("{0}")]
     UnknownKey(String),
+    /// The agent has not finished its initial sync, so it cannot say that something is absent.
+    #[error("{0}")]
+    NotReady(String),
     /// The request is malformed or too large, so retrying it is pointless.
     #[error("{0}")]
     Invalid(String),
@@ -224,8 +227,9 @@ impl Client {
         }
     }
 
-    /// Sends a request once. Unless it is answered, the client switches to the next agent. A 503 is
-    /// no answer. With several agents, neither is a response that no agent sends, such as a 502.
+    /// Sends a request once. Unless it is answered, the client switches to the next agent. The 503 of
+    /// a stopping agent is no answer. With several agents, neither is a response that no agent
+    /// sends, such as a 502.
     async fn attempt(
         &mut self,
         method: &Method,
@@ -243,8 +247,9 @@ impl Client {
                 let status = response.status();
                 let is_from_agent = is_from_agent(&response);
                 let is_final = is_from_agent || !self.can_fail_over();
-                // A caller that asks whether this agent is ready needs the response itself.
-                if is_probe(path) || (is_final && status != StatusCode::SERVICE_UNAVAILABLE) {
+                // An agent that is not ready is in use only if no other agent was ready either.
+                let is_about_readiness = is_probe(path) || is_premature(&response);
+                if is_about_readiness || (is_final && status != StatusCode::SERVICE_UNAVAILABLE) {
                     self.suspects.clear();
                     return Ok(Attempt::Answered(session, response));
                 }
@@ -314,17 +319,18 @@ impl Client {
             return Err(self.failure(format!("{status}, but not from an agent")));
         }
 
+        let is_premature = is_premature(&response);
         let body = timeout(RESPONSE_TIMEOUT, response.into_body().collect()).await;
         let body = body.map_err(|_| self.failure("the response is incomplete"))?;
         let body = body.map_err(|error| self.failure(error))?.to_bytes();
         if status.is_success() {
             return Ok(body);
         }
-        Err(self.error_from(status, &body))
+        Err(self.error_from(status, is_premature, &body))
     }
 
     /// Converts an error status, and the JSON object that an agent sends with it.
-    fn error_from(&self, status: StatusCode, body: &[u8]) -> ClientError {
+    fn error_from(&self, status: StatusCode, is_premature: bool, body: &[u8]) -> ClientError {
         let error: Value = serde_json::from_slice(body).unwrap_or_default();
         let message = match (error["error"].as_str(), error["detail"].as_str()) {
             (Some(message), Some(detail)) => format!("{message}; {detail}"),
@@ -346,6 +352,7 @@ impl Client {
             StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE => {
                 ClientError::Invalid(message)
             }
+            _ if is_premature => ClientError::NotReady(message),
             // The status is not enough, because any other HTTP server also responds with 404.
             _ if error["reason"] == Reason::EntryUnknown.code() => ClientError::UnknownKey(message),
             _ => ClientError::Failed(message),

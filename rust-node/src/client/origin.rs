@@ -1,7 +1,7 @@
 //! Tells an agent's response from the response of another server, such as a proxy.
 
 use axum::body::{Body, to_bytes};
-use hyper::{Method, Response, header};
+use hyper::{Method, Response, StatusCode, header};
 use serde::de::IgnoredAny;
 use serde_json::{Map, Value};
 
@@ -17,6 +17,13 @@ struct Foreign;
 /// Whether a response that has passed through [`mark`] can come from an agent.
 pub(super) fn is_from_agent(response: &Response<Body>) -> bool {
     response.extensions().get::<Foreign>().is_none()
+}
+
+/// Whether an agent says that it cannot know the answer before it is ready.
+pub(super) fn is_premature(response: &Response<Body>) -> bool {
+    response.status() == StatusCode::SERVICE_UNAVAILABLE
+        && response.headers().contains_key(header::RETRY_AFTER)
+        && is_from_agent(response)
 }
 
 /// Records whether an agent can have sent the response. Reads the body if the head does not show it.

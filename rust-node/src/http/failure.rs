@@ -15,11 +15,20 @@ pub(super) struct Failure {
     reason: Option<Reason>,
     /// Why a key is missing.
     detail: Option<String>,
+    /// The node cannot know the answer yet. Only such a response has `Retry-After`.
+    is_premature: bool,
 }
 
 impl Failure {
     pub(super) fn new(status: StatusCode, error: impl Into<String>) -> Self {
-        Self { status, error: error.into(), reason: None, detail: None }
+        Self { status, error: error.into(), reason: None, detail: None, is_premature: false }
+    }
+
+    /// The response in place of a claim that something is absent, until the node is ready.
+    pub(super) fn not_ready() -> Self {
+        let error = "the node has not finished its initial sync, so it may lack keys and members; \
+                     retry, or check its seeds";
+        Self { is_premature: true, ..Self::new(StatusCode::SERVICE_UNAVAILABLE, error) }
     }
 
     pub(super) fn unknown_key(detail: Option<String>) -> Self {
@@ -41,7 +50,7 @@ impl From<NodeError> for Failure {
             Reason::EntryCapacity => StatusCode::INSUFFICIENT_STORAGE,
             _ => StatusCode::CONFLICT,
         };
-        Self { status, error: refusal(reason).to_owned(), reason: Some(reason), detail: None }
+        Self { reason: Some(reason), ..Self::new(status, refusal(reason)) }
     }
 }
 
@@ -76,6 +85,9 @@ impl IntoResponse for Failure {
         if self.status == StatusCode::UNAUTHORIZED {
             let scheme = HeaderValue::from_static("Bearer realm=\"mumbai-gossip\"");
             response.headers_mut().insert(header::WWW_AUTHENTICATE, scheme);
+        }
+        if self.is_premature {
+            response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
         }
         response
     }

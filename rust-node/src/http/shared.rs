@@ -19,6 +19,8 @@ pub(super) struct Shared {
     pub(super) node: Arc<Node>,
     pub(super) directory: Directory,
     pub(super) own: Member,
+    /// The node has restored the state of a run in which it had peers.
+    pub(super) is_returning: bool,
     /// When this process started, in Unix seconds.
     pub(super) started: u64,
     pub(super) streams: Streams,
@@ -38,10 +40,12 @@ impl Shared {
     ) -> Result<Self, NodeError> {
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let own = Member::own(&node).await?;
+        let is_returning = node.call(|machine, _| machine.is_returning()).await?;
         Ok(Self {
             node,
             directory,
             own,
+            is_returning,
             started,
             streams: Streams::default(),
             renewals: Renewals::default(),

@@ -200,7 +200,7 @@ async fn a_client_that_leaks_event_streams_does_not_lock_out_follow() {
 }
 
 #[test]
-fn retiring_an_unknown_host_succeeds_but_warns_every_time_and_names_a_similar_host() {
+fn retiring_an_unknown_host_fails_every_time_and_names_a_similar_host() {
     let agent = Agent::new();
     let _node = Process::spawn(agent.command("run", &["--id=web-1"]));
     let similar = "did you mean web-1?";
@@ -209,8 +209,8 @@ fn retiring_an_unknown_host_succeeds_but_warns_every_time_and_names_a_similar_ho
         [("WEB-1", similar), ("WEB-1", similar), ("127.0.0.1", similar), ("db", "use the node id")]
     {
         let output = agent.command("retire", &[name]).output().unwrap();
-        assert!(output.status.success());
-        assert_eq!(output.stdout, format!("retired {name}; instances removed: 0\n").as_bytes());
+        assert_eq!(output.status.code(), Some(1));
+        assert_eq!(output.stdout, b"");
         let warning = String::from_utf8(output.stderr).unwrap();
         assert!(warning.contains(&format!("knows no host {name}; {advice}")), "{warning}");
     }

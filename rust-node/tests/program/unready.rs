@@ -1,0 +1,47 @@
+//! What an agent says before it has finished its initial sync.
+
+use crate::agent::Agent;
+use crate::until;
+
+fn status(agent: &Agent, name: &str, arguments: &[&str]) -> Option<i32> {
+    agent.command(name, arguments).output().unwrap().status.code()
+}
+
+#[tokio::test]
+async fn an_agent_serves_what_it_has_but_claims_no_absence_until_it_is_ready() {
+    let [agent, seed] = [(); 2].map(|()| Agent::new());
+    let _node = agent.start(&["--seed", &seed.address()]);
+
+    agent.set("a:1");
+    assert_eq!(agent.value(), "a:1");
+    for path in ["/keys/absent", "/keys", "/keys?prefix=absent", "/services", "/targets"] {
+        let response = agent.get(path);
+        assert!(response.contains(" 503 ") && response.contains("retry-after"), "{response}");
+    }
+    for name in ["get", "delete"] {
+        assert_eq!(status(&agent, name, &["absent", "--missing-status=42"]), Some(1));
+    }
+    assert!(agent.says("retire", &["absent"]).contains("initial sync"));
+    assert_eq!(status(&agent, "delete", &["api/1"]), Some(0));
+
+    let _seed = seed.start(&[]);
+    let is_missing = async || status(&agent, "get", &["absent", "--missing-status=42"]) == Some(42);
+    until("the agent knows that the key is missing", is_missing).await;
+}
+
+#[tokio::test]
+async fn an_agent_lists_the_keys_that_it_has_restored_from_a_run_with_peers() {
+    let [agent, seed] = [(); 2].map(|()| Agent::new());
+    let state = tempfile::tempdir().unwrap();
+    let flags = ["--seed", &seed.address(), "--state-dir", state.path().to_str().unwrap()];
+    let peer = seed.start(&["--set=api/1=a:1"]);
+    let mut node = agent.start(&flags);
+    until("the agent has synced", async || agent.value() == "a:1").await;
+    node.signal("TERM");
+    node.child.wait().unwrap();
+    drop(peer);
+
+    let _node = agent.start(&flags);
+    assert!(agent.says("get", &["--prefix=api/"]).contains("a:1"));
+    assert!(agent.says("get", &["--prefix=absent/"]).contains("initial sync"));
+}
