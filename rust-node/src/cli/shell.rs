@@ -23,10 +23,6 @@ impl Capture {
         self.0.extend(bytes.iter().take(MAX_OUTPUT - self.0.len()));
     }
 
-    pub(super) fn is_full(&self) -> bool {
-        self.0.len() == MAX_OUTPUT
-    }
-
     /// The output as one line without control characters.
     pub(super) fn text(&self) -> String {
         let text = String::from_utf8_lossy(&self.0).replace(char::is_control, " ");

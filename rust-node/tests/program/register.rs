@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::mpsc::{TryRecvError, channel};
 use std::thread;
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
@@ -340,24 +341,86 @@ fn a_key_that_dns_cannot_name_causes_a_warning() {
 }
 
 #[tokio::test]
-async fn a_restart_ends_maintenance_unless_a_flag_keeps_it() {
+async fn maintenance_lasts_through_restarts_of_register_until_the_key_is_deleted() {
     let agent = Agent::new();
     let _node = agent.start(&["--set=api/1=maintenance"]);
-    let mut keeping = agent.register_with("a:1", &["--keep-maintenance"], "exec cat");
-    keeping.told("not registering until the key is deleted");
+    let mut first = agent.register("a:1", "exec cat");
+    first.told("not registering until the key is deleted");
+    first.process.signal("TERM");
+    first.status().await;
 
-    keeping.process.signal("TERM");
-    keeping.status().await;
+    let second = agent.register("a:1", "exec cat");
+    second.told("not registering until the key is deleted");
     assert_eq!(agent.value(), "maintenance");
 
-    agent.register("a:1", "exec cat").told("registered api/1");
+    agent.says("delete", &["api/1"]);
+    second.told("registered api/1");
+}
+
+#[tokio::test]
+async fn a_host_that_boots_alone_registers_and_renews_but_respects_a_maintenance_that_it_has() {
+    let [agent, absent] = [(); 2].map(|()| Agent::new());
+    let flags = ["--seed", &absent.address(), "--set=api/2=maintenance"];
+    let node = agent.start(&flags);
+    let start =
+        |key, flag| Running::start(agent.command("register", &[key, "a:1", flag, "--", "cat"]));
+
+    let register = start("api/1", "--ttl=600");
+    let in_maintenance = start("api/2", "--ttl=600");
+    let cautious = start("api/3", "--keep-maintenance");
+    register.told("registered api/1");
+    in_maintenance.told("not registering until the key is deleted");
+    cautious.told("cannot register api/3: the node is not ready");
+
+    drop(node);
+    let _node = agent.start(&flags);
+    until("it is registered again", async || agent.value() == "a:1").await;
 }
 
 #[test]
-fn an_address_that_other_hosts_cannot_use_causes_a_warning() {
-    let agent = Agent::new();
+fn a_wildcard_address_is_refused_before_the_service_starts() {
+    for value in ["0.0.0.0:80", "[::]:80", "[::ffff:0.0.0.0]:80", r#"{"host":"::","port":80}"#] {
+        let arguments = ["api/1", value, "--", "echo", "started"];
+        let output = Agent::new().command("register", &arguments).output().unwrap();
+        assert_eq!((output.status.code(), &*output.stdout), (Some(2), &b""[..]), "{value}");
+    }
+}
+
+/// Accepts a health check, and sends the head of a response whose body ends with the connection.
+fn begin_response(listener: &TcpListener) -> TcpStream {
+    let (mut client, _) = listener.accept().unwrap();
+    BufReader::new(&client).lines().map_while(Result::ok).find(String::is_empty);
+    client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
+    client
+}
+
+#[test]
+fn a_check_reads_a_late_body_but_not_an_endless_one() {
+    let [agent, service] = [(); 2].map(|()| Agent::new());
+    let listener = TcpListener::bind(service.address()).unwrap();
+    let check = format!("--check=http://{}/", service.address());
+    let _register = agent.register_with("a:1", &[&check, "--check-timeout=600"], "exec cat");
+
+    let mut client = begin_response(&listener);
+    for _ in 0..5 {
+        thread::sleep(Duration::from_millis(50));
+        client.write_all(b"part").expect("the check is still reading");
+    }
+    client.set_write_timeout(Some(crate::DEADLINE)).unwrap();
+    let endless = io::copy(&mut io::repeat(0).take(1 << 30), &mut client).unwrap_err();
+    assert_ne!(endless.kind(), io::ErrorKind::WouldBlock, "the check hangs up");
+}
+
+#[test]
+fn a_check_passes_even_if_its_body_outlasts_the_timeout() {
+    let [agent, service] = [(); 2].map(|()| Agent::new());
     let _node = agent.start(&[]);
-    agent.register("0.0.0.0:80", "exec cat").told("other hosts cannot connect to 0.0.0.0");
+    let listener = TcpListener::bind(service.address()).unwrap();
+    let check = format!("--check=http://{}/", service.address());
+    let register = agent.register_with("a:1", &[&check], "exec cat");
+
+    let _open = begin_response(&listener);
+    register.told("registered api/1");
 }
 
 #[test]

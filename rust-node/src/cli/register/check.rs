@@ -156,7 +156,9 @@ impl Checks {
     /// Runs the checks until one fails.
     async fn check_all(&self, headers: &HeaderMap) -> Result<(), Failure> {
         for url in &self.check {
-            let request = async |output: Option<&mut Capture>| url.get(headers, output).await;
+            let deadline = Instant::now() + self.check_timeout;
+            let request =
+                async |output: Option<&mut Capture>| url.get(headers, deadline, output).await;
             self.check_one(url.name(), url.public_name(), request).await?;
         }
 

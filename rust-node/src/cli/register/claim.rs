@@ -13,6 +13,8 @@ pub(super) enum Holder {
     Other,
     /// The value puts the instance into maintenance.
     Operator,
+    /// The agent lacks the key, but has not finished its initial sync.
+    Unknown,
 }
 
 impl Holder {
@@ -32,8 +34,6 @@ impl Holder {
 /// This instance's relation to its key. Each read of the key advances it by [`after`](Self::after).
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Claim {
-    /// The key has not been read yet, or has been in maintenance since before this process started.
-    New,
     /// The service has not been registered yet. It takes the key from an earlier instance.
     Waiting,
     Registered,
@@ -49,9 +49,9 @@ pub(super) enum Claim {
 impl Claim {
     pub(super) fn after(self, holder: Holder) -> Self {
         match (self, holder) {
-            (Self::New, Holder::Operator) => Self::New,
+            (_, Holder::Unknown) => self,
             (_, Holder::Operator) => Self::Paused,
-            (Self::New | Self::Waiting, _) => Self::Waiting,
+            (Self::Waiting, _) => Self::Waiting,
             (Self::Withdrawn, _) => Self::Withdrawn,
             (Self::Registered | Self::Yielded | Self::Paused, Holder::Other) => Self::Yielded,
             (Self::Yielded | Self::Paused, Holder::Nobody | Holder::This) => Self::Withdrawn,
@@ -76,15 +76,13 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn maintenance_stops_every_claim_unless_it_began_before_the_process() {
+    fn maintenance_stops_every_claim_until_an_agent_knows_that_it_is_over() {
         for claim in [Claim::Waiting, Claim::Registered, Claim::Withdrawn, Claim::Yielded] {
             let paused = claim.after(Holder::Operator).withdrawn();
             assert_eq!(paused, Claim::Paused);
+            assert_eq!(paused.after(Holder::Unknown), Claim::Paused);
             assert_eq!(paused.after(Holder::Nobody), Claim::Withdrawn);
         }
-
-        assert_eq!(Claim::New.after(Holder::Operator), Claim::New);
-        assert_eq!(Claim::New.after(Holder::Nobody).after(Holder::Operator), Claim::Paused);
     }
 
     #[test]

@@ -5,14 +5,19 @@ use std::io;
 use axum::body::Body;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http_body_util::BodyExt;
+use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap};
 use hyper::http::uri::Scheme;
 use hyper::{Request, Uri};
 use percent_encoding::percent_decode_str;
+use tokio::time::{Instant, timeout_at};
 
 use crate::cli::shell::Capture;
 use crate::client::Connection;
 use crate::services::Address;
+
+/// The most bytes of a response that are read. It has room for a home page that serves as a check.
+const MAX_BODY: usize = 1 << 20;
 
 #[derive(Debug, Clone)]
 pub(super) struct Url {
@@ -53,10 +58,12 @@ impl Url {
         format!("GET {}", self.path.split('?').next().unwrap_or_default())
     }
 
-    /// Uses a new connection every time, because a service that accepts none is not healthy.
+    /// Uses a new connection every time, because a service that accepts none is not healthy. The
+    /// status alone decides, even if the body has not ended by the `deadline`.
     pub(super) async fn get(
         &self,
         headers: &HeaderMap,
+        deadline: Instant,
         output: Option<&mut Capture>,
     ) -> io::Result<()> {
         let host = self.address.to_string();
@@ -69,22 +76,24 @@ impl Url {
         request.headers_mut().extend(headers.clone());
 
         let mut connection = Connection::open(&host).await?;
-        let mut response = connection.send(request).await?;
+        let response = connection.send(request).await?;
         let status = response.status().as_u16();
-        if status < 400 {
-            return Ok(());
-        }
+        let _ = timeout_at(deadline, read_body(response.into_body(), output)).await;
+        if status < 400 { Ok(()) } else { Err(io::Error::other(format!("status {status}"))) }
+    }
+}
 
-        if let Some(output) = output {
-            while !output.is_full()
-                && let Some(Ok(frame)) = response.frame().await
-            {
-                if let Some(data) = frame.data_ref() {
-                    output.add(data);
-                }
-            }
+/// Reads a body even if nobody needs it, because many services log an error if a client hangs up.
+async fn read_body(mut body: Incoming, mut output: Option<&mut Capture>) {
+    let mut length = 0;
+    while length < MAX_BODY
+        && let Some(Ok(frame)) = body.frame().await
+    {
+        let data = frame.into_data().unwrap_or_default();
+        length += data.len();
+        if let Some(output) = &mut output {
+            output.add(&data);
         }
-        Err(io::Error::other(format!("status {status}")))
     }
 }
 

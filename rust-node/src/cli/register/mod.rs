@@ -20,7 +20,7 @@ use super::arguments::positive_seconds;
 use super::error::CliError;
 use super::signals::{Signal, Signals, stop_signal};
 use crate::client::Client;
-use crate::services::Cause;
+use crate::services::{Address, Cause};
 use crate::text::json_or_text;
 use check::{Checks, Condition};
 use child::{Child, End};
@@ -48,7 +48,7 @@ pub(super) struct Options {
     /// Tell other hosts why the service is failing, in the key `.status/KEY`
     #[arg(long)]
     publish_status: bool,
-    /// Stay unregistered if the key is already in maintenance, instead of ending the maintenance
+    /// Register only at an agent that is ready, so that a host that boots alone cannot end a maintenance
     #[arg(long)]
     keep_maintenance: bool,
     #[command(flatten)]
@@ -61,12 +61,16 @@ pub(super) struct Options {
 /// Runs the service, and exits with the service's exit status.
 pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError> {
     let value = json_or_text(&options.value).map_err(CliError::usage)?;
+    if let Some(problem) = Address::of(&value).and_then(|address| address.problem()) {
+        return Err(CliError::usage(format!("cannot register {}: {problem}", options.key)));
+    }
+
     let mut registration = Registration::new(client, options.key, value, options.ttl);
     if options.publish_status || options.checks.publishes_output() {
         registration.publish_status();
     }
     if options.keep_maintenance {
-        registration.keep_maintenance();
+        registration.require_ready_agent();
     }
 
     let mut service = start(&options.command, options.stop_signal)?;

@@ -42,7 +42,7 @@ pub(super) struct Registration {
     value: Value,
     ttl: u32,
     claim: Claim,
-    keeps_maintenance: bool,
+    needs_ready_agent: bool,
     problem: Problem,
 }
 
@@ -63,16 +63,15 @@ impl Registration {
             key,
             value: as_stored(&value),
             ttl,
-            claim: Claim::New,
-            keeps_maintenance: false,
+            claim: Claim::Waiting,
+            needs_ready_agent: false,
             problem: Problem::default(),
         }
     }
 
-    /// Respects maintenance even if it began before this process started.
-    pub(super) fn keep_maintenance(&mut self) {
-        self.claim = Claim::Waiting;
-        self.keeps_maintenance = true;
+    /// Never registers at an agent that is not ready, because it may not know of a maintenance.
+    pub(super) fn require_ready_agent(&mut self) {
+        self.needs_ready_agent = true;
     }
 
     pub(super) fn publish_status(&mut self) {
@@ -203,7 +202,7 @@ impl Registration {
     }
 
     fn has_never_registered(&self) -> bool {
-        matches!(self.claim, Claim::New | Claim::Waiting)
+        self.claim == Claim::Waiting
     }
 
     async fn renew(&mut self) -> Result<(), CliError> {
@@ -235,8 +234,8 @@ impl Registration {
     /// Errors are ignored, because the agent in use reports the errors that matter.
     async fn tell_left_behind(&mut self, method: Method, path: &str, body: &str) {
         if let Some(client) = &mut self.left_behind
-            && let Ok(found) = client.value_of(&self.key).await
-            && Holder::of(found.as_ref(), &self.value) != Holder::Operator
+            && let Ok((holder, _)) = look_up(client, &self.key, &self.value).await
+            && holder != Holder::Operator
         {
             let _ = client.request(method, path, body).await;
         }
@@ -250,10 +249,8 @@ impl Registration {
     async fn try_renew(&mut self) -> Result<(), ClientError> {
         let mut unready = self.why_unready().await?;
         // An agent that has just started delays the read until it has synced, for a few seconds at
-        // most. If it is still not ready then, it may not know who has the key.
-        let needs_ready_agent = self.claim == Claim::New || self.claim.is_suspended();
-        let can_read = unready.is_none() || !needs_ready_agent;
-        let holder = if can_read { Some(self.read().await?) } else { None };
+        // most. After that the write goes ahead, because a host that boots alone needs its services.
+        let holder = self.read().await?;
 
         // The agent may have become ready during the read.
         if unready.is_some() {
@@ -263,7 +260,7 @@ impl Registration {
         if self.claim.is_suspended() {
             return Ok(());
         }
-        if self.keeps_maintenance
+        if self.needs_ready_agent
             && let Some(reason) = &unready
         {
             return Err(ClientError::Failed(format!("the node is not ready ({reason})")));
@@ -271,9 +268,8 @@ impl Registration {
 
         // Without an address, the agent would mistake a permanent copy of this value for
         // maintenance, so a guarded write would fail.
-        let has_instance = matches!(holder, Some(Holder::This | Holder::Other))
-            && Address::of(&self.value).is_some();
-        let is_guarded = has_instance || holder == Some(Holder::Nobody);
+        let is_guarded = Address::of(&self.value).is_some()
+            || matches!(holder, Holder::Nobody | Holder::Unknown);
 
         // If the service exits or is stopped during the write, this future is dropped. The agent
         // may have applied the write by then, so `end` must delete the key.
@@ -306,11 +302,10 @@ impl Registration {
     fn report_registration(&self) {
         let address = Address::of(&self.value);
         if self.has_never_registered()
-            && let Some(address) = &address
+            && address.is_some()
+            && let Some(problem) = dns_problem(&self.key)
         {
-            for problem in [dns_problem(&self.key), address.problem()].into_iter().flatten() {
-                report(&format!("{}: {problem}", self.key));
-            }
+            report(&format!("{}: {problem}", self.key));
         }
 
         let note = match address {
@@ -335,8 +330,7 @@ impl Registration {
 
     /// Finds out who has the key. Without that, two processes would keep overwriting it.
     async fn read(&mut self) -> Result<Holder, ClientError> {
-        let found = self.client.value_of(&self.key).await?;
-        let holder = Holder::of(found.as_ref(), &self.value);
+        let (holder, found) = look_up(&mut self.client, &self.key, &self.value).await?;
         let before = self.claim;
         self.claim = before.after(holder);
 
@@ -356,8 +350,21 @@ impl Registration {
             return Ok(());
         }
         match self.client.write(&self.key, query, None).await {
-            Ok(()) | Err(ClientError::UnknownKey(_)) => Ok(()),
+            Ok(()) | Err(ClientError::UnknownKey(_) | ClientError::NotReady(_)) => Ok(()),
             Err(error) => Err(error),
         }
+    }
+}
+
+/// Reads a key whose value should be `own`. Returns its holder, and the value that it has.
+async fn look_up(
+    client: &mut Client,
+    key: &str,
+    own: &Value,
+) -> Result<(Holder, Option<Value>), ClientError> {
+    match client.value_of(key).await {
+        Ok(found) => Ok((Holder::of(found.as_ref(), own), found)),
+        Err(ClientError::NotReady(_)) => Ok((Holder::Unknown, None)),
+        Err(error) => Err(error),
     }
 }
