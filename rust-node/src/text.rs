@@ -5,6 +5,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::Read;
 
+use crate::services::Address;
 use crate::terminal::report;
 use mumbai_gossip::wire::{CanonicalJson, changed_integer};
 use mumbai_gossip_proto::internal::shell_advice;
@@ -51,7 +52,7 @@ pub(crate) fn json_or_text(typed: &str) -> Result<Value, String> {
         Ok(value) if value.is_number() && !is_kept(&value) => Ok(typed.into()),
         Ok(_) => json(typed),
         Err(why) => {
-            if typed.starts_with(['{', '[']) {
+            if typed.starts_with(['{', '[']) && Address::parse(typed).is_none() {
                 let text = Value::from(typed);
                 report(&format!("storing {text} as a string, because it is not JSON: {why}"));
             }

@@ -109,10 +109,7 @@ fn command() -> Command {
 fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliError> {
     let matches = match command().try_get_matches_from(arguments) {
         Ok(matches) => matches,
-        Err(why) if !why.use_stderr() => {
-            let _ = why.print();
-            return Ok(());
-        }
+        Err(help) if !help.use_stderr() => return check_output(help.print()),
         Err(why) => return Err(CliError::usage(describe(why))),
     };
 
@@ -140,7 +137,10 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         }
         _ => commands::run(&matches, output)?,
     };
+    check_output(written)
+}
 
+fn check_output(written: io::Result<()>) -> Result<(), CliError> {
     match written {
         // The reader of the output may stop early, as `head` does.
         Err(why) if why.kind() != io::ErrorKind::BrokenPipe => Err(CliError::failure(why)),

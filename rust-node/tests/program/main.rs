@@ -12,6 +12,8 @@ mod http;
 #[cfg(unix)]
 mod isolation;
 mod key_file;
+#[cfg(target_os = "linux")]
+mod limits;
 mod operation;
 mod process;
 #[cfg(unix)]
@@ -23,6 +25,8 @@ mod restart;
 mod terminal;
 #[cfg(unix)]
 mod tokens;
+#[cfg(unix)]
+mod unready;
 mod validate;
 
 use std::time::{Duration, Instant};
