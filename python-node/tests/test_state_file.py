@@ -28,8 +28,8 @@ def test_links_in_the_state_directory_are_not_written_through(tmp_path: Path) ->
     directory = tmp_path / "state"
     other.write_text("precious")
     directory.mkdir()
-    with_invalid_entry = '{"cluster":"","entries":{"k":5},"members":[],"updated":5,"version":1}'
-    (directory / "state.json").write_text(with_invalid_entry)
+    with_invalid_member = '{"cluster":"","entries":{},"members":[5],"updated":5,"version":1}'
+    (directory / "state.json").write_text(with_invalid_member)
     for name in ("lock", "state.json.new", "state.json.invalid"):
         (directory / name).symlink_to(other)
 
@@ -40,7 +40,7 @@ def test_links_in_the_state_directory_are_not_written_through(tmp_path: Path) ->
     file.close()
 
     assert other.read_text() == "precious"
-    assert (directory / "state.json.invalid.2").read_text() == with_invalid_entry
+    assert (directory / "state.json.invalid.2").read_text() == with_invalid_member
     assert [path.name for path in directory.iterdir() if path.is_symlink()] == ["state.json.invalid"]
 
 
@@ -107,7 +107,7 @@ def test_everything_that_a_node_creates_is_private(tmp_path: Path, silent_seed: 
     try:
         with new_node(directory):
             pass
-        for text in ("damaged", '{"cluster":"","entries":{"k":5},"members":[],"updated":5,"version":1}'):
+        for text in ("damaged", '{"cluster":"","entries":{},"members":[5],"updated":5,"version":1}'):
             (directory / "state.json").write_text(text)
             (directory / "state.json").chmod(0o644)
             with new_node(directory, silent_seed) as node:
