@@ -12,17 +12,13 @@ use serde_json::{Value, json};
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Subscriber};
-use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
-use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 
 use super::flag_names;
 
-/// The target of lines that no log level hides.
-const ALERT: &str = "alert";
 /// The number of lines that can wait to be written. Further lines are dropped.
 const CAPACITY: usize = 10_000;
 /// How long a flush waits for the queued lines to be written.
@@ -71,16 +67,15 @@ impl Log {
 
         let writer = log.clone();
         let formatter = tracing_subscriber::fmt()
-            .with_max_level(LevelFilter::TRACE)
+            .with_max_level(level)
             .with_target(false)
             .with_ansi(io::stderr().is_terminal())
             .with_writer(move || writer.clone());
-        let filter = Targets::new().with_default(level).with_target(ALERT, LevelFilter::ERROR);
         match format {
-            Format::Text => formatter.finish().with(filter).init(),
+            Format::Text => formatter.init(),
             Format::Json => {
                 let json_lines = JsonLines { node: node_id.to_owned() };
-                formatter.event_format(json_lines).finish().with(filter).init();
+                formatter.event_format(json_lines).init();
             }
         }
         log
@@ -93,11 +88,6 @@ impl Log {
             let _ = wait.recv_timeout(FLUSH_TIMEOUT);
         }
     }
-}
-
-/// Logs an error, even if the log is off.
-pub(super) fn alert(message: &str) {
-    tracing::error!(target: ALERT, "{message}");
 }
 
 pub(super) fn warn(message: &str) {

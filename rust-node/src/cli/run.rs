@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::error::CliError;
-use super::log::{Log, alert, warn};
+use super::log::{Log, warn};
 use super::settings::{Settings, with_flags};
 use super::{flag_names, signals, systemd};
 use crate::dns::Sockets;
@@ -44,11 +44,7 @@ pub(super) fn prepare(settings: &Settings) -> Result<(SocketAddr, Config, Log), 
     }
 
     let log = Log::start(level, format, &config.node_id);
-    for line in settings.alerts() {
-        alert(&line);
-    }
-    let ambiguity = settings.ambiguous_name(config.address.ip());
-    for line in settings.warnings().chain(ambiguity) {
+    if let Some(line) = settings.ambiguous_name(config.address.ip()) {
         warn(&line);
     }
     Ok((listen, config, log))

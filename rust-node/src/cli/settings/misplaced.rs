@@ -11,31 +11,32 @@ use crate::cli::sections::{SectionKey, section_keys};
 pub(super) struct Misplaced {
     /// The file and the line.
     place: String,
-    pub(super) key: String,
+    key: String,
     /// Whether the key is at the end of a comment instead.
-    pub(super) is_in_comment: bool,
+    is_in_comment: bool,
 }
 
 impl Misplaced {
-    pub(super) fn disables_encryption(&self, has_key_file: bool) -> bool {
-        !has_key_file && setting_name(&self.key) == "key_file"
+    /// Whether the line is probably meant as it stands. An `id` is usual as data, and a comment is
+    /// usual as an example, if the setting comes from elsewhere.
+    pub(super) fn is_harmless(&self, settings: &Settings) -> bool {
+        if self.is_in_comment {
+            settings.key_file.is_some()
+        } else {
+            self.key == "id" && settings.id.is_some()
+        }
     }
 
-    pub(super) fn describe(&self, has_key_file: bool) -> String {
+    pub(super) fn describe(&self) -> String {
         let Self { place, key, is_in_comment } = self;
         if *is_in_comment {
             return format!(
-                "{place}: `{key}` is part of a comment, so this node is unencrypted; \
+                "{place}: `{key}` is part of a comment, so this node would be unencrypted; \
                  move it to a line of its own above the first [section]"
             );
         }
-        let effect = if self.disables_encryption(has_key_file) {
-            ", and this node is unencrypted"
-        } else {
-            ""
-        };
         format!(
-            "{place}: `{key}` is below a [section], so it is data and not a setting{effect}; \
+            "{place}: `{key}` is below a [section], so it is data and not a setting; \
              move it above the first [section] as `{}`, or write the table inline if it is data",
             setting_name(key)
         )
@@ -138,85 +139,70 @@ pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
 mod tests {
     use super::*;
 
-    impl Settings {
-        fn problems(&self) -> impl Iterator<Item = String> {
-            self.alerts().chain(self.warnings())
-        }
-    }
-
-    fn with_file(flags: Settings, text: &str) -> Settings {
+    /// The error for a file that comes with these flags.
+    fn error_with(flags: Settings, text: &str) -> Option<String> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         let config = file.path().to_str().map(str::to_owned);
-        Settings { config, ..flags }.with_file().unwrap()
+        let error = Settings { config, ..flags }.with_file().err()?;
+        assert_eq!(error.status, 2);
+        Some(error.line)
+    }
+
+    fn error(text: &str) -> Option<String> {
+        error_with(Settings::default(), text)
     }
 
     #[test]
-    fn a_setting_below_a_section_gets_a_warning_with_its_line() {
+    fn a_setting_below_a_section_is_an_error_that_names_its_line() {
         for section in ["[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"] {
-            let text =
-                format!("port = 1\n{section}\nzone = 'a'\n\n key_file = 'k'\r\n'fanout' = 2");
-            let warnings: Vec<_> = with_file(Settings::default(), &text).problems().collect();
-
-            let [key_file, fanout] = &warnings[..] else { panic!("{warnings:?}") };
-            assert!(key_file.contains("line 5: `key_file`"));
-            assert!(key_file.contains("unencrypted"));
-            assert!(fanout.contains("line 6: `fanout`"));
-            assert!(!fanout.contains("unencrypted"));
+            for (line, key) in [(" key_file = 'k'\r\n", "key_file"), ("'fanout' = 2", "fanout")] {
+                let error = error(&format!("port = 1\n{section}\nzone = 'a'\n\n{line}")).unwrap();
+                assert!(error.contains(&format!("line 5: `{key}` is below a [section]")), "{error}");
+            }
         }
     }
 
     #[test]
-    fn a_node_with_another_key_file_is_not_called_unencrypted() {
-        let flags = Settings { key_file: Some("k".into()), ..Settings::default() };
-        let warning = with_file(flags, "[set]\nkey_file = 'k'").warnings().next().unwrap();
-        assert!(!warning.contains("unencrypted"), "{warning}");
+    fn an_id_below_a_section_is_an_error_only_if_the_node_has_no_other() {
+        let text = "[set]\nid = 'a'";
+        assert!(error(text).unwrap().contains("line 2: `id` is below a [section]"));
+        assert_eq!(error_with(Settings { id: Some("b".into()), ..Settings::default() }, text), None);
     }
 
     #[test]
-    fn data_that_cannot_be_a_misplaced_setting_gets_no_warning() {
-        let text = "metadata.port = 1\nregister = {port = 1}\n[set]\napi = {port = 1}\n\
-                    # port = 1\ntext = '''\nport = 1\n'''\n[set.seed]";
-        assert_eq!(with_file(Settings::default(), text).warnings().next(), None);
-    }
-
-    #[test]
-    fn an_id_below_a_section_is_named_instead_of_reported_missing() {
-        let error = with_file(Settings::default(), "[set]\nid = 'a'").node().unwrap_err().line;
-        assert!(error.contains("line 2: `id` is below a [section]"), "{error}");
-    }
-
-    #[test]
-    fn a_correct_file_gets_no_warning() {
+    fn data_that_resembles_a_setting_is_accepted() {
         for text in [
             "[register.'api/1']\nhost = 'h'\nport = 1",
             "[metadata]\ncluster = 'c'\nkey_field = 1",
             "port = 1\n[metadata]\nport = 2",
-            "[set.a]\nid = 1",
+            "id = 'a'\n[set.a]\nid = 1",
             "[set.tls]\ncert_file = 'c'\nkeyfile = 'k'",
             "[register.'api/1']\nhttp = true",
             "# Example: key_file = 'k'\n# key_file = 'k'",
             "key_file = 'k'\n# endkey_file = 'k'",
             "set.a = '''\n# endkey_file = 'k'\n'''",
             "set = {\nport = 1,\na = {\nlog = 1}}",
+            "metadata.port = 1\nregister = {port = 1}\n[set]\napi = {port = 1}\n# port = 1",
+            "[set]\ntext = '''\nport = 1\n'''\n[set.seed]",
         ] {
-            assert_eq!(with_file(Settings::default(), text).problems().next(), None);
+            assert_eq!(error(text), None, "{text}");
         }
     }
 
     #[test]
-    fn a_key_file_that_was_appended_to_a_comment_raises_the_alert() {
+    fn a_key_file_that_was_appended_to_a_comment_is_an_error() {
         for text in ["port = 1 # endkey_file = 'k'\nfanout = 2", "# end key_file='k'\n"] {
-            let alert = with_file(Settings::default(), text).alerts().next().unwrap();
-            assert!(alert.contains("line 1: `key_file` is part of a comment"), "{alert}");
+            let error = error(text).unwrap();
+            assert!(error.contains("line 1: `key_file` is part of a comment"), "{error}");
         }
     }
 
     #[test]
     fn a_misspelled_key_file_is_recognized() {
         for key in ["keyfile", "Key-File", "key_flie", "keys_file", "key_fil"] {
-            let settings = with_file(Settings::default(), &format!("[metadata]\n{key} = 'k'"));
-            assert!(settings.alerts().any(|alert| alert.contains("as `key_file`")), "{key}");
+            let error = error(&format!("[metadata]\n{key} = 'k'")).unwrap();
+            assert!(error.contains("as `key_file`"), "{key}");
         }
     }
 }

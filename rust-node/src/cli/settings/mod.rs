@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 use tracing::level_filters::LevelFilter;
 
-use self::misplaced::{Misplaced, find_misplaced};
+use self::misplaced::find_misplaced;
 use super::arguments::host_and_port;
 use super::error::CliError;
 use super::log::{Format, warn};
@@ -127,9 +127,6 @@ pub(super) struct Settings {
     #[arg(skip)]
     #[serde(flatten)]
     parameters: BTreeMap<String, u64>,
-    #[arg(skip)]
-    #[serde(skip)]
-    misplaced: Vec<Misplaced>,
 }
 
 /// The key of a parameter: `suspectTimeout` is `suspect_timeout_ms`.
@@ -208,29 +205,12 @@ impl Settings {
         let text = crate::text::read(&path).map_err(CliError::usage)?;
         let file =
             Self::from_toml(&text).map_err(|why| CliError::usage(format!("{path}: {why}")))?;
-        Ok(Self { misplaced: find_misplaced(&path, &text), ..self.over(file) })
-    }
+        let settings = self.over(file);
 
-    /// The likely mistakes that leave the node unencrypted.
-    pub(super) fn alerts(&self) -> impl Iterator<Item = String> {
-        let has_key_file = self.key_file.is_some();
-        self.misplaced
-            .iter()
-            .filter(move |misplaced| misplaced.disables_encryption(has_key_file))
-            .map(move |misplaced| misplaced.describe(has_key_file))
-    }
-
-    /// The other likely mistakes that do not keep the node from starting.
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let has_key_file = self.key_file.is_some();
-        // A node that starts has its id from elsewhere.
-        let is_relevant = move |misplaced: &&Misplaced| {
-            misplaced.key != "id"
-                && !misplaced.is_in_comment
-                && !misplaced.disables_encryption(has_key_file)
-        };
-        let relevant = self.misplaced.iter().filter(is_relevant);
-        relevant.map(move |misplaced| misplaced.describe(has_key_file))
+        match find_misplaced(&path, &text).iter().find(|found| !found.is_harmless(&settings)) {
+            Some(misplaced) => Err(CliError::usage(misplaced.describe())),
+            None => Ok(settings),
+        }
     }
 
     /// Combines the flags with the settings of a file. A flag wins.
@@ -270,7 +250,6 @@ impl Settings {
             log_format: self.log_format.or(file.log_format),
             config: None,
             parameters,
-            misplaced: Vec::new(),
         }
     }
 
@@ -341,14 +320,6 @@ impl Settings {
         self.log_format.as_deref().unwrap_or("text").parse().map_err(CliError::usage)
     }
 
-    /// The error for a missing setting, which names the line if the setting is only misplaced.
-    fn explain_missing(&self, key: &str, otherwise: &str) -> CliError {
-        match self.misplaced.iter().find(|misplaced| misplaced.key == key) {
-            Some(misplaced) => CliError::usage(misplaced.describe(self.key_file.is_some())),
-            None => CliError::usage(otherwise),
-        }
-    }
-
     /// The address to listen on, and the configuration of the node.
     pub(super) fn node(&self) -> Result<(SocketAddr, Config), CliError> {
         let id = self.node_id()?;
@@ -379,7 +350,7 @@ impl Settings {
             Some(id) => Ok(id.to_owned()),
             None => {
                 let missing = "--id is missing, and MUMBAI_GOSSIP_ID is not set; see --help";
-                Err(self.explain_missing("id", missing))
+                Err(CliError::usage(missing))
             }
         }
     }
@@ -400,8 +371,7 @@ impl Settings {
         }
         if let Some(plain) = &self.plain {
             if self.key_file.is_none() {
-                let missing = "--plain requires encryption keys; add --key-file";
-                return Err(self.explain_missing("key_file", missing));
+                return Err(CliError::usage("--plain requires encryption keys; add --key-file"));
             }
             config.plain = plain.parse().map_err(CliError::usage)?;
         }
