@@ -1,6 +1,7 @@
 //! The file with the keys of a node, which may change while the node runs (chapter 15).
 
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use mumbai_gossip_proto::KeyFileError;
@@ -16,11 +17,30 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 const KEY_DIGITS: usize = 64;
 
+/// The path of the key file that a node follows, if it follows one.
+#[derive(Debug, Default)]
+pub(crate) struct Followed(Mutex<Option<PathBuf>>);
+
+impl Followed {
+    /// Returns the previous path.
+    pub(crate) fn replace(&self, path: PathBuf) -> Option<PathBuf> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).replace(path)
+    }
+
+    fn get(&self) -> Option<PathBuf> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
 /// Replaces the keys of a node when the file changes, until the node stops. Blocks.
-pub(crate) fn follow(path: PathBuf, worker: &Worker) {
-    let mut file = KeyFile::new(path);
+pub(crate) fn follow(followed: &Followed, worker: &Worker) {
+    let mut file = KeyFile::new(PathBuf::new());
     let mut warned: Option<(String, Instant)> = None;
-    loop {
+    while let Some(path) = followed.get() {
+        if path != file.path {
+            file = KeyFile::new(path);
+        }
+
         match worker.abandonable(|| file.check()) {
             Ok(None) => {}
             Ok(Some(keyring)) => {
@@ -48,14 +68,11 @@ pub(crate) fn follow(path: PathBuf, worker: &Worker) {
 
 /// Logs the warnings that [`follow`] would log about a valid file.
 #[cfg(feature = "cli")]
-pub(crate) fn inspect(path: PathBuf) {
-    // A pipe can be read only once.
-    if path.is_file() {
-        let mut file = KeyFile::new(path);
-        // Only the second read parses the file.
-        let _ = file.check();
-        let _ = file.check();
-    }
+pub(crate) fn inspect(path: &Path) {
+    let mut file = KeyFile::new(path.to_owned());
+    // Only the second read parses the file.
+    let _ = file.check();
+    let _ = file.check();
 }
 
 /// The SHA-256 hash of a file's text. It shows changes, and reveals no key.

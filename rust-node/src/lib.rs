@@ -48,7 +48,7 @@
 //! let change = changes.next().await.expect("the node runs")?;
 //! assert!(change.before.is_none() && change.after.is_some());
 //!
-//! worker.stop().await;
+//! worker.stop().await?;
 //! let change = changes.next().await.expect("the node runs")?;
 //! assert!(change.before.is_some() && change.after.is_none());
 //! # Ok(())
@@ -67,7 +67,7 @@
 //! let mut changes = node.watch_keys("worker/");
 //! let mut workers = node.entries("worker/").await?;
 //! # node.try_set("worker/1", 8001.into()).await?;
-//! # node.stop().await;
+//! # node.stop().await?;
 //! while let Some(change) = changes.next().await {
 //!     match change {
 //!         Ok(change) => match change.after {
@@ -94,7 +94,7 @@
 //! let config = Config::new("a", "127.0.0.1:0".parse()?);
 //! let node = Node::builder(config.clone()).state_dir(directory.path()).start().await?;
 //! node.try_set("k", json!(1)).await?;
-//! node.stop().await;
+//! node.stop().await?;
 //!
 //! let node = Node::builder(config).state_dir(directory.path()).start().await?;
 //! assert_eq!(node.get("k").await?, Some(json!(1)));
@@ -104,15 +104,15 @@
 //!
 //! # Encrypt the traffic
 //!
-//! Nodes with shared keys encrypt their datagrams. Set [`Config::keyring`], and call
-//! [`Node::follow_key_file`] to rotate keys while the node is running:
+//! Nodes with shared keys encrypt their datagrams. A node needs keys to listen beyond loopback,
+//! unless it [opts out](NodeBuilder::allow_unencrypted). It reloads its key file when that changes,
+//! so you can rotate keys while it is running:
 //!
 //! ```no_run
 //! # use mumbai_gossip::{Config, Node, sealed::Keyring};
 //! # async fn start(mut config: Config) -> Result<(), Box<dyn std::error::Error>> {
 //! config.keyring = Some(Keyring::from_file("keys")?);
 //! let node = Node::start(config).await?;
-//! node.follow_key_file("keys")?;
 //! # Ok(())
 //! # }
 //! ```
@@ -168,6 +168,7 @@ mod secrets;
 mod services;
 mod state_file;
 mod state_format;
+mod state_lock;
 #[cfg(feature = "cli")]
 mod terminal;
 #[cfg(feature = "cli")]
@@ -180,7 +181,7 @@ pub use mumbai_gossip_proto::{KeyFileError, protocol, wire};
 pub use protocol::{Config, Event, MemberChange, MemberStatus, State, Status};
 pub use runtime::{
     Diagnostics, KeyChange, Missed, Node, NodeBuilder, NodeError, StartError, Statistics,
-    Subscription, TombstoneUsage, WriteError,
+    StopError, Subscription, TombstoneUsage, WriteError,
 };
 pub use state_file::StateError;
 

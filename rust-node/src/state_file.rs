@@ -4,10 +4,10 @@
 //! |---|---|
 //! | `state.json` | The last complete state |
 //! | `state.json.new` | The next state, while it is being written |
-//! | `state.json.invalid` | The last file that was invalid in whole or in part |
-//! | `lock` | Keeps other nodes out, and shows by its date when a node last ran |
+//! | `state.json.invalid`, `state.json.invalid.2`, … | Files that were damaged in whole or in part |
+//! | `lock` | Keeps other nodes out (`state_lock.rs`) |
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, TryLockError};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,6 +21,7 @@ use crate::atomic_file::Replacement;
 use crate::protocol::Snapshot;
 use crate::runtime::{Interval, Worker};
 use crate::state_format::{self, Content, Fields, VERSION};
+use crate::state_lock::{FILE_MODE, StateLock};
 use crate::wire::Reason;
 
 /// The minimum time between two writes.
@@ -53,6 +54,30 @@ pub enum StateError {
         /// The name of the other cluster.
         cluster: String,
     },
+    /// The state file is damaged, and the node has no other seed node to recover from. The file is
+    /// unchanged.
+    #[error(
+        "{} is damaged: {cause}; restore it from a backup, add a seed to recover from peers, or \
+         remove it to start with an empty store",
+        path.display()
+    )]
+    Damaged {
+        /// The state file.
+        path: PathBuf,
+        /// What is wrong with the file.
+        cause: String,
+    },
+    /// The state file is damaged, and the seed nodes to recover from do not resolve. The file is
+    /// unchanged, and a later start may succeed.
+    #[error("{} is damaged: {cause}; recovering from peers needs a seed, but {why}", path.display())]
+    UnresolvedSeed {
+        /// The state file.
+        path: PathBuf,
+        /// What is wrong with the file.
+        cause: String,
+        /// The error of the lookup.
+        why: io::Error,
+    },
 }
 
 impl StateError {
@@ -60,6 +85,21 @@ impl StateError {
     pub(crate) fn thread_refused(directory: &Path, why: io::Error) -> Self {
         let why = io::Error::new(why.kind(), ThreadRefused(why));
         Self::Access { path: directory.to_owned(), why }
+    }
+
+    /// The error without its remedy.
+    pub(crate) fn cause(&self) -> String {
+        match self {
+            Self::Access { path, why } => format!("cannot write {}: {why}", path.display()),
+            other => other.to_string(),
+        }
+    }
+
+    fn of_lock(directory: &Path, error: TryLockError) -> Self {
+        match error {
+            TryLockError::WouldBlock => Self::InUse(directory.to_owned()),
+            TryLockError::Error(why) => Self::Access { path: directory.to_owned(), why },
+        }
     }
 }
 
@@ -85,50 +125,53 @@ pub(crate) struct StateFile {
     cluster: String,
     /// The state that this run last wrote.
     written: Option<Snapshot>,
-    /// The operating system releases the lock when the process exits. The file's modification time
-    /// shows when a node last ran, because `state.json` is written only when the state changes.
-    /// `None` if the directory has no lock file, and none can be created.
-    lock: Option<File>,
+    lock: StateLock,
     /// Until when the previous run lasted, as the lock file showed before this run touched it.
     last_run: Option<SystemTime>,
 }
 
-impl Drop for StateFile {
-    /// Closing the file does not release the lock while a child process that is just starting has
-    /// a copy of the descriptor.
-    fn drop(&mut self) {
-        if let Some(lock) = &self.lock {
-            let _ = lock.unlock();
+/// What a node finds in its state directory.
+pub(crate) enum Found {
+    Nothing,
+    State(Snapshot),
+    /// The node must sync with a peer before it is ready.
+    Damaged,
+}
+
+impl Found {
+    pub(crate) fn into_snapshot(self) -> Option<Snapshot> {
+        match self {
+            Self::State(snapshot) => Some(snapshot),
+            Self::Nothing | Self::Damaged => None,
         }
     }
 }
 
 impl StateFile {
+    fn unlocked(directory: &Path, cluster: &str) -> Self {
+        warn_if_unexpanded(directory);
+        let lock = StateLock::new(directory);
+        Self {
+            path: directory.join("state.json"),
+            cluster: cluster.to_owned(),
+            written: None,
+            last_run: lock.last_run(),
+            lock,
+        }
+    }
+
     /// Creates the directory if it is missing, and keeps other nodes from using it.
     pub(crate) fn open(directory: &Path, cluster: &str) -> Result<Self, StateError> {
-        let access = |why| StateError::Access { path: directory.to_owned(), why };
-        warn_if_unexpanded(directory);
-        fs::create_dir_all(directory).map_err(access)?;
-
-        let lock_path = directory.join("lock");
-        let last_run = last_run(directory);
-        let path = directory.join("state.json");
-        let lock = match open_lock(&lock_path) {
-            Ok(lock) => Some(lock),
-            // A file that is open only for reading can be locked too.
-            Err(why) if is_survivable(&why, &path) => File::open(lock_path).ok(),
-            Err(why) => return Err(access(why)),
+        let mut file = Self::unlocked(directory, cluster);
+        let locked = match file.lock.acquire() {
+            Err(TryLockError::Error(why)) if is_survivable(&why, &file.path) => {
+                file.lock.acquire_without_writing()
+            }
+            locked => locked,
         };
-        // This is `flock`, which on Linux does not exclude the Java node's `fcntl` lock.
-        match lock.as_ref().map_or(Ok(()), File::try_lock) {
-            Err(TryLockError::WouldBlock) => return Err(StateError::InUse(directory.to_owned())),
-            // Some file systems have no locks.
-            Err(TryLockError::Error(why)) => tracing::debug!(%why, "cannot lock"),
-            Ok(()) => {}
-        }
+        locked.map_err(|error| StateError::of_lock(directory, error))?;
 
-        let file = Self { path, cluster: cluster.to_owned(), written: None, lock, last_run };
-        file.touch();
+        file.lock.touch();
         Ok(file)
     }
 
@@ -136,30 +179,55 @@ impl StateFile {
         StateError::Access { path: self.path.clone(), why }
     }
 
-    /// The last state, if there is one. An invalid file is renamed. Invalid entries and members are
-    /// skipped, and a copy of their file is kept.
-    pub(crate) fn read(&self) -> Result<Option<Snapshot>, StateError> {
-        let Some(text) = read_text(&self.path)? else { return Ok(None) };
-        let invalid = self.path.with_extension("json.invalid");
-        let path = self.path.display();
-        let kept = invalid.display();
-
+    /// Reads the last state. A damaged file is renamed if the node has another seed node to recover
+    /// from. Invalid entries and members are skipped, and a copy of their file is kept.
+    pub(crate) fn read(
+        &self,
+        has_other_seed: impl FnOnce() -> io::Result<bool>,
+    ) -> Result<Found, StateError> {
+        let Some(text) = read_text(&self.path)? else { return Ok(Found::Nothing) };
         let Some(Content { snapshot, skipped, .. }) = parse(&self.path, &text, &self.cluster)?
         else {
-            fs::rename(&self.path, &invalid).map_err(|why| self.access(why))?;
-            let cause = describe_damage(&text);
-            tracing::warn!(
-                "{path} is invalid; renamed it to {kept} and starting without it: {cause}"
-            );
-            return Ok(None);
+            let cause = check_recovery(&self.path, &text, has_other_seed)?;
+            self.set_aside(&cause)?;
+            return Ok(Found::Damaged);
         };
 
         if let Some(skipped) = describe_skipped(&self.path, &skipped) {
             // Keep a copy, because the next write omits the skipped items.
-            self.replace(&invalid, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
-            tracing::warn!("{skipped}; saved a copy of the file as {kept}");
+            let copy = self.free_name_for_copy();
+            self.replace(&copy, |file| file.write_all(&text)).map_err(|why| self.access(why))?;
+            tracing::warn!("{skipped}; saved a copy of the file as {}", copy.display());
         }
-        Ok(Some(snapshot))
+        Ok(Found::State(snapshot))
+    }
+
+    /// Renames a damaged file, which needs no room on the disk.
+    fn set_aside(&self, cause: &str) -> Result<(), StateError> {
+        // The file may belong to another user, and a link may lead out of the directory.
+        #[cfg(unix)]
+        if !self.path.is_symlink() {
+            let private = std::os::unix::fs::PermissionsExt::from_mode(FILE_MODE);
+            let _ = fs::set_permissions(&self.path, private);
+        }
+
+        let copy = self.free_name_for_copy();
+        fs::rename(&self.path, &copy).map_err(|why| self.access(why))?;
+        let (path, copy) = (self.path.display(), copy.display());
+        tracing::warn!(
+            "{path} is damaged; renamed it to {copy} and recovering from peers: {cause}"
+        );
+        Ok(())
+    }
+
+    fn free_name_for_copy(&self) -> PathBuf {
+        let mut copy = self.path.with_extension("json.invalid");
+        let mut number = 1_u64;
+        while copy.symlink_metadata().is_ok() {
+            number += 1;
+            copy = self.path.with_extension(format!("json.invalid.{number}"));
+        }
+        copy
     }
 
     /// Warns if the node was down for longer than tombstones live, so it may have missed deletions.
@@ -176,18 +244,10 @@ impl StateFile {
         }
     }
 
-    /// Records in the lock file's modification time that the node is still running.
-    fn touch(&self) {
-        let Some(lock) = &self.lock else { return };
-        if let Err(why) = lock.set_modified(SystemTime::now()) {
-            tracing::debug!(%why, "cannot set the time of the lock file");
-        }
-    }
-
     /// Saves the state of a node that is starting. Fails only if the directory is unusable.
     pub(crate) fn write_first(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
         match self.write(snapshot) {
-            Err(StateError::Access { path, why }) if is_survivable(&why, &path) => {
+            Err(StateError::Access { path, why }) if is_survivable(&why, &self.path) => {
                 let error = StateError::Access { path, why };
                 tracing::warn!("{error}; starting anyway and retrying");
                 Ok(())
@@ -197,12 +257,21 @@ impl StateFile {
     }
 
     /// Replaces the file if the state has changed.
-    pub(crate) fn write(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
-        if self.written.as_ref() != Some(&snapshot) {
-            self.replace(&self.path, |file| state_format::encode(&self.cluster, &snapshot, file))
-                .map_err(|why| self.access(why))?;
-            self.written = Some(snapshot);
+    fn write_if_changed(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
+        if self.written.as_ref() == Some(&snapshot) { Ok(()) } else { self.write(snapshot) }
+    }
+
+    fn write(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
+        // The directory may have been removed, and another node may have taken its place.
+        match self.lock.acquire() {
+            // A lock file that cannot be created is no reason to lose the state.
+            Ok(()) | Err(TryLockError::Error(_)) => {}
+            Err(error) => return Err(StateError::of_lock(&self.path.with_file_name(""), error)),
         }
+
+        self.replace(&self.path, |file| state_format::encode(&self.cluster, &snapshot, file))
+            .map_err(|why| self.access(why))?;
+        self.written = Some(snapshot);
         Ok(())
     }
 
@@ -213,7 +282,7 @@ impl StateFile {
         write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
     ) -> io::Result<()> {
         // The directory is locked, so the name can be fixed, and crashes leave no files piling up.
-        let replacement = Replacement::create(self.path.with_extension("json.new"), 0o666)?;
+        let replacement = Replacement::create(self.path.with_extension("json.new"), FILE_MODE)?;
         let mut file = BufWriter::new(replacement.file());
         write(&mut file)?;
         file.into_inner()?;
@@ -227,33 +296,33 @@ pub(crate) fn inspect(
     directory: &Path,
     cluster: &str,
     retention: Duration,
+    has_other_seed: impl FnOnce() -> io::Result<bool>,
 ) -> Result<Option<Snapshot>, StateError> {
     let access = |why| StateError::Access { path: directory.to_owned(), why };
-    warn_if_unexpanded(directory);
-    let path = directory.join("state.json");
+    let file = StateFile::unlocked(directory, cluster);
+    let path = &file.path;
     match check_writable(directory).and_then(|()| check_access(&directory.join("lock"))) {
         Err(why) if path.is_file() => tracing::warn!("{}", access(why)),
         checked => checked.map_err(access)?,
     }
 
-    let Some(text) = read_text(&path)? else { return Ok(None) };
+    let Some(text) = read_text(path)? else { return Ok(None) };
     // A node does not start unless it can keep an invalid file under another name.
-    let Some(Content { snapshot, skipped, .. }) = parse(&path, &text, cluster)? else {
+    let Some(Content { snapshot, skipped, .. }) = parse(path, &text, cluster)? else {
+        let cause = check_recovery(path, &text, has_other_seed)?;
         check_writable(directory).map_err(access)?;
-        let path = path.display();
-        let cause = describe_damage(&text);
-        tracing::warn!("{path} is invalid, so the node would start without it: {cause}");
+        tracing::warn!(
+            "{} is damaged, so the node would rename it and recover from peers: {cause}",
+            path.display()
+        );
         return Ok(None);
     };
 
-    if let Some(skipped) = describe_skipped(&path, &skipped) {
+    if let Some(skipped) = describe_skipped(path, &skipped) {
         check_writable(directory).map_err(access)?;
         tracing::warn!("{skipped}");
     }
 
-    let cluster = cluster.to_owned();
-    let last_run = last_run(directory);
-    let file = StateFile { path, cluster, written: None, lock: None, last_run };
     file.check_age(&snapshot, retention);
     Ok(Some(snapshot))
 }
@@ -277,10 +346,6 @@ fn check_access(path: &Path) -> io::Result<()> {
         rustix::fs::access(path, rustix::fs::Access::WRITE_OK)?;
     }
     Ok(())
-}
-
-fn last_run(directory: &Path) -> Option<SystemTime> {
-    fs::metadata(directory.join("lock")).and_then(|file| file.modified()).ok()
 }
 
 /// `None` if there is no file.
@@ -311,11 +376,32 @@ fn parse<'a>(
         Some(Content { cluster, .. }) if cluster != own_cluster => {
             Err(StateError::Cluster { path, cluster })
         }
-        content => Ok(content),
+        content => Ok(content.filter(|content| !content.has_lost_all_entries)),
+    }
+}
+
+/// Describes the damage of a file. Fails if a node that starts without the file would be ready with
+/// an empty store.
+fn check_recovery(
+    path: &Path,
+    text: &[u8],
+    has_other_seed: impl FnOnce() -> io::Result<bool>,
+) -> Result<String, StateError> {
+    let (path, cause) = (path.to_owned(), describe_damage(text));
+    match has_other_seed() {
+        Ok(true) => Ok(cause),
+        Ok(false) => Err(StateError::Damaged { path, cause }),
+        Err(why) => Err(StateError::UnresolvedSeed { path, cause, why }),
     }
 }
 
 fn describe_damage(text: &[u8]) -> String {
+    if text.is_empty() {
+        return "the file is empty".to_owned();
+    }
+    if Fields::read(text).and_then(|file| file.content()).is_some() {
+        return "none of its entries is valid".to_owned();
+    }
     match serde_json::from_slice::<serde_json::Value>(text) {
         Err(why) => why.to_string(),
         Ok(_) => "it needs the fields version, cluster, updated, members and entries, each once and valid".to_owned(),
@@ -344,27 +430,15 @@ fn is_survivable(error: &io::Error, state: &Path) -> bool {
         || state.is_file()
 }
 
-/// Opens the lock file without creating or truncating any file through a link.
-fn open_lock(path: &Path) -> io::Result<File> {
-    if path.is_symlink() {
-        fs::remove_file(path)?;
-    }
-    match File::create_new(path) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
-            File::options().write(true).open(path)
-        }
-        created => created,
-    }
-}
-
 /// Saves the node's state whenever it changes, and blocks until the node stops. A node that stops
-/// cleanly sends its final state through `last`.
+/// cleanly sends its final state through `last`. Returns the result of saving that state, or `None`
+/// if there was none.
 pub(crate) fn follow(
     mut file: StateFile,
     worker: &Worker,
     last: &Receiver<Snapshot>,
     failures: &AtomicU64,
-) {
+) -> Option<Result<(), StateError>> {
     let mut warnings = Interval::new(60);
     let mut touches = Interval::new(60);
     let mut pause = INTERVAL;
@@ -372,34 +446,34 @@ pub(crate) fn follow(
     let mut seen = None;
 
     loop {
-        let last_state = last.recv_timeout(pause);
-        let is_last = last_state.is_ok();
-        let snapshot = match last_state {
-            Ok(snapshot) => Some(snapshot),
-            Err(RecvTimeoutError::Disconnected) => return,
+        let snapshot = match last.recv_timeout(pause) {
+            Ok(snapshot) => return Some(save_last(&mut file, snapshot)),
+            Err(RecvTimeoutError::Disconnected) => return None,
             Err(RecvTimeoutError::Timeout) => snapshot_if_changed(worker, &mut seen),
         };
 
         let begin = Instant::now();
         if touches.begin() {
-            file.touch();
+            file.lock.touch();
         }
 
-        let saved = match snapshot {
-            Some(snapshot) => file.write(snapshot),
-            None => Ok(()),
-        };
-        if let Err(why) = saved {
+        if let Some(Err(why)) = snapshot.map(|snapshot| file.write_if_changed(snapshot)) {
             seen = None;
             failures.fetch_add(1, Ordering::Relaxed);
-            if is_last {
-                tracing::error!("{why}; the latest changes were not saved");
-            } else if warnings.begin() {
+            if warnings.begin() {
                 tracing::warn!("{why}; retrying");
             }
         }
         pause = (begin.elapsed() * PAUSE_FACTOR).clamp(INTERVAL, MAX_INTERVAL);
     }
+}
+
+/// Saves even an unchanged state, because the file may have been removed since the previous save.
+fn save_last(file: &mut StateFile, snapshot: Snapshot) -> Result<(), StateError> {
+    file.lock.touch();
+    file.write(snapshot).inspect_err(|why| {
+        tracing::error!("{why}; the latest changes were not saved");
+    })
 }
 
 /// Returns the node's state if its revision differs from `seen`, and updates `seen`.
@@ -413,18 +487,4 @@ fn snapshot_if_changed(worker: &Worker, seen: &mut Option<u64>) -> Option<Snapsh
     let (revision, snapshot) = changed.flatten()?;
     *seen = Some(revision);
     Some(snapshot)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_directory_is_free_again_even_if_a_copy_of_the_lock_is_still_open() {
-        let directory = tempfile::tempdir().unwrap();
-        let file = StateFile::open(directory.path(), "").unwrap();
-        let _copy = file.lock.as_ref().unwrap().try_clone().unwrap();
-        drop(file);
-        StateFile::open(directory.path(), "").unwrap();
-    }
 }

@@ -32,6 +32,8 @@ pub(crate) struct Content<'a> {
     pub(crate) snapshot: Snapshot,
     /// The keys of invalid entries and the invalid members, as in the text.
     pub(crate) skipped: Vec<(&'a str, Reason)>,
+    /// Whether the file has entries, and all of them are invalid.
+    pub(crate) has_lost_all_entries: bool,
 }
 
 /// The alternating names and values of a file's fields, as unparsed JSON. Each entry and member is
@@ -40,7 +42,9 @@ pub(crate) struct Fields<'a>(Vec<&'a str>);
 
 impl<'a> Fields<'a> {
     pub(crate) fn read(text: &'a [u8]) -> Option<Self> {
-        parts(std::str::from_utf8(text).ok()?, '{').map(Self)
+        let text = std::str::from_utf8(text).ok()?;
+        // An editor may have added a byte order mark.
+        parts(text.strip_prefix('\u{feff}').unwrap_or(text), '{').map(Self)
     }
 
     /// The text of a field, if there is exactly one of that name.
@@ -77,6 +81,8 @@ impl<'a> Fields<'a> {
             }
         }
 
+        let has_lost_all_entries = entries.is_empty() && !items.is_empty();
+
         let mut members = Vec::new();
         for text in parts(self.text("members")?, '[')? {
             match parse_value(text, 0).ok().and_then(|json| read_address(json.as_str()?)) {
@@ -87,6 +93,7 @@ impl<'a> Fields<'a> {
 
         let updated = self.value("updated")?.as_integer()?;
         let cluster = self.value("cluster")?.as_str()?.to_owned();
-        Some(Content { cluster, snapshot: Snapshot { updated, members, entries }, skipped })
+        let snapshot = Snapshot { updated, members, entries };
+        Some(Content { cluster, snapshot, skipped, has_lost_all_entries })
     }
 }

@@ -41,7 +41,7 @@ async fn a_node_that_stops_before_it_has_joined_sends_its_entries_first() {
     let a = Node::start(config("a", &[])).await.unwrap();
     let b = Node::start(config("b", &[a.local_addr()])).await.unwrap();
     b.try_set("early", json!(1)).await.unwrap();
-    b.stop().await;
+    b.stop().await.unwrap();
     until("the entry arrives", async || a.get("early").await.unwrap().is_some()).await;
 }
 
@@ -60,7 +60,7 @@ async fn a_node_that_ends_after_many_writes_sends_them_all_first() {
         if is_dropped {
             drop(b);
         } else {
-            b.stop().await;
+            b.stop().await.unwrap();
         }
 
         until("a marks b DEAD", async || state(&a, b_address).await == Some(State::Dead)).await;
@@ -105,7 +105,7 @@ async fn three_nodes_join_share_entries_and_leave() {
 
     let b_address = b.local_addr();
     let c_address = c.local_addr();
-    b.stop().await;
+    b.stop().await.unwrap();
     assert!(UdpSocket::bind(b_address).is_ok(), "the port is free");
     until("a node that left is DEAD", async || state(&a, b_address).await == Some(State::Dead))
         .await;
@@ -114,7 +114,7 @@ async fn three_nodes_join_share_entries_and_leave() {
 
     c.kill().await;
     until("a killed node is DEAD", async || state(&a, c_address).await == Some(State::Dead)).await;
-    a.stop().await;
+    a.stop().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -137,7 +137,7 @@ async fn invalid_datagrams_do_not_stop_a_node() {
     let counters = node.status().await.unwrap().counters;
     assert!(counters.iter().map(|(_, n)| n).sum::<u64>() >= 5, "{counters:?}");
     assert_eq!(counters.get(Reason::SizeEmpty), 1);
-    node.stop().await;
+    node.stop().await.unwrap();
 }
 
 #[tokio::test]
@@ -219,10 +219,10 @@ async fn subscribers_see_what_readers_see() {
     assert!(figures.sent_bytes > figures.sent_datagrams);
     assert!(figures.received_datagrams > 0);
 
-    b.stop().await;
+    b.stop().await.unwrap();
     assert_eq!(keys.next().await, change("service/b", Some(3), None), "it goes with its writer");
     assert_eq!(members.next().await, member(Some(State::Alive), Some(State::Dead)));
-    a.stop().await;
+    a.stop().await.unwrap();
     assert_eq!(keys.next().await, None, "the subscription ends with the node");
 }
 
@@ -250,5 +250,5 @@ async fn busy_readers_do_not_keep_a_node_from_its_members() {
         answers == 10
     })
     .await;
-    node.stop().await;
+    node.stop().await.unwrap();
 }

@@ -32,12 +32,12 @@ async fn reports() {
             let peer = Node::builder(config(id)).seed(node.local_addr().to_string()).start().await.unwrap();
             wait_for(State::Alive).await;
             peer.loaded().await.unwrap();
-            if id == "leaver" { peer.stop().await } else { peer.kill().await }
+            if id == "leaver" { peer.stop().await.unwrap() } else { peer.kill().await }
             wait_for(State::Dead).await;
         }
         // The node answers in order, so `report_members` gets its last answer before the stop.
         node.members().await.unwrap();
-        node.stop().await;
+        node.stop().await.unwrap();
     };
     let both = async { tokio::join!(biased; report_members(&node), peers) };
     tokio::time::timeout(std::time::Duration::from_secs(40), both).await.unwrap();
@@ -69,7 +69,7 @@ async fn joins() {
     let node = join().await.unwrap();
     tokio::time::timeout(std::time::Duration::from_secs(40), node.loaded()).await.unwrap().unwrap();
     assert_eq!(node.get("k").await.unwrap(), Some(1.into()));
-    node.stop().await;
+    node.stop().await.unwrap();
 }
 """,
     "a_crashed_worker_disappears": "",

@@ -5,7 +5,7 @@ extern crate std;
 
 use std::fs;
 use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::{self, Path, PathBuf};
 
 use thiserror::Error;
 
@@ -17,6 +17,9 @@ use crate::sealed::{Keyring, KeyringError};
 const MAX_FILE: u64 = 1 << 16;
 /// A path with this many hex digits in a row may be a key that was passed in place of a path.
 const KEY_LIKE_DIGITS: usize = 32;
+
+/// The absolute path of a key file. The alias keeps the standard library out of other modules.
+pub(crate) type KeyFilePath = PathBuf;
 
 /// The reason why a key file cannot be used.
 #[derive(Debug, Error)]
@@ -54,13 +57,25 @@ fn remedy(path: &Path, why: &io::Error) -> &'static str {
 }
 
 impl Keyring {
-    /// Reads a key file. Use `Node::follow_key_file` to reload it when it changes.
+    /// Reads a key file. A `Node` with this keyring reloads the file within five seconds of each
+    /// change, and keeps its current keys while the file is missing or invalid. A relative path is
+    /// resolved now. A pipe is read only once.
     ///
     /// # Errors
     /// Returns a [`KeyFileError`] if the file cannot be read, or if its contents are invalid.
     pub fn from_file(path: impl AsRef<Path>) -> Result<Self, KeyFileError> {
         let path = path.as_ref();
-        parse(path, &read(path)?)
+        let mut keyring = parse(path, &read(path)?)?;
+        if path.is_file() {
+            keyring.file = Some(path::absolute(path).unwrap_or_else(|_| path.to_owned()));
+        }
+        Ok(keyring)
+    }
+
+    /// Returns the file that a node with this keyring reloads.
+    #[doc(hidden)]
+    pub fn file(&self) -> Option<&Path> {
+        self.file.as_deref()
     }
 }
 

@@ -17,6 +17,7 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use thiserror::Error;
 
+use crate::key_file::KeyFilePath;
 use crate::prelude::*;
 use crate::wire::{self, Extensions, Message, Reason, SizeLimits, TooLarge};
 
@@ -96,10 +97,15 @@ impl Key {
 /// A cluster's encryption keys. The first key encrypts datagrams, and any of the keys can decrypt
 /// them.
 ///
-/// Parse a keyring from the contents of a key file, which has one key of 64 hex digits per line and
-/// allows comments after `#`. The `Debug` output shows only the key ids.
+/// A key file has one key of 64 hex digits per line, and allows comments after `#`. Use
+/// [`from_file`](Self::from_file) for keys that change with their file, or parse a string for fixed
+/// keys. The `Debug` output shows only the key ids.
 #[derive(Clone)]
-pub struct Keyring(Vec<Key>);
+pub struct Keyring {
+    keys: Vec<Key>,
+    /// The file that a node reloads. `None` for keys that were parsed from a string.
+    pub(crate) file: Option<KeyFilePath>,
+}
 
 impl fmt::Debug for Keyring {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -156,19 +162,19 @@ impl FromStr for Keyring {
             keys.push(key);
         }
 
-        if keys.is_empty() { Err(KeyringError::Empty) } else { Ok(Self(keys)) }
+        if keys.is_empty() { Err(KeyringError::Empty) } else { Ok(Self { keys, file: None }) }
     }
 }
 
 impl Keyring {
     /// Returns the key ids, in the order of the key file.
     pub fn ids(&self) -> impl Iterator<Item = KeyId> {
-        self.0.iter().map(|key| key.id)
+        self.keys.iter().map(|key| key.id)
     }
 
     /// Returns the id of the key that encrypts datagrams.
     pub fn first(&self) -> KeyId {
-        self.0[0].id
+        self.keys[0].id
     }
 
     /// Encrypts a frame, which is a plaintext datagram, with the first key. `wall` is the sender's
@@ -177,7 +183,7 @@ impl Keyring {
     /// # Panics
     /// Panics if the frame is longer than 64 GB.
     pub fn seal(&self, frame: &[u8], wall: u64) -> Vec<u8> {
-        let key = &self.0[0];
+        let key = &self.keys[0];
         // The header has room for the lower six bytes.
         let time = &wall.to_be_bytes()[2..];
         let salt = key.hash(&[FOR_SALT, time, frame]).finalize().into_bytes();
@@ -222,7 +228,7 @@ impl Keyring {
             return Err(Reason::SealShort);
         }
 
-        let key = self.0.iter().find(|key| key.id.0 == header[KEY_ID]).ok_or(Reason::SealKey)?;
+        let key = self.keys.iter().find(|key| key.id.0 == header[KEY_ID]).ok_or(Reason::SealKey)?;
         let (cipher, nonce) = key.cipher(header);
         let mut frame = text.to_vec();
         cipher

@@ -17,7 +17,9 @@ use crate::services::{Directory, Timeouts};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::sealed::Plain;
 use mumbai_gossip::wire::Reason;
-use mumbai_gossip::{Config, Node, NodeBuilder, NodeError, StartError, StateError, WriteError};
+use mumbai_gossip::{
+    Config, Node, NodeBuilder, NodeError, StartError, StateError, StopError, WriteError,
+};
 
 /// Runs a node until a signal tells it to leave (MGP1-LIV-020).
 pub(super) fn run(settings: Settings) -> Result<(), CliError> {
@@ -86,15 +88,19 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     }
 
     systemd::report_stop();
-    match server {
+    let stopped = match server {
         Some(server) => stop_agent(&node, server, settings.http_drain()).await,
         None => node.stop().await,
-    }
-    Ok(())
+    };
+    stopped.map_err(CliError::failure)
 }
 
 /// Stops a node and its HTTP server. `http_drain` is the value of `--http-drain`.
-async fn stop_agent(node: &Node, server: Server, http_drain: Option<Duration>) {
+async fn stop_agent(
+    node: &Node,
+    server: Server,
+    http_drain: Option<Duration>,
+) -> Result<(), StopError> {
     if http_drain.is_none() {
         server.await_deregistrations().await;
     }
@@ -102,8 +108,9 @@ async fn stop_agent(node: &Node, server: Server, http_drain: Option<Duration>) {
     drain(node, http_drain.unwrap_or_default()).await;
 
     // Peers learn of the shutdown before any client does.
-    node.stop_as_agent().await;
+    let stopped = node.stop_as_agent().await;
     server.stop().await;
+    stopped
 }
 
 pub(super) fn describe_encryption(config: &Config) -> &'static str {
@@ -200,12 +207,9 @@ pub(super) fn builder(settings: &Settings, listen: SocketAddr, config: Config) -
 async fn start(settings: &Settings, listen: SocketAddr, config: Config) -> Result<Node, CliError> {
     let max_entries = config.parameters.max_entries;
     let node = builder(settings, listen, config).start().await.map_err(start_error)?;
-    if let Some(path) = &settings.key_file {
-        node.follow_key_file(path).map_err(CliError::usage)?;
-    }
-
     if let Err(error) = write(&node, settings).await {
-        node.stop().await;
+        // The refused write is the error to report, and a failed save is logged.
+        let _ = node.stop().await;
         check_key_count(settings, max_entries)?;
         return Err(error);
     }
@@ -220,7 +224,8 @@ pub(super) fn start_error(error: StartError) -> CliError {
              could read and write the store; create a key with `mumbai-gossip keygen` and pass it \
              with --key-file, or pass --allow-unencrypted on a trusted network"
         )),
-        StartError::Config(_) | StartError::State(StateError::Cluster { .. }) => {
+        StartError::Config(_)
+        | StartError::State(StateError::Cluster { .. } | StateError::Damaged { .. }) => {
             CliError::usage(error)
         }
         // A newer version wrote the state file.

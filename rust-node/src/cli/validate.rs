@@ -1,8 +1,7 @@
 //! `validate`: takes the steps of `run`, but opens no port and changes no file.
 
 use std::net::SocketAddr;
-use std::path::{self, Path};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
@@ -14,9 +13,9 @@ use super::run::{
 use super::settings::Settings;
 use crate::key_file;
 use crate::runtime::{Attempt, check_seed_names};
-use crate::state_file;
+use mumbai_gossip::Config;
 use mumbai_gossip::protocol::{Machine, Now};
-use mumbai_gossip::{Config, StartError};
+use mumbai_gossip::sealed::Keyring;
 
 /// Returns the effective settings, or the error with which `run` would refuse them.
 pub(super) fn validate(settings: &Settings) -> Result<Value, CliError> {
@@ -29,14 +28,14 @@ pub(super) fn validate(settings: &Settings) -> Result<Value, CliError> {
 fn check(settings: &Settings, listen: SocketAddr, config: &Config) -> Result<(), CliError> {
     settings.http()?;
     settings.dns()?;
-    let (config, seed_names) =
-        builder(settings, listen, config.clone()).checked_config().map_err(start_error)?;
+    let builder = builder(settings, listen, config.clone());
+    let (config, seed_names) = builder.checked_config().map_err(start_error)?;
 
     let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
     let now = Now { wall: wall.try_into().unwrap_or_default(), mono: 0 };
-    let mut machine = restore(settings, config.clone(), now).map_err(start_error)?;
-    if let Some(path) = &settings.key_file {
-        key_file::inspect(absolute(path));
+    let mut machine = builder.dry_run(now).map_err(start_error)?;
+    if let Some(path) = config.keyring.as_ref().and_then(Keyring::file) {
+        key_file::inspect(path);
     }
 
     let written = check_writes(settings, &mut machine, &config.node_id, now);
@@ -51,21 +50,6 @@ fn check(settings: &Settings, listen: SocketAddr, config: &Config) -> Result<(),
     check_seed_names(seed_names, listen.is_ipv6());
     tracing::info!("{}", describe_encryption(&config));
     Ok(())
-}
-
-/// A path as the messages of a running node show it.
-fn absolute(path: &str) -> path::PathBuf {
-    path::absolute(Path::new(".").join(path)).unwrap_or_else(|_| path.into())
-}
-
-/// The machine with which the node would start.
-fn restore(settings: &Settings, config: Config, now: Now) -> Result<Machine, StartError> {
-    let Some(directory) = &settings.state_dir else {
-        return Ok(Machine::new(config, now, rand::random())?);
-    };
-    let retention = Duration::from_millis(config.parameters.tombstone_retention);
-    let earlier = state_file::inspect(&absolute(directory), &config.cluster, retention)?;
-    Ok(Machine::restart(config, now, rand::random(), earlier)?)
 }
 
 /// Tries the entries of `--set` and `--register`.

@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicBool;
 use std::sync::mpsc as std_mpsc;
 use std::thread;
 use std::time::Duration;
@@ -14,13 +14,14 @@ use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
 use super::calls::Call;
+use super::host::{Host, Run};
 use super::node::{Node, absolute, milliseconds};
 use super::seeds::{self, Resolver, Seed, Seeds};
 use super::socket::Sockets;
 use super::task::{Clocks, Reports, Task};
-use super::workers::Workers;
 use crate::protocol::{Config, ConfigError, Machine, Snapshot};
-use crate::state_file::{self, StateError, StateFile};
+use crate::sealed::Keyring;
+use crate::state_file::{self, Found, StateError, StateFile};
 
 /// The number of calls that can be queued for the node's task.
 const CALLS: usize = 64;
@@ -125,13 +126,19 @@ impl NodeBuilder {
     /// and does not include registrations. A relative path is resolved now, so a later change of
     /// the working directory has no effect.
     ///
+    /// Only the node's user can read the files. If the saved state is damaged, the node starts only
+    /// if it has a seed node other than itself, and is then not ready until it has synced with a peer.
+    ///
     /// A node that was down for longer than `tombstoneRetention` can bring back keys that were
     /// deleted in the meantime. It logs a warning in that case.
     ///
     /// If the disk is full, or if the directory has a state but is not writable, the node starts
     /// with a warning and keeps trying to save. [`Node::diagnostics`] counts the failures.
     pub fn state_dir(mut self, directory: impl Into<PathBuf>) -> Self {
-        self.state_dir = Some(absolute(directory.into()));
+        let directory = directory.into();
+        // `start` refuses an empty path, which usually comes from an unset variable.
+        let is_empty = directory.as_os_str().is_empty();
+        self.state_dir = Some(if is_empty { directory } else { absolute(directory) });
         self
     }
 
@@ -159,12 +166,29 @@ impl NodeBuilder {
             error => error,
         })?;
 
+        if self.state_dir.as_ref().is_some_and(|directory| directory.as_os_str().is_empty()) {
+            return Err(ConfigError::EmptyStateDir.into());
+        }
+
         let host = self.listen.ip();
         let is_exposed = config.keyring.is_none() && !host.to_canonical().is_loopback();
         if is_exposed && !self.allows_unencrypted {
             return Err(ConfigError::Unencrypted(host).into());
         }
         Ok((config, names))
+    }
+
+    /// Creates the machine with which the node would start. Opens no port, and changes no file.
+    #[cfg(feature = "cli")]
+    pub(crate) fn dry_run(&self, now: crate::protocol::Now) -> Result<Machine, StartError> {
+        let (config, names) = self.checked_config()?;
+        let mut earlier = None;
+        if let Some(directory) = &self.state_dir {
+            let retention = Duration::from_millis(config.parameters.tombstone_retention);
+            let has_other_seed = || seeds::has_other(&config, self.listen, &names, self.resolver);
+            earlier = state_file::inspect(directory, &config.cluster, retention, has_other_seed)?;
+        }
+        Ok(Machine::restart(config, now, rand::random(), earlier)?)
     }
 
     /// Starts the node on the current Tokio runtime. Port 0 selects a free port.
@@ -187,9 +211,24 @@ impl NodeBuilder {
 
         let id = config.node_id.clone();
         let has_keys = config.keyring.is_some();
-        let seeds = Seeds::new(config.seeds.clone(), names, resolver, address.is_ipv6());
+        let key_file = config.keyring.as_ref().and_then(Keyring::file).map(Path::to_owned);
+        let mut seeds =
+            Seeds::new(config.seeds.clone(), names.clone(), resolver, address.is_ipv6());
         let clocks = Clocks::new();
-        let (mut machine, file) = create_machine(config, clocks, state_dir.clone()).await?;
+
+        let (mut machine, file) = match state_dir.clone() {
+            None => (Machine::new(config, clocks.now(), rand::random())?, None),
+            Some(directory) => {
+                let has_other_seed =
+                    move |config: &Config| seeds::has_other(config, address, &names, resolver);
+                let restarted = on_own_thread(directory, move |directory| {
+                    restart(config, clocks, directory, has_other_seed)
+                });
+                let Restarted { machine, file, was_damaged } = restarted.await?;
+                seeds.needs_peer = was_damaged;
+                (machine, Some(file))
+            }
+        };
         if !lease.is_zero() {
             machine.inherit_registrations(milliseconds(lease));
         }
@@ -204,8 +243,7 @@ impl NodeBuilder {
         let running = Arc::new(running);
 
         let saver = file.zip(state_dir).map(|(file, directory)| {
-            let failures = Arc::clone(&reports.failed_saves);
-            spawn_saver(file, &workers, &calls, failures, Arc::clone(&running))
+            spawn_saver(file, &reports, &calls, Arc::clone(&running))
                 .map_err(|why| StateError::thread_refused(&directory, why))
         });
         let last_state = saver.transpose()?;
@@ -223,39 +261,38 @@ impl NodeBuilder {
             Arc::clone(&reports),
             last_state,
         );
-        let task = tokio::spawn(task.run());
-        let abort = task.abort_handle();
+        let host = Host::spawn(Run::new(task, workers, running));
 
-        tokio::spawn(async move {
-            // The threads are joined no matter whether the task left, was killed or panicked.
-            tokio::select! {
-                _ = task => {}
-                never = workers.retry_delayed() => match never {},
-            }
-            workers.join().await;
-            drop(running);
-        });
-
-        let has_warned = AtomicBool::new(false);
-        Ok(Node { id, address, calls, stops, reports, task: abort, has_keys, finished, has_warned })
+        let node = Node {
+            id,
+            address,
+            calls,
+            stops,
+            reports,
+            host,
+            has_keys,
+            key_file: Arc::default(),
+            finished,
+            has_warned: AtomicBool::new(false),
+            has_reported_stop: AtomicBool::new(false),
+        };
+        if let Some(path) = key_file {
+            node.follow_key_file(path)?;
+        }
+        Ok(node)
     }
 }
 
-/// Creates the machine, and opens its state file if it has a state directory.
-async fn create_machine(
-    config: Config,
-    clocks: Clocks,
-    state_dir: Option<PathBuf>,
-) -> Result<(Machine, Option<StateFile>), StartError> {
-    let Some(directory) = state_dir else {
-        return Ok((Machine::new(config, clocks.now(), rand::random())?, None));
-    };
-
+/// Runs `load` for a state directory, because a file system can block. Tokio's blocking pool would
+/// panic or wait if it is refused a thread.
+async fn on_own_thread(
+    directory: PathBuf,
+    load: impl FnOnce(&Path) -> Result<Restarted, StartError> + Send + 'static,
+) -> Result<Restarted, StartError> {
     let path = directory.clone();
     let (running, finished) = oneshot::channel::<()>();
-    // A file system can block. Tokio's blocking pool would panic or wait if it is refused a thread.
     let spawned = thread::Builder::new().spawn(move || {
-        let restarted = restart(config, clocks, &directory);
+        let restarted = load(&directory);
         drop(running);
         restarted
     });
@@ -264,26 +301,34 @@ async fn create_machine(
     // The channel also closes after a panic, so the join blocks only briefly.
     let _ = finished.await;
     let panicked = |_| StateError::Access { path, why: io::Error::other("loading it panicked") };
-    let (machine, file) = loader.join().map_err(panicked)??;
-    Ok((machine, Some(file)))
+    loader.join().map_err(panicked)?
 }
 
 /// Starts the thread that saves the state. Returns the channel on which the task sends the final
 /// state, once the node has left.
 fn spawn_saver(
     file: StateFile,
-    workers: &Arc<Workers>,
+    reports: &Arc<Reports>,
     calls: &mpsc::Sender<Call>,
-    failures: Arc<AtomicU64>,
     running: Arc<mpsc::Receiver<()>>,
 ) -> io::Result<std_mpsc::Sender<Snapshot>> {
     let (last_state, last) = std_mpsc::channel();
-    workers.try_spawn(calls, move |worker| {
-        state_file::follow(file, worker, &last, &failures);
+    let shared = Arc::clone(reports);
+    reports.workers.try_spawn(calls, move |worker| {
+        if let Some(saved) = state_file::follow(file, worker, &last, &shared.failed_saves) {
+            shared.last_save.get_or_init(|| saved.map_err(Arc::new));
+        }
         // `stopped` must wait for the directory's lock even if the runtime has shut down.
         drop(running);
     })?;
     Ok(last_state)
+}
+
+/// A machine that continues from a state directory.
+struct Restarted {
+    machine: Machine,
+    file: StateFile,
+    was_damaged: bool,
 }
 
 /// Creates a machine from the state in a directory. The new state is saved before anything is sent,
@@ -293,9 +338,12 @@ fn restart(
     config: Config,
     clocks: Clocks,
     directory: &Path,
-) -> Result<(Machine, StateFile), StartError> {
+    has_other_seed: impl FnOnce(&Config) -> io::Result<bool>,
+) -> Result<Restarted, StartError> {
     let mut file = StateFile::open(directory, &config.cluster)?;
-    let earlier = file.read()?;
+    let found = file.read(|| has_other_seed(&config))?;
+    let was_damaged = matches!(found, Found::Damaged);
+    let earlier = found.into_snapshot();
     if let Some(earlier) = &earlier {
         let retention = Duration::from_millis(config.parameters.tombstone_retention);
         file.check_age(earlier, retention);
@@ -303,5 +351,5 @@ fn restart(
 
     let machine = Machine::restart(config, clocks.now(), rand::random(), earlier)?;
     file.write_first(machine.snapshot())?;
-    Ok((machine, file))
+    Ok(Restarted { machine, file, was_damaged })
 }

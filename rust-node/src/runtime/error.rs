@@ -1,8 +1,11 @@
 //! The errors of calls to a running node.
 
+use std::sync::Arc;
+
 use serde_json::Value;
 use thiserror::Error;
 
+use crate::state_file::StateError;
 use crate::wire::{CanonicalJson, Reason, changed_integer};
 
 /// The bytes that an entry has for its key, value and node id together.
@@ -15,7 +18,7 @@ const SHOWN_KEY: usize = 256;
 /// The reason why a call failed. A failed call changes nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum NodeError {
-    /// The node has stopped.
+    /// The node has stopped, or is too far into its stop to hand off another write.
     #[error("the node has stopped")]
     Stopped,
     /// The write was refused: the entry is invalid, the store is full, or the key to delete does
@@ -41,6 +44,20 @@ fn explain(reason: Reason) -> &'static str {
         Reason::EntryUnknown => "the key does not exist",
         _ => "peers would skip the entry",
     }
+}
+
+/// Writes may have been lost in a stop. The node has stopped nonetheless, and has released its port
+/// and its state directory.
+#[derive(Debug, Clone, Error)]
+#[non_exhaustive]
+pub enum StopError {
+    /// The final state could not be saved, and peers have not confirmed all entries.
+    #[error(
+        "recent writes are lost: no peer confirmed them, and the state could not be saved: {}; \
+         free space or fix the directory, and write them again",
+        .0.cause()
+    )]
+    NotSaved(Arc<StateError>),
 }
 
 /// A failed write, with a message that names the key and the exact problem.

@@ -3,6 +3,7 @@
 mod builder;
 mod calls;
 mod error;
+mod host;
 mod inbox;
 mod log;
 mod node;
@@ -23,6 +24,6 @@ pub(crate) use seeds::{check_seed_names, is_host_name};
 pub(crate) use workers::Worker;
 
 pub use builder::{NodeBuilder, StartError};
-pub use error::{NodeError, WriteError};
+pub use error::{NodeError, StopError, WriteError};
 pub use node::{Diagnostics, Node, Statistics, TombstoneUsage};
 pub use subscription::{KeyChange, Missed, Subscription};

@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 
 use mumbai_gossip_proto::internal::{canonical_address, is_usable};
 
+use super::own_address::is_own;
 use super::rate_limit::Interval;
 use super::workers::Worker;
-use crate::protocol::{ConfigError, State};
+use crate::protocol::{Config, ConfigError, State};
 
 /// The time between two look-ups while nothing suggests that a name has changed.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -69,7 +70,7 @@ pub(super) fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 }
 
 /// A host name and a port.
-type Name = (String, u16);
+pub(super) type Name = (String, u16);
 
 /// A node's seeds, and the addresses to which their names last resolved.
 pub(super) struct Seeds {
@@ -80,6 +81,9 @@ pub(super) struct Seeds {
     resolver: Resolver,
     /// Whether the node can also send to IPv6 addresses.
     ipv6: bool,
+    /// Whether the node must not start a cluster of its own, even if its names come to stand only
+    /// for itself.
+    pub(super) needs_peer: bool,
     warnings: BTreeMap<Name, Interval>,
 }
 
@@ -91,7 +95,7 @@ impl Seeds {
         ipv6: bool,
     ) -> Self {
         let names = names.into_iter().map(|name| (name, None)).collect();
-        Self { fixed, names, resolver, ipv6, warnings: BTreeMap::new() }
+        Self { fixed, names, resolver, ipv6, needs_peer: false, warnings: BTreeMap::new() }
     }
 
     pub(super) fn has_names(&self) -> bool {
@@ -133,9 +137,41 @@ impl Seeds {
     fn known(&self) -> (Vec<SocketAddr>, bool) {
         let found = self.names.values().flatten().flatten();
         let all: BTreeSet<_> = self.fixed.iter().chain(found).copied().collect();
-        let awaits_more = self.names.values().any(Option::is_none);
+        let awaits_more = self.needs_peer || self.names.values().any(Option::is_none);
         (all.into_iter().collect(), awaits_more)
     }
+}
+
+/// Whether any seed is another node than the one with this configuration, which listens on
+/// `listen`. Blocks, and fails if the answer depends on a name that does not resolve.
+pub(super) fn has_other(
+    config: &Config,
+    listen: SocketAddr,
+    names: &[Name],
+    resolver: Resolver,
+) -> io::Result<bool> {
+    let listen = canonical_address(listen);
+    let is_other = |seed: SocketAddr| {
+        let seed = canonical_address(seed);
+        let reaches_wildcard = listen.ip().is_unspecified()
+            && seed.port() == listen.port()
+            && (seed.ip().is_loopback() || is_own(seed.ip()));
+        let is_reachable = listen.is_ipv6() || seed.is_ipv4();
+        is_reachable && seed != config.address && seed != listen && !reaches_wildcard
+    };
+    if config.seeds.iter().copied().any(is_other) {
+        return Ok(true);
+    }
+
+    let mut result = Ok(false);
+    for (host, port) in names {
+        match resolver(host, *port) {
+            Ok(found) if found.iter().copied().any(is_other) => return Ok(true),
+            Ok(_) => {}
+            Err(why) => result = Err(io::Error::other(format!("cannot resolve `{host}`: {why}"))),
+        }
+    }
+    result
 }
 
 /// Looks up each name once, and warns about the names that do not resolve.
@@ -193,11 +229,12 @@ fn wait_for_next_look_up(seeds: &Seeds, worker: &Worker) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv6Addr;
     use std::sync::Barrier;
     use std::sync::atomic::{AtomicU16, Ordering};
 
     use super::*;
-    use crate::{Config, Node};
+    use crate::Node;
 
     fn address(last: u8) -> SocketAddr {
         SocketAddr::from(([10, 0, 0, last], 9100))
@@ -236,6 +273,25 @@ mod tests {
             seeds.look_up(&name);
             assert_eq!(seeds.known(), ([1, 2, 3].map(address).to_vec(), false));
         }
+    }
+
+    #[test]
+    fn a_seed_that_leads_back_to_the_node_is_no_other_seed() {
+        let resolver: Resolver = |host, port| match host {
+            "self" => Ok(vec![address(1), (Ipv6Addr::LOCALHOST, port).into()]),
+            "all" => Ok(vec![address(1), address(2)]),
+            _ => Err(io::Error::other("unknown name")),
+        };
+        let mut config = Config::new("a", address(1));
+        config.seeds = vec![address(1), "127.0.0.1:9100".parse().unwrap()];
+        let has_other = |hosts: &[&str]| {
+            let names: Vec<_> = hosts.iter().map(|host| (host.to_string(), 9100)).collect();
+            has_other(&config, "0.0.0.0:9100".parse().unwrap(), &names, resolver).ok()
+        };
+
+        assert_eq!(has_other(&["self"]), Some(false));
+        assert_eq!(has_other(&["self", "unknown"]), None);
+        assert_eq!(has_other(&["unknown", "all"]), Some(true));
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -281,7 +337,7 @@ mod tests {
             becomes_member(&b).await;
             let new = Node::start(config("new")).await.unwrap();
             SEED.store(new.local_addr().port(), Ordering::Relaxed);
-            old.stop().await;
+            old.stop().await.unwrap();
             becomes_member(&new).await;
         };
         tokio::time::timeout(INTERVAL / 2, replacement).await.unwrap();
@@ -308,7 +364,7 @@ mod tests {
         thread_local!(static THREAD: CountsExit = const { CountsExit });
         let resolver: Resolver = |_, _| THREAD.with(|_| Ok(vec![]));
 
-        start_with(resolver).await.stop().await;
+        start_with(resolver).await.stop().await.unwrap();
         assert_eq!(EXITED.load(Ordering::Relaxed), 1);
         start_with(resolver).await.kill().await;
         assert_eq!(EXITED.load(Ordering::Relaxed), 2);
@@ -322,7 +378,7 @@ mod tests {
             Ok(vec![])
         })
         .await;
-        tokio::time::timeout(Duration::from_secs(60), node.stop()).await.unwrap();
+        tokio::time::timeout(Duration::from_secs(60), node.stop()).await.unwrap().unwrap();
         LOOKUP.wait();
     }
 }

@@ -49,7 +49,7 @@ async fn a_subscriber_whose_waker_panics_affects_no_other_subscriber() {
     assert_eq!(soon(broken.next()).await.unwrap().unwrap().key, "k");
 
     park(pin!(broken.next()), || panic!("a bug"));
-    soon(node.stop()).await;
+    soon(node.stop()).await.unwrap();
     assert_eq!(soon(healthy.next()).await, None);
 }
 

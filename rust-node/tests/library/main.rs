@@ -1,7 +1,9 @@
 //! What an application can rely on when it embeds a `Node`.
 
+mod exit;
 mod isolation;
 mod process;
+mod saved_state;
 mod shutdown;
 #[cfg(target_os = "linux")]
 mod thread_shortage;

@@ -52,27 +52,17 @@ fn a_relative_state_directory_does_not_follow_the_working_directory() {
 
         env::set_current_dir("..").unwrap();
         node.try_set("written-late", json!(1)).await.unwrap();
-        soon(node.stop()).await;
+        soon(node.stop()).await.unwrap();
         assert!(fs::read_to_string("state/state.json").unwrap().contains("written-late"));
-    });
-}
-
-#[test]
-fn an_empty_state_directory_is_the_working_directory_at_the_call() {
-    in_own_process(async || {
-        let builder = Node::builder(config("a")).state_dir("");
-        change_directory();
-        soon(builder.start().await.unwrap().stop()).await;
-        assert!(fs::exists("../state.json").unwrap());
     });
 }
 
 #[test]
 fn a_relative_key_file_does_not_follow_the_working_directory() {
     in_own_process(async || {
-        let node = with_files().start().await.unwrap();
-        node.follow_key_file("keys").unwrap();
+        let builder = with_files();
         change_directory();
+        let node = builder.start().await.unwrap();
         fs::write("../keys", "2".repeat(64)).unwrap();
 
         let mut config = config("b");
@@ -94,9 +84,10 @@ fn no_thread_outlives_a_stopped_node_that_is_still_referenced() {
         config.keyring = Some("1".repeat(64).parse().unwrap());
         let node = Node::start(config).await.unwrap();
         node.follow_key_file("keys").unwrap();
+        node.follow_key_file("other-keys").unwrap();
         assert_eq!(threads(), before + 1);
 
-        soon(node.stop()).await;
+        soon(node.stop()).await.unwrap();
         node.follow_key_file("keys").unwrap();
         // The kernel lists a thread for a moment after it has been joined.
         until(async || threads() == before).await;
@@ -130,7 +121,7 @@ fn a_write_after_stop_fails_and_the_first_one_is_logged() {
     in_own_process(async || {
         capture_log();
         let node = start().await;
-        soon(node.stop()).await;
+        soon(node.stop()).await.unwrap();
 
         assert_eq!(node.try_set("k", json!(1)).await.unwrap_err().kind, NodeError::Stopped);
         assert_eq!(node.try_register("k", json!(1)).await.unwrap_err().kind, NodeError::Stopped);

@@ -44,7 +44,7 @@ async fn a_registration_during_stop_ends_like_the_earlier_ones() {
     };
     tokio::select! {
         biased;
-        () = node.stop() => panic!("the node did not wait for its seed"),
+        _ = node.stop() => panic!("the node did not wait for its seed"),
         value = register => assert_eq!(value, Ok(None)),
     }
 }
@@ -70,7 +70,7 @@ async fn extreme_durations_saturate() {
     let node = Node::builder(config).lease(Duration::MAX).start().await.unwrap();
     node.try_register_leased("k", json!(1), Duration::MAX).await.unwrap();
     assert_eq!(node.get("k").await, Ok(Some(json!(1))));
-    soon(node.stop()).await;
+    soon(node.stop()).await.unwrap();
 }
 
 #[tokio::test]
@@ -84,7 +84,7 @@ async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
     };
     tokio::select! {
         biased;
-        () = &mut patient => panic!("the node did not wait for its seed"),
+        _ = &mut patient => panic!("the node did not wait for its seed"),
         () = calls => {}
     }
 
@@ -93,7 +93,7 @@ async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
     let (_, read) = soon(async { tokio::join!(biased; impatient, node.get("k")) }).await;
     assert_eq!(read, Err(NodeError::Stopped));
 
-    soon(patient).await;
+    soon(patient).await.unwrap();
     assert!(!soon(node.stop_confirmed(Duration::MAX)).await);
 }
 
@@ -112,4 +112,19 @@ async fn a_stop_without_waiting_still_saves_the_state_and_tells_the_peers() {
 
     peer.kill().await;
     assert_eq!(builder.start().await.unwrap().get("k").await, Ok(Some(json!(1))));
+}
+
+#[tokio::test]
+async fn a_stop_refuses_writes_that_come_too_late_while_reads_keep_working() {
+    let (node, _seed) = start_with_silent_seed().await;
+    let write = async {
+        until(async || node.try_set("k", json!(1)).await.is_err()).await;
+        node.get("k").await
+    };
+    tokio::select! {
+        biased;
+        _ = node.stop() => panic!("the node accepted writes until it left"),
+        value = write => assert_eq!(value, Ok(Some(json!(1)))),
+    }
+    node.kill().await;
 }

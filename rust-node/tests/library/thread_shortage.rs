@@ -86,12 +86,14 @@ fn seed_names_are_resolved_once_a_thread_is_available() {
 #[test]
 fn a_key_file_is_followed_once_a_thread_is_available() {
     in_own_process(async || {
-        let node = with_files().start().await.unwrap();
-        fs::write("keys", "2".repeat(64)).unwrap();
+        fs::write("keys", "1".repeat(64)).unwrap();
+        let mut first = config("a");
+        first.keyring = Some(Keyring::from_file("keys").unwrap());
 
         let shortage = Shortage::begin();
-        node.follow_key_file("keys").unwrap();
+        let node = Node::start(first).await.unwrap();
         drop(shortage);
+        fs::write("keys", "2".repeat(64)).unwrap();
 
         let mut config = config("b");
         config.keyring = Some(Keyring::from_file("keys").unwrap());
@@ -107,9 +109,22 @@ fn a_stop_saves_the_state_without_a_new_thread() {
         let node = with_files().start().await.unwrap();
 
         let _shortage = Shortage::begin();
-        node.follow_key_file("keys").unwrap();
         node.try_set("last-write", json!(1)).await.unwrap();
-        soon(node.stop()).await;
+        soon(node.stop()).await.unwrap();
         assert!(fs::read_to_string("state/state.json").unwrap().contains("last-write"));
+    });
+}
+
+#[test]
+fn a_node_that_is_dropped_without_a_thread_leaves_on_its_runtime() {
+    in_own_process(async || {
+        let peer = start().await;
+        let node = Node::builder(config("b")).seed(peer.local_addr().to_string());
+        let node = node.start().await.unwrap();
+        node.try_set("last-write", json!(1)).await.unwrap();
+
+        let _shortage = Shortage::begin();
+        drop(node);
+        until(async || peer.get("last-write").await.unwrap().is_some()).await;
     });
 }

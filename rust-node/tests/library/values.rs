@@ -87,7 +87,7 @@ fn values_survive_reads_subscriptions_the_network_and_a_restart() {
         until(async || peer.statistics().await.unwrap().entries == written.len()).await;
         assert_eq!(peer.entries("").await.unwrap(), written);
 
-        soon(node.stop()).await;
+        soon(node.stop()).await.unwrap();
         peer.kill().await;
         assert_eq!(builder.start().await.unwrap().entries("").await.unwrap(), written);
     });

@@ -28,7 +28,6 @@ async fn running_nodes_follow_their_key_file() {
     let mut config = Config::new("a", "127.0.0.1:0".parse().unwrap());
     config.keyring = Some(Keyring::from_file(&path).unwrap());
     let node = Node::start(config).await.unwrap();
-    node.follow_key_file(&path).unwrap();
     let seed = node.local_addr().to_string();
     let process =
         Process::start(&["--key-file", path.to_str().unwrap(), "--seed", &seed, "--set", "k=1"]);
@@ -48,7 +47,7 @@ async fn running_nodes_follow_their_key_file() {
     for line in [&old, &new] {
         assert!(!log.contains(&line[..64]), "the log shows a key");
     }
-    tokio::time::timeout(DEADLINE, node.stop()).await.unwrap();
+    tokio::time::timeout(DEADLINE, node.stop()).await.unwrap().unwrap();
 }
 
 #[test]
@@ -70,14 +69,14 @@ fn a_node_warns_about_a_key_in_a_comment_without_showing_it() {
 }
 
 #[test]
-fn a_key_file_below_a_section_gets_the_warning_that_the_node_is_unencrypted() {
+fn a_key_file_below_a_section_keeps_the_node_from_starting() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("config.toml");
     fs::write(&path, "log = 'off'\n[metadata]\nkey_file = 'keys'").unwrap();
 
-    let mut process = Process::start(&["--config", path.to_str().unwrap()]);
-    let lines = process.log_lines();
-    while !lines.recv_timeout(DEADLINE).expect("a warning").contains("is unencrypted") {}
+    let output = program(&["run", "--id=a", "--config", path.to_str().unwrap()]).output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8(output.stderr).unwrap().contains("line 3: `key_file` is below"));
 }
 
 fn wall() -> u64 {
@@ -204,6 +203,7 @@ fn an_error_is_one_line_that_names_the_file_and_a_remedy() {
     for (text, expected) in [
         (String::new(), "there is no key: add one"),
         (format!("# cluster\n{}", &keygen()[1..]), "line 2 is not a key: use the 64 hex digits"),
+        (format!("{}\r", &keygen()[..64]), "line 1 is not a key"),
         (keygen().repeat(2), "line 2 has a second key with the id"),
         ((0..9).map(|_| keygen()).collect(), "line 9 has one key more than the 8 allowed: remove"),
     ] {

@@ -101,7 +101,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         result = axum::serve(listener, routes) => result?,
         () = end() => {}
     }
-    node.stop().await;
+    node.stop().await?;
     Ok(())
 }
 

@@ -158,7 +158,10 @@ mod tests {
         for section in ["[metadata]", "[set]", "[register.'api/1']", "[[set.list]]"] {
             for (line, key) in [(" key_file = 'k'\r\n", "key_file"), ("'fanout' = 2", "fanout")] {
                 let error = error(&format!("port = 1\n{section}\nzone = 'a'\n\n{line}")).unwrap();
-                assert!(error.contains(&format!("line 5: `{key}` is below a [section]")), "{error}");
+                assert!(
+                    error.contains(&format!("line 5: `{key}` is below a [section]")),
+                    "{error}"
+                );
             }
         }
     }
@@ -167,7 +170,10 @@ mod tests {
     fn an_id_below_a_section_is_an_error_only_if_the_node_has_no_other() {
         let text = "[set]\nid = 'a'";
         assert!(error(text).unwrap().contains("line 2: `id` is below a [section]"));
-        assert_eq!(error_with(Settings { id: Some("b".into()), ..Settings::default() }, text), None);
+        assert_eq!(
+            error_with(Settings { id: Some("b".into()), ..Settings::default() }, text),
+            None
+        );
     }
 
     #[test]

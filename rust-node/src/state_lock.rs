@@ -1,0 +1,202 @@
+//! The file `lock`, which keeps other nodes out of a state directory.
+//!
+//! Its modification time shows when a node last ran, because `state.json` is written only when the
+//! state changes. The operating system releases the lock when the process exits.
+
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+/// The store can hold secrets, so only the node's user may read the files that the node creates.
+pub(crate) const FILE_MODE: u32 = 0o600;
+#[cfg(unix)]
+const DIRECTORY_MODE: u32 = 0o700;
+
+/// The lock of one directory. It is held from [`acquire`](Self::acquire) until it is dropped.
+#[derive(Debug)]
+pub(crate) struct StateLock {
+    path: PathBuf,
+    file: Option<File>,
+}
+
+impl StateLock {
+    pub(crate) fn new(directory: &Path) -> Self {
+        Self { path: directory.join("lock"), file: None }
+    }
+
+    /// When a node last ran in the directory. Ask before acquiring the lock.
+    pub(crate) fn last_run(&self) -> Option<SystemTime> {
+        fs::metadata(&self.path).and_then(|file| file.modified()).ok()
+    }
+
+    /// Records that the node is still running.
+    pub(crate) fn touch(&self) {
+        let Some(file) = &self.file else { return };
+        if let Err(why) = file.set_modified(SystemTime::now()) {
+            tracing::debug!(%why, "cannot set the time of the lock file");
+        }
+    }
+
+    /// Creates the directory and the lock file if they are missing, and takes the lock. Does nothing
+    /// if this node holds the lock, unless the lock file has been removed since.
+    pub(crate) fn acquire(&mut self) -> Result<(), TryLockError> {
+        if self.file.as_ref().is_some_and(|file| is_at(file, &self.path)) {
+            return Ok(());
+        }
+
+        self.release();
+        let file = self.create().map_err(TryLockError::Error)?;
+        self.lock(file, Access::Write)
+    }
+
+    /// Takes the lock in a directory that cannot be written, if the directory has a lock file.
+    pub(crate) fn acquire_without_writing(&mut self) -> Result<(), TryLockError> {
+        File::open(&self.path).map_or(Ok(()), |file| self.lock(file, Access::Read))
+    }
+
+    /// Opens the lock file without creating or truncating any file through a link.
+    fn create(&self) -> io::Result<File> {
+        create_directories(&self.path.with_file_name(""))?;
+        if self.path.is_symlink() {
+            fs::remove_file(&self.path)?;
+        }
+
+        let mut options = File::options();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, FILE_MODE);
+        match options.write(true).create_new(true).open(&self.path) {
+            Err(why) if why.kind() == io::ErrorKind::AlreadyExists => {
+                File::options().write(true).open(&self.path)
+            }
+            created => created,
+        }
+    }
+
+    fn lock(&mut self, file: File, access: Access) -> Result<(), TryLockError> {
+        let locked = file.try_lock().and_then(|()| set_record_lock(&file, access));
+        self.file = Some(file);
+        match locked {
+            Err(TryLockError::WouldBlock) => {
+                self.release();
+                return Err(TryLockError::WouldBlock);
+            }
+            // Some file systems have no locks.
+            Err(TryLockError::Error(why)) => tracing::debug!(%why, "cannot lock"),
+            Ok(()) => {}
+        }
+        Ok(())
+    }
+
+    /// Closing the file would not release the lock while a child process that is just starting has
+    /// a copy of the descriptor.
+    fn release(&mut self) {
+        if let Some(file) = self.file.take() {
+            let _ = set_record_lock(&file, Access::None);
+            let _ = file.unlock();
+        }
+    }
+}
+
+impl Drop for StateLock {
+    fn drop(&mut self) {
+        self.release();
+    }
+}
+
+/// What a record lock claims. It cannot claim more than its file was opened for.
+#[derive(Clone, Copy)]
+enum Access {
+    None,
+    Read,
+    Write,
+}
+
+/// Takes the `fcntl` lock that a Java node uses, which on Linux is independent of `flock`. Unlike an
+/// ordinary `fcntl` lock, this kind survives if the process opens and closes the file again.
+#[cfg(target_os = "linux")]
+fn set_record_lock(file: &File, access: Access) -> Result<(), TryLockError> {
+    use nix::errno::Errno;
+    use nix::fcntl::{FcntlArg, fcntl};
+    use nix::libc;
+
+    let kind = match access {
+        Access::None => libc::F_UNLCK,
+        Access::Read => libc::F_RDLCK,
+        Access::Write => libc::F_WRLCK,
+    };
+    let whole_file =
+        libc::flock { l_type: kind as libc::c_short, l_whence: 0, l_start: 0, l_len: 0, l_pid: 0 };
+    match fcntl(file, FcntlArg::F_OFD_SETLK(&whole_file)) {
+        Ok(_) => Ok(()),
+        Err(Errno::EAGAIN | Errno::EACCES) => Err(TryLockError::WouldBlock),
+        Err(why) => Err(TryLockError::Error(why.into())),
+    }
+}
+
+/// On other systems, `flock` conflicts with a Java node's lock by itself.
+#[cfg(not(target_os = "linux"))]
+fn set_record_lock(_: &File, _: Access) -> Result<(), TryLockError> {
+    Ok(())
+}
+
+/// Whether `path` still names the open file.
+#[cfg(unix)]
+fn is_at(file: &File, path: &Path) -> bool {
+    use std::os::unix::fs::MetadataExt;
+    let identity = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
+    fs::metadata(path)
+        .map(identity)
+        .is_ok_and(|named| file.metadata().map(identity).ok() == Some(named))
+}
+
+#[cfg(not(unix))]
+fn is_at(_: &File, path: &Path) -> bool {
+    path.exists()
+}
+
+/// Creates a directory and its missing parents for the node's user alone.
+pub(crate) fn create_directories(directory: &Path) -> io::Result<()> {
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    std::os::unix::fs::DirBuilderExt::mode(&mut builder, DIRECTORY_MODE);
+    builder.recursive(true).create(directory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn acquire(directory: &Path) -> Result<StateLock, TryLockError> {
+        let mut lock = StateLock::new(directory);
+        lock.acquire().map(|()| lock)
+    }
+
+    #[test]
+    fn the_directory_is_free_again_even_if_a_copy_of_the_lock_is_still_open() {
+        let directory = tempfile::tempdir().unwrap();
+        let lock = acquire(directory.path()).unwrap();
+        let _copy = lock.file.as_ref().unwrap().try_clone().unwrap();
+        drop(lock);
+        acquire(directory.path()).unwrap();
+    }
+
+    #[cfg(all(target_os = "linux", feature = "cli"))]
+    #[test]
+    fn the_lock_excludes_that_of_a_java_node_in_both_orders() {
+        use rustix::fs::{FlockOperation, fcntl_lock};
+        let directory = tempfile::tempdir().unwrap();
+        let lock_as_java = || {
+            let file = File::create(directory.path().join("lock")).unwrap();
+            fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive).map(|()| file)
+        };
+
+        let lock = acquire(directory.path()).unwrap();
+        assert!(acquire(directory.path()).is_err());
+        assert!(lock_as_java().is_err(), "the refused node has released nothing");
+
+        drop(lock);
+        let _java = lock_as_java().unwrap();
+        assert!(matches!(acquire(directory.path()), Err(TryLockError::WouldBlock)));
+    }
+}
