@@ -22,8 +22,3 @@ pub(crate) fn warn(text: &str) {
 pub(crate) fn all() -> Vec<String> {
     lock(&WARNINGS).clone()
 }
-
-#[cfg(test)]
-pub(crate) fn has_warned(about: &str) -> bool {
-    all().iter().any(|warning| warning.contains(about))
-}

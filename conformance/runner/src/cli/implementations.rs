@@ -245,12 +245,8 @@ impl ImplementationOptions {
         }
 
         if let Some(text) = adapter {
-            let command = CommandLine::parse(text).map_err(|why| format!("--adapter: {why}"))?;
-            if let Some(name) = command.placeholder() {
-                return Err(format!(
-                    "--adapter: an adapter's command takes no placeholders; remove {{{name}}}"
-                ));
-            }
+            let command = CommandLine::parse_without_placeholders(text)
+                .map_err(|why| format!("--adapter: {why}"))?;
             implementation.adapter_command = Some(command);
             arguments.push(format!("--adapter {}", quote(text)));
         }

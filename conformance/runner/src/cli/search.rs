@@ -38,7 +38,7 @@ pub(super) struct SearchOptions {
     #[arg(long = "impl", value_name = "NAME|FILE")]
     implementations: Vec<String>,
     /// Search with your own nodes, through the adapter that this command starts (see `spec adapter`)
-    #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse)]
+    #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse_without_placeholders)]
     adapter: Option<CommandLine>,
     /// Assign these nodes in turn, for example rust,java or rust,adapter [default: those of --impl and --adapter, or else all reference nodes that are available]
     #[arg(long, value_delimiter = ',')]

@@ -25,7 +25,7 @@ pub(super) enum Simulate {
         file: PathBuf,
         /// Run the nodes through the adapter that this command starts; if the file's `mix` names
         /// `adapter`, only those nodes
-        #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse)]
+        #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse_without_placeholders)]
         adapter: Option<CommandLine>,
         /// Like --adapter, but with the adapter of an implementation file
         #[arg(long = "impl", value_name = "FILE", conflicts_with = "adapter")]

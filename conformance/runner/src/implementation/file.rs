@@ -11,7 +11,9 @@ use serde::Deserialize;
 use toml::Spanned;
 use toml::de::DeTable;
 
-use super::{Implementation, KnownFailure, Transport, check_profiles, misplaced};
+use super::misplaced::{self, field_names};
+use super::{Implementation, KnownFailure, Transport, check_profiles};
+use crate::implementation::command::template::TemplateError;
 use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
 use crate::spec::requirements;
@@ -40,7 +42,7 @@ struct Fields {
     adapter: Option<Spanned<String>>,
     transport: Option<Spanned<String>>,
     #[serde(default)]
-    environment: BTreeMap<String, String>,
+    environment: BTreeMap<String, Spanned<String>>,
     known_failures: Option<Spanned<Vec<Spanned<Known>>>>,
 }
 
@@ -94,7 +96,6 @@ pub fn read(path: &Path) -> Result<Implementation, Mistake> {
             _ => error.to_string(),
         },
     })?;
-    misplaced::warn::<Fields>(&shown, &text, &["environment"]);
 
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let folder = parent.unwrap_or(Path::new("."));
@@ -125,6 +126,9 @@ pub(super) fn parse(
 ) -> Result<Implementation, Mistake> {
     let newlines = text.match_indices('\n').map(|(offset, _)| offset).collect();
     let source = Source { newlines, file };
+    if let Some((line, what)) = misplaced::first(text, field_names::<Fields>(), &["environment"]) {
+        return Err(Mistake { file: file.to_owned(), line: Some(line), what });
+    }
 
     let fields: Fields = toml::from_str(text).map_err(|error| {
         if let Some(span) = misshapen_known_failures(text) {
@@ -148,6 +152,9 @@ fn misshapen_known_failures(text: &str) -> Option<Range<usize>> {
     let Some(entries) = list.get_ref().as_array() else { return Some(list.span()) };
     entries.iter().find(|entry| !entry.get_ref().is_table()).map(Spanned::span)
 }
+
+/// One of the ways to parse a command.
+type Parser = fn(&str) -> Result<CommandLine, TemplateError>;
 
 /// A file whose fields are being checked. It turns byte offsets into line numbers for errors.
 struct Source<'a> {
@@ -218,8 +225,9 @@ impl Source<'_> {
             Some(directory) => folder.join(directory.get_ref()),
             None => folder.to_owned(),
         };
-        let command = |field: &str, text: &Spanned<String>| {
-            let command = CommandLine::parse(text.get_ref())
+        let environment = self.environment(&fields.environment)?;
+        let command = |field: &str, text: &Spanned<String>, parse: Parser| {
+            let command = parse(text.get_ref())
                 .map_err(|why| self.mistake(text.span(), format!("`{field}`: {why}")))?;
             if origin == Origin::User && command.starts_with(PROGRAM) {
                 let what = format!(
@@ -227,11 +235,11 @@ impl Source<'_> {
                 );
                 return Err(self.mistake(text.span(), what));
             }
-            Ok(command.in_directory(directory.clone()).with_environment(fields.environment.clone()))
+            Ok(command.in_directory(directory.clone()).with_environment(environment.clone()))
         };
 
         if let Some(wire) = &fields.wire {
-            let wire_command = command("wire", wire)?;
+            let wire_command = command("wire", wire, CommandLine::parse)?;
             // `{program}` is no placeholder of a node, so any word must stand in for it.
             let stand_in = [fields.name.get_ref().clone()];
             placeholders::check(&wire_command.clone().with_program(&stand_in))
@@ -239,20 +247,29 @@ impl Source<'_> {
             implementation.wire_command = Some(wire_command);
         }
 
+        let parse = CommandLine::parse_without_placeholders;
         if let Some(adapter) = &fields.adapter {
-            let adapter_command = command("adapter", adapter)?;
-            if let Some(name) = adapter_command.placeholder().filter(|name| name != "program") {
-                let what =
-                    format!("`adapter`: {{{name}}}: the command of an adapter has no placeholders");
-                return Err(self.mistake(adapter.span(), what));
-            }
-            implementation.adapter_command = Some(adapter_command);
+            implementation.adapter_command = Some(command("adapter", adapter, parse)?);
         }
-
         if let Some(build) = &fields.build {
-            implementation.build = Some(command("build", build)?);
+            implementation.build = Some(command("build", build, parse)?);
         }
         Ok(())
+    }
+
+    fn environment(
+        &self,
+        variables: &BTreeMap<String, Spanned<String>>,
+    ) -> Result<BTreeMap<String, String>, Mistake> {
+        let mut environment = BTreeMap::new();
+        for (name, value) in variables {
+            let text = placeholders::literal_variable(value.get_ref()).map_err(|why| {
+                let advice = format!("to fill it in, begin `wire` with `env {name}=…`");
+                self.mistake(value.span(), format!("`{name}`: {why}; {advice}"))
+            })?;
+            environment.insert(name.clone(), text);
+        }
+        Ok(environment)
     }
 
     fn transport(&self, name: &Spanned<String>, origin: Origin) -> Result<Transport, Mistake> {
@@ -307,7 +324,6 @@ pub fn template(name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::misplaced::field_names;
     use super::*;
 
     fn parsed(text: &str) -> Result<Implementation, String> {
@@ -337,7 +353,13 @@ mod tests {
         assert!(line.contains("no profile `corr`"), "{line}");
 
         let line = mistake("adapter = \"./a --port {port}\"");
-        assert!(line.contains("no placeholders"), "{line}");
+        assert!(line.contains("remove {port}, or write {{port}}"), "{line}");
+
+        let line = mistake("build = \"make {id}\"");
+        assert!(line.starts_with("n.toml:3: `build`: only the command of a node"), "{line}");
+
+        let line = mistake("build = \"mkdir out && make\"");
+        assert!(line.starts_with("n.toml:3: `build`: the command runs without a shell"), "{line}");
 
         let line = mistake("transport = \"jni\"");
         assert!(line.starts_with("n.toml:3: `transport`"), "{line}");
@@ -405,15 +427,25 @@ mod tests {
     }
 
     #[test]
-    fn a_field_that_is_appended_to_the_file_of_init_gets_a_warning() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("appended.toml");
+    fn a_field_that_is_appended_to_the_file_of_init_is_refused() {
         let text = template("n") + "adapter = 'a'";
-        std::fs::write(&path, &text).unwrap();
+        let line = parsed(&text).unwrap_err();
+        let start = format!("n.toml:{}: `adapter` is below", text.lines().count());
+        assert!(line.starts_with(&start), "{line}");
 
-        assert!(read(&path).unwrap().adapter_command.is_none());
-        let line = text.lines().count();
-        assert!(crate::warnings::has_warned(&format!("appended.toml:{line}: `adapter` is below")));
+        assert!(parsed(&format!("{GOOD}environment = {{ adapter = 'a' }}")).is_ok());
+    }
+
+    #[test]
+    fn a_variable_can_have_any_name_in_braces_except_that_of_a_placeholder() {
+        for value in ["{id}", "node-{PORT}", "{key-file}"] {
+            let line = mistake(&format!("[environment]\nA = '{value}'"));
+            assert!(line.starts_with("n.toml:4: `A`: only the command of a node"), "{line}");
+        }
+
+        let file = format!("{GOOD}[environment]\nA = '{}'", "{time} {{level}} {{id}} ${PORT}");
+        let command = parsed(&file).unwrap().wire_command.unwrap();
+        assert_eq!(command, command.clone().with_variable("A", "{time} {{level}} {id} ${PORT}"));
     }
 
     const REFERENCE: &str = include_str!("../../../../docs/implementation-file.md");

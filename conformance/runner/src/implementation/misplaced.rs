@@ -7,14 +7,15 @@ use mumbai_gossip::cli::sections::section_keys;
 use serde::de::DeserializeOwned;
 use toml::de::DeTable;
 
-/// Warns about each field of `T` that stands in or below a table with one of the `free_form` names.
-pub(crate) fn warn<T: DeserializeOwned>(file: &str, text: &str, free_form: &[&str]) {
-    for (line, key) in find(text, field_names::<T>(), free_form) {
-        crate::warnings::warn(&format!(
-            "{file}:{line}: `{key}` is below a [section], so it is data and not a setting; \
-             move it above the first [section], or write the table inline if it is data"
-        ));
-    }
+/// Returns the line of the first of these fields that stands in or below a table with one of the
+/// `free_form` names, and what to do about it.
+pub(crate) fn first(text: &str, fields: &[&str], free_form: &[&str]) -> Option<(usize, String)> {
+    let (line, key) = find(text, fields, free_form).pop_first()?;
+    let advice = format!(
+        "`{key}` is below a [section], so it is data and not a setting; move it above that \
+         [section], or if it is data, write the table inline, as in {{ {key} = … }}"
+    );
+    Some((line, advice))
 }
 
 /// Returns the misplaced keys by line number.
@@ -45,7 +46,7 @@ impl serde::de::Error for ExpectedFields {
 }
 
 /// Returns the field names of a struct that denies unknown fields.
-pub(super) fn field_names<T: DeserializeOwned>() -> &'static [&'static str] {
+pub(crate) fn field_names<T: DeserializeOwned>() -> &'static [&'static str] {
     let unknown = serde::de::value::MapDeserializer::new([("?", "")].into_iter());
     match T::deserialize(unknown) {
         Err(ExpectedFields(names)) => names,
@@ -68,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_field_name_in_an_inline_table_a_fixed_table_or_a_string_gets_no_warning() {
+    fn a_field_name_in_an_inline_table_a_fixed_table_or_a_string_is_not_misplaced() {
         assert!(lines("value = {\nloss = 1,\n}\nevents = [{ value = {\nloss = 1 } }]").is_empty());
         assert!(lines("value = { loss = 1 }\n[[events]]\nloss = 1").is_empty());
         assert!(lines("[value]\ntext = '''\nloss = 1\n'''\n# loss = 1").is_empty());

@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Map, Value};
 use simulation::time::Micros;
 
-use crate::implementation::misplaced;
+use crate::implementation::misplaced::{self, field_names};
 
 /// Writes a time as scenario files have it.
 fn as_text<S: Serializer>(time: &Micros, serializer: S) -> Result<S::Ok, S::Error> {
@@ -184,7 +184,6 @@ impl Scenario {
         let scenario: Self = if is_json {
             serde_json::from_str(&text).map_err(|error| in_file(&error))?
         } else {
-            misplaced::warn::<Self>(&file.display().to_string(), &text, &["parameters", "value"]);
             Self::parse_toml(&text).map_err(|error| in_file(&error))?
         };
 
@@ -193,6 +192,15 @@ impl Scenario {
     }
 
     fn parse_toml(text: &str) -> Result<Self, String> {
+        // The other fields of a write are required, so their absence is an error anyway.
+        let of_write = &["registered", "keys"];
+        let fields = [field_names::<Self>(), field_names::<ScenarioEvent>(), of_write];
+        if let Some((line, why)) =
+            misplaced::first(text, &fields.concat(), &["parameters", "value"])
+        {
+            return Err(format!("line {line}: {why}"));
+        }
+
         let scenario: Self = toml::from_str(text).map_err(|error| {
             let before = error.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
             let line = before.matches('\n').count() + 1;
@@ -243,12 +251,6 @@ mod tests {
     }
 
     #[test]
-    fn a_field_below_the_parameters_gets_a_warning() {
-        assert!(!read("below.toml", b"[parameters]\nencrypted = true").unwrap().encrypted);
-        assert!(crate::warnings::has_warned("below.toml:2: `encrypted` is below"));
-    }
-
-    #[test]
     fn null_is_a_value_and_only_an_absent_value_deletes() {
         let value = |field: &str| {
             let write = format!(r#"{{"node": 0, "key": "k"{field}}}"#);
@@ -288,6 +290,9 @@ mod tests {
             ("[[events]]\nkil = [1]".to_owned(), "line 2: unknown field `kil`"),
             ("parameters = { syncInterval = '5s' }".to_owned(), "`syncInterval` is \"5s\""),
             ("duration = '100000000s'".to_owned(), "the limit is 365 days"),
+            ("[parameters]\nencrypted = true".to_owned(), "line 2: `encrypted` is below"),
+            ("parameters = { encrypted = true }".to_owned(), "`encrypted` is no parameter"),
+            ("[[events]]\n[events.write.value]\nkeys = 2".to_owned(), "line 3: `keys` is below"),
             ("parameters = { fanOut = 4 }".to_owned(), "there is no parameter `fanOut`"),
         ] {
             let fault = read("a.toml", text.as_bytes()).unwrap_err();

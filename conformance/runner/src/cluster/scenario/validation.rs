@@ -5,6 +5,7 @@ use simulation::time::Micros;
 
 use super::{Scenario, ScenarioEvent, Write};
 use crate::cluster::EPOCH;
+use crate::implementation::misplaced::field_names;
 use crate::oracle::store::Entry;
 use crate::spec::parameters;
 
@@ -64,6 +65,11 @@ impl Scenario {
     fn check_parameters(&self) -> Result<(), String> {
         let is_known =
             |name: &str| parameters::all().iter().any(|parameter| parameter.name == name);
+
+        let is_field = |name: &&String| field_names::<Self>().contains(&name.as_str());
+        if let Some(name) = self.parameters.keys().find(is_field) {
+            return Err(format!("`{name}` is no parameter; move it out of `parameters`"));
+        }
 
         let mut numbers = self.parameters.iter().filter(|(_, value)| value.is_number());
         if let Some((name, _)) = numbers.find(|(name, _)| !is_known(name)) {

@@ -33,14 +33,23 @@ pub struct CommandLine {
 }
 
 impl CommandLine {
-    /// Splits a command line into words, and warns if it looks as if it needed a shell.
+    /// Splits a command line into words.
     ///
     /// # Errors
-    /// The text is empty or has an unclosed quote; see [`template::split`].
+    /// The text is empty, has an unclosed quote, or needs a shell.
     pub fn parse(text: &str) -> Result<Self, TemplateError> {
         let words = template::split(text)?;
-        shell_syntax::warn(text);
+        shell_syntax::check(text)?;
         Ok(Self { words, directory: None, environment: BTreeMap::new() })
+    }
+
+    /// Works like [`Self::parse`] for the command of an adapter or a build, which has no
+    /// placeholders.
+    pub fn parse_without_placeholders(text: &str) -> Result<Self, TemplateError> {
+        let command = Self::parse(text)?;
+        let arguments = command.words.iter().skip(usize::from(command.starts_with(PROGRAM)));
+        let first = arguments.flat_map(|word| template::placeholders(word)).next();
+        first.map_or(Ok(command), |name| Err(TemplateError::Misplaced(name)))
     }
 
     /// Sets the working directory, from which a relative program path also starts.
@@ -99,11 +108,6 @@ impl CommandLine {
     /// Returns whether the first word is `word`.
     pub fn starts_with(&self, word: &str) -> bool {
         self.words.first().is_some_and(|first| first == word)
-    }
-
-    /// Returns the name of the first placeholder.
-    pub fn placeholder(&self) -> Option<String> {
-        self.words.iter().find_map(|word| template::placeholders(word).into_iter().next())
     }
 
     /// Returns the working directory, if one is set.

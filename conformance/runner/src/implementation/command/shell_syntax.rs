@@ -1,38 +1,47 @@
-//! Warns about shell syntax in a command, which the suite passes to the program as plain arguments.
-//!
-//! It is only a warning, because a program such as `find` can take `;` as an argument.
+//! Refuses shell syntax in a command, because the program would get it as plain arguments.
 
-use super::template::join_lines;
+use super::template::{TemplateError, join_lines};
 use crate::text::shorten;
 
 /// Longer operators come before their prefixes.
-const OPERATORS: [&str; 9] = ["&&", "||", "$(", "&", "|", ";", ">", "<", "`"];
-/// How much of a command's line the warning quotes.
+const OPERATORS: [&str; 10] = ["&&", "||", "$(", "${", "&", "|", ";", ">", "<", "`"];
+/// How much of a command's line an error quotes.
 const QUOTED_LENGTH: usize = 60;
 
-/// Warns if the command has a shell operator, or a line that looks like a second command.
-pub(super) fn warn(command: &str) {
+/// Refuses a shell operator, an expansion, and a line that looks like a second command.
+pub(super) fn check(command: &str) -> Result<(), TemplateError> {
     let command = join_lines(command, !cfg!(windows));
-    let (effect, alternative) = match (operator(&command), second_command(&command)) {
-        (Some(operator), _) => (format!("`{operator}` is passed on as an argument"), ""),
-        (None, Some(line)) => (
-            format!("the line `{}` is passed on as arguments", shorten(line, QUOTED_LENGTH)),
-            ", or end the previous line with a backslash if you meant arguments",
-        ),
-        (None, None) => return,
-    };
-
-    let first_line = command.trim().lines().next().unwrap_or_default();
-    let start = shorten(first_line.trim_end(), QUOTED_LENGTH);
-    crate::warnings::warn(&format!(
-        "`{start}` runs without a shell, so {effect}; use `sh -c '…'` or a script{alternative}"
-    ));
+    if let Some(syntax) = operator(&command).or_else(|| expansion(&command)) {
+        return Err(TemplateError::ShellSyntax(syntax.to_owned()));
+    }
+    match second_command(&command) {
+        Some(line) => Err(TemplateError::SecondCommand(shorten(line, QUOTED_LENGTH))),
+        None => Ok(()),
+    }
 }
 
 /// Returns the first shell operator outside of quotes.
 fn operator(command: &str) -> Option<&'static str> {
-    unquoted(command)
-        .find_map(|rest| OPERATORS.into_iter().find(|operator| rest.starts_with(operator)))
+    // On Windows, a semicolon separates the parts of a path list.
+    let operators = OPERATORS.into_iter().filter(|operator| !(cfg!(windows) && *operator == ";"));
+    unquoted(command).find_map(|rest| operators.clone().find(|operator| rest.starts_with(operator)))
+}
+
+/// Returns the first `$NAME` or `~/` outside of quotes that begins a word, a value or a part of a
+/// path. Elsewhere these characters are ordinary, as in the Java class `Node$Main`.
+fn expansion(command: &str) -> Option<&str> {
+    let is_in_name = |character: char| character.is_ascii_alphanumeric() || character == '_';
+    unquoted(command).find_map(|rest| {
+        let before = command[..command.len() - rest.len()].chars().next_back();
+        if before.is_some_and(is_in_name) {
+            return None;
+        }
+        if rest.starts_with("~/") {
+            return Some("~/");
+        }
+        let after_name = rest.strip_prefix('$')?.trim_start_matches(is_in_name);
+        Some(&rest[..rest.len() - after_name.len()]).filter(|variable| *variable != "$")
+    })
 }
 
 /// Returns the first later line that starts with neither an option nor a placeholder.
@@ -73,6 +82,20 @@ mod tests {
         assert_eq!(find("./node --tag a#b | cat"), Some("|"));
         assert_eq!(find(r#"sh -c 'a && b' "c | d" "it's;" {id}"#), None);
         assert_eq!(find("./node # needs Ruby >= 3; see `README`\n  --id {id}"), None);
+    }
+
+    #[test]
+    fn a_variable_or_a_home_directory_counts_unless_it_is_quoted_or_within_a_name() {
+        assert_eq!(expansion("./node --log=$LOG_DIR/x"), Some("$LOG_DIR"));
+        assert_eq!(expansion("./node --config ~/node.conf"), Some("~/"));
+        assert_eq!(expansion(r#"java Node$Main '$A' "~/b" \$C $ old~/x"#), None);
+    }
+
+    #[test]
+    fn a_refusal_says_how_to_write_the_word_literally() {
+        let advice = check("find . -exec rm {} ;").unwrap_err().to_string();
+        assert!(advice.contains("as in ';'"), "{advice}");
+        assert_eq!(check("find . -exec rm {} ';'"), Ok(()));
     }
 
     #[test]

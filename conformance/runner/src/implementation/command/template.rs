@@ -1,7 +1,8 @@
 //! A command with placeholders: `./my-node --id {id} --port {port} --seed {seed}`.
 //!
 //! A placeholder can have no value, one or several. A word whose placeholder has no value is
-//! omitted, one with several values is repeated, and so is the flag before it.
+//! omitted, one with several values is repeated, and so is the flag before it. `{{name}}` stands for
+//! the text `{name}`.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,25 @@ pub enum TemplateError {
     /// A quote that is never closed, or a backslash at the end.
     #[error("the command has a quote that is never closed: {0}")]
     OpenQuote(String),
+    /// An operator or an expansion that only a shell understands.
+    #[error(
+        "the command runs without a shell, so `{0}` would not work; use `sh -c '…'` or a script, or put it in quotes, as in '{0}', to pass it on as text"
+    )]
+    ShellSyntax(String),
+    /// A later line that does not look like arguments.
+    #[error(
+        "the command runs without a shell, so the line `{0}` would not run; use `sh -c '…'` or a script, or end the previous line with a backslash to pass it on as arguments"
+    )]
+    SecondCommand(String),
+    /// A placeholder where the suite fills none.
+    #[error(
+        "only the command of a node has placeholders; remove {{{0}}}, or write {{{{{0}}}}} for the text {{{0}}}"
+    )]
+    Misplaced(String),
     /// A placeholder that does not exist.
-    #[error("the command has the unknown placeholder {{{name}}}; use one of {known}")]
+    #[error(
+        "the command has the unknown placeholder {{{name}}}; write {{{{{name}}}}} for the text {{{name}}}, or use one of {known}"
+    )]
     UnknownPlaceholder {
         /// The unknown name.
         name: String,
@@ -129,12 +147,8 @@ pub fn fill(words: &[String], values: &Values) -> Result<Vec<String>, TemplateEr
 
         let count = |name: &String| values[name.as_str()].len();
         match names.as_slice() {
-            [] => filled.push(word.clone()),
             names if names.iter().all(|name| count(name) == 1) => {
-                let whole = names.iter().fold(word.clone(), |text, name| {
-                    substitute(&text, name, &values[name.as_str()][0])
-                });
-                filled.push(whole);
+                filled.push(substitute(word, |name| &values[name][0]));
             }
             [name] => {
                 // The flag has already been copied once, but each value needs its own.
@@ -144,7 +158,7 @@ pub fn fill(words: &[String], values: &Values) -> Result<Vec<String>, TemplateEr
                 }
                 for value in &values[name.as_str()] {
                     filled.extend(flag.clone());
-                    filled.push(substitute(word, name, value));
+                    filled.push(substitute(word, |_| value));
                 }
             }
             _ => return Err(TemplateError::Ambiguous(word.clone())),
@@ -161,25 +175,71 @@ fn flag_before(words: &[String], index: usize) -> Option<&String> {
     (is_flag && !words[index].starts_with('-')).then_some(before)
 }
 
-fn substitute(word: &str, name: &str, value: &str) -> String {
-    word.replace(&format!("{{{name}}}"), value)
+/// A part of a word.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Piece<'a> {
+    Text(&'a str),
+    /// A name in braces.
+    Placeholder(&'a str),
+    /// A name in double braces.
+    Escaped(&'a str),
 }
 
-/// Returns the placeholders in a word, in order. Braces around other text, such as JSON, do not
-/// form a placeholder.
-pub fn placeholders(word: &str) -> Vec<String> {
-    let mut names = Vec::new();
+/// Divides a word into text and names in braces. Braces around other text, such as JSON, stay text,
+/// and so does a shell's variable such as `${HOME}`.
+pub(crate) fn pieces(word: &str) -> Vec<Piece<'_>> {
+    let mut pieces = Vec::new();
     let mut rest = word;
     while let Some(open) = rest.find('{') {
-        rest = &rest[open + 1..];
-        if let Some(close) = rest.find('}') {
-            let name = &rest[..close];
-            if !name.is_empty() && name.bytes().all(|b| b.is_ascii_lowercase() || b == b'_') {
-                names.push(name.to_owned());
-            }
-        }
+        let (before, braces) = rest.split_at(open);
+        let is_variable = |name: &str| before.ends_with('$') && !is_lowercase(name);
+        let (piece, after) = if let Some((name, after)) = name_between(braces, "{{", "}}") {
+            (Piece::Escaped(name), after)
+        } else if let Some((name, after)) = name_between(braces, "{", "}")
+            && !is_variable(name)
+        {
+            (Piece::Placeholder(name), after)
+        } else {
+            (Piece::Text("{"), &braces[1..])
+        };
+        pieces.extend([Piece::Text(before), piece]);
+        rest = after;
     }
-    names
+    pieces.push(Piece::Text(rest));
+    pieces
+}
+
+/// If the text begins with a name between these delimiters, returns the name and the remaining text.
+/// Any spelling counts as a name, so that a misspelled placeholder cannot reach the node as text.
+fn name_between<'a>(text: &'a str, open: &str, close: &str) -> Option<(&'a str, &'a str)> {
+    let (name, after) = text.strip_prefix(open)?.split_once(close)?;
+    let is_name = name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+    is_name.then_some((name, after))
+}
+
+/// Returns whether a name is spelled as all real placeholders are.
+fn is_lowercase(name: &str) -> bool {
+    name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
+}
+
+/// Replaces each placeholder of a word with its value, and double braces with single braces.
+fn substitute<'a>(word: &str, value_of: impl Fn(&str) -> &'a String) -> String {
+    let expand = |piece| match piece {
+        Piece::Text(text) => text.to_owned(),
+        Piece::Placeholder(name) => value_of(name).clone(),
+        Piece::Escaped(name) => format!("{{{name}}}"),
+    };
+    pieces(word).into_iter().map(expand).collect()
+}
+
+/// Returns the names of the placeholders in a word, in order.
+pub fn placeholders(word: &str) -> Vec<String> {
+    let name = |piece| match piece {
+        Piece::Placeholder(name) => Some(name.to_owned()),
+        Piece::Text(_) | Piece::Escaped(_) => None,
+    };
+    pieces(word).into_iter().filter_map(name).collect()
 }
 
 #[cfg(test)]
@@ -236,6 +296,9 @@ mod tests {
             ("n --seed {seed}", "n --seed a:1 --seed b:2"),
             ("n --seed={seed} x", "n --seed=a:1 --seed=b:2 x"),
             (r#"n '{"a":1}' {}"#, r#"n {"a":1} {}"#),
+            (r#"n '{"a":{"port":{port}}}'"#, r#"n {"a":{"port":9100}}"#),
+            ("n {{id}}={id} %X{{requestId}}", "n {id}=n1 %X{requestId}"),
+            ("sh -c 'n ${HOME} ${{dir}}'", "sh -c n ${HOME} ${dir}"),
         ] {
             assert_eq!(filled(command).unwrap().join(" "), words);
         }
@@ -246,9 +309,14 @@ mod tests {
         use TemplateError::{Ambiguous, Empty, OpenQuote, UnknownPlaceholder};
         assert!(matches!(filled("run 'a"), Err(OpenQuote(_))));
         assert!(matches!(filled("  "), Err(Empty)));
-        assert!(
-            matches!(filled("n {prot}"), Err(UnknownPlaceholder { name, .. }) if name == "prot")
-        );
+        for unknown in ["prot", "key-file", "PORT", "nodeId", "seed1"] {
+            let error = filled(&format!("n {{{unknown}}}")).unwrap_err();
+            assert!(
+                matches!(&error, UnknownPlaceholder { name, .. } if name == unknown),
+                "{error}"
+            );
+            assert!(error.to_string().contains(&["{{", unknown, "}}"].concat()), "{error}");
+        }
         assert!(matches!(filled("n {seed}-{id}"), Err(Ambiguous(_))));
     }
 }

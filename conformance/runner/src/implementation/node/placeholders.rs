@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{NodeSettings, Patience, Timing};
 use crate::implementation::command::CommandLine;
-use crate::implementation::command::template::{TemplateError, Values};
+use crate::implementation::command::template::{Piece, TemplateError, Values, pieces};
 use crate::oracle::Plain;
 use crate::text::ascii_json;
 
@@ -66,6 +66,25 @@ pub fn check(command: &CommandLine) -> Result<(), TemplateError> {
         }
     }
     Ok(())
+}
+
+/// Returns the value of an environment variable as the commands get it. Other names in braces are
+/// common in such values, as in a log format, so only those of placeholders need double braces.
+///
+/// # Errors
+/// The value has a placeholder, in any spelling.
+pub(crate) fn literal_variable(value: &str) -> Result<String, TemplateError> {
+    let letters = |name: &str| name.replace(['_', '-'], "").to_lowercase();
+    let is_known = |name| PLACEHOLDERS.iter().any(|(known, _)| letters(known) == letters(name));
+    let expand = |piece| match piece {
+        Piece::Text(text) => Ok(text.to_owned()),
+        Piece::Placeholder(name) if is_known(name) => {
+            Err(TemplateError::Misplaced(name.to_owned()))
+        }
+        Piece::Escaped(name) if !is_known(name) => Ok(["{{", name, "}}"].concat()),
+        Piece::Placeholder(name) | Piece::Escaped(name) => Ok(["{", name, "}"].concat()),
+    };
+    pieces(value).into_iter().map(expand).collect()
 }
 
 /// The times of a node with these settings. Times without a placeholder have their defaults.
