@@ -50,6 +50,7 @@ pub mod audit;
 pub mod cases;
 pub mod cli;
 pub mod cluster;
+pub mod exit_status;
 mod files;
 pub mod implementation;
 pub mod interop;

@@ -65,7 +65,7 @@ fn is_finding(outcome: &Outcome, counts_warnings: bool) -> bool {
 /// nothing about a test case.
 fn allow_for_load(implementation: &mut Implementation) {
     implementation.limits.answer = Duration::from_secs(60);
-    implementation.limits.case = Duration::from_secs(600);
+    implementation.limits.case.time = Duration::from_secs(600);
 }
 
 struct Silent;

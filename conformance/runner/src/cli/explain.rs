@@ -1,13 +1,14 @@
 //! `explain`: a requirement, what its cases do, and their verdicts and failures.
 
-use super::implementations::ImplementationOptions;
 use super::print;
+use super::test_options::TestOptions;
 use crate::cases::{self, Case, Description, Needs};
+use crate::exit_status::Conclusion;
 use crate::implementation::NodeSettings;
 use crate::report::about::suite_and_specification;
 use crate::report::console::{self, Focus, Layout};
 use crate::report::{Screen, printable};
-use crate::run::{self, Outcome, Results};
+use crate::run::{self, Named, Outcome, Results};
 use crate::spec::parameters::{self, Parameter};
 use crate::spec::requirements::{self, Requirement};
 use crate::spec::versions;
@@ -18,13 +19,13 @@ pub(super) struct Explain {
     /// A requirement such as MGP1-FRM-008, or a test case such as MGP1-JSN-004/datagrams
     id: String,
     /// Print the test cases without running them
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["implementations", "wire", "command", "adapter", "target"])]
     no_run: bool,
     #[command(flatten)]
-    implementations: ImplementationOptions,
+    tests: TestOptions,
 }
 
-pub(super) fn main(explain: &Explain) -> Result<u8, String> {
+pub(super) fn main(explain: &Explain) -> Result<Conclusion, String> {
     let (id, case_name) = match explain.id.split_once('/') {
         Some((id, name)) => (&id.to_uppercase(), Some(name)),
         None => (&explain.id.to_uppercase(), None),
@@ -41,17 +42,17 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
         print("test cases, each of which detects a node that …\n");
     }
 
-    if explain.no_run || explain.implementations.is_empty() {
+    if explain.no_run || explain.tests.implementations.is_empty() {
         if case_name.is_none() {
             for case in &cases {
                 print(&format!("  {}  {}\n", case.id, case.fault));
             }
         }
-        return Ok(0);
+        return Ok(Conclusion::PASSED);
     }
 
-    let (implementations, missing) = explain.implementations.select()?;
-    let jobs = explain.implementations.jobs();
+    let (implementations, missing) = explain.tests.select()?;
+    let jobs = explain.tests.jobs;
     let mut results = run::run(
         &implementations,
         &cases.iter().collect::<Vec<_>>(),
@@ -59,6 +60,9 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
         &console::Ticker::default(),
     );
     results.not_run.extend(missing);
+    let nodes = explain.tests.implementations.named_among(&implementations);
+    let gaps = Named { nodes, patterns: Vec::new() }.gaps(&results, |_, _| None);
+    results.not_run.extend(gaps);
 
     // The cases that ran come first.
     cases.sort_by_key(|case| !results.outcomes.iter().any(|outcome| outcome.case == case.id));
@@ -76,7 +80,7 @@ pub(super) fn main(explain: &Explain) -> Result<u8, String> {
         print(&format!("hint: {name} does not claim the profile {profile}; see --profile\n"));
     }
     print(&console::not_run(&results));
-    Ok(results.exit_status())
+    Ok(results.conclusion())
 }
 
 /// Returns the test cases of the requirement `id`, or only those that match `case_name`. `wanted`

@@ -56,7 +56,7 @@ const SHORTENED: [(&str, &[ShortOption]); 6] = [
             FILE,
             ADAPTER,
             ("time", "Stop after this long"),
-            ("count", "Stop earlier, after N sequences"),
+            ("count", "Stop after N sequences"),
             ("replay", "Play the sequence in this file instead"),
         ],
     ),

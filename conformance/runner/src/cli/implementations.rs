@@ -2,18 +2,18 @@
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
+use std::sync::LazyLock;
 use std::time::Duration;
-
-use clap::value_parser;
 
 use super::{init, times};
 use crate::implementation::build::checkout;
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::implementation::node::placeholders;
 use crate::implementation::{
-    self, Implementation, Limits, Shutdown, absent, built_in, check_profiles, names,
+    self, Implementation, Limits, Needs, Shutdown, absent, built_in, check_profiles, names,
 };
 use crate::run::{NotRun, Part};
+use crate::udp::slowdown;
 
 const EXAMPLE: &str =
     "mumbai-conformance run -- ./my-node --id {id} --host {host} --port {port} --seed {seed}";
@@ -63,28 +63,10 @@ pub(super) struct ImplementationOptions {
     /// one --adapter count as one implementation
     #[arg(long, value_name = "COMMAND")]
     adapter: Vec<String>,
-    /// Wait this long for each response of an adapter, in seconds or as in 2m
-    #[arg(long, value_name = "TIME", default_value_t = Limits::default().answer.as_secs(),
-        value_parser = times::timeout)]
-    answer_timeout: u64,
-    /// Stop a test case that uses an adapter after this long, in seconds or as in 2m
-    #[arg(long, value_name = "TIME", default_value_t = Limits::default().case.as_secs(),
-        value_parser = times::timeout)]
-    case_timeout: u64,
-    /// Start no more test cases on an implementation after this long, in seconds or as in 2h, not
-    /// even retries. Exit with status 3 unless only timelines over UDP were left
-    #[arg(long, value_name = "TIME", default_value_t = Limits::default().run.as_secs(),
-        value_parser = times::run_timeout)]
-    run_timeout: u64,
-    /// Cancel an implementation's other test cases after N failures [default: 20 over UDP]
-    #[arg(long, value_name = "N")]
-    max_failures: Option<usize>,
-    /// Run at most N implementations at once. For each, run at most N UDP test cases, and at most N
-    /// processes of an adapter with the capability `parallel`. The suite runs fewer if the
-    /// machine needs that
-    #[arg(long, value_name = "N", default_value_t = Limits::default().jobs as u64,
-        value_parser = value_parser!(u64).range(1..=1024))]
-    jobs: u64,
+    /// Wait this long for each response of an adapter, in seconds or as in 2m [default: 10, more on
+    /// a busy machine]
+    #[arg(long, value_name = "TIME", value_parser = times::timeout)]
+    answer_timeout: Option<u64>,
 }
 
 impl NodeOptions {
@@ -96,31 +78,11 @@ impl NodeOptions {
 
 impl From<NodeOptions> for ImplementationOptions {
     fn from(nodes: NodeOptions) -> Self {
-        let Limits { answer, case, run, jobs, failures, .. } = Limits::default();
-        Self {
-            nodes,
-            target: None,
-            adapter: Vec::new(),
-            answer_timeout: answer.as_secs(),
-            case_timeout: case.as_secs(),
-            run_timeout: run.as_secs(),
-            max_failures: failures,
-            jobs: jobs as u64,
-        }
+        Self { nodes, target: None, adapter: Vec::new(), answer_timeout: None }
     }
 }
 
 impl ImplementationOptions {
-    /// Runs all cases over UDP, however many fail, unless `--max-failures` was given.
-    pub(super) fn expect_failures(&mut self) {
-        self.max_failures.get_or_insert(usize::MAX);
-    }
-
-    /// How many implementations run at the same time.
-    pub(super) fn jobs(&self) -> usize {
-        usize::try_from(self.jobs).unwrap_or(usize::MAX)
-    }
-
     /// The selected implementations, and those of this repository that are missing here.
     pub(super) fn select(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
         let mut selected = Vec::new();
@@ -141,31 +103,36 @@ impl ImplementationOptions {
         }
 
         for implementation in &mut selected {
-            implementation.limits = self.limits();
+            implementation.limits = self.limits(implementation);
         }
         check_unique_names(&selected)?;
         Ok((selected, not_run))
     }
 
-    fn limits(&self) -> Limits {
+    fn limits(&self, implementation: &Implementation) -> Limits {
+        let default = default_limits(implementation);
         Limits {
             start: Duration::from_secs(self.nodes.start_timeout),
-            answer: Duration::from_secs(self.answer_timeout),
-            case: Duration::from_secs(self.case_timeout),
-            run: Duration::from_secs(self.run_timeout),
-            jobs: self.jobs(),
-            failures: self.max_failures,
-            is_shared: false,
+            answer: self.answer_timeout.map_or(default.answer, Duration::from_secs),
             shutdown: if self.nodes.graceful_stop { Shutdown::Graceful } else { Shutdown::Kill },
+            ..default
         }
+    }
+
+    /// Returns whether the options name any implementation.
+    fn names_any(&self) -> bool {
+        self.nodes.names_any() || !self.adapter.is_empty() || self.target.is_some()
+    }
+
+    /// Returns the names of the `selected` implementations, unless the suite has chosen them.
+    pub(super) fn named_among(&self, selected: &[Implementation]) -> Vec<String> {
+        let named = if self.names_any() { selected } else { &[] };
+        named.iter().map(|implementation| implementation.name.clone()).collect()
     }
 
     /// Whether [`Self::select`] finds nothing to test.
     pub(super) fn is_empty(&self) -> bool {
-        !self.nodes.names_any()
-            && self.adapter.is_empty()
-            && self.target.is_none()
-            && checkout().is_err()
+        !self.names_any() && checkout().is_err()
     }
 
     /// The implementations of `--wire`, `--adapter`, `--target` and `--`.
@@ -234,14 +201,11 @@ impl ImplementationOptions {
             arguments.push(format!("--profile {}", self.nodes.profiles.join(",")));
         }
 
-        let default = Limits::default();
-        for (option, seconds, default) in [
-            ("--start-timeout", self.nodes.start_timeout, default.start),
-            ("--answer-timeout", self.answer_timeout, default.answer),
-        ] {
-            if seconds != default.as_secs() {
-                arguments.push(format!("{option} {seconds}"));
-            }
+        if self.nodes.start_timeout != Limits::default().start.as_secs() {
+            arguments.push(format!("--start-timeout {}", self.nodes.start_timeout));
+        }
+        if let Some(seconds) = self.answer_timeout {
+            arguments.push(format!("--answer-timeout {seconds}"));
         }
 
         if let Some(text) = adapter {
@@ -266,6 +230,18 @@ impl ImplementationOptions {
         implementation.arguments = arguments.join(" ");
         Ok(implementation)
     }
+}
+
+/// Returns the default limits, in which an adapter gets more time if the machine is busy.
+pub(super) fn default_limits(implementation: &Implementation) -> Limits {
+    static SLOWDOWN: LazyLock<u32> = LazyLock::new(|| u32::try_from(slowdown()).unwrap_or(1));
+    let mut limits = Limits::default();
+    // The measurement takes a moment, which a node without an adapter need not wait for.
+    if implementation.offers(Needs::Cluster) {
+        limits.answer *= *SLOWDOWN;
+        limits.case.time *= *SLOWDOWN;
+    }
+    limits
 }
 
 /// The commands of one implementation. With `--target`, `wire` is the node's address instead.

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use super::implementations::name_of;
 use super::print;
+use crate::exit_status::Conclusion;
 use crate::implementation::command::quote;
 use crate::implementation::template;
 use crate::spec::texts::create_parent;
@@ -19,7 +20,7 @@ pub(super) struct Init {
     file: PathBuf,
 }
 
-pub(super) fn main(init: &Init) -> Result<u8, String> {
+pub(super) fn main(init: &Init) -> Result<Conclusion, String> {
     let shown = init.file.display().to_string();
     let name = name_of(&init.file).unwrap_or_else(|| "my-node".to_owned());
     let written = create_parent(&init.file)
@@ -31,7 +32,7 @@ pub(super) fn main(init: &Init) -> Result<u8, String> {
                 "wrote {shown}; edit `wire`, then: mumbai-conformance smoke --impl {}\n",
                 quote(&shown)
             ));
-            Ok(0)
+            Ok(Conclusion::PASSED)
         }
         Err(error) if error.kind() == ErrorKind::AlreadyExists && init.file.exists() => {
             Err(format!("{shown} already exists; choose another name"))

@@ -14,6 +14,7 @@ use super::recorder::Recorder;
 use super::times;
 use crate::cases::glob::matches;
 use crate::cases::seed;
+use crate::exit_status::Conclusion;
 use crate::implementation::build::{checkout, choose_checkout};
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::implementation::reference::Reference;
@@ -23,21 +24,16 @@ use crate::interop::{
 };
 use crate::report::console::Focus;
 use crate::run::{
-    Mode, NotRun, Part, Progress, Results, Scheduler, settle_known_failures, stale_failures,
+    Mode, Named, NamedPattern, NotRun, Part, Progress, Results, Scheduler, settle_known_failures,
+    stale_failures,
 };
 
-pub(super) const EXIT_STATUS: &str = "\
+pub(super) const NOTES: &str = "\
 Example:
   mumbai-conformance interop -- ./my-node --id {id} --port {port} --seed {seed} --advertise {advertise}
 
 All available reference nodes take part, unless --impl names one of them.
-`mumbai-conformance run --help` lists all placeholders.
-
-Exit status:
-  0  every scenario that the nodes support passed, apart from known failures
-  1  a scenario failed, or a known failure now passes
-  2  invalid options or implementation file
-  3  a node did not build or start, no scenario could run, or the time ran out";
+`mumbai-conformance run --help` lists all placeholders.";
 
 const EXAMPLE: &str = "mumbai-conformance interop -- ./my-node --id {id} --port {port} --seed {seed} --advertise {advertise}";
 
@@ -67,8 +63,7 @@ pub(super) struct Interop {
     /// Run at most N clusters at a time [default: 3 per CPU]
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]
     jobs: Option<u16>,
-    /// Start no more scenarios after this long, in seconds or as in 2h, and exit with status 3
-    /// [default: no limit]
+    /// Start no more scenarios after this long, in seconds or as in 2h [default: no limit]
     #[arg(long, value_name = "TIME", value_parser = times::run_timeout)]
     run_timeout: Option<u64>,
     /// Take the Java and Python nodes from this checkout. The GitHub action needs this option,
@@ -102,7 +97,7 @@ fn skip_pattern(text: &str) -> Result<String, String> {
     Ok(format!("{ID_PREFIX}{pattern}"))
 }
 
-pub(super) fn main(options: &Interop) -> Result<u8, String> {
+pub(super) fn main(options: &Interop) -> Result<Conclusion, String> {
     if let Some(root) = &options.checkout {
         choose_checkout(root);
     }
@@ -144,6 +139,15 @@ impl Interop {
             if let Some(unknown) = self.nodes.iter().find(|name| !names.contains(&name.as_str())) {
                 return Err(format!("--nodes: unknown name `{unknown}`; use {}", names.join(", ")));
             }
+            let is_left_out = |node: &&Selected| {
+                node.is_required && !self.nodes.contains(&node.implementation.name)
+            };
+            if self.implementations.names_any()
+                && let Some(node) = selected.iter().find(is_left_out)
+            {
+                let name = &node.implementation.name;
+                return Err(format!("--nodes leaves out {name}; add it, or do not name that node"));
+            }
             selected.retain(|node| self.nodes.contains(&node.implementation.name));
             selected.iter_mut().for_each(|node| node.is_required = true);
         }
@@ -157,6 +161,7 @@ impl Interop {
     /// Builds the implementations, and runs the selected scenarios in each of their clusters.
     pub(super) fn run(&self, selected: Vec<Selected>, progress: &dyn Progress) -> Results {
         let mut results = Results { mode: Mode::Interop, seed: self.seed, ..Results::default() };
+        let named = self.named(&selected);
         let mut participants = Vec::new();
         let mut has_required = false;
         for Selected { implementation, is_required } in selected {
@@ -181,7 +186,21 @@ impl Interop {
         let lineups = self.lineups(&Vec::from_iter(&participants));
         self.run_scenarios(&lineups, progress, &mut results);
         self.review_known_failures(&participants, &mut results);
+        results.not_run.extend(named.gaps(&results, |_, _| None));
         results
+    }
+
+    fn named(&self, selected: &[Selected]) -> Named {
+        let names_nodes = self.implementations.names_any() || !self.nodes.is_empty();
+        let nodes = selected.iter().filter(|node| names_nodes && node.is_required);
+        let pattern = |scenario: &String| NamedPattern {
+            option: format!("--scenario {scenario}"),
+            ids: format!("{ID_PREFIX}{scenario}"),
+        };
+        Named {
+            nodes: nodes.map(|node| node.implementation.name.clone()).collect(),
+            patterns: self.scenarios.iter().map(pattern).collect(),
+        }
     }
 
     fn run_scenarios(
@@ -214,10 +233,8 @@ impl Interop {
         results.took = began.elapsed();
 
         let left = cells.len() - results.outcomes.len();
-        if let Some(limit) = limit
-            && left > 0
-        {
-            results.not_run.push(NotRun::out_of_time("interop", Part::Udp, limit, left));
+        if left > 0 {
+            results.not_run.push(NotRun::out_of_time("interop", Part::Udp, left));
         }
     }
 

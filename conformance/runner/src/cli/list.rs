@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::run::CaseOptions;
 use super::{print, warn};
 use crate::cases::{self, Case, Description};
+use crate::exit_status::Conclusion;
 use crate::files;
 use crate::implementation::check_profiles;
 use crate::spec::requirements::{self, Requirement};
@@ -29,14 +30,14 @@ pub(super) struct ListOptions {
         value_parser = |name: &str| Ok::<_, String>(name.trim().to_owned()))]
     profiles: Vec<String>,
     /// List the requirements with their profile, their keyword and the number of their test cases
-    #[arg(long)]
+    #[arg(long, conflicts_with_all = ["cases", "skipped"])]
     requirements: bool,
     /// Write the list as JSON, to this file or else to standard output
     #[arg(long, value_name = "FILE", num_args = 0..=1, default_missing_value = "-")]
     json: Option<PathBuf>,
 }
 
-pub(super) fn main(list: &ListOptions) -> Result<u8, String> {
+pub(super) fn main(list: &ListOptions) -> Result<Conclusion, String> {
     let with_core = [&list.profiles[..], &[CORE.to_owned()]].concat();
     check_profiles(&with_core).map_err(|why| format!("--profile: {why}"))?;
 
@@ -45,7 +46,7 @@ pub(super) fn main(list: &ListOptions) -> Result<u8, String> {
     } else {
         list_cases(list)?;
     }
-    Ok(0)
+    Ok(Conclusion::PASSED)
 }
 
 impl ListOptions {

@@ -21,6 +21,7 @@ mod sequences;
 mod simulate;
 mod smoke;
 mod spec;
+mod test_options;
 mod times;
 
 use std::ffi::OsString;
@@ -31,26 +32,22 @@ use std::time::SystemTime;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
+use crate::exit_status::{Conclusion, UNUSABLE_INPUT};
 use crate::implementation::node::placeholders;
-use crate::report::Screen;
 use crate::report::about::About;
+use crate::report::{Screen, printable};
 use implementations::ImplementationOptions;
 
 const NAME: &str = "mumbai-conformance";
 
 const EXIT_STATUS: &str = "\
-Exit status of `run` (the first that applies):
-  2  the options or the implementation file are invalid
+Exit status of every command (the first that applies):
+  2  the options or a file cannot be used as written
   1  a MUST is violated, a known failure now passes, or --fail-on-retry applies
-  3  a claimed profile was not tested at all, or the suite, the node or an adapter could not run,
-     or --strict finds a case that did not run
+  3  work that you asked for was not done, such as a named node, pattern or claimed profile
+     without a result, or a test case that a time limit cut off
   4  a test case was inconclusive
-  0  every MUST that was checked holds, apart from known failures";
-
-/// The exit status for invalid options, which clap also uses.
-const USAGE: u8 = 2;
-/// The exit status if the suite could not do its work.
-const BROKEN: u8 = 3;
+  0  everything that you named was checked, and only known failures violate a MUST";
 
 /// Test an implementation of the Mumbai Gossip Protocol and report the requirements that it violates
 ///
@@ -87,19 +84,18 @@ enum Command {
     /// Rerun the test cases that `--bundle` saved, and compare the results
     Replay(replay::Replay),
     /// Run a node in real clusters with the reference nodes
-    #[command(after_help = interop::EXIT_STATUS)]
+    #[command(after_help = interop::NOTES)]
     Interop(Box<interop::Interop>),
     /// Check generated input sequences against the model of the specification
-    #[command(after_help = sequences::EXIT_STATUS)]
+    #[command(after_help = sequences::NOTES)]
     Sequences(Box<sequences::Sequences>),
     /// Run random fault schedules in virtual time until one violates an invariant
-    #[command(after_help = search::EXIT_STATUS)]
     Search(search::SearchOptions),
     /// Run a cluster in virtual time, without a network
     #[command(subcommand)]
     Simulate(simulate::Simulate),
     /// Check a packet capture of a running cluster
-    #[command(after_help = observe::EXIT_STATUS)]
+    #[command(after_help = observe::NOTES)]
     Observe(observe::Observe),
     /// Run the suite on broken nodes that it must catch, or on correct variants that it must accept
     Audit(crate::audit::command::Audit),
@@ -131,10 +127,19 @@ pub fn main() -> ExitCode {
         Command::Explain(explain) => explain::main(&explain),
         Command::Completions { shell } => Ok(print_completions(shell)),
     });
-    ExitCode::from(result.unwrap_or_else(|mistake| {
-        warn(&format!("{NAME}: {mistake}"));
-        USAGE
-    }))
+    ExitCode::from(match result {
+        Ok(conclusion) => conclusion.exit_status(),
+        Err(mistake) => {
+            warn(&format!("{NAME}: {mistake}"));
+            UNUSABLE_INPUT
+        }
+    })
+}
+
+/// Says why a command with usable input could not do its work.
+fn give_up(why: &str) -> Conclusion {
+    warn(&format!("{NAME}: {}", printable(why)));
+    Conclusion::INCOMPLETE
 }
 
 /// Parses the arguments, with `run` as the default command. Exits after help or a usage error.
@@ -183,9 +188,9 @@ fn run_help() -> String {
     format!("{}\n{EXIT_STATUS}", placeholders::help())
 }
 
-fn print_completions(shell: clap_complete::Shell) -> u8 {
+fn print_completions(shell: clap_complete::Shell) -> Conclusion {
     print(&mumbai_gossip::cli::completions::script(shell, Cli::command()));
-    0
+    Conclusion::PASSED
 }
 
 /// Prints to standard output, and ignores a reader that has exited, as `head` does.
@@ -217,6 +222,29 @@ mod tests {
     fn a_misplaced_word_gets_advice_on_its_place() {
         assert!(parsed(&["run", "./node"]).unwrap_err().contains("-- ./node"));
         assert!(parsed(&["--seed", "2", "list"]).unwrap_err().contains("`list` before"));
+    }
+
+    #[test]
+    fn an_option_that_would_have_no_effect_is_refused() {
+        for arguments in [
+            "run --max-failures 0",
+            "interop --require-conformant",
+            "smoke --run-timeout 1",
+            "smoke --jobs 1",
+            "sequences --run-timeout 1",
+            "sequences --case-timeout 1",
+            "sequences --max-failures 1",
+            "sequences --count 0",
+            "sequences --replay file --output directory",
+            "search --jobs 0",
+            "search --schedules 0",
+            "explain MGP1-FRM-004 --no-run --impl rust",
+            "list --requirements --case MGP1-FRM-004",
+            "audit --sample 0",
+        ] {
+            let words = std::iter::once(NAME).chain(arguments.split(' '));
+            assert!(Cli::try_parse_from(words).is_err(), "{arguments}");
+        }
     }
 
     #[test]

@@ -4,22 +4,20 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use super::{BROKEN, print};
+use super::print;
+use crate::exit_status::Conclusion;
 use crate::observe::capture::Capture;
 use crate::observe::{observe, report};
 use crate::oracle::sealed::Keyring;
 use crate::spec::parameters;
 
-pub(super) const EXIT_STATUS: &str = "\
+pub(super) const NOTES: &str = "\
 Example:
   tcpdump -i any -w capture.pcap udp port 9100
   mumbai-conformance observe capture.pcap
 
-Exit status:
-  0  no datagram violates a MUST
-  1  a MUST is violated
-  2  the options are invalid, or the file is not a capture
-  3  the capture has no datagram from a node, or damage keeps the rest of it from being read";
+The exit status is 3 if datagrams that may belong to a node could not be read, or if the capture or
+a --port has no datagram of a node.";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Observe {
@@ -40,7 +38,7 @@ pub(super) struct Observe {
     max_packet_size: u64,
 }
 
-pub(super) fn main(options: &Observe) -> Result<u8, String> {
+pub(super) fn main(options: &Observe) -> Result<Conclusion, String> {
     let path = &options.capture;
     if !options.more.is_empty() {
         let files = [path].into_iter().chain(&options.more);
@@ -64,11 +62,12 @@ pub(super) fn main(options: &Observe) -> Result<u8, String> {
         observe(&capture, usize::try_from(options.max_packet_size).unwrap_or(usize::MAX));
     print(&report::render(&capture, &observation));
 
-    if !observation.findings.is_empty() {
-        return Ok(1);
+    let mut is_incomplete = observation.nodes.is_empty() || capture.has_unread_datagrams();
+    for port in options.ports.iter().filter(|port| !observation.ports.contains(port)) {
+        print(&format!("not checked: --port {port}, because no datagram of a node uses it\n"));
+        is_incomplete = true;
     }
-    let is_unchecked = observation.nodes.is_empty() || capture.has_unread_rest;
-    Ok(if is_unchecked { BROKEN } else { 0 })
+    Ok(Conclusion::new(!observation.findings.is_empty(), is_incomplete))
 }
 
 /// Reads a key file. Error messages never include the file's contents.

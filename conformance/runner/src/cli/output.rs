@@ -3,8 +3,9 @@
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use super::{BROKEN, print};
+use super::print;
 use crate::cases::Case;
+use crate::exit_status::Conclusion;
 use crate::files;
 use crate::implementation::Implementation;
 use crate::implementation::command::quote;
@@ -47,10 +48,9 @@ pub(super) struct Output {
     /// a race
     #[arg(long)]
     pub(super) fail_on_retry: bool,
-    /// Let a known failure cover only the cases that it names, and exit with status 3 if a test case
-    /// did not run although the node and the machine support it
-    #[arg(long)]
-    pub(super) strict: bool,
+    /// Has no effect, because every run is strict
+    #[arg(long, hide = true)]
+    strict: bool,
     /// Print how long each phase took, and the slowest test cases
     #[arg(long)]
     timings: bool,
@@ -90,7 +90,7 @@ impl Output {
         self.write_known_failures.is_some()
     }
 
-    /// Prints the report for people, writes the requested files, and returns the exit status.
+    /// Prints the report for people, writes the requested files, and returns the conclusion.
     pub(super) fn report(
         &self,
         mut results: Results,
@@ -98,9 +98,8 @@ impl Output {
         about: &About,
         cases: &[Case],
         implementations: &[Implementation],
-    ) -> u8 {
+    ) -> Conclusion {
         results.fails_on_retry = self.fail_on_retry;
-        results.is_strict = self.strict;
         results.input_warnings = crate::warnings::all();
         let bundles = self.bundle.clone().or_else(|| temporary_bundle_directory(&results));
         if let Some(directory) = &bundles {
@@ -109,7 +108,7 @@ impl Output {
 
         self.print_report(&results, focus, about.seed);
         let is_written = self.write(&results, about, cases, implementations, bundles.as_deref());
-        if is_written { results.exit_status() } else { BROKEN }
+        results.conclusion().and(Conclusion { is_incomplete: !is_written, ..Conclusion::PASSED })
     }
 
     fn print_report(&self, results: &Results, focus: Focus, seed: u64) {

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::Cli;
 use super::implementations::{ImplementationOptions, NodeOptions};
 use super::output::Output;
+use super::test_options::TestOptions;
 use crate::implementation::command::CommandLine;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::placeholders::{self, PLACEHOLDERS};
@@ -67,11 +68,13 @@ impl SharedOptions {
         Self { title, rows: option_rows(&command) }
     }
 
-    fn all() -> [Self; 3] {
+    fn all() -> [Self; 4] {
         let nodes = Self::of::<NodeOptions>("Node options");
-        let mut cases = Self::of::<ImplementationOptions>("Test options");
-        cases.rows.retain(|row| !nodes.rows.contains(row));
-        [nodes, cases, Self::of::<Output>("Report options")]
+        let mut implementations = Self::of::<ImplementationOptions>("Implementation options");
+        let mut cases = Self::of::<TestOptions>("Test options");
+        cases.rows.retain(|row| !implementations.rows.contains(row));
+        implementations.rows.retain(|row| !nodes.rows.contains(row));
+        [nodes, implementations, cases, Self::of::<Output>("Report options")]
     }
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::Parser as _;
 
 use super::{Cli, Command, print};
+use crate::exit_status::Conclusion;
 use crate::report::bundle::{self, Bundle};
 use crate::report::console::{Focus, Layout, Ticker};
 use crate::report::{Screen, printable};
@@ -18,9 +19,8 @@ pub(super) struct Replay {
     bundle: PathBuf,
 }
 
-/// Returns the exit status of the run, so that `git bisect run` can use it. With several bundles,
-/// returns the status that takes precedence in `run`.
-pub(super) fn main(replay: &Replay) -> Result<u8, String> {
+/// Returns the conclusion of the runs, so that `git bisect run` can use the exit status.
+pub(super) fn main(replay: &Replay) -> Result<Conclusion, String> {
     let found = bundle::find(&replay.bundle)?;
     let bundles: Vec<Bundle> =
         found.iter().map(|file| Bundle::read(file)).collect::<Result<_, _>>()?;
@@ -35,13 +35,13 @@ pub(super) fn main(replay: &Replay) -> Result<u8, String> {
         let results = run(bundle)?;
         print(&layout.render(&results, results.seed));
         print(&layout.screen.fill("", &comparison(bundle, &results)));
-        return Ok(results.exit_status());
+        return Ok(results.conclusion());
     }
     replay_several(&bundles, layout)
 }
 
 /// Prints the problems of each bundle, then one line for each, and then the totals.
-fn replay_several(bundles: &[Bundle], layout: Layout) -> Result<u8, String> {
+fn replay_several(bundles: &[Bundle], layout: Layout) -> Result<Conclusion, String> {
     let mut all = Results::default();
     let mut lines = Vec::new();
     for bundle in bundles {
@@ -49,18 +49,18 @@ fn replay_several(bundles: &[Bundle], layout: Layout) -> Result<u8, String> {
         print(&layout.render_problems(&results));
         let Bundle { implementation, case, .. } = bundle;
         let line = format!("{implementation} {case}: {}", comparison(bundle, &results));
-        lines.push((results.exit_status(), line));
+        lines.push((results.conclusion(), line));
         merge(&mut all, results);
     }
 
     // What still fails comes last, so that it stays on the screen.
-    lines.sort_by_key(|(status, _)| *status != 0);
+    lines.sort_by_key(|(conclusion, _)| *conclusion != Conclusion::PASSED);
     print(&format!("\nReplayed {} bundles:\n", bundles.len()));
     for (_, line) in &lines {
         print(&layout.screen.fill("  ", line));
     }
     print(&layout.last_line(&all, all.seed));
-    Ok(lines.into_iter().map(|(status, _)| status).filter(|status| *status != 0).min().unwrap_or(0))
+    Ok(lines.into_iter().map(|(conclusion, _)| conclusion).collect())
 }
 
 /// Adds the results of one bundle to the totals. A basic case that fails for every bundle counts

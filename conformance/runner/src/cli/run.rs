@@ -4,19 +4,20 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, LazyLock};
 
 use super::about_this_run;
-use super::implementations::ImplementationOptions;
 use super::last_failures::{self, Extent, Failure, LastFailures, Patterns, Repeats};
 use super::output::Output;
 use super::recorder::{Recorder, print_interrupted};
 use super::reruns::{self, Rerun};
+use super::test_options::TestOptions;
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs, OVER_UDP};
+use crate::exit_status::Conclusion;
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::implementation::{Implementation, Shutdown};
 use crate::report::console::Focus;
 use crate::run::{
-    self, Coverage, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, StaleFailure,
-    stale_failures,
+    self, Coverage, Mode, Named, NamedPattern, NotRun, Outcome, OutcomeStatus, Results,
+    StaleFailure, stale_failures,
 };
 use crate::spec::requirements;
 use crate::warnings::warn;
@@ -31,7 +32,10 @@ pub(super) struct Selection {
     #[arg(long)]
     failed: bool,
     #[command(flatten)]
-    implementations: ImplementationOptions,
+    tests: TestOptions,
+    /// Exit with status 3 unless every claimed profile gets the verdict `conformant`
+    #[arg(long, conflicts_with = "failed")]
+    require_conformant: bool,
     /// Run only the test cases over UDP, with encryption enabled on every node (profile sealed)
     #[arg(long)]
     sealed: bool,
@@ -71,6 +75,14 @@ impl CaseOptions {
         let cases = self.cases.iter().cloned().collect();
         let skipped = self.skipped.iter().cloned().collect();
         Extent { selection: Patterns { cases, skipped }, is_narrowed: !self.failures.is_empty() }
+    }
+
+    fn named_patterns(&self) -> Vec<NamedPattern> {
+        let named = |pattern: &String| NamedPattern {
+            option: format!("--case '{pattern}'"),
+            ids: pattern.clone(),
+        };
+        self.cases.iter().map(named).collect()
     }
 
     fn focus(&self) -> Focus {
@@ -131,11 +143,11 @@ impl CaseOptions {
     }
 }
 
-pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, String> {
+pub(super) fn main(mut selection: Selection, output: &Output) -> Result<Conclusion, String> {
     if output.writes_known_failures() {
-        selection.implementations.expect_failures();
+        selection.tests.expect_failures();
     }
-    let (implementations, _) = selection.implementations.select()?;
+    let (implementations, _) = selection.tests.select()?;
     selection.cases.adapt_to(&implementations);
 
     // Without `--failed`, there is one run. With it, the planned reruns follow each other until one
@@ -157,7 +169,6 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<u8, Stri
         let about = about_this_run(selection.cases.seed());
         let mut results = selection.run(&suite)?;
         results.fails_on_retry = output.fail_on_retry;
-        results.is_strict = output.strict;
 
         if reruns.is_empty() || results.exit_status() != 0 {
             let focus = selection.cases.focus();
@@ -227,7 +238,7 @@ impl Selection {
 
     /// Returns the implementations to test, and the reference nodes that are missing here.
     fn implementations(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
-        let (mut implementations, missing) = self.implementations.select()?;
+        let (mut implementations, missing) = self.tests.select()?;
         for implementation in &mut implementations {
             if self.needs_graceful_stop {
                 implementation.limits.shutdown = Shutdown::Graceful;
@@ -260,10 +271,21 @@ impl Selection {
 
         results.stale.extend(stale_failures_of(&implementations, suite, &results.outcomes));
         results.profiles = run::assess(&results, suite, |case| self.selects(case));
-        results.not_run.extend(self.unclaimed(suite, &results));
         let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
         let coverage = implementations.iter().map(|node| Coverage::of(node, &selected, &results));
         results.coverage = coverage.collect();
+        results.requires_conformant = self.require_conformant;
+
+        let named = Named {
+            nodes: self.tests.implementations.named_among(&implementations),
+            patterns: self.cases.named_patterns(),
+        };
+        // `--failed` chooses among the named cases, and may leave none of a pattern or a node.
+        if self.cases.failures.is_empty() {
+            let advise = |node: &str, ids: &str| advice_on_gap(node, ids, &selected, &results);
+            let gaps = named.gaps(&results, advise);
+            results.not_run.extend(gaps);
+        }
 
         last_failures::record(&implementations, &mut results, &self.cases.extent());
         Ok(results)
@@ -271,7 +293,7 @@ impl Selection {
 
     /// Runs the planned test cases. If a signal ends the run, records and prints its failures.
     fn run_cases(&self, implementations: &[Implementation], suite: &[Case]) -> Results {
-        let jobs = self.implementations.jobs();
+        let jobs = self.tests.jobs;
         let plan = self.plan(suite);
         let unselected = plan.iter().filter(|case| !self.selects(case)).map(|case| case.id.clone());
         let recorder =
@@ -319,17 +341,23 @@ impl Selection {
         }
         basic.chain(selected().filter(|case| !is_basic(case))).collect()
     }
+}
 
-    /// Returns a hint for each implementation to whose profiles no selected test case applies.
-    fn unclaimed(&self, suite: &[Case], results: &Results) -> Vec<NotRun> {
-        let selected = Vec::from_iter(suite.iter().filter(|case| self.selects(case)));
-        let hints = results.claims.iter().filter_map(|claim| {
-            let hint = profile_hint(&selected, &claim.profiles)?;
-            let why = format!("no selected case applies to the claimed profiles; {hint}");
-            Some(NotRun::by_choice(&claim.implementation, Part::Profile, why))
-        });
-        hints.collect()
+/// Says why none of the `selected` cases that match a pattern has an outcome on a node. Returns
+/// `None` if some were skipped, because the report gives the reason for each skip.
+fn advice_on_gap(node: &str, ids: &str, selected: &[&Case], results: &Results) -> Option<String> {
+    let is_skip = |outcome: &Outcome| outcome.involves(node) && matches(ids, &outcome.case);
+    if results.outcomes.iter().any(is_skip) {
+        return None;
     }
+
+    let cases = Vec::from_iter(selected.iter().copied().filter(|case| matches(ids, &case.id)));
+    let Some(first) = cases.first() else {
+        return Some("remove the option that leaves out all its cases".to_owned());
+    };
+    let claim = results.claims.iter().find(|claim| claim.implementation == node)?;
+    let means = if first.needs == Needs::Wire { "a node command" } else { "an adapter" };
+    profile_hint(&cases, &claim.profiles).or(Some(format!("add {means}")))
 }
 
 fn stale_failures_of(

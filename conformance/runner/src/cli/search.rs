@@ -5,23 +5,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use clap::Args;
-use simulation::time::Micros;
+use clap::{Args, value_parser};
 
 use super::implementations::named;
 use super::own_nodes::{self, OwnNodes};
 use super::simulate::describe;
-use super::{print, times};
+use super::{give_up, print, test_options, times};
 use crate::cluster::repository_nodes;
+use crate::exit_status::Conclusion;
 use crate::implementation::build::checkout;
 use crate::implementation::command::{CommandLine, quote};
-use crate::implementation::{Transport, names};
+use crate::implementation::{Adapter, Transport, names};
 use crate::lock;
 use crate::report::printable;
 use crate::search::{FailingSchedule, Search, SearchProgress, SearchResult};
-
-pub(super) const EXIT_STATUS: &str = "\
-Exit status: 0 if no schedule violated an invariant, 1 if one did, 2 for invalid options or a failing adapter";
 
 /// The time between two progress lines.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -29,8 +26,6 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 const SHRINKING_TIME: Duration = Duration::from_secs(60);
 /// A 99th percentile needs at least this many samples.
 const MIN_SAMPLES: usize = 100;
-/// More threads than this would only exhaust memory.
-const MAX_JOBS: usize = 1_024;
 
 #[derive(Debug, Args)]
 pub(super) struct SearchOptions {
@@ -43,17 +38,17 @@ pub(super) struct SearchOptions {
     /// Assign these nodes in turn, for example rust,java or rust,adapter [default: those of --impl and --adapter, or else all reference nodes that are available]
     #[arg(long, value_delimiter = ',')]
     mix: Vec<String>,
-    /// Stop searching after this long, for example 5m
-    #[arg(long, default_value = "1m", value_parser = times::time)]
-    time: Micros,
-    /// Stop searching after this many schedules
-    #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
-    schedules: u64,
+    /// Stop searching after this long, for example 5m [default: 1m, or no limit with --schedules]
+    #[arg(long, value_parser = times::search_time)]
+    time: Option<Duration>,
+    /// Stop searching after this many schedules, unless --time expires first
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    schedules: Option<u64>,
     /// Generate the schedules from this random seed
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Run this many schedules at the same time [default: one per CPU]
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = test_options::jobs())]
     jobs: Option<usize>,
     /// Write the scenario file of a failing schedule to this directory
     #[arg(long, value_name = "DIR", default_value = ".")]
@@ -94,7 +89,7 @@ impl SearchOptions {
             } else if names().iter().any(|name| name == wanted) {
                 selected.names.push(implementation.name);
             } else {
-                selected.add_own(OwnNodes::build(implementation)?)?;
+                selected.add_own(OwnNodes::of(implementation)?)?;
             }
         }
 
@@ -122,27 +117,35 @@ impl SearchOptions {
     }
 }
 
-pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
+pub(super) fn main(options: &SearchOptions) -> Result<Conclusion, String> {
     let Selected { names, own } = options.select()?;
     let mix = options.mix(&names)?;
+    own_nodes::check_mix(&mix, own.as_ref())?;
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let search = Search {
         mix: mix.clone(),
         seed: options.seed,
-        time: Duration::from_micros(options.time.0),
-        schedules: options.schedules,
-        jobs: options.jobs.unwrap_or(processors).min(MAX_JOBS),
+        time: times::search_limit(options.time, options.schedules).unwrap_or(Duration::MAX),
+        schedules: options.schedules.unwrap_or(u64::MAX),
+        jobs: options.jobs.unwrap_or(processors),
         shrinking: SHRINKING_TIME,
     };
 
-    let result =
-        search.run(|| Ok(Box::new(own_nodes::start(&mix, own.as_ref())?)), progress_printer())?;
-    if result.schedules == 0 {
-        return Err("no schedule ran; raise --time or --schedules".to_owned());
-    }
+    let start = || Ok(Box::new(own_nodes::start(&mix, own.as_ref())?) as Box<dyn Adapter>);
+    let prepared = own.as_ref().map_or(Ok(()), OwnNodes::prepare);
+    let result = match prepared.and_then(|()| search.run(start, progress_printer())) {
+        Ok(result) if result.schedules == 0 => return Ok(give_up("no schedule ran; raise --time")),
+        Ok(result) => result,
+        Err(why) => return Ok(give_up(&why)),
+    };
     print(&summary(&result, &mix, options.seed));
 
-    let Some(found) = &result.counterexample else { return Ok(0) };
+    let Some(found) = &result.counterexample else {
+        return Ok(match own_nodes::without_node(&mix, result.most_nodes) {
+            Some(name) => give_up(&format!("no schedule had a node of {name}; search longer")),
+            None => Conclusion::PASSED,
+        });
+    };
     print(&format!(
         "\n{}{}\n",
         describe(&found.violation),
@@ -150,13 +153,16 @@ pub(super) fn main(options: &SearchOptions) -> Result<u8, String> {
     ));
 
     let file = options.output.join(format!("found-{}-{}.toml", options.seed, found.number));
-    save(found, &file).map_err(|error| format!("cannot write {}: {error}", file.display()))?;
+    if let Err(error) = save(found, &file) {
+        let unsaved = give_up(&format!("cannot write {}: {error}", file.display()));
+        return Ok(unsaved.and(Conclusion::FAILED));
+    }
     print(&format!(
         "\nThe minimized schedule is in {}. To replay it:\n  {}\n",
         file.display(),
         replay_command(own.as_ref(), &file),
     ));
-    Ok(1)
+    Ok(Conclusion::FAILED)
 }
 
 /// Prints whole lines to standard error, so that progress also shows in a pipe or a CI log.
@@ -231,6 +237,8 @@ fn save(found: &FailingSchedule, file: &Path) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use simulation::time::Micros;
+
     use super::*;
     use crate::implementation::command::template::split;
 

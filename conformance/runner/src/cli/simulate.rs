@@ -9,8 +9,9 @@ use simulation::time::Micros;
 
 use super::implementations::named;
 use super::own_nodes::{self, OwnNodes};
-use super::{BROKEN, print, times};
+use super::{give_up, print, times};
 use crate::cluster::{Datagrams, Scenario, ScenarioEvent, Write};
+use crate::exit_status::Conclusion;
 use crate::implementation::command::CommandLine;
 use crate::report::printable;
 use crate::verdict::{CaseError, Violation};
@@ -98,8 +99,7 @@ impl ClusterOptions {
     }
 }
 
-/// The exit status is 1 if the nodes violated a requirement, and 3 if an adapter failed.
-pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
+pub(super) fn main(simulate: &Simulate) -> Result<Conclusion, String> {
     let (mut scenario, own, has_steps) = match simulate {
         Simulate::Cluster(options) => {
             Scenario::check_size(options.nodes, options.writes)?;
@@ -108,7 +108,7 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
         Simulate::Replay { file, adapter, implementation, steps } => {
             let scenario = Scenario::read(file)?;
             let own = match implementation {
-                Some(wanted) => Some(OwnNodes::build(named(wanted)?)?),
+                Some(wanted) => Some(OwnNodes::of(named(wanted)?)?),
                 None => adapter.as_ref().map(OwnNodes::of_command),
             };
             (scenario, own, *steps)
@@ -124,7 +124,12 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
         scenario.mix = vec![own_nodes::NAME.to_owned()];
     }
 
-    let mut adapter = own_nodes::start(&scenario.mix, own.as_ref())?;
+    own_nodes::check_mix(&scenario.mix, own.as_ref())?;
+    let prepared = own.as_ref().map_or(Ok(()), OwnNodes::prepare);
+    let mut adapter = match prepared.and_then(|()| own_nodes::start(&scenario.mix, own.as_ref())) {
+        Ok(adapter) => adapter,
+        Err(why) => return Ok(give_up(&why)),
+    };
     let began = Instant::now();
     let mut steps = Vec::new();
     let result =
@@ -141,18 +146,20 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
                 print(&format!("\nSteps before the first violation:\n{steps}\n"));
             }
             note(&format!("took {:.1} s", began.elapsed().as_secs_f64()));
-            Ok(if result.holds() { 0 } else { 1 })
+            if !result.holds() {
+                return Ok(Conclusion::FAILED);
+            }
+            Ok(match own_nodes::without_node(&scenario.mix, scenario.nodes) {
+                Some(name) => give_up(&format!("the cluster had no node of {name}; add nodes")),
+                None => Conclusion::PASSED,
+            })
         }
         Err(CaseError::Violated(violation)) => {
             print(&describe(&violation));
-            Ok(1)
-        }
-        Err(CaseError::Adapter(error)) => {
-            note(&format!("mumbai-conformance: {error}"));
-            Ok(BROKEN)
+            Ok(Conclusion::FAILED)
         }
         Err(CaseError::Invalid(error)) => Err(error),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Ok(give_up(&error.to_string())),
     }
 }
 

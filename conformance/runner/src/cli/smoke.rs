@@ -1,8 +1,9 @@
 //! `smoke`: checks that the suite reaches a node or an adapter.
 
 use super::implementations::ImplementationOptions;
-use super::{BROKEN, print};
+use super::print;
 use crate::cases::Needs;
+use crate::exit_status::Conclusion;
 use crate::implementation::adapter::diagnosis::{StepResult, diagnose, diagnose_decoder};
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
 use crate::implementation::steps::{SmokeStep, Steps};
@@ -15,19 +16,17 @@ const FAIL: &str = "  FAIL ";
 const WARN: &str = "  WARN ";
 const SKIP: &str = "  skip ";
 
-/// The exit status is 3 if a step fails, because no requirement was tested.
-pub(super) fn main(options: &ImplementationOptions) -> Result<u8, String> {
+/// A problem makes the command incomplete rather than failed, because it tests no requirement.
+pub(super) fn main(options: &ImplementationOptions) -> Result<Conclusion, String> {
     let (selected, not_run) = options.select()?;
-    let mut status = 0;
+    let mut is_incomplete = false;
     for implementation in &selected {
-        if !check(implementation) {
-            status = BROKEN;
-        }
+        is_incomplete |= !check(implementation);
     }
     for part in &not_run {
         print_text("", &format!("not checked: {}: {}", part.implementation, part.why));
     }
-    Ok(status)
+    Ok(Conclusion { is_incomplete, ..Conclusion::PASSED })
 }
 
 /// Checks the adapter and the node of an implementation, and returns whether all steps passed.
@@ -59,10 +58,6 @@ fn print_step(step: &SmokeStep) {
     print_step_with(FAIL, step);
 }
 
-fn print_warning(step: &SmokeStep) {
-    print_step_with(WARN, step);
-}
-
 fn print_step_with(problem_label: &str, SmokeStep { name, result }: &SmokeStep) {
     match result {
         Ok(seen) => print_text(OK, &format!("{name}: {seen}")),
@@ -90,8 +85,7 @@ fn check_adapter(implementation: &Implementation) -> bool {
         Err(why) => return print_failure(&why),
     };
     let Ok(info) = preflight::smoke(adapter.as_mut(), &mut print_step) else { return false };
-    print_diagnosis(adapter.as_mut(), &info);
-    true
+    check_details(implementation, adapter.as_mut(), &info)
 }
 
 /// Also checks that the adapter's process exits when it should.
@@ -108,14 +102,20 @@ fn check_stdio_adapter(implementation: &Implementation) -> bool {
     }
 
     // The diagnosis gets a new process, so that nothing in it can change the exit status.
-    print_diagnosis(&mut adapter, &info);
+    let has_passed = check_details(implementation, &mut adapter, &info);
     if let Err(why) = adapter.finish() {
         print_text(WARN, &format!("it exits after these steps: {why}"));
+        return false;
     }
-    true
+    has_passed
 }
 
-fn print_diagnosis(adapter: &mut dyn Adapter, info: &AdapterInfo) {
+/// Looks for the usual mistakes in an adapter that responds, and returns whether it has none.
+fn check_details(
+    implementation: &Implementation,
+    adapter: &mut dyn Adapter,
+    info: &AdapterInfo,
+) -> bool {
     let mut print = |name: &str, result: &StepResult| match result {
         StepResult::Passed => print_text(OK, name),
         StepResult::NotChecked(why) => print_text(SKIP, &format!("{name}: {why}")),
@@ -137,6 +137,10 @@ fn print_diagnosis(adapter: &mut dyn Adapter, info: &AdapterInfo) {
     if !mistakes.is_empty() {
         print_text("  ", "Fix each warning before `run`, where it can make a correct node fail.");
     }
+    match implementation.check_claims(&info.profiles) {
+        Ok(()) => mistakes.is_empty(),
+        Err(why) => print_failure(&why),
+    }
 }
 
 fn check_node(implementation: &Implementation) -> bool {
@@ -148,9 +152,13 @@ fn check_node(implementation: &Implementation) -> bool {
     match launcher {
         Ok(launcher) => {
             let report = &mut print_step;
-            let warn = &mut print_warning;
+            let mut has_warning = false;
+            let warn = &mut |step: &SmokeStep| {
+                has_warning = true;
+                print_step_with(WARN, step);
+            };
             let steps = Steps::new(report).with_warnings_to(warn);
-            smoke::check(launcher.as_ref(), &implementation.profiles, steps).is_ok()
+            smoke::check(launcher.as_ref(), &implementation.profiles, steps).is_ok() && !has_warning
         }
         Err(why) => print_failure(&why),
     }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use super::print;
+use crate::exit_status::Conclusion;
 use crate::spec::texts::{self, Text};
 
 #[derive(Debug, clap::Args)]
@@ -19,19 +20,19 @@ pub(super) struct Export {
     folder: PathBuf,
 }
 
-pub(super) fn main(spec: &Spec) -> Result<u8, String> {
+pub(super) fn main(spec: &Spec) -> Result<Conclusion, String> {
     let Some(wanted) = &spec.text else {
         for Text { name, title, .. } in texts::all() {
             print(&format!("{name:<16}{title}\n"));
         }
-        return Ok(0);
+        return Ok(Conclusion::PASSED);
     };
 
     // The id of a test case starts with the id of its requirement.
     let id = wanted.split('/').next().unwrap_or_default().to_uppercase();
     if let Some(section) = texts::section_with(&format!("- **{id}**")) {
         print(&format!("{}\n", section.trim_end()));
-        return Ok(0);
+        return Ok(Conclusion::PASSED);
     }
 
     let text = texts::all().into_iter().find(|text| text.name == *wanted).ok_or_else(|| {
@@ -41,11 +42,11 @@ pub(super) fn main(spec: &Spec) -> Result<u8, String> {
         )
     })?;
     print(text.content);
-    Ok(0)
+    Ok(Conclusion::PASSED)
 }
 
-pub(super) fn export(export: &Export) -> Result<u8, String> {
+pub(super) fn export(export: &Export) -> Result<Conclusion, String> {
     let count = texts::export(&export.folder)?;
     print(&format!("wrote {count} files in {}\n", export.folder.display()));
-    Ok(0)
+    Ok(Conclusion::PASSED)
 }

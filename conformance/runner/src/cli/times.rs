@@ -1,5 +1,7 @@
 //! The values of options that take a time, such as `90`, `90s` or `1.5m`.
 
+use std::time::Duration;
+
 use simulation::time::Micros;
 
 const MINUTE: u64 = 60;
@@ -11,6 +13,20 @@ pub(super) fn time(text: &str) -> Result<Micros, String> {
     seconds.or_else(|| Micros::parse(text)).ok_or_else(|| {
         "expected a whole number of seconds, or a time such as 500ms, 90s, 5m or 1h".to_owned()
     })
+}
+
+/// Reads the time for a search.
+pub(super) fn search_time(text: &str) -> Result<Duration, String> {
+    match time(text)? {
+        Micros::ZERO => Err("expected a time above 0".to_owned()),
+        time => Ok(Duration::from_micros(time.0)),
+    }
+}
+
+/// Returns when a search stops. A default time must not cut off a count that the user asked for.
+pub(super) fn search_limit(time: Option<Duration>, count: Option<u64>) -> Option<Duration> {
+    const DEFAULT: Duration = Duration::from_secs(MINUTE);
+    if count.is_some() { time } else { time.or(Some(DEFAULT)) }
 }
 
 /// Reads the timeout of one start, response or test case, in seconds.
@@ -42,6 +58,14 @@ mod tests {
         assert_eq!(time("1.5m"), Ok(Micros::seconds(90)));
         assert_eq!(time("250ms"), Ok(Micros::millis(250)));
         assert!(time("5 minutes").is_err());
+    }
+
+    #[test]
+    fn only_a_given_time_cuts_off_a_count() {
+        let given = Some(Duration::from_secs(5));
+        assert_eq!(search_limit(None, Some(1_000)), None);
+        assert_eq!(search_limit(given, Some(1_000)), given);
+        assert_eq!(search_limit(None, None), Some(Duration::from_secs(60)));
     }
 
     #[test]

@@ -101,6 +101,26 @@ pub enum Shutdown {
     Graceful,
 }
 
+/// When a test case through an adapter is stopped, which needs both its time and its requests to be
+/// used up. Without a limit, a node that asks for a tick every millisecond would take hours.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CaseLimit {
+    /// The time that a case always gets.
+    pub time: Duration,
+    /// The number of requests that a case always gets, however slow the adapter is.
+    pub requests: u64,
+}
+
+impl CaseLimit {
+    /// Creates a limit that stops even a case that is merely slow.
+    pub fn of_time(time: Duration) -> Self {
+        Self { time, requests: 0 }
+    }
+}
+
+/// More requests than any case sends to a node that wakes only for its timers.
+const DEFAULT_CASE_REQUESTS: u64 = 500_000;
+
 /// Limits for one implementation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
@@ -108,10 +128,10 @@ pub struct Limits {
     pub start: Duration,
     /// Time for one answer of an adapter.
     pub answer: Duration,
-    /// Time for one case through an adapter.
-    pub case: Duration,
-    /// Time for all cases. No case begins later.
-    pub run: Duration,
+    /// The limit of one case through an adapter.
+    pub case: CaseLimit,
+    /// Time for all cases, if the user has set one. No case begins later.
+    pub run: Option<Duration>,
     /// The most cases over UDP that run at the same time.
     pub jobs: usize,
     /// Failed cases after which no other case begins.
@@ -130,8 +150,8 @@ impl Default for Limits {
         Self {
             start: Duration::from_secs(45),
             answer: Duration::from_secs(10),
-            case: Duration::from_secs(60),
-            run: Duration::from_secs(30 * 60),
+            case: CaseLimit { time: Duration::from_secs(60), requests: DEFAULT_CASE_REQUESTS },
+            run: None,
             jobs: 512,
             failures: None,
             is_shared: false,
@@ -298,6 +318,28 @@ impl Implementation {
         let advice =
             format!("encrypted mixed clusters are not run, because {}", unavailable.reason);
         Some(UnavailableProfile { advice, ..unavailable })
+    }
+
+    /// Checks that the profiles which its adapter claims match those that the user named, if any.
+    pub fn check_claims(&self, claimed: &[String]) -> Result<(), String> {
+        let given = &self.profiles;
+        // An adapter need not claim a profile for which this machine lacks a library.
+        let unavailable = self.unavailable_profile();
+        let is_excused = |profile: &String| {
+            unavailable.as_ref().is_some_and(|missing| missing.profile == *profile)
+        };
+        let claims_only_given = claimed.iter().all(|profile| given.contains(profile));
+        let claims_all_given =
+            given.iter().all(|profile| claimed.contains(profile) || is_excused(profile));
+        if !self.has_given_profiles || (claims_only_given && claims_all_given) {
+            return Ok(());
+        }
+        Err(format!(
+            "the adapter claims the profiles {}, but --profile or the implementation file says {}; \
+             make the two lists equal",
+            claimed.join(", "),
+            given.join(", ")
+        ))
     }
 
     /// A new adapter without nodes.

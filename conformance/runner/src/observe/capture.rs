@@ -145,6 +145,12 @@ impl Capture {
         Ok(capture)
     }
 
+    /// Returns whether the file may have datagrams of nodes that could not be read.
+    pub fn has_unread_datagrams(&self) -> bool {
+        let unread = [self.fragments, self.truncated, self.unknown_links, self.sealed];
+        self.has_unread_rest || unread.iter().any(|packets| packets.count > 0)
+    }
+
     /// Decrypts the sealed datagrams, and removes and counts those for which there is no key.
     /// Datagrams of other protocols stay, even if they begin like a sealed datagram.
     pub fn unseal(&mut self, keys: Option<&Keyring>) {

@@ -22,6 +22,7 @@ mod summary;
 pub(crate) mod writer;
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -106,6 +107,8 @@ impl ObservedNode {
 pub struct Observation {
     /// The nodes, in the order of their addresses.
     pub nodes: Vec<ObservedNode>,
+    /// The source and destination ports of the datagrams that were checked.
+    pub ports: BTreeSet<u16>,
     /// The violated requirements, the most frequent first.
     pub findings: Vec<ObservedViolation>,
     /// What else an operator should know, one line each.
@@ -122,9 +125,14 @@ pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
     let mut checker = CaptureChecker::new(capture, &summary, max_packet_size);
     let mut legacy = Omitted::default();
     let mut others = capture.dropped;
+    let mut ports = BTreeSet::new();
 
     for datagram in &capture.datagrams {
-        match content(datagram, |source| summary.sources.contains(source)) {
+        let content = content(datagram, |source| summary.sources.contains(source));
+        if matches!(content, Content::Message(_) | Content::Invalid) {
+            ports.extend([datagram.from.port(), datagram.to.port()]);
+        }
+        match content {
             Content::Message(message) => checker.check_message(datagram, &message),
             Content::Invalid => checker.check_invalid(datagram),
             Content::Legacy => legacy.add(datagram.number),
@@ -140,5 +148,5 @@ pub fn observe(capture: &Capture, max_packet_size: usize) -> Observation {
     let hints = hints::of(capture, &nodes, &checker.traffic, &summary);
     let mut findings: Vec<ObservedViolation> = checker.findings.into_values().collect();
     findings.sort_by_key(|finding| (Reverse(finding.count), finding.number));
-    Observation { nodes, findings, hints, legacy, others }
+    Observation { nodes, ports, findings, hints, legacy, others }
 }

@@ -62,7 +62,8 @@ pub(super) fn read(link: DataLink, data: &[u8]) -> Result<Packet<'_>, Unread> {
         };
 
         let Some(content) = packet.ip_payload() else { break };
-        if content.fragmented {
+        let has_no_datagram = [IpNumber::TCP, IpNumber::ICMP, IpNumber::IPV6_ICMP];
+        if content.fragmented && !has_no_datagram.contains(&content.ip_number) {
             return Err(Unread::Fragment);
         }
         is_cut |= content.incomplete;

@@ -85,6 +85,7 @@ fn summarize(capture: &Capture, observation: &Observation, text: &mut String) {
     let verdict = match observation.findings.len() {
         0 if observation.nodes.is_empty() => "no node".to_owned(),
         0 if capture.has_unread_rest => "no finding before the damage".to_owned(),
+        0 if capture.has_unread_datagrams() => "no finding, but not all was checked".to_owned(),
         0 => "no broken requirement".to_owned(),
         1 => "1 finding".to_owned(),
         count => format!("{count} findings"),

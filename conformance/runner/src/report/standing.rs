@@ -71,7 +71,7 @@ pub(super) fn further_not_run(results: &Results) -> impl Iterator<Item = &NotRun
         match part.what {
             Part::Adapter => coverage.need_adapter == 0,
             Part::Udp => coverage.need_node == 0,
-            Part::Profile | Part::Everything => true,
+            Part::Profile | Part::Selection | Part::Everything => true,
         }
     })
 }

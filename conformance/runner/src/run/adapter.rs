@@ -4,8 +4,8 @@
 //! outcomes in one [`Tally`]. A *prerequisite* is a case whose failure blocks later cases, so with
 //! several workers, the prerequisites run first.
 //!
-//! An adapter that crashes or hangs has a *breakdown*, which loses one case. After several
-//! breakdowns the run gives up.
+//! An adapter that crashes, hangs or reaches the time limit of a case has a *breakdown*, which loses
+//! one case. After several breakdowns the run gives up.
 
 mod monitored;
 mod recorded;
@@ -87,17 +87,13 @@ pub(super) fn open(
 
     results.descriptions.insert(name.clone(), excerpt(&info.description));
 
-    // The first step of every adapter is a decoder, which cannot show most profiles. Only a claim
-    // that the user makes for a node command is binding then.
-    let is_claimed_for_node =
-        implementation.has_given_profiles && implementation.offers(Needs::Wire);
-    if !info.offers(Needs::Core) && !is_claimed_for_node {
-        results.limited.insert(name.clone());
-    }
-
-    if let Err(why) = settle_profiles(implementation, &info.profiles) {
+    if let Err(why) = implementation.check_claims(&info.profiles) {
         results.not_run.push(not_run(why, "the adapter claims other profiles"));
         return None;
+    }
+    if !implementation.has_given_profiles {
+        implementation.profiles.clone_from(&info.profiles);
+        implementation.has_given_profiles = true;
     }
     Some(OpenAdapter { adapter, info })
 }
@@ -108,7 +104,7 @@ pub(super) fn run(
     first: OpenAdapter,
     cases: &[&Case],
     processes: usize,
-    deadline: Instant,
+    deadline: Option<Instant>,
     progress: &dyn Progress,
     results: &mut Results,
 ) {
@@ -189,12 +185,10 @@ struct Tally {
 impl Tally {
     /// Explains why `left` test cases have no outcome, unless the caller wanted the run to stop.
     fn not_run(&self, implementation: &Implementation, left: usize) -> Option<NotRun> {
-        let Implementation { name, limits, .. } = implementation;
+        let name = &implementation.name;
         match &self.stop {
             None | Some(Stop::Enough) => None,
-            Some(Stop::OutOfTime) => {
-                Some(NotRun::out_of_time(name, Part::Adapter, limits.run, left))
-            }
+            Some(Stop::OutOfTime) => Some(NotRun::out_of_time(name, Part::Adapter, left)),
             Some(Stop::Breakdowns { consecutive, last }) => {
                 let why = format!(
                     "{left} cases did not run, because the adapter failed in {consecutive} \
@@ -236,7 +230,7 @@ impl Worker {
 struct AdapterRun<'a> {
     implementation: &'a Implementation,
     cases: &'a [&'a Case],
-    deadline: Instant,
+    deadline: Option<Instant>,
     progress: &'a dyn Progress,
     tally: Mutex<Tally>,
     /// The result of the diagnosis, which the first problem of a state machine starts.
@@ -256,14 +250,15 @@ impl AdapterRun<'_> {
         while lock(&self.tally).stop.is_none() {
             let Some(index) = next(&mut lock(queue)) else { return };
             let began = Instant::now();
-            if began >= self.deadline {
+            if self.deadline.is_some_and(|deadline| began >= deadline) {
                 lock(&self.tally).stop.get_or_insert(Stop::OutOfTime);
                 return;
             }
 
             let (mut outcome, breakdown) = self.run_one(&mut worker.open, index);
-            // The message about a breakdown already names the adapter.
-            if outcome.is_problem() && breakdown.is_none() {
+            // The message about a crash or a hang already names the adapter.
+            let is_responsive = matches!(breakdown, None | Some(AdapterError::OutOfTime { .. }));
+            if outcome.is_problem() && is_responsive {
                 outcome.adapter.mistakes = self.mistakes_behind(&outcome, &mut worker.open);
             }
             self.progress.end(&outcome);
@@ -399,7 +394,9 @@ impl AdapterRun<'_> {
                 Verdict::Error("this case needs a node process".to_owned()).into()
             }
         });
-        (outcome, monitored.failure)
+        // A case of generated sequences reports its own time limit, and keeps what it has found.
+        let overrun = monitored.overrun.filter(|_| outcome.status() == OutcomeStatus::Error);
+        (outcome, monitored.failure.or(overrun))
     }
 }
 
@@ -410,31 +407,4 @@ fn start(implementation: &Implementation) -> Result<(Box<dyn Adapter>, AdapterIn
         format!("the adapter does not work: {why}\n  see: mumbai-conformance smoke {arguments}")
     })?;
     Ok((adapter, info))
-}
-
-/// Adopts the adapter's profiles, or checks that they match the profiles that the user named.
-fn settle_profiles(implementation: &mut Implementation, claimed: &[String]) -> Result<(), String> {
-    if !implementation.has_given_profiles {
-        implementation.profiles = claimed.to_vec();
-        implementation.has_given_profiles = true;
-        return Ok(());
-    }
-
-    let given = &implementation.profiles;
-    // An adapter need not claim a profile for which this machine lacks a library.
-    let unavailable = implementation.unavailable_profile();
-    let is_excused =
-        |profile: &String| unavailable.as_ref().is_some_and(|missing| missing.profile == *profile);
-    let claims_only_given = claimed.iter().all(|profile| given.contains(profile));
-    let claims_all_given =
-        given.iter().all(|profile| claimed.contains(profile) || is_excused(profile));
-    if claims_only_given && claims_all_given {
-        return Ok(());
-    }
-    Err(format!(
-        "the adapter claims the profiles {}, but --profile or the implementation file says {}; \
-         make the two lists equal",
-        claimed.join(", "),
-        given.join(", ")
-    ))
 }

@@ -42,6 +42,7 @@ pub(crate) use outcome::{INTEROP_ID_PREFIX, cluster_evidence};
 pub use progress::Progress;
 pub use results::counts::StatusCounts;
 pub use results::coverage::Coverage;
+pub use results::gaps::{Named, NamedPattern};
 pub use results::profiles::{Claim, Conformance, ProfileVerdict, assess};
 pub use results::{Mode, NotRun, Part, Results, RunTiming};
 pub(crate) use retry::judgment::crash;

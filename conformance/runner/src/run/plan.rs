@@ -33,10 +33,6 @@ impl<'a> Plan<'a> {
         plan.open_adapter(implementation, results);
 
         let Implementation { name, profiles, transport, .. } = &*implementation;
-        if implementation.target.is_some() {
-            results.limited.insert(name.clone());
-        }
-
         plan.adapter_cases.retain(|case| applies(case, profiles));
         plan.udp_cases.retain(|case| applies(case, profiles) && *transport != Transport::Mixed);
         plan.select_udp_timelines(implementation);

@@ -104,7 +104,6 @@ fn merge(parts: Vec<Results>) -> Results {
         all.descriptions.extend(part.descriptions);
         all.timings.extend(part.timings);
         all.outdated.extend(part.outdated);
-        all.limited.extend(part.limited);
         all.timelines.extend(part.timelines);
     }
     all
@@ -120,7 +119,7 @@ fn run_one(
 ) -> Results {
     let mut results = Results::default();
     let began = Instant::now();
-    let deadline = began + implementation.limits.run;
+    let deadline = implementation.limits.run.map(|limit| began + limit);
     let Plan { adapter, adapter_cases, mut udp_cases, not_run } =
         Plan::new(implementation, cases, &mut results);
     let implementation = &*implementation;

@@ -67,6 +67,8 @@ pub struct FailingSchedule {
 pub struct SearchResult {
     /// How many schedules ran.
     pub schedules: u64,
+    /// The size of the largest cluster.
+    pub most_nodes: usize,
     /// How long after the end of its schedule each cluster converged, sorted.
     pub converged: Vec<Micros>,
     /// How many checks ran, and how many were exempted.
@@ -175,7 +177,7 @@ impl Search {
             };
             let result = scenario.run_with(adapter, datagrams, None);
             let failure = first_violation(&result).map_err(in_schedule)?;
-            let count = lock(total).add(result.ok());
+            let count = lock(total).add(&scenario, result.ok());
             progress(SearchProgress::Ran(count));
 
             let Some((invariant, violation)) = failure else { continue };
@@ -203,11 +205,12 @@ struct SharedState {
 
 impl SearchResult {
     /// Counts one more schedule, and returns the number so far.
-    fn add(&mut self, result: Option<ScenarioResult>) -> u64 {
+    fn add(&mut self, scenario: &Scenario, result: Option<ScenarioResult>) -> u64 {
         if let Some(result) = result {
             self.converged.extend(result.converged);
             self.coverage.add(&result.coverage);
         }
+        self.most_nodes = self.most_nodes.max(scenario.nodes);
         self.schedules += 1;
         self.schedules
     }

@@ -89,6 +89,11 @@ impl<'a> Subject<'a> {
         Ok(Self { adapter, profiles, candidates, can_lease })
     }
 
+    /// Returns the profiles that the adapter claims.
+    pub fn profiles(&self) -> &[String] {
+        &self.profiles
+    }
+
     /// Plays a sequence on a new node.
     ///
     /// # Errors

@@ -9,6 +9,7 @@ use crate::assert_none;
 /// The top-level modules of both crates, lowest first. A module may import only from the modules
 /// before it.
 const LAYERS: &[&str] = &[
+    "exit_status",
     "files",
     "text",
     "warnings",

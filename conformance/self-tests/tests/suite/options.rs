@@ -30,6 +30,16 @@ fn the_timeouts_of_a_run_take_a_unit() {
 }
 
 #[test]
+fn strict_is_accepted_and_only_require_conformant_rejects_a_partial_verdict() {
+    let directory = tempdir().unwrap();
+    for (option, status) in [("--strict", 0), ("--require-conformant", 3)] {
+        let run = format!("run --impl rust --case MGP1-JSN-004/top-level {option}");
+        let text = text_of(suite(directory.path(), &run).output().unwrap(), status);
+        assert!(text.contains("partial"), "{text}");
+    }
+}
+
+#[test]
 fn search_and_its_replay_take_a_python_adapter_from_an_implementation_file() {
     let directory = tempdir().unwrap();
     let file = format!(

@@ -128,6 +128,7 @@ fn profile(name: &str, verdict: Conformance, detail: &str) -> ProfileVerdict {
         retried: 0,
         is_known_failure: false,
         skipped_cases: 0,
+        lacks_selected_results: false,
     }
 }
 
@@ -534,7 +535,7 @@ fn junit_says_why_a_run_fails_whose_cases_passed() {
     let outcomes =
         Vec::from_iter(results().outcomes.into_iter().filter(|outcome| outcome.retry.is_some()));
     let coverage = vec![Coverage { not_started: 1, ..Coverage::default() }];
-    let mut results = Results { outcomes, coverage, is_strict: true, ..Results::default() };
+    let mut results = Results { outcomes, coverage, ..Results::default() };
 
     assert!(junit::report(&results, &about()).unwrap().contains("\"some test cases did not run"));
 

@@ -39,8 +39,7 @@ fn run(before: &str, options: &str, node: &str) -> Run {
 
 #[test]
 fn few_open_files_make_a_run_slower_but_not_shorter() {
-    let Run { status, report, screen } =
-        run("ulimit -n 64", &format!("--strict {TIMELINES}"), NODE);
+    let Run { status, report, screen } = run("ulimit -n 64", TIMELINES, NODE);
     assert_eq!(status, Some(0), "{screen}");
     assert_eq!(report["counts"]["skipped"], 0, "{screen}");
     assert!(report["coverage"][0]["timelinesPlayed"].as_u64() > Some(10), "{screen}");
@@ -62,7 +61,7 @@ fn a_node_whose_port_another_node_has_taken_has_not_crashed() {
         fi
         touch first; {NODE}"#
     );
-    let options = "--fail-on-retry --strict --case MGP1-STO-006/changes-of-kind/over-udp";
+    let options = "--fail-on-retry --case MGP1-STO-006/changes-of-kind/over-udp";
     let Run { status, screen, .. } = run("", options, &node);
     assert_eq!(status, Some(0), "{screen}");
 }
@@ -78,33 +77,30 @@ fn a_refused_setting_is_shown_with_the_message_of_the_node() {
 }
 
 #[test]
-fn a_timeline_that_does_not_fit_into_the_time_is_counted_and_fails_only_a_strict_run() {
+fn a_timeline_that_does_not_fit_into_the_time_is_counted_and_leaves_the_run_incomplete() {
     let options = "--run-timeout 25 --case MGP1-SYN-001/period --case MGP1-LIV-001/plain-ping \
                    --case MGP1-LEG-005 --profile core,anti-entropy";
-    for (strict, expected) in [("", 0), ("--strict", 3)] {
-        let Run { status, report, screen } = run("", &format!("{options} {strict}"), NODE);
-        assert_eq!(status, Some(expected), "{screen}");
+    let Run { status, report, screen } = run("", options, NODE);
+    assert_eq!(status, Some(3), "{screen}");
 
-        let coverage = &report["coverage"][0];
-        let counts = coverage["counts"].as_object().unwrap().values();
-        let counted_apart =
-            ["needAdapter", "needNode", "notStarted", "notApplicable"].map(|name| &coverage[name]);
-        let total: u64 = counts.chain(counted_apart).map(|count| count.as_u64().unwrap()).sum();
-        assert_eq!(total, coverage["selected"]);
-        assert_eq!(coverage["needAdapter"], 1);
-        assert_eq!(coverage["skippedButSupported"], 1);
+    let coverage = &report["coverage"][0];
+    let counts = coverage["counts"].as_object().unwrap().values();
+    let counted_apart =
+        ["needAdapter", "needNode", "notStarted", "notApplicable"].map(|name| &coverage[name]);
+    let total: u64 = counts.chain(counted_apart).map(|count| count.as_u64().unwrap()).sum();
+    assert_eq!(total, coverage["selected"]);
+    assert_eq!(coverage["needAdapter"], 1);
+    assert_eq!(coverage["skippedButSupported"], 1);
 
-        assert!(screen.contains("0 of 1 played over UDP"), "{screen}");
-        assert!(screen.contains(" run --case MGP1-SYN-001/period/over-udp "), "{screen}");
-    }
+    assert!(screen.contains("0 of 1 played over UDP"), "{screen}");
+    assert!(screen.contains(" run --case MGP1-SYN-001/period/over-udp "), "{screen}");
 }
 
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
-fn a_timeline_whose_node_ignores_its_seeds_fails_a_strict_run() {
+fn a_timeline_whose_node_ignores_its_seeds_leaves_the_run_incomplete() {
     let node = r#"exec "$SUITE" reference-node run $(echo "$*" | sed 's/--seed [^ ]*//g')"#;
-    let options =
-        "--strict --case MGP1-STO-006/changes-of-kind/over-udp --case MGP1-LIV-001/plain-ping";
+    let options = "--case MGP1-STO-006/changes-of-kind/over-udp --case MGP1-LIV-001/plain-ping";
     let Run { status, screen, .. } = run("", options, node);
     assert_eq!(status, Some(3), "{screen}");
     assert!(screen.contains("0 of 1 played over UDP"), "{screen}");

@@ -1,4 +1,4 @@
-//! `smoke` warns about a node that test cases would fail, and keeps its exit status.
+//! `smoke` warns about a node that test cases would fail, and then exits with status 3.
 #![cfg(unix)]
 
 use std::process::Command;
@@ -17,11 +17,12 @@ fn warnings(script: &str, profiles: &str) -> (Vec<String>, String) {
         .current_dir(&directory)
         .output()
         .unwrap();
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
 
     let text = String::from_utf8(output.stdout).unwrap();
     let names = text.lines().filter_map(|line| line.strip_prefix("  WARN "));
-    (names.map(str::to_owned).collect(), text)
+    let names = Vec::from_iter(names.map(str::to_owned));
+    assert_eq!(output.status.code(), Some(if names.is_empty() { 0 } else { 3 }), "{text}");
+    (names, text)
 }
 
 #[test]

@@ -97,13 +97,16 @@ fn core_can_be_conformant_without_any_other_profile() {
 }
 
 #[test]
-fn a_profile_that_is_not_tested_fails_an_unfiltered_run_that_names_it() {
+fn a_profile_that_is_not_tested_fails_a_run_that_names_it_and_selects_its_cases() {
     let results = assessed(without_leases());
     assert_eq!(verdicts(&results), [Conformant, NotTested]);
     assert_eq!(results.profiles[1].detail, "the command has no {register}");
     assert_eq!(results.exit_status(), 3);
 
-    assert_eq!(assessed(Results { is_selection: true, ..without_leases() }).exit_status(), 0);
+    let mut selection = assessed(Results { is_selection: true, ..without_leases() });
+    assert_eq!(selection.exit_status(), 3);
+    selection.profiles = run::assess(&selection, &*SUITE, |case| !lists(case, "leases"));
+    assert_eq!(selection.exit_status(), 0);
 
     let mut by_default = without_leases();
     by_default.claims[0].is_explicit = false;

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::Report;
 use crate::audit::detection::Row;
 use crate::audit::{Base, Fault, FirstFailure, Way};
+use crate::exit_status::Conclusion;
 use crate::spec::message::with;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,15 +54,14 @@ const COLUMNS: [Column; 4] = [
 ];
 
 pub(super) fn report(faults: &[Fault], findings: &Findings, known_misses: &[Row]) -> Report {
-    let mut problems = unusable_trials(faults, findings, known_misses);
-    problems.extend(unexpected_results(faults, findings, known_misses));
+    let unusable = unusable_trials(faults, findings, known_misses);
+    let unexpected = unexpected_results(faults, findings, known_misses);
+    let conclusion =
+        Conclusion::new(!unexpected.is_empty(), findings.is_empty() || !unusable.is_empty());
+    let problems = [unusable, unexpected].concat();
 
     let rows = faults.iter().enumerate().map(|(index, fault)| row(index, fault, findings));
-    Report {
-        text: render(faults, findings, &problems),
-        json: rows.collect(),
-        has_problems: !problems.is_empty(),
-    }
+    Report { text: render(faults, findings, &problems), json: rows.collect(), conclusion }
 }
 
 /// Whether a case over UDP can show the fault.

@@ -9,6 +9,7 @@ use serde_json::json;
 use super::{Audit, Report, select, workers};
 use crate::audit::mutants::{self, Measurement, Mutant, Severity, WorstResult};
 use crate::cases::{self, Case};
+use crate::exit_status::Conclusion;
 use crate::run::in_parallel;
 use crate::spec::message;
 
@@ -52,7 +53,12 @@ pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Resu
     let rows = sample.mutants.iter().zip(&of_mutants);
     let rows = rows
         .map(|(mutant, measurement)| message::with(json!(measurement), "mutant", json!(mutant)));
-    Ok(Report { text, json: rows.collect(), has_problems: baseline.severity != Severity::Pass })
+    let conclusion = match baseline.severity {
+        Severity::Pass => Conclusion::PASSED,
+        Severity::Error => Conclusion::INCOMPLETE,
+        Severity::Warning | Severity::Fail => Conclusion::FAILED,
+    };
+    Ok(Report { text, json: rows.collect(), conclusion })
 }
 
 /// Measures the baseline and each mutant, and prints a line of progress for each.

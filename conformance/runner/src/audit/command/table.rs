@@ -10,6 +10,7 @@ use super::{Audit, Report, workers};
 use crate::audit::detection::{self, FILE, Row, Sequences};
 use crate::audit::{self, Fault, records};
 use crate::cases;
+use crate::exit_status::Conclusion;
 use crate::run::in_parallel;
 use crate::sequences::requirement_of;
 
@@ -33,20 +34,25 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
 
     let mut rows = Vec::new();
     let mut problems = Vec::new();
+    let mut conclusion = Conclusion::PASSED;
     for (fault, row) in faults.iter().zip(measured) {
         let old = committed_row(fault);
         match row {
             Err(why) => {
                 let name = &fault.name;
                 problems.push(format!("error: the node with `{name}` was not tested: {why}"));
+                conclusion.is_incomplete = true;
             }
             Ok(row) if audit.update || old == Some(&row) => rows.push(row),
-            Ok(row) => problems.push(format!(
-                "{FILE} differs; if the change is intended, run this command with --update\n\
+            Ok(row) => {
+                conclusion.has_failed = true;
+                problems.push(format!(
+                    "{FILE} differs; if the change is intended, run this command with --update\n\
                  - {}\n+ {}",
-                old.map(Row::line).unwrap_or_default(),
-                row.line()
-            )),
+                    old.map(Row::line).unwrap_or_default(),
+                    row.line()
+                ));
+            }
         }
     }
 
@@ -64,7 +70,7 @@ pub(super) fn try_faults(audit: &Audit, repository: &Path) -> Result<Report, Str
 
     let rows = detection::read(repository)?;
     text += &(records::shares(&all, &rows, &suite) + &summary(&all, &rows));
-    Ok(Report { text, json, has_problems: !problems.is_empty() })
+    Ok(Report { text, json, conclusion })
 }
 
 /// Measures faults in parallel, and prints a line of progress for each.

@@ -15,6 +15,7 @@ use crate::audit::variants::{self, Original, Variant, groups, sequence_cases};
 use crate::cases::glob::matches;
 use crate::cases::seed::{self, Seed};
 use crate::cases::{self, Case, Needs};
+use crate::exit_status::Conclusion;
 use crate::run::in_parallel;
 
 /// The number of generated sequences in which a variant's change is looked for.
@@ -88,7 +89,7 @@ pub(super) fn try_all(audit: &Audit, repository: &Path) -> Result<Report, String
     let groups = groups::divide(&variants, options.groups.unwrap_or(1), Seed(audit.seed));
     let group_names = Value::from_iter(groups.iter().map(|group| names(group)));
     let json = json!({"seed": audit.seed, "groups": group_names});
-    let mut report = Report { text: String::new(), json, has_problems: false };
+    let mut report = Report { text: String::new(), json, conclusion: Conclusion::PASSED };
     if let Some(directory) = &options.write {
         for (number, group) in (1..).zip(&groups) {
             let file = variants::write(repository, group, &directory.join(number.to_string()))?;
@@ -155,7 +156,7 @@ fn check_alarms(
         .iter()
         .map(|cause| json!({"variants": names(&cause.variants), "alarms": cause.alarms}));
     report.json["causes"] = rows.collect();
-    report.has_problems |= !causes.is_empty();
+    report.conclusion.has_failed |= !causes.is_empty();
     Ok(())
 }
 
@@ -245,7 +246,7 @@ fn check_changes(
     let _ =
         writeln!(report.text, "{changed} of {} variants change the node's behavior", found.len());
     report.json["changes"] = rows.into();
-    report.has_problems |= changed < found.len();
+    report.conclusion.has_failed |= changed < found.len();
     Ok(())
 }
 

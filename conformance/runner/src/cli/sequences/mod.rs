@@ -3,37 +3,35 @@
 mod search;
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use simulation::time::Micros;
+use clap::value_parser;
 
 use self::search::Search;
 use super::implementations::ImplementationOptions;
-use super::times;
-use super::{BROKEN, print};
+use super::{print, times};
 use crate::cases::Needs;
+use crate::exit_status::Conclusion;
 use crate::implementation::Implementation;
 use crate::implementation::adapter::prefetch::StatePrefetcher;
 use crate::report::printable;
 use crate::sequences::{Detail, End, Sequence, Subject, Trial, describe};
 use crate::spec::message::wall_ms;
 
-pub(super) const EXIT_STATUS: &str = "\
-Exit status: 0 if the model found nothing, 1 if it found something, even if `run` would only warn,
-2 for invalid options, 3 if an adapter could not run or had an error, a replay did not finish,
-or the only findings did not repeat";
-
-/// The exit status if the model found something.
-const FOUND: u8 = 1;
+pub(super) const NOTES: &str = "\
+As in `run`, a warning leaves the exit status at 0, except that --replay exits with status 1 for any
+finding. The status is 3 if a sequence was not played to its end, or a violation did not repeat.";
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Sequences {
     #[command(flatten)]
     implementations: ImplementationOptions,
-    /// Stop after this long on each implementation, for example 5m
-    #[arg(long, default_value = "1m", value_parser = times::time)]
-    time: Micros,
+    /// Stop after this long on each implementation, for example 5m [default: 1m, or no limit with
+    /// --count]
+    #[arg(long, value_parser = times::search_time)]
+    time: Option<Duration>,
     /// Stop after this many sequences on each implementation, unless --time expires first
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     count: Option<u64>,
     /// Generate the sequences from this random seed [default: the current time]
     #[arg(long)]
@@ -45,18 +43,24 @@ pub(super) struct Sequences {
     #[arg(long)]
     checks: bool,
     /// Play the sequence in this file instead, and print every tick and datagram
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "count", "seed", "checks"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["time", "count", "seed", "checks", "output"])]
     replay: Option<PathBuf>,
 }
 
-pub(super) fn main(options: &Sequences) -> Result<u8, String> {
+pub(super) fn main(options: &Sequences) -> Result<Conclusion, String> {
     let replayed = options.replay.as_deref().map(Sequence::read).transpose()?;
     let (mut selected, missing) = options.implementations.select()?;
+    let named = options.implementations.named_among(&selected);
     selected.retain(|implementation| implementation.offers(Needs::Core));
     if selected.is_empty() {
         return Err(
             "sequences need an adapter; pass --adapter, or --impl with an adapter".to_owned()
         );
+    }
+    let mut conclusion = Conclusion::PASSED;
+    for name in named.iter().filter(|name| !selected.iter().any(|node| node.name == **name)) {
+        print(&format!("not checked: {name}: sequences need an adapter\n"));
+        conclusion = Conclusion::INCOMPLETE;
     }
     for part in &missing {
         print(&format!("not checked: {}: {}\n", part.implementation, part.why));
@@ -69,22 +73,24 @@ pub(super) fn main(options: &Sequences) -> Result<u8, String> {
         output = check_output(&options.output);
     }
 
-    let status = |implementation: &Implementation| {
-        let status = implementation.prepare().and_then(|()| {
-            let mut adapter = implementation.adapter()?;
-            let mut adapter = StatePrefetcher::new(adapter.as_mut());
-            let mut subject = Subject::new(&mut adapter).map_err(|error| error.to_string())?;
-            match &replayed {
-                Some(sequence) => Ok(replay(&mut subject, sequence)),
-                None => Search::new(subject, implementation, output).run(seed, options),
-            }
-        });
-        status.unwrap_or_else(|why| {
-            print(&printable(&format!("{}: {why}\n", implementation.name)));
-            BROKEN
+    let check = |implementation: &Implementation| {
+        implementation.prepare()?;
+        let mut adapter = implementation.adapter()?;
+        let mut adapter = StatePrefetcher::new(adapter.as_mut());
+        let mut subject = Subject::new(&mut adapter).map_err(|error| error.to_string())?;
+        implementation.check_claims(subject.profiles())?;
+        Ok(match &replayed {
+            Some(sequence) => replay(&mut subject, sequence),
+            None => Search::new(subject, implementation, output).run(seed, options),
         })
     };
-    Ok(selected.iter().map(status).filter(|status| *status != 0).min().unwrap_or(0))
+    for implementation in &selected {
+        conclusion = conclusion.and(check(implementation).unwrap_or_else(|why: String| {
+            print(&printable(&format!("{}: {why}\n", implementation.name)));
+            Conclusion::INCOMPLETE
+        }));
+    }
+    Ok(conclusion)
 }
 
 /// Returns the directory if it is writable or can be created. Otherwise only warns, because a search
@@ -101,8 +107,8 @@ fn check_output(directory: &Path) -> Option<&Path> {
     None
 }
 
-/// Plays one sequence, and returns the exit status.
-fn replay(subject: &mut Subject<'_>, sequence: &Sequence) -> u8 {
+/// Plays one sequence. Even a warning fails it, because the user is asking about that finding.
+fn replay(subject: &mut Subject<'_>, sequence: &Sequence) -> Conclusion {
     let Trial { played, end } = subject.trial(sequence, Detail::Datagrams);
     print(&printable(&format!("{}\n", played.steps.join("\n"))));
     for finding in &played.findings {
@@ -120,14 +126,14 @@ fn replay(subject: &mut Subject<'_>, sequence: &Sequence) -> u8 {
 
     if played.is_cut_short() && matches!(end, End::Failed(_)) {
         print("A profile that the node does not claim may therefore explain the finding.\n");
-        return BROKEN;
+        return Conclusion::INCOMPLETE;
     }
     if !played.findings.is_empty() {
-        return FOUND;
+        return Conclusion::FAILED;
     }
     if obstacle.is_some() {
-        return BROKEN;
+        return Conclusion::INCOMPLETE;
     }
     print("\nThe model found nothing.\n");
-    0
+    Conclusion::PASSED
 }

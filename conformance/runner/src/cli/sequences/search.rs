@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::{FOUND, Sequences};
+use super::Sequences;
 use crate::cases::seed::Seed;
-use crate::cli::{BROKEN, print};
+use crate::cli::{print, times};
+use crate::exit_status::Conclusion;
 use crate::implementation::Implementation;
 use crate::implementation::command::quote;
 use crate::oracle::model::Check;
@@ -38,6 +39,8 @@ pub(super) struct Search<'a> {
     errors: u64,
     /// How many of the latest sequences in a row have ended with an error.
     consecutive_errors: u64,
+    /// Whether a sequence has used up its requests.
+    has_cut_off_sequence: bool,
 }
 
 impl<'a> Search<'a> {
@@ -54,18 +57,20 @@ impl<'a> Search<'a> {
             confirmed: BTreeSet::new(),
             errors: 0,
             consecutive_errors: 0,
+            has_cut_off_sequence: false,
         }
     }
 
-    /// Returns the exit status. Only the time for playing new sequences counts toward `--time`.
-    pub fn run(mut self, seed: u64, options: &Sequences) -> Result<u8, String> {
-        let limit = Duration::from_micros(options.time.0);
+    /// Runs the search. Only the time for playing new sequences counts toward `--time`.
+    pub fn run(mut self, seed: u64, options: &Sequences) -> Conclusion {
+        let limit = times::search_limit(options.time, options.count);
+        let has_time = |spent| limit.is_none_or(|limit| spent < limit);
         let mut spent = Duration::ZERO;
         let mut next_progress = MIN_PROGRESS_INTERVAL;
         let mut number = 0;
 
         while options.count.is_none_or(|count| number < count)
-            && spent < limit
+            && has_time(spent)
             && self.consecutive_errors < MAX_CONSECUTIVE_ERRORS
         {
             spent += self.play(seed, number);
@@ -76,14 +81,11 @@ impl<'a> Search<'a> {
                 self.print_progress(number, spent, limit);
             }
         }
-        if number == 0 {
-            return Err("no sequence ran; raise --time or --count".to_owned());
-        }
 
         self.print_summary(seed, options.checks);
         if let Some(count) = options.count
             && number < count
-            && spent >= limit
+            && !has_time(spent)
         {
             print(&format!(
                 "  only {number} of {count} sequences ran; raise --time for the rest\n"
@@ -94,7 +96,7 @@ impl<'a> Search<'a> {
                 "  the search gave up after {MAX_CONSECUTIVE_ERRORS} errors in a row\n"
             ));
         }
-        Ok(self.exit_status())
+        self.conclusion()
     }
 
     /// Plays the sequence with this number, and reports its error or its findings. Returns the time
@@ -110,6 +112,7 @@ impl<'a> Search<'a> {
             self.report_error(&sequence, number, &error.to_string());
         } else {
             self.consecutive_errors = 0;
+            self.has_cut_off_sequence |= matches!(end, End::OutOfRequests);
             if let Some(why) = end.obstacle() {
                 eprintln!("warning: sequence {number} was not played to its end: {why}");
             }
@@ -126,24 +129,22 @@ impl<'a> Search<'a> {
         took
     }
 
-    fn print_progress(&self, played: u64, spent: Duration, limit: Duration) {
+    fn print_progress(&self, played: u64, spent: Duration, limit: Option<Duration>) {
         let name = &self.implementation.name;
         let failed = self.tally.failed.len();
         let spent = spent.as_secs();
-        let limit = limit.as_secs();
-        eprintln!(
-            "{name}: {played} sequences in {spent} of {limit} s; {failed} checks did not hold"
-        );
+        let limit = limit.map(|limit| format!(" of {}", limit.as_secs())).unwrap_or_default();
+        eprintln!("{name}: {played} sequences in {spent}{limit} s; {failed} checks did not hold");
     }
 
-    fn exit_status(&self) -> u8 {
-        if !self.confirmed.is_empty() {
-            FOUND
-        } else if self.errors > 0 || !self.tally.failed.is_empty() || self.tally.sequences == 0 {
-            BROKEN
-        } else {
-            0
-        }
+    fn conclusion(&self) -> Conclusion {
+        let has_failed = self.confirmed.iter().any(|check| check.can_fail());
+        let is_unconfirmed = |check: &Check| check.can_fail() && !self.confirmed.contains(check);
+        let is_incomplete = self.errors > 0
+            || self.has_cut_off_sequence
+            || self.tally.sequences == 0
+            || self.tally.failed.keys().any(is_unconfirmed);
+        Conclusion::new(has_failed, is_incomplete)
     }
 
     fn report_error(&mut self, sequence: &Sequence, number: u64, why: &str) {

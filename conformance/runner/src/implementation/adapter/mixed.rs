@@ -87,21 +87,20 @@ pub(crate) fn adapters_with(
     names: &[String],
     own: Option<&Implementation>,
 ) -> Result<Mixed, String> {
-    let known = built_in();
-    let mut adapters = Vec::new();
-    for name in names {
-        let found = match name.as_str() {
-            "adapter" => own,
-            _ => known.iter().find(|implementation| implementation.name == *name),
-        };
-        let implementation = found.ok_or_else(|| match name.as_str() {
-            "adapter" => {
-                "this scenario needs your nodes; name their adapter with --adapter or --impl"
-                    .to_owned()
-            }
-            _ => format!("there is no implementation {name}"),
-        })?;
-        adapters.push((name.clone(), implementation.adapter()?));
+    let start = |name: &String| Ok((name.clone(), find(name, own)?.adapter()?));
+    names.iter().map(start).collect::<Result<_, String>>().map(Mixed::new)
+}
+
+/// Checks the names of [`adapters_with`] without starting an adapter.
+pub(crate) fn check_names(names: &[String], own: Option<&Implementation>) -> Result<(), String> {
+    names.iter().try_for_each(|name| find(name, own).map(drop))
+}
+
+fn find(name: &str, own: Option<&Implementation>) -> Result<Implementation, String> {
+    if name == "adapter" {
+        let advice = "this scenario needs your nodes; name their adapter with --adapter or --impl";
+        return own.cloned().ok_or_else(|| advice.to_owned());
     }
-    Ok(Mixed::new(adapters))
+    let found = built_in().into_iter().find(|implementation| implementation.name == name);
+    found.ok_or_else(|| format!("there is no implementation {name}"))
 }

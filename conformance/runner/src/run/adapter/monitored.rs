@@ -1,11 +1,11 @@
 //! Watches the requests of one test case, so that a fault of the adapter gets the right verdict.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde_json::Value;
 
 use crate::implementation::adapter::TimeLimit;
-use crate::implementation::{Adapter, AdapterError};
+use crate::implementation::{Adapter, AdapterError, CaseLimit};
 use crate::run::outcome::{Omission, Outcome};
 use crate::spec::settings::permitted_refusal;
 use crate::verdict::Verdict;
@@ -15,11 +15,13 @@ pub(super) struct Monitored<'a> {
     pub(super) adapter: &'a mut dyn Adapter,
     /// How the adapter broke down, if it did.
     pub(super) failure: Option<AdapterError>,
+    /// The error with which the limit stopped the case, if it did.
+    pub(super) overrun: Option<AdapterError>,
     began: Instant,
-    /// The time limit of the case. A node could ask for a tick every millisecond.
-    limit: Duration,
-    /// The extra time that the case has asked for.
-    extension: Duration,
+    requests: u64,
+    limit: CaseLimit,
+    /// How many times the limit the case has asked for.
+    factor: u32,
     /// Whether the adapter offers `encode`.
     encodes: bool,
     /// Whether the case has asked for `encode` in vain.
@@ -32,13 +34,15 @@ pub(super) struct Monitored<'a> {
 
 impl<'a> Monitored<'a> {
     /// Starts the clock of a test case. `encodes` says whether the adapter offers `encode`.
-    pub(super) fn new(adapter: &'a mut dyn Adapter, limit: Duration, encodes: bool) -> Self {
+    pub(super) fn new(adapter: &'a mut dyn Adapter, limit: CaseLimit, encodes: bool) -> Self {
         Self {
             adapter,
             failure: None,
+            overrun: None,
             began: Instant::now(),
+            requests: 0,
             limit,
-            extension: Duration::ZERO,
+            factor: 1,
             encodes,
             lacked_encode: false,
             internal_error: None,
@@ -79,9 +83,13 @@ impl<'a> Monitored<'a> {
 
 impl Adapter for Monitored<'_> {
     fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
-        if self.began.elapsed() > self.limit + self.extension && body["op"] != "destroy" {
+        self.requests += 1;
+        let is_over = self.began.elapsed() > self.limit.time * self.factor
+            && self.requests > self.limit.requests * u64::from(self.factor);
+        if is_over && body["op"] != "destroy" {
             let op = body["op"].as_str().unwrap_or_default().to_owned();
-            return Err(AdapterError::OutOfTime { op, limit: self.limit });
+            let overrun = AdapterError::OutOfTime { op, limit: self.limit.time };
+            return Err(self.overrun.insert(overrun).clone());
         }
 
         let is_encode = body["op"] == "encode";
@@ -117,26 +125,44 @@ impl Adapter for Monitored<'_> {
     }
 
     fn set_time_limit(&mut self, limit: TimeLimit) {
-        self.extension = match limit {
-            TimeLimit::Normal => Duration::ZERO,
-            TimeLimit::Extended => self.limit,
+        self.factor = match limit {
+            TimeLimit::Normal => 1,
+            TimeLimit::Extended => 2,
         };
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use serde_json::json;
 
     use super::*;
+    use crate::implementation::Limits;
     use crate::implementation::adapter::fields::FieldWatcher;
     use crate::implementation::adapter::in_process::RustInProcess;
     use crate::implementation::adapter::prefetch::StatePrefetcher;
     use crate::implementation::adapter::recording::RecordingAdapter;
 
     #[test]
+    fn the_default_limit_stops_a_restless_node_but_not_a_slow_one() {
+        let limit = Limits::default().case;
+        let is_allowed = |requests| {
+            let mut node = RustInProcess::default();
+            let began = Instant::now() - 2 * limit.time;
+            let mut monitored =
+                Monitored { began, requests, ..Monitored::new(&mut node, limit, true) };
+            monitored.request(json!({"op": "hello", "adapter": 1})).is_ok()
+        };
+
+        assert!(is_allowed(limit.requests - 1));
+        assert!(!is_allowed(limit.requests));
+    }
+
+    #[test]
     fn a_case_can_extend_its_time_limit_to_twice_the_length() {
-        let limit = Duration::from_secs(20);
+        let limit = CaseLimit::of_time(Duration::from_secs(20));
         let is_allowed = |spent, selected: &[TimeLimit]| {
             let mut node = RustInProcess::default();
             let began = Instant::now() - Duration::from_secs(spent);

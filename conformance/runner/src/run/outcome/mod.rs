@@ -107,6 +107,8 @@ pub enum Omission {
     OutOfTime,
     /// No attempt at the timeline gave a reliable result.
     Unmeasured,
+    /// The timeline's node did not start with settings that it must accept.
+    NoStart,
     /// The node has refused an extreme setting, as it may.
     RefusedSetting,
 }
@@ -115,6 +117,12 @@ impl Omission {
     /// Returns whether another run of the same node could give the case a result.
     pub(crate) fn is_miss(self) -> bool {
         !matches!(self, Self::Unclaimed | Self::RefusedSetting)
+    }
+
+    /// Returns whether the run is incomplete without the case. A timeline cannot be slowed down, so
+    /// a busy machine can keep it from being measured, and no verdict depends on it.
+    pub(super) fn fails_run(self) -> bool {
+        self.is_miss() && self != Self::Unmeasured
     }
 }
 
@@ -200,7 +208,7 @@ impl Outcome {
     }
 
     /// Skips a test case because other cases have failed.
-    pub(super) fn blocked(reason: String) -> Self {
+    pub(crate) fn blocked(reason: String) -> Self {
         Self::omitted(Omission::Blocked, reason)
     }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod counts;
 pub(super) mod coverage;
+pub(super) mod gaps;
 pub(super) mod profiles;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,17 +15,12 @@ use self::counts::StatusCounts;
 use self::coverage::Coverage;
 use self::profiles::{Claim, Conformance, ProfileVerdict};
 use super::known_failures::stale::StaleFailure;
-use super::outcome::Outcome;
 use super::outcome::attempt::Retry;
+use super::outcome::{Omission, Outcome};
 use crate::cases::Needs;
+use crate::exit_status::{Conclusion, FAILED, INCONCLUSIVE, PASSED};
 use crate::implementation::SetupTime;
 use crate::text::counted;
-
-// The exit statuses of a run. Status 2 is for mistakes on the command line.
-const SUCCESS: u8 = 0;
-const FAILED: u8 = 1;
-const INCOMPLETE: u8 = 3;
-const INCONCLUSIVE: u8 = 4;
 
 /// A group of test cases that can be missing from a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,6 +31,8 @@ pub enum Part {
     Udp,
     /// The test cases of particular profiles.
     Profile,
+    /// The test cases or scenarios that the user has named.
+    Selection,
     /// All test cases.
     Everything,
 }
@@ -57,6 +55,7 @@ impl fmt::Display for Part {
             Self::Adapter => "codec and core",
             Self::Udp => "wire",
             Self::Profile => "profile",
+            Self::Selection => "selection",
             Self::Everything => "everything",
         })
     }
@@ -105,8 +104,8 @@ impl NotRun {
     }
 
     /// Records that `left` test cases had not started when the time limit of the run expired.
-    pub fn out_of_time(implementation: &str, what: Part, limit: Duration, left: usize) -> Self {
-        let why = format!("{left} cases did not run within {} s (--run-timeout)", limit.as_secs());
+    pub fn out_of_time(implementation: &str, what: Part, left: usize) -> Self {
+        let why = format!("{left} cases did not run within the time limit; raise --run-timeout");
         Self::failed(implementation, what, why)
     }
 }
@@ -171,13 +170,10 @@ pub struct Results {
     pub took: Duration,
     /// Whether the user's options left out test cases.
     pub is_selection: bool,
-    /// The implementations that the suite can reach only in part: a node that is already running,
-    /// or an adapter without a state machine. Their untested profiles do not fail the run.
-    pub limited: BTreeSet<String>,
     /// Whether a pass after a retry fails the run.
     pub fails_on_retry: bool,
-    /// Whether a test case that could have run, but did not, fails the run.
-    pub is_strict: bool,
+    /// Whether any verdict but `conformant` fails the run.
+    pub requires_conformant: bool,
     /// Whether the run used the JDK that the suite found.
     pub uses_jdk: bool,
 }
@@ -204,50 +200,56 @@ impl Results {
 
     /// Returns whether the run succeeded and every claimed profile is conformant.
     pub fn is_conformant(&self) -> bool {
-        let is_conformant = |profile: &ProfileVerdict| profile.verdict == Conformance::Conformant;
-        self.exit_status() == SUCCESS
-            && !self.profiles.is_empty()
-            && self.profiles.iter().all(is_conformant)
+        self.exit_status() == PASSED && self.has_only_conformant_profiles()
     }
 
-    /// Returns whether the run fails because this profile is claimed but was not tested.
+    fn has_only_conformant_profiles(&self) -> bool {
+        let is_conformant = |profile: &ProfileVerdict| profile.verdict == Conformance::Conformant;
+        !self.profiles.is_empty() && self.profiles.iter().all(is_conformant)
+    }
+
+    /// Returns whether the run fails because this profile lacks checks.
     pub fn misses(&self, profile: &ProfileVerdict) -> bool {
-        profile.verdict == Conformance::NotTested
-            && profile.explicit
-            && !self.is_selection
-            && !self.limited.contains(&profile.implementation)
+        if self.requires_conformant {
+            return profile.verdict != Conformance::Conformant;
+        }
+        let is_wanted = !self.is_selection || profile.lacks_selected_results;
+        profile.verdict == Conformance::NotTested && profile.explicit && is_wanted
     }
 
     /// Returns whether a supported case did not run, or did not play all its sequences. A warning
     /// or a known failure says nothing about the sequences that were left out.
-    ///
-    /// A `busy-node` case that reaches its time limit does not count as unfinished. It only causes
-    /// a warning, even with `--strict`.
     fn has_unfinished_cases(&self) -> bool {
-        self.coverage.iter().any(|coverage| coverage.missed() > 0)
-            || self.outcomes.iter().any(|outcome| outcome.checked.model.shortfall.is_some())
+        let is_unfinished = |outcome: &Outcome| {
+            outcome.omission.is_some_and(Omission::fails_run)
+                || outcome.checked.model.shortfall.is_some()
+        };
+        self.outcomes.iter().any(is_unfinished)
+            || self.coverage.iter().any(|coverage| coverage.not_started > 0)
     }
 
-    /// Returns the exit status of `run` or `interop`, which their help texts describe.
-    pub fn exit_status(&self) -> u8 {
+    /// Returns what the run has found.
+    pub fn conclusion(&self) -> Conclusion {
         let counts = StatusCounts::of(self);
+        let is_flaky =
+            self.fails_on_retry && self.retried().count() + self.unconfirmed().count() > 0;
         let is_incomplete = counts.error > 0
             || self.outcomes.len() == counts.skipped
             || self.not_run.iter().any(|part| !part.asked)
             || self.profiles.iter().any(|profile| self.misses(profile))
-            || (self.is_strict && self.has_unfinished_cases());
-        let is_flaky =
-            self.fails_on_retry && self.retried().count() + self.unconfirmed().count() > 0;
+            || (self.requires_conformant && self.profiles.is_empty())
+            || self.has_unfinished_cases();
 
-        if counts.fail > 0 || !self.stale.is_empty() || is_flaky {
-            FAILED
-        } else if is_incomplete {
-            INCOMPLETE
-        } else if counts.inconclusive > 0 {
-            INCONCLUSIVE
-        } else {
-            SUCCESS
+        Conclusion {
+            has_failed: counts.fail > 0 || !self.stale.is_empty() || is_flaky,
+            is_incomplete,
+            is_inconclusive: counts.inconclusive > 0,
         }
+    }
+
+    /// Returns the exit status of the run.
+    pub fn exit_status(&self) -> u8 {
+        self.conclusion().exit_status()
     }
 
     /// Describes the whole run in a few words.
@@ -260,18 +262,21 @@ impl Results {
         };
 
         match self.exit_status() {
-            SUCCESS if counts.known > 0 => counted(counts.known, "known failure"),
-            SUCCESS if self.is_conformant() => Conformance::Conformant.name().to_owned(),
-            SUCCESS if self.is_selection || self.profiles.is_empty() => {
+            PASSED if counts.known > 0 => counted(counts.known, "known failure"),
+            PASSED if self.is_conformant() => Conformance::Conformant.name().to_owned(),
+            PASSED if self.is_selection || self.profiles.is_empty() => {
                 counted(counts.pass, selected) + " passed"
             }
-            SUCCESS => "partial: nothing failed, but some checks could not run".to_owned(),
+            PASSED => "partial: nothing failed, but some checks could not run".to_owned(),
             FAILED if counts.fail > 0 => counted(counts.fail, unit) + " failed",
             FAILED if !self.stale.is_empty() => "known failures are out of date".to_owned(),
             FAILED if self.retried().count() > 0 => {
                 counted(self.retried().count(), unit) + " passed only after a retry"
             }
             FAILED => counted(self.unconfirmed().count(), unit) + " failed, but not repeatably",
+            _ if self.requires_conformant && !self.has_only_conformant_profiles() => {
+                "not conformant (--require-conformant)".to_owned()
+            }
             INCONCLUSIVE => "inconclusive".to_owned(),
             _ => "not tested completely".to_owned(),
         }

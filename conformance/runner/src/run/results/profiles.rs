@@ -100,6 +100,9 @@ pub struct ProfileVerdict {
     /// The number of test cases that this command, adapter or system could not run.
     #[serde(skip)]
     pub skipped_cases: usize,
+    /// Whether the user has selected test cases of this profile, of which none has a result.
+    #[serde(skip)]
+    pub lacks_selected_results: bool,
 }
 
 /// How far a test case that applies to an implementation got.
@@ -352,8 +355,26 @@ fn assess_profile(
         unchecked: unchecked.iter().map(|requirement| requirement.id.clone()).collect(),
         retried,
         skipped_cases: skipped.count(),
+        lacks_selected_results: lacks_selected_results(profile, applied),
         is_known_failure: verdict == Conformance::Failed && violations.are_known,
     }
+}
+
+/// Considers only the cases whose own requirement belongs to the profile, and for which the
+/// implementation has an adapter or a node command.
+fn lacks_selected_results(profile: &str, applied: &[Applied<'_>]) -> bool {
+    let is_wanted = |applied: &&Applied<'_>| {
+        let own = requirements::find(&applied.case.requirements[0]);
+        applied.is_selected
+            && own.is_some_and(|own| own.profile == profile)
+            && !matches!(applied.completion, Completion::NotOffered(_))
+    };
+    let lacks_result = |applied: &Applied<'_>| {
+        applied.outcome.is_none_or(|outcome| outcome.status() == OutcomeStatus::Skipped)
+    };
+
+    let mut wanted = applied.iter().filter(is_wanted).peekable();
+    wanted.peek().is_some() && wanted.all(lacks_result)
 }
 
 /// What a run has shown about one profile.

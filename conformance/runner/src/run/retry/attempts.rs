@@ -183,7 +183,7 @@ impl Attempts {
 /// Skips a timeline because of its last problem.
 fn unmeasured(last: &RecordedAttempt) -> Outcome {
     let reason = match (&last.outcome.verdict, last.result) {
-        (Verdict::Error(why), _) => why.clone(),
+        (Verdict::Error(why), _) => return Outcome::omitted(Omission::NoStart, why.clone()),
         (_, AttemptResult::Void(Cause::Stall)) => {
             "the timeline could not be measured, because the suite itself stalled".to_owned()
         }

@@ -50,7 +50,7 @@ pub(super) struct UdpSession<'a> {
     implementation: &'a Implementation,
     /// The factor by which the nodes' timers are longer than usual.
     slowdown: u64,
-    deadline: Instant,
+    deadline: Option<Instant>,
     progress: &'a dyn Progress,
     outcomes: Vec<Outcome>,
     /// Why the shared node did not start, if it did not.
@@ -70,7 +70,7 @@ impl<'a> UdpSession<'a> {
     pub(super) fn new(
         implementation: &'a Implementation,
         slowdown: u64,
-        deadline: Instant,
+        deadline: Option<Instant>,
         progress: &'a dyn Progress,
     ) -> Self {
         Self {
@@ -148,7 +148,7 @@ impl<'a> UdpSession<'a> {
         let nodes = nodes.of_profiles(&implementation.profiles);
         let mut nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
         nodes.blockers = Arc::clone(&self.blockers);
-        nodes.retries.deadline = Some(self.deadline);
+        nodes.retries.deadline = self.deadline;
 
         let mut tries = 0;
         loop {
@@ -187,7 +187,7 @@ impl<'a> UdpSession<'a> {
         let mut outcomes = rust_cases.into_inner().unwrap_or_default();
         outcomes.extend(played);
 
-        let has_time = Instant::now() < deadline;
+        let has_time = deadline.is_none_or(|deadline| Instant::now() < deadline);
         if has_time && progress.needs_replay_commands() && implementation.target.is_none() {
             runner.check_replays(cases, &mut outcomes);
         }
@@ -238,24 +238,13 @@ impl<'a> UdpSession<'a> {
 
     /// Returns the reasons why test cases have not run so far.
     pub(super) fn not_run(&self) -> Vec<NotRun> {
-        let Implementation { name, limits, .. } = self.implementation;
+        let name = &self.implementation.name;
         let mut not_run = Vec::from_iter(self.start_error.clone());
 
-        let (missed_timelines, missed_rust_cases): (Vec<&Outcome>, Vec<&Outcome>) = self
-            .outcomes
-            .iter()
-            .filter(|outcome| outcome.omission == Some(Omission::OutOfTime))
-            .partition(|outcome| outcome.level == Level::Timeline);
-        let left = self.missed + missed_rust_cases.len();
+        let is_out_of_time = |outcome: &&Outcome| outcome.omission == Some(Omission::OutOfTime);
+        let left = self.missed + self.outcomes.iter().filter(is_out_of_time).count();
         if left > 0 {
-            not_run.push(NotRun::out_of_time(name, Part::Udp, limits.run, left));
-        }
-        let left = missed_timelines.len();
-        if left > 0 {
-            // A time limit that was enough for the Rust cases must not fail a run.
-            let limit = limits.run.as_secs();
-            let why = format!("{left} timelines did not run within {limit} s (--run-timeout)");
-            not_run.push(NotRun::by_choice(name, Part::Udp, why));
+            not_run.push(NotRun::out_of_time(name, Part::Udp, left));
         }
 
         let blocked = self.outcomes.iter().filter(|outcome| outcome.is_blocked()).count();
@@ -333,7 +322,7 @@ impl Batch<'_> {
         // The cases of the first and the last phase run one at a time.
         let jobs = [1, main_jobs, 1];
 
-        Scheduler { jobs, deadline: Some(deadline), progress }.run(cases, phase, |case| {
+        Scheduler { jobs, deadline, progress }.run(cases, phase, |case| {
             let outcome = match self.session.blocked(Scope::All) {
                 Some(blocked) => run_case(implementation, case, || blocked),
                 None => {

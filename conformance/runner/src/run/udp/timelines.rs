@@ -62,7 +62,7 @@ pub(super) trait TimelineRun: Sync {
 /// The timelines of one implementation.
 pub(super) struct Schedule<'a, S> {
     run: &'a S,
-    deadline: Instant,
+    deadline: Option<Instant>,
     jobs: &'a Permits,
     pace: Mutex<Pace>,
     /// Counts the late attempts of timelines that were late before. Any attempt that is not late
@@ -131,7 +131,7 @@ impl<'a, 'c> Waiting<'a, 'c> {
 }
 
 impl<'a, S: TimelineRun> Schedule<'a, S> {
-    pub(super) fn new(run: &'a S, jobs: &'a Permits, deadline: Instant) -> Self {
+    pub(super) fn new(run: &'a S, jobs: &'a Permits, deadline: Option<Instant>) -> Self {
         let pace = Mutex::new(Pace { pause: Duration::ZERO, seen: wakeups() });
         Self { run, deadline, jobs, pace, late_replays_in_a_row: AtomicUsize::new(0) }
     }
@@ -228,7 +228,8 @@ impl<'a, S: TimelineRun> Schedule<'a, S> {
         if let Some(skipped) = self.run.skip_outcome(case) {
             return Some(skipped);
         }
-        if Instant::now() + case.timeline_duration() < self.deadline {
+        if self.deadline.is_none_or(|deadline| Instant::now() + case.timeline_duration() < deadline)
+        {
             return None;
         }
         let reason = "the timeline did not fit into --run-timeout".to_owned();
@@ -358,7 +359,8 @@ mod tests {
         let timelines = suite.iter().filter(|case| case.timeline().is_some());
         let cases = Vec::from_iter(timelines.take(TIMELINES));
         let run = Late { late, attempts: Mutex::default() };
-        let outcomes = Schedule::new(&run, &Permits::new(1), Instant::now() + time).play(&cases);
+        let outcomes =
+            Schedule::new(&run, &Permits::new(1), Some(Instant::now() + time)).play(&cases);
         (outcomes, run.attempts.into_inner().unwrap())
     }
 

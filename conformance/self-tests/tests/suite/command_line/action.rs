@@ -129,15 +129,17 @@ fn the_action_never_shows_the_summary_of_an_earlier_step() {
 }
 
 #[test]
-fn the_action_passes_on_its_switches_and_warns_about_a_value_that_is_not_boolean() {
+fn the_action_passes_on_its_switches_and_refuses_a_value_that_is_not_boolean() {
     let job = Job::with_suite_script("echo \"$@\" >arguments");
 
-    let inputs = [("wire", NODE[1]), ("strict", "true"), ("fail-on-retry", "true")];
-    assert!(!expect(&mut job.action(&[], &inputs), EXIT_OK).contains("::warning::"));
-    assert!(job.read("arguments").contains(" --strict --fail-on-retry "));
+    for switch in ["require-conformant", "fail-on-retry"] {
+        let inputs = [("wire", NODE[1]), ("strict", "true"), (switch, "true")];
+        expect(&mut job.action(&[], &inputs), EXIT_OK);
+        assert!(job.read("arguments").contains(&format!(" --{switch} ")));
 
-    let log = expect(&mut job.action(&[], &[("wire", NODE[1]), ("strict", "yes")]), EXIT_OK);
-    assert!(log.starts_with("::warning::'strict' is off"));
+        let log = expect(&mut job.action(&[], &[("wire", NODE[1]), (switch, "yes")]), EXIT_USAGE);
+        assert!(log.contains(&format!("write '{switch}: true'")), "{log}");
+    }
 }
 
 #[test]

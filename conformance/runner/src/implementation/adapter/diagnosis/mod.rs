@@ -1,7 +1,7 @@
 //! Looks for the usual mistakes in an adapter, which would otherwise be taken for bugs of its node.
 //!
-//! The diagnosis is only advice. It changes no verdict and no exit status, because it cannot always
-//! tell an adapter from its node, and because an adapter with a mistake can still pass many cases.
+//! A mistake fails `smoke`. In a run, the diagnosis is only advice, because it cannot always tell an
+//! adapter from its node, and because an adapter with a mistake can still pass many cases.
 
 mod conversation;
 mod reporting;

@@ -26,14 +26,9 @@ use crate::oracle::{self, json_equal, sealed};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
-use crate::warnings::warn;
 
 /// The average time for a step of a fast node, so that its timers get their turn.
 const PACE: Duration = Duration::from_millis(12);
-/// A slow node gets this many times as long for all steps, and then misses the remaining ones.
-const TIME_FACTOR: u32 = 2;
-/// The time limit of a case with few steps.
-const MIN_TIME: Duration = Duration::from_secs(8);
 /// How often a datagram is sent before its loss no longer explains a missing effect.
 const COPIES: usize = 4;
 /// A retry slows its steps down like its timers, but by at most this factor.
@@ -200,7 +195,7 @@ impl<'a> BusyNode<'a> {
         })
     }
 
-    /// Takes the steps at a steady pace, until all are done or the time is over.
+    /// Takes the steps at a steady pace, or as fast as a slow node allows.
     fn play(&mut self, steps: u32) -> Result<(), CaseError> {
         let harness = self.run.harness;
         let began = Instant::now();
@@ -210,7 +205,6 @@ impl<'a> BusyNode<'a> {
         } else {
             PACE
         };
-        let limit = MIN_TIME.max(PACE * steps * TIME_FACTOR) * harness.slowdown() as u32;
 
         if self.run.limits.is_none() {
             self.crowd.lose_members(&self.run)?;
@@ -220,15 +214,6 @@ impl<'a> BusyNode<'a> {
         for step in 1..steps {
             harness.ensure_unblocked()?;
             self.check_history()?;
-            if began.elapsed() > limit {
-                warn(
-                    "a `busy-node` case reached its time limit before its last step, because the \
-                     node or the machine is slow; to check the remaining steps, run \
-                     `--case '*/busy-node'` on an idle machine",
-                );
-                break;
-            }
-
             self.take_random_step()?;
             std::thread::sleep((pace * step).saturating_sub(began.elapsed()));
         }
