@@ -20,7 +20,7 @@ use crate::journal;
 use crate::oracle::model::Check;
 use crate::oracle::{Judged, TrafficChecker};
 use crate::spec::requirements::RequirementId;
-use crate::verdict::{CaseError, Gap, LoggedDatagram, Violation};
+use crate::verdict::{CaseError, Difference, Direction, Gap, LoggedDatagram, Topic, Violation};
 
 /// The largest number of datagrams in the evidence of a violation.
 const MAX_EVIDENCE: usize = 6;
@@ -188,7 +188,15 @@ impl<T: Evidence + ?Sized> Evidence for &T {
 /// If the specification has no such requirement; see [`RequirementId::new`].
 pub fn expect<'a>(requirement: &str, expected: impl Into<String>) -> Expectation<'a> {
     let requirement = RequirementId::new(requirement);
-    Expectation { requirement, expected: expected.into(), evidence: Vec::new(), is_observed: true }
+    Expectation {
+        requirement,
+        expected: expected.into(),
+        why: None,
+        difference: None,
+        topic: None,
+        evidence: Vec::new(),
+        is_observed: true,
+    }
 }
 
 /// An assertion that has not been evaluated yet. In its methods, `actual` says what the node did.
@@ -196,6 +204,9 @@ pub fn expect<'a>(requirement: &str, expected: impl Into<String>) -> Expectation
 pub struct Expectation<'a> {
     requirement: RequirementId,
     expected: String,
+    why: Option<String>,
+    difference: Option<Difference>,
+    topic: Option<Topic>,
     evidence: Vec<&'a dyn Evidence>,
     /// See [`Self::observed_if`].
     is_observed: bool,
@@ -206,6 +217,21 @@ impl<'a> Expectation<'a> {
     pub fn showing(mut self, evidence: &'a dyn Evidence) -> Self {
         self.evidence.push(evidence);
         self
+    }
+
+    /// Says how the expectation follows from the inputs and the parameters.
+    pub fn because(self, why: impl Into<String>) -> Self {
+        Self { why: Some(why.into()), ..self }
+    }
+
+    /// Says what the difference is if the assertion is false.
+    pub fn differing(self, difference: Difference) -> Self {
+        Self { difference: Some(difference), ..self }
+    }
+
+    /// Names the peer or key that the assertion is about.
+    pub fn about(self, topic: Topic) -> Self {
+        Self { topic: Some(topic), ..self }
     }
 
     /// Marks an assertion that can hold although the case has not seen what it expects, for example
@@ -252,7 +278,10 @@ impl<'a> Expectation<'a> {
                 evidence.push(datagram);
             }
         }
-        Violation { evidence, ..Violation::new(&self.requirement, self.expected, actual) }.into()
+        let Self { requirement, expected, why, difference, topic, .. } = self;
+        let deciding = evidence.first().filter(|first| first.direction == Direction::Sent).cloned();
+        let plain = Violation::new(&requirement, expected, actual);
+        Violation { why, difference, topic, deciding, evidence, ..plain }.into()
     }
 }
 
@@ -326,7 +355,7 @@ mod tests {
             expect("MGP1-LIV-001", "x").observed_if(false).that(true, "").unwrap();
             expect("MGP1-LIV-001", "y").observed_if(true).that(true, "").unwrap();
         });
-        let sentences = Vec::from_iter(kept.steps().into_iter().map(|step| step.sentence));
+        let sentences = Vec::from_iter(kept.trace().steps.into_iter().map(|step| step.text));
         assert_eq!(sentences, ["expect y"]);
     }
 

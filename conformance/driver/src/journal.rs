@@ -18,11 +18,11 @@ use std::cell::{Cell, RefCell};
 pub use self::inputs::Input;
 pub use self::participants::{Node, Peer};
 pub use self::record::{Journal, WaitingLoop};
-use crate::notation::Step;
+use crate::trace::Trace;
 
 thread_local! {
     /// The steps of the case that runs on this thread, if a report wants them.
-    static WANTED: RefCell<Option<Vec<Step>>> = const { RefCell::new(None) };
+    static WANTED: RefCell<Option<Trace>> = const { RefCell::new(None) };
     /// The journal of the case that runs on this thread.
     static KEPT: RefCell<Option<Journal>> = const { RefCell::new(None) };
     /// Whether this thread is within [`unlisted`].
@@ -76,15 +76,15 @@ pub fn note(sentence: impl FnOnce() -> String) {
 }
 
 /// Runs `case`, and returns its result with the steps that it offered on this thread.
-pub fn collect<T>(case: impl FnOnce() -> T) -> (T, Vec<Step>) {
-    let outer = WANTED.replace(Some(Vec::new()));
+pub fn collect<T>(case: impl FnOnce() -> T) -> (T, Trace) {
+    let outer = WANTED.replace(Some(Trace::default()));
     let result = case();
     (result, WANTED.replace(outer).unwrap_or_default())
 }
 
 /// Offers the whole script of a case that has passed. `render` runs only if the steps are wanted.
 /// A case that is played several times keeps its last script.
-pub fn offer(render: impl FnOnce() -> Vec<Step>) {
+pub fn offer(render: impl FnOnce() -> Trace) {
     let is_wanted = WANTED.with_borrow(Option::is_some);
     if is_wanted {
         WANTED.set(Some(render()));

@@ -17,7 +17,7 @@
 //! | [`virtual_time`] | runs the nodes of an adapter in virtual time |
 #![forbid(unsafe_code)]
 
-use conformance_oracle::{self as oracle, spec};
+use conformance_oracle::{self as oracle, spec, trace};
 
 pub mod adapter;
 pub mod blame;

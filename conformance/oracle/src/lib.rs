@@ -16,6 +16,7 @@ mod application;
 mod broadcast_pacing;
 mod canonical;
 mod datagram;
+mod difference;
 mod duplicates;
 mod extensions;
 mod fields;
@@ -33,6 +34,7 @@ pub mod sealed;
 pub mod source_files;
 pub mod spec;
 pub mod store;
+pub mod trace;
 mod traffic;
 pub mod verdict;
 

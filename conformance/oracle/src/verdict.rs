@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 
+pub use crate::difference::{Difference, Topic};
 use crate::spec::requirements::RequirementId;
+use crate::trace::Trace;
 
 /// The verdict of one case on one implementation.
 #[derive(Debug, Clone, PartialEq)]
@@ -85,10 +87,20 @@ pub struct Violation {
     pub expected: String,
     /// What the implementation did.
     pub actual: String,
+    /// How the expectation follows from the inputs and the parameters, if the check can say. It
+    /// never guesses the bug.
+    pub why: Option<String>,
+    /// The difference between `expected` and `actual`, if the check has it as data.
+    pub difference: Option<Difference>,
+    /// The peer or key that the check is about, if the check names one.
+    pub topic: Option<Topic>,
     /// What the violation rests on.
     pub basis: Basis,
-    /// What led to the violation in a cluster or a generated sequence, one line per step.
-    pub steps: Vec<String>,
+    /// What led to the violation.
+    pub trace: Trace,
+    /// The datagram of the node that the check rejected, or the closest one to a missing datagram.
+    /// The evidence has it too, but can also have datagrams that are only context.
+    pub deciding: Option<LoggedDatagram>,
     /// The datagrams that show the violation, the most telling first. Empty if the case names none.
     pub evidence: Vec<LoggedDatagram>,
     /// Whether the real cause may be a violation of another requirement that the test case relies
@@ -122,7 +134,11 @@ impl Violation {
             expected: expected.into(),
             actual: actual.into(),
             basis: Basis::Observation,
-            steps: Vec::new(),
+            why: None,
+            difference: None,
+            topic: None,
+            trace: Trace::default(),
+            deciding: None,
             evidence: Vec::new(),
             may_be_symptom: false,
             is_about_default: false,

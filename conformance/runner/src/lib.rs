@@ -74,7 +74,7 @@ pub mod checks {
 }
 
 pub use conformance_driver::{journal, notation, verdict, virtual_time};
-pub use conformance_oracle as oracle;
+pub use conformance_oracle::{self as oracle, trace};
 
 /// Locks, also after another thread has panicked with the lock.
 fn lock<T: ?Sized>(shared: &Mutex<T>) -> MutexGuard<'_, T> {

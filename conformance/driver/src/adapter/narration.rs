@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::journal::{self, Input, Journal, wording};
 use crate::notation::values;
 use crate::oracle::{self, sealed};
+use crate::trace::Step;
 
 /// The fields of `config` that say who a node is.
 const IDENTITY: [&str; 3] = ["nodeId", "host", "port"];
@@ -75,7 +76,7 @@ impl Narrator {
         self.journal.begin_anew(Some(wall.saturating_sub(mono)));
         self.journal.set_time(mono);
         self.journal.note_setting(settings(config));
-        self.journal.note("the node starts, and gets a tick whenever a timer is due".to_owned());
+        self.journal.note_usual("the node starts, and gets a tick whenever a timer is due");
     }
 
     /// Notes a pause or a clock step, which show only in the clocks of the next request.
@@ -141,14 +142,17 @@ fn bytes_of(body: &Value) -> Vec<u8> {
     hex::decode(body["datagram"].as_str().unwrap_or_default()).unwrap_or_default()
 }
 
-fn settings(config: &Value) -> String {
+fn settings(config: &Value) -> Step {
     let [id, host, port] = IDENTITY.map(|name| &config[name]);
     let host = host.as_str().unwrap_or_default();
     let fields = config.as_object().into_iter().flatten();
     let others = fields.filter(|(name, _)| !IDENTITY.contains(&name.as_str()));
     let others =
         String::from_iter(others.map(|(name, value)| wording::setting(name, value) + ", "));
-    format!("the node {id} on {host}, port {port}, has {others}and otherwise default settings")
+
+    let node = format!("the node {id} on {host}, port {port}");
+    Step::setup(format!("{node}, has {others}and otherwise default settings"))
+        .in_brief(format!("{node}, {others}").trim_end_matches(", "))
 }
 
 fn codec_request(body: &Value) -> String {
@@ -185,7 +189,7 @@ mod tests {
             let next_round = request["now"]["mono"].as_u64().unwrap_or_default() + 1_000;
             narrator.note_response(&json!({"wake": next_round}));
         }
-        journal.steps().into_iter().map(|step| step.sentence).collect()
+        journal.trace().steps.into_iter().map(|step| step.text).collect()
     }
 
     #[test]

@@ -11,6 +11,7 @@ use super::seal::Seal;
 use crate::notation::values;
 use crate::oracle::frame::{self, Frame};
 use crate::oracle::sealed;
+use crate::trace::{Step, StepKind};
 
 /// The characters of `data` beyond which its entries get lines of their own. A report cuts a line
 /// at about this length.
@@ -41,6 +42,7 @@ pub(super) struct Senders<'a> {
     /// The senders whose address the reader has seen, with their names.
     known: BTreeSet<(SocketAddr, String)>,
     has_omitted_envelope: bool,
+    has_shown_updated: bool,
     /// The lines that continue the last sentence.
     details: Vec<String>,
 }
@@ -59,6 +61,7 @@ impl<'a> Senders<'a> {
             tolerance,
             known,
             has_omitted_envelope: false,
+            has_shown_updated: false,
             details: Vec::new(),
         }
     }
@@ -78,13 +81,22 @@ impl<'a> Senders<'a> {
         })
     }
 
-    pub(super) fn sentence(&mut self, input: &Input) -> String {
+    /// Returns whether a step so far has shown an `updated` that is not its sender's usual one.
+    pub(super) fn has_shown_updated(&self) -> bool {
+        self.has_shown_updated
+    }
+
+    pub(super) fn step(&mut self, input: &Input) -> Step {
+        let step = |message_type, text| {
+            Step::new(StepKind::Input { from: Some(input.from), message_type }, text)
+        };
         let peer = self.participants.peer_at(input.from);
         let to = input.to.as_ref().map(|node| format!(" to {node}")).unwrap_or_default();
         let Some((frame, mut message)) = plain_message(&input.bytes) else {
             let sender =
                 peer.map_or(input.from.to_string(), |(name, _)| self.name(input.from, name));
-            return format!("{sender} sends{to} {}", values::datagram(&input.bytes, None, None));
+            let datagram = values::datagram(&input.bytes, None, None);
+            return step(None, format!("{sender} sends{to} {datagram}"));
         };
 
         let claimed_id = message.get("senderId").and_then(Value::as_str).unwrap_or_default();
@@ -100,6 +112,8 @@ impl<'a> Senders<'a> {
             "timestamp" => !value.as_u64().is_some_and(is_now),
             name => usual.get(name) != Some(value),
         });
+
+        self.has_shown_updated |= message.contains_key("updated");
 
         let mut remarks = Vec::new();
         if !message.is_empty() {
@@ -122,7 +136,7 @@ impl<'a> Senders<'a> {
         for detail in &mut self.details {
             *detail = format!("  in a {kind} of {sender}: {detail}");
         }
-        format!("{sender} sends{to} {kind} {data}{}", remarks.concat())
+        step(Some(kind.to_owned()), format!("{sender} sends{to} {kind} {data}{}", remarks.concat()))
     }
 
     /// Returns the lines that continue the last sentence.
@@ -203,7 +217,7 @@ mod tests {
         let mut participants = Participants::default();
         participants.add_peer(Peer { id: "a".to_owned(), address, updated: 1, node: address });
         let input = Input { from: address, to: None, wall: 7, bytes: text.into() };
-        Senders::new(&participants, None, 0).sentence(&input)
+        Senders::new(&participants, None, 0).step(&input).text
     }
 
     fn ping() -> Value {

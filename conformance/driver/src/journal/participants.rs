@@ -2,7 +2,8 @@
 
 use std::net::SocketAddr;
 
-use crate::verdict::Violation;
+use crate::trace::Step;
+use crate::verdict::{Topic, Violation};
 
 /// The most peers that the introduction names. A failure is usually about the last ones.
 const MAX_PEERS: usize = 8;
@@ -25,10 +26,14 @@ pub struct Node {
     pub address: SocketAddr,
     /// Completes the sentence "The node …" for the time at which the case got it.
     pub state: &'static str,
+    /// Whether the node has only just started, which needs no mention in a short report.
+    pub is_fresh: bool,
     /// Its settings, apart from its timeouts and intervals.
     pub settings: String,
     /// Its timeouts and intervals.
     pub timing: String,
+    /// What a short report says about its settings, timeouts and intervals.
+    pub brief: String,
 }
 
 #[derive(Default)]
@@ -64,13 +69,19 @@ impl Participants {
         self.peers.iter().rfind(|(_, peer)| peer.address == address)
     }
 
-    /// Returns the peer whose address a violation names, or else that of its most telling datagram.
+    /// Returns the peer that a violation is about, or else that of its most telling datagram.
     pub(super) fn peer_of(&self, violation: &Violation) -> Option<&(String, Peer)> {
-        let named = self.peers.iter().rfind(|(_, peer)| {
-            let address = peer.address.to_string();
-            violation.expected.contains(&address) || violation.actual.contains(&address)
-        });
-        named.or_else(|| self.peer_at(violation.evidence.first()?.peer?))
+        match violation.topic {
+            Some(Topic::Peer(address)) => self.peer_at(address),
+            _ => self.peer_at(violation.evidence.first()?.peer?),
+        }
+    }
+
+    /// Returns the names of the peers that have an address to themselves.
+    pub(super) fn names(&self) -> impl Iterator<Item = (SocketAddr, String)> {
+        let users = |address| self.peers.iter().filter(move |(_, peer)| peer.address == address);
+        let sole = self.peers.iter().filter(move |(_, peer)| users(peer.address).count() == 1);
+        sole.map(|(name, peer)| (peer.address, name.clone()))
     }
 
     /// Returns the peers that the introduction names.
@@ -89,27 +100,31 @@ impl Participants {
     }
 
     /// Returns the step in which the case gets a node, unless that node does not matter.
-    pub(super) fn start_of(&self, index: usize) -> Option<String> {
+    pub(super) fn start_of(&self, index: usize) -> Option<Step> {
         let relevant = self.relevant_nodes();
         let later = relevant.len() - 1 - relevant.iter().position(|other| *other == index)?;
-        let Node { address, state, settings, .. } = &self.nodes[index];
+        let Node { address, state, settings, is_fresh, .. } = &self.nodes[index];
         Some(match (relevant.len(), later) {
-            (1, _) => format!("the node {state}"),
-            (_, ..MAX_NODES) => format!("the node at {address} {state}"),
-            _ => format!("the node at {address} {state}; it has {settings}"),
+            (1, _) if *is_fresh => Step::action(format!("the node {state}")).usual(),
+            (1, _) => Step::action(format!("the node {state}")),
+            (_, ..MAX_NODES) => Step::action(format!("the node at {address} {state}")),
+            _ => Step::action(format!("the node at {address} {state}; it has {settings}")),
         })
     }
 
-    pub(super) fn introduction(&self) -> Vec<String> {
+    /// Returns the steps of the setup. `is_updated_needed` says that a short report must have each
+    /// peer's `updated`, because a step refers to it.
+    pub(super) fn introduction(&self, is_updated_needed: bool) -> Vec<Step> {
         let relevant = self.relevant_nodes();
-        let mut sentences = Vec::new();
+        let mut steps = Vec::new();
         for index in &relevant[relevant.len().saturating_sub(MAX_NODES)..] {
-            let Node { address, settings, timing, .. } = &self.nodes[*index];
-            sentences.push(format!("the node at {address} has {settings}"));
-            sentences.push(format!("it has {timing}"));
+            let Node { address, settings, timing, brief, .. } = &self.nodes[*index];
+            let node = Step::setup(format!("the node at {address} has {settings}"));
+            steps.push(node.in_brief(format!("the node at {address} has {brief}")));
+            steps.push(Step::setup(format!("it has {timing}")).usual());
         }
         if self.peers.is_empty() {
-            return sentences;
+            return steps;
         }
 
         let introduce = |(name, Peer { id, address, updated, node }): &(String, Peer)| {
@@ -118,20 +133,24 @@ impl Participants {
                 if relevant.len() > 1 { format!(", of the node at {node}") } else { String::new() };
             format!("{name} at {address} ({id}updated {updated}{node})")
         };
+        // A short report lists the names by itself.
+        let are_names_enough = !is_updated_needed
+            && relevant.len() <= 1
+            && self.peers.iter().all(|(name, peer)| *name == peer.id)
+            && self.names().count() == self.peers.len();
         for (line, peers) in self.introduced_peers().chunks(PEERS_PER_LINE).enumerate() {
             let names = Vec::from_iter(peers.iter().map(introduce)).join(", ");
-            sentences.push(match (line, self.peers.len()) {
+            let step = Step::setup(match (line, self.peers.len()) {
                 (0, ..=MAX_PEERS) => format!("peers: {names}"),
                 (0, count) => format!("the last {MAX_PEERS} of {count} peers: {names}"),
                 _ => format!("  and {names}"),
             });
+            steps.push(if are_names_enough { step.usual() } else { step });
         }
-        sentences.push(
-            "until a step changes that, a peer answers each probe with a PONG (empty metadata, and \
-             empty heartbeats for a GOSSIP), and ignores SYNC requests"
-                .to_owned(),
-        );
-        sentences
+        let conduct = "until a step changes that, a peer answers each probe with a PONG (empty \
+            metadata, and empty heartbeats for a GOSSIP), and ignores SYNC requests";
+        steps.push(Step::setup(conduct).usual());
+        steps
     }
 }
 
@@ -148,8 +167,14 @@ mod tests {
         let mut participants = Participants::default();
         for port in [1, 2] {
             let settings = format!("settings {port}");
-            let timing = String::new();
-            participants.add_node(Node { address: address(port), state: "runs", settings, timing });
+            participants.add_node(Node {
+                address: address(port),
+                state: "runs",
+                is_fresh: false,
+                settings,
+                timing: String::new(),
+                brief: String::new(),
+            });
         }
         for port in [3, 4] {
             let id = "a".to_owned();
@@ -161,9 +186,9 @@ mod tests {
             });
         }
 
-        let introduction = participants.introduction();
+        let introduction = participants.introduction(false);
         assert_eq!(participants.start_of(0), None);
-        assert_eq!(introduction[0], "the node at 127.0.0.1:2 has settings 2");
-        assert!(introduction[2].ends_with(", a#2 at 127.0.0.1:4 (initial id a, updated 7)"));
+        assert_eq!(introduction[0].text, "the node at 127.0.0.1:2 has settings 2");
+        assert!(introduction[2].text.ends_with(", a#2 at 127.0.0.1:4 (initial id a, updated 7)"));
     }
 }

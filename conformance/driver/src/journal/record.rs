@@ -6,15 +6,16 @@ mod narration;
 mod tests;
 
 use std::collections::VecDeque;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use super::IS_UNLISTED;
 use super::inputs::Input;
 use super::participants::{Node, Participants, Peer};
-use crate::notation::{self, Mark, Step};
 use crate::spec::message::wall_ms;
 use crate::spec::requirements::RequirementId;
+use crate::trace::{Step, Trace};
 use crate::verdict::Violation;
 
 /// The actions that are kept from the beginning of a case, where its situation is set up.
@@ -49,6 +50,8 @@ enum Clock {
 
 enum Event {
     Action(String),
+    /// An action that happens in most cases.
+    Usual(&'static str),
     /// An action whose words cost more than its data.
     Deferred(Box<dyn Fn() -> String + Send>),
     /// A request that changes nothing, with how often it was made, and when for the last time.
@@ -102,7 +105,9 @@ struct Entry {
 struct Run {
     /// The wall clock at 0 ms, for which the steps say `T`.
     epoch: Option<u64>,
-    settings: Vec<String>,
+    settings: Vec<Step>,
+    /// The names of addresses that are not among the participants.
+    names: Vec<(SocketAddr, String)>,
     participants: Participants,
     first: Vec<Entry>,
     omitted: usize,
@@ -187,9 +192,14 @@ impl Journal {
         }
     }
 
-    /// Adds a sentence that is true from the start. A shortened script keeps it.
-    pub fn note_setting(&self, sentence: String) {
-        self.change(|record| record.run.settings.push(sentence));
+    /// Adds a step of the setup.
+    pub fn note_setting(&self, step: Step) {
+        self.change(|record| record.run.settings.push(step));
+    }
+
+    /// Adds the names by which other steps call these addresses.
+    pub fn note_names(&self, names: Vec<(SocketAddr, String)>) {
+        self.change(|record| record.run.names.extend(names));
     }
 
     /// Introduces a peer, and returns its name in the steps.
@@ -208,6 +218,11 @@ impl Journal {
     /// Adds an action.
     pub fn note(&self, sentence: String) {
         self.change(|record| record.push(Event::Action(sentence)));
+    }
+
+    /// Adds an action that happens in most cases, so a short report leaves it out.
+    pub fn note_usual(&self, sentence: &'static str) {
+        self.change(|record| record.push(Event::Usual(sentence)));
     }
 
     /// Adds an action that is put into words only if a report shows it.
@@ -336,20 +351,16 @@ impl Journal {
     }
 
     /// Puts the steps into words.
-    pub fn steps(&self) -> Vec<Step> {
-        self.lock().steps(None)
+    pub fn trace(&self) -> Trace {
+        self.lock().trace(None)
     }
 
-    /// Gives a violation the steps that led to it, unless it has a whole script. Any other steps
-    /// that it has become notes.
+    /// Gives a violation the steps that led to it, unless its trace is complete. Its notes become
+    /// remarks before the failure.
     pub fn explain(&self, violation: &mut Violation) {
-        let failed = notation::line(Mark::Failed, "", "");
-        if violation.steps.iter().any(|line| line.starts_with(failed.trim_end())) {
-            return;
+        if violation.trace.failure().is_none() {
+            violation.trace = self.lock().trace_to(violation);
         }
-
-        let steps = self.lock().steps_to(violation);
-        violation.steps = notation::lines(&steps);
     }
 }
 

@@ -32,7 +32,7 @@ pub fn run_script(
             Ok(())
         }
         Err(CaseError::Violated(mut violation)) => {
-            violation.steps = narrator.failure(&playback, &violation);
+            violation.trace = narrator.failure(&playback, &violation);
             Err(CaseError::Violated(violation))
         }
         Err(error) => Err(error),

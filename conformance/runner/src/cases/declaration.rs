@@ -5,6 +5,7 @@ use std::panic::Location;
 use super::{Case, Description, Level, Needs, Procedure};
 use crate::checks::has_checked;
 use crate::implementation::Adapter;
+use crate::trace::Trace;
 use crate::udp::UdpHarness;
 use crate::udp::blockers::Scope;
 use crate::verdict::{CaseError, verdict_of};
@@ -64,7 +65,7 @@ impl Declaration {
     pub fn with_script(
         self,
         source: String,
-        render: impl Fn() -> Vec<String> + Send + Sync + 'static,
+        render: impl Fn() -> Trace + Send + Sync + 'static,
     ) -> Self {
         Self { description: Description::Script(Box::new(render)), source, ..self }
     }

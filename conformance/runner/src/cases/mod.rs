@@ -46,6 +46,7 @@ use crate::implementation::Adapter;
 pub use crate::implementation::Needs;
 use crate::spec::fixtures::Vector;
 use crate::spec::requirements::reason_not_to_judge;
+use crate::trace::Trace;
 use crate::udp::UdpHarness;
 use crate::udp::timeline::Script;
 use crate::verdict::{CaseError, Verdict};
@@ -96,7 +97,7 @@ pub enum Description {
     /// A few sentences about a case that is written in Rust.
     Prose(String),
     /// Renders the lines of a vector or timeline.
-    Script(Box<dyn Fn() -> Vec<String> + Send + Sync>),
+    Script(Box<dyn Fn() -> Trace + Send + Sync>),
 }
 
 /// Asks an adapter.

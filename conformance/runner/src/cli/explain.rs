@@ -5,6 +5,7 @@ use super::test_options::TestOptions;
 use crate::cases::{self, Case, Description, Needs};
 use crate::exit_status::Conclusion;
 use crate::implementation::NodeSettings;
+use crate::notation;
 use crate::report::about::suite_and_specification;
 use crate::report::console::{self, Focus, Layout};
 use crate::report::{Screen, printable};
@@ -144,7 +145,9 @@ fn print_case(case: &Case) {
             print(&screen.fill("  ", &usual_setup_over_udp()));
         }
         Description::Prose(text) => print(&screen.fill("  ", text)),
-        Description::Script(render) => print(&printable(&(render().join("\n") + "\n"))),
+        Description::Script(render) => {
+            print(&printable(&(notation::lines(&render()).join("\n") + "\n")))
+        }
         Description::None => {}
     }
 }

@@ -17,6 +17,7 @@ use crate::implementation::build::checkout;
 use crate::implementation::command::{CommandLine, quote};
 use crate::implementation::{Adapter, Transport, names};
 use crate::lock;
+use crate::notation;
 use crate::report::printable;
 use crate::search::{FailingSchedule, Search, SearchProgress, SearchResult};
 
@@ -149,7 +150,7 @@ pub(super) fn main(options: &SearchOptions) -> Result<Conclusion, String> {
     print(&format!(
         "\n{}{}\n",
         describe(&found.violation),
-        printable(&found.violation.steps.join("\n"))
+        printable(&notation::lines(&found.violation.trace).join("\n"))
     ));
 
     let file = options.output.join(format!("found-{}-{}.toml", options.seed, found.number));

@@ -13,7 +13,9 @@ use super::{give_up, print, times};
 use crate::cluster::{Datagrams, Scenario, ScenarioEvent, Write};
 use crate::exit_status::Conclusion;
 use crate::implementation::command::CommandLine;
+use crate::notation;
 use crate::report::printable;
+use crate::trace::Trace;
 use crate::verdict::{CaseError, Violation};
 
 #[derive(Debug, Subcommand)]
@@ -131,18 +133,18 @@ pub(super) fn main(simulate: &Simulate) -> Result<Conclusion, String> {
         Err(why) => return Ok(give_up(&why)),
     };
     let began = Instant::now();
-    let mut steps = Vec::new();
+    let mut steps = Trace::default();
     let result =
         scenario.run_with(&mut adapter, Datagrams::Checked, has_steps.then_some(&mut steps));
     if !steps.is_empty() {
-        print(&printable(&format!("{}\n", steps.join("\n"))));
+        print(&printable(&format!("{}\n", notation::lines(&steps).join("\n"))));
     }
 
     match result {
         Ok(result) => {
             print(&printable(&result.to_string()));
             if !has_steps && let Some(violation) = result.violation() {
-                let steps = printable(&violation.steps.join("\n"));
+                let steps = printable(&notation::lines(&violation.trace).join("\n"));
                 print(&format!("\nSteps before the first violation:\n{steps}\n"));
             }
             note(&format!("took {:.1} s", began.elapsed().as_secs_f64()));

@@ -91,7 +91,7 @@ impl Cluster<'_> {
         };
         let id = &self.nodes[node].id;
         let state = self.nodes[node].members.get(&peer).map_or("no member", String::as_str);
-        violation.steps.extend([
+        violation.trace.notes.extend([
             format!("the datagrams are those of {} with {other}", self.introduce(node)),
             format!("by the earlier events of {id}, {peer} is {state}"),
         ]);

@@ -10,7 +10,7 @@ use simulation::time::Micros;
 
 use super::{Cluster, EPOCH, Report, SEEDS};
 use crate::journal::{self, Input, wording};
-use crate::notation::{self, Mark, Step};
+use crate::trace::{Mark, Step, Trace};
 
 /// The explanation of a failure shows at most this many actions, unless a journal has them.
 const LAST_ACTIONS: usize = 20;
@@ -43,7 +43,7 @@ struct ReportGroup {
 }
 
 fn step(at: Micros, sentence: String) -> Step {
-    Step { mark: Mark::None, at_ms: Some(at.as_millis()), sentence }
+    Step::action(sentence).at_ms(at.as_millis())
 }
 
 impl RecordedAction {
@@ -72,7 +72,7 @@ impl Cluster<'_> {
     pub(super) fn log_setup(&self) {
         journal::with(|journal| {
             journal.begin_anew(Some(EPOCH));
-            self.setup_sentences().into_iter().for_each(|text| journal.note_setting(text));
+            self.setup_steps().into_iter().for_each(|step| journal.note_setting(step));
         });
     }
 
@@ -129,24 +129,19 @@ impl Cluster<'_> {
         }
     }
 
-    /// Every action and every report so far, one line each.
-    pub fn steps(&self) -> Vec<String> {
+    /// Every action and every report so far.
+    pub fn steps(&self) -> Trace {
         let reports = self.reports.iter().filter_map(|report| self.group_of(report));
         let actions = self.actions.iter().map(RecordedAction::to_step);
-        self.lines(actions.chain(reports.map(|group| group.to_step())), None)
+        self.trace(actions.chain(reports.map(|group| group.to_step())), None)
     }
 
     /// Returns the steps up to the failure of an expectation. Reports about entries appear only for
     /// `key`. If a journal is kept, the journal gets the reports instead, and the result is empty.
-    pub(super) fn steps_before(
-        &self,
-        at: Micros,
-        key: Option<&str>,
-        expected: &str,
-    ) -> Vec<String> {
+    pub(super) fn steps_before(&self, at: Micros, key: Option<&str>, expected: &str) -> Trace {
         let reports = self.last_reports(at, key);
         if journal::with(|journal| journal.conclude(at.as_millis(), reports.clone())).is_some() {
-            return Vec::new();
+            return Trace::default();
         }
 
         let actions = Vec::from_iter(self.actions.iter().filter(|action| action.at <= at));
@@ -157,21 +152,19 @@ impl Cluster<'_> {
 
         let steps =
             gap.into_iter().chain(last.iter().map(|action| action.to_step())).chain(reports);
-        let failure = Step { mark: Mark::Failed, ..step(at, format!("expect {expected}")) };
-        self.lines(steps, Some(failure))
+        let failure = Step::check(Mark::Failed, format!("expect {expected}")).at_ms(at.as_millis());
+        self.trace(steps, Some(failure))
     }
 
-    fn lines(&self, steps: impl Iterator<Item = Step>, failure: Option<Step>) -> Vec<String> {
-        let untimed = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
-        let mut steps =
-            Vec::from_iter(self.setup_sentences().into_iter().map(untimed).chain(steps));
-        steps.sort_by_key(|step| step.at_ms);
+    fn trace(&self, steps: impl Iterator<Item = Step>, failure: Option<Step>) -> Trace {
+        let mut steps = Vec::from_iter(self.setup_steps().into_iter().chain(steps));
+        steps.sort_by_key(Step::ms);
         steps.extend(failure);
-        notation::lines(&steps)
+        Trace::of(steps)
     }
 
     /// Describes the nodes and the network.
-    fn setup_sentences(&self) -> Vec<String> {
+    fn setup_steps(&self) -> Vec<Step> {
         let setup = &self.setup;
         let names = Vec::from_iter(self.nodes.iter().take(setup.nodes).map(|node| node.id.clone()));
         let seeds = wording::list(&names[..SEEDS.min(names.len())]);
@@ -193,14 +186,15 @@ impl Cluster<'_> {
         let link = setup.link;
         // Rounding turns 6.999999 into 7.
         let percent = |share: f64| (share * 1e5).round() / 1e3;
-        let mut sentences = self.first_starts(&names);
-        sentences.extend([
-            format!(
+        let mut steps = Vec::from_iter(self.first_starts(&names).into_iter().map(Step::setup));
+        steps.extend([
+            Step::setup(format!(
                 "each node, including any that starts later, has {seeds} as its seeds, apart from \
                  itself; no entry exists until a step writes one"
-            ),
-            format!("each node has {settings}"),
-            format!(
+            ))
+            .in_brief(format!("the seeds are {seeds}")),
+            Step::setup(format!("each node has {settings}")),
+            Step::setup(format!(
                 "the network draws from the random seed {}: its latency is log-normal with the \
                  median {} and sigma {}, it loses {} % and duplicates {} % of the datagrams, and \
                  it {} their order",
@@ -210,9 +204,9 @@ impl Cluster<'_> {
                 percent(link.loss.as_f64()),
                 percent(link.duplicate.as_f64()),
                 if setup.in_order { "keeps" } else { "can change" },
-            ),
+            )),
         ]);
-        sentences
+        steps
     }
 
     /// Says when and where the first nodes start, which have these names.
@@ -259,7 +253,7 @@ impl Cluster<'_> {
         let (omitted, last) = groups.split_at(groups.len().saturating_sub(LAST_REPORTS));
         let mut steps = Vec::from_iter(last.iter().map(ReportGroup::to_step));
         if let (Some(first), [_, ..]) = (steps.first_mut(), omitted) {
-            first.sentence += " (earlier reports are not shown)";
+            first.text += " (earlier reports are not shown)";
         }
         steps
     }

@@ -1,7 +1,7 @@
 //! The layout that all problems share in text reports.
 
 use super::Screen;
-use crate::notation::{self, Mark};
+use crate::notation::SENTENCE_COLUMN;
 
 /// Returns a heading, followed by an indented paragraph for each label and its text.
 pub(super) fn block(screen: Screen, heading: &str, facts: &[(&str, String)]) -> String {
@@ -11,14 +11,9 @@ pub(super) fn block(screen: Screen, heading: &str, facts: &[(&str, String)]) -> 
         let screen = if ["replay", "capture"].contains(label) { Screen::default() } else { screen };
         let head = format!("  {label:<10}");
         text += &match *label {
-            "steps" => screen.fill_columns(&head, content, sentence_column()),
+            "steps" => screen.fill_columns(&head, content, SENTENCE_COLUMN),
             _ => screen.fill(&head, content),
         };
     }
     text
-}
-
-/// Returns the column at which the sentence of a step begins.
-fn sentence_column() -> usize {
-    notation::line(Mark::None, "", "").len()
 }

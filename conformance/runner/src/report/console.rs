@@ -13,7 +13,7 @@ use super::crash::{self, Crash};
 use super::description::{describe, describe_on, heading};
 use super::facts::{self, Depth, Fact, clip};
 use super::standing::{ProfileRow, Standing, further_not_run};
-use super::{Screen, adapter, common_causes, datagram, in_order, matrix, printable, shorten};
+use super::{Screen, adapter, common_causes, in_order, matrix, printable, shorten, trace};
 use crate::run::{
     Conformance, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, Retry, StatusCounts,
 };
@@ -156,7 +156,7 @@ impl Layout {
             outcome.script.is_some() && outcome.status() == OutcomeStatus::Pass
         };
         let describe = |outcome: &Outcome| {
-            let lines = outcome.script_lines(datagram::without_time).join("\n");
+            let lines = trace::lines_of_pass(outcome).join("\n");
             let facts = [("steps", clip(&lines, usize::MAX, MAX_STEP))];
             block(self.screen, &heading(outcome), if lines.is_empty() { &[] } else { &facts })
         };

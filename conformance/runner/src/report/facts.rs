@@ -1,7 +1,7 @@
 //! What a report says about one outcome, as labeled texts. The terminal, Markdown, JUnit, HTML and
 //! bundles all show these facts, and differ only in their [`Depth`].
 
-use super::{adapter, datagram, shorten};
+use super::{adapter, datagram, shorten, trace};
 use crate::cases::Needs;
 use crate::implementation::cargo;
 use crate::implementation::command::excerpt::Excerpt;
@@ -10,6 +10,7 @@ use crate::interop::ClusterEvidence;
 use crate::notation;
 use crate::run::{Coverage, Outcome};
 use crate::text::counted;
+use crate::trace::Trace;
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
 /// A label and its text, which can have several lines.
@@ -165,7 +166,7 @@ fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
 
 fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<Fact> {
     let transcript = until_crash(outcome, depth);
-    let Violation { requirement, expected, actual, steps, evidence, .. } = violation;
+    let Violation { requirement, expected, actual, trace: steps, evidence, .. } = violation;
     let datagrams = match &evidence[..] {
         // In a cluster, the last datagrams are usually idle heartbeats, and the steps explain more.
         [] if !steps.is_empty() && outcome.needs == Needs::Cluster => &[],
@@ -188,13 +189,13 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
         ("actual", actual.clone()),
         ("purpose", purpose(violation, outcome, depth).unwrap_or_default()),
         ("about", about.unwrap_or_default()),
-        ("steps", shown_steps(steps, outcome, depth)),
+        ("steps", shown_steps(violation, outcome, depth)),
         ("datagrams", lines_of(datagrams, depth)),
     ]
 }
 
 /// Returns whether the evidence is only what a vector has given to the codec.
-fn repeats_steps(evidence: &[LoggedDatagram], steps: &[String], outcome: &Outcome) -> bool {
+fn repeats_steps(evidence: &[LoggedDatagram], steps: &Trace, outcome: &Outcome) -> bool {
     outcome.needs == Needs::Codec
         && !steps.is_empty()
         && !evidence.is_empty()
@@ -215,7 +216,7 @@ fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<Str
     })
 }
 
-fn shown_steps(steps: &[String], outcome: &Outcome, depth: Depth) -> String {
+fn shown_steps(violation: &Violation, outcome: &Outcome, depth: Depth) -> String {
     match depth {
         Depth::Brief => String::new(),
         Depth::Normal => {
@@ -223,9 +224,9 @@ fn shown_steps(steps: &[String], outcome: &Outcome, depth: Depth) -> String {
                 Some(_) => format!("`explain {} --no-run` shows", outcome.case),
                 None => "--bundle DIR saves".to_owned(),
             };
-            notation::shorten(steps, &whole).join("\n")
+            trace::shortened(&violation.trace, violation.topic.as_ref(), &whole).join("\n")
         }
-        Depth::Full => steps.join("\n"),
+        Depth::Full => notation::lines(&violation.trace).join("\n"),
     }
 }
 
@@ -237,7 +238,7 @@ fn of_model(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         let status = alone.status().name().to_uppercase();
         let summary = format!("{status} {}: {}", finding.check, alone.summary());
         // The last step says how to replay the sequence.
-        let steps = notation::shorten(&finding.violation.steps, "--json FILE has");
+        let steps = trace::shortened(&finding.violation.trace, None, "--json FILE has");
         let steps = last(&steps, depth.pick([0, 1, usize::MAX]));
         facts.push(("also", steps.iter().fold(summary, |text, step| text + "\n" + step)));
     }
@@ -411,8 +412,8 @@ mod tests {
 
     #[test]
     fn a_later_failure_has_no_steps_and_no_text_about_its_rust_case() {
-        let steps = vec!["a step".to_owned()];
-        let violation = Violation { steps, ..Violation::new("MGP1-JSN-004", "x", "y") };
+        let trace = Trace::of(vec![crate::trace::Step::action("a step")]);
+        let violation = Violation { trace, ..Violation::new("MGP1-JSN-004", "x", "y") };
         let facts = of(&failure("MGP1-JSN-004/datagrams", violation), 1, Depth::Brief);
         let labels = Vec::from_iter(facts.into_iter().map(|(label, _)| label));
         assert_eq!(labels, ["rule", "expected", "actual"]);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::about::About;
+use super::trace::lines_of_pass;
 use super::{adapter, common_causes, console, datagram, facts};
 use crate::cases::Case;
 use crate::run::details::Details;
@@ -189,7 +190,7 @@ fn describe(outcome: &Outcome, fault: Option<&str>, replay: &dyn Fn(&Outcome) ->
     if let Some(description) = &outcome.description {
         value["description"] = json!(description);
     }
-    let script = outcome.script_lines(datagram::without_time);
+    let script = lines_of_pass(outcome);
     if !script.is_empty() {
         value["steps"] = json!(script);
     }

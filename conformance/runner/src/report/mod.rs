@@ -21,7 +21,9 @@ mod screen;
 mod standing;
 pub mod summary;
 pub mod timings;
+mod trace;
 
 pub use crate::text::{printable, shorten};
 pub use cause::{CommonCause, common_causes, in_order};
 pub use screen::Screen;
+pub use trace::describe_sequence;

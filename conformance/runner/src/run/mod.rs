@@ -37,7 +37,7 @@ pub use known_failures::stale::{StaleFailure, stale_failures};
 pub use known_failures::{apply_known_failures, settle_known_failures};
 pub use outcome::attempt::{AttemptResult, Cause, Leniency, RecordedAttempt, Retry};
 pub use outcome::status::OutcomeStatus;
-pub use outcome::{History, Omission, Outcome, details};
+pub use outcome::{History, Omission, Outcome, Script, details};
 pub(crate) use outcome::{INTEROP_ID_PREFIX, cluster_evidence};
 pub use progress::Progress;
 pub use results::counts::StatusCounts;

@@ -114,13 +114,13 @@ pub(in crate::run) fn blame_precondition(
         Some(Violation { requirement, .. }) if symptom.is_warning() => {
             let note = format!("the case relies on {requirement}, which the node violates");
             let mut warning = symptom.clone();
-            warning.steps.push(note);
+            warning.trace.notes.push(note);
             Verdict::Fail(warning)
         }
         // The model and a control agree, so the case has only seen a consequence.
         Some(mut cause) => {
-            cause.steps.clone_from(&symptom.steps);
-            cause.steps.push(format!(
+            cause.trace.clone_from(&symptom.trace);
+            cause.trace.notes.push(format!(
                 "the case relies on this rule, so its check of {} failed too: expected {}, got {}",
                 symptom.requirement, symptom.expected, symptom.actual
             ));
@@ -156,7 +156,8 @@ pub(in crate::run) fn blame_dependent(
                 Verdict::Fail(mut cause) if cause.requirement == requirement => {
                     let id = &control.id;
                     cause
-                        .steps
+                        .trace
+                        .notes
                         .push(format!("this is the failure of {id}, on which the case relies"));
                     Violation { symptom: Some(symptom.requirement), ..*cause }
                 }
@@ -333,7 +334,7 @@ mod tests {
         });
         let [Verdict::Fail(warning)] = &verdicts[..] else { panic!("{verdicts:?}") };
         assert!(warning.is_warning(), "{warning:?}");
-        assert!(warning.steps.contains(&reason), "{warning:?}");
+        assert!(warning.trace.notes.contains(&reason), "{warning:?}");
     }
 
     #[test]

@@ -31,7 +31,7 @@ pub use self::selection::fixed_small_sequences;
 pub(crate) use self::selection::{Batch, fresh_sequence};
 pub use self::sequence::Sequence;
 pub(crate) use self::shrinking::MAX_ATTEMPTS;
-pub use self::tally::{Counterexample, Tally, describe};
+pub use self::tally::{Counterexample, Tally};
 use self::transcript::Transcript;
 use crate::implementation::Adapter;
 use crate::implementation::adapter::TimeLimit;

@@ -1,15 +1,15 @@
 //! Counts what many sequences have exercised, and keeps the sequences that violate a requirement.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use super::{Detail, Played, Sequence, Subject, generate};
-use crate::notation::{self, Mark};
 use crate::oracle::model::{Check, Finding};
 use crate::spec::requirements::RequirementId;
 use crate::text::shorten;
+use crate::trace::{Mark, Step, Trace};
 use crate::verdict::{CaseError, Violation};
+use crate::virtual_time::WALL;
 
 /// The characters that remain of a long line in `expected` or `actual`, which can list a whole
 /// store.
@@ -64,8 +64,8 @@ pub struct Counterexample {
     pub finding: Finding,
     /// The sequence.
     pub sequence: Sequence,
-    /// The sequence in words, one line per action. The last line is the finding.
-    pub steps: Vec<String>,
+    /// The sequence in words, one step per action. The last step is the finding.
+    pub steps: Vec<Step>,
 }
 
 impl Counterexample {
@@ -78,7 +78,7 @@ impl Counterexample {
             // A warning does not end its sequence, so its time is not known.
             steps.pop_if(|_| played.ending.is_some());
             let sentence = format!("expect, during these steps, {}", finding.expected);
-            steps.push(notation::line(Mark::Failed, "", &sentence));
+            steps.push(Step::check(Mark::Failed, sentence));
         }
 
         let expected = clip(&finding.expected);
@@ -96,20 +96,11 @@ impl Counterexample {
 
     /// The finding as the violation of a requirement.
     pub fn violation(&self) -> Violation {
-        Violation { steps: self.steps.clone(), ..self.finding.violation() }
+        let trace = Trace { epoch: Some(WALL), ..Trace::of(self.steps.clone()) };
+        Violation { trace, ..self.finding.violation() }
     }
 }
 
 fn clip(text: &str) -> String {
     Vec::from_iter(text.split('\n').map(|line| shorten(line, MAX_LINE))).join("\n")
-}
-
-/// Describes a finding and the steps that led to it.
-pub fn describe(finding: &Finding, steps: &[String]) -> String {
-    let Finding { check, expected, actual, .. } = finding;
-    let mut text = format!("{check}: {}\n", check.requirement().requirement().sentence);
-    for step in notation::shorten(steps, "a replay shows") {
-        let _ = writeln!(text, "  {step}");
-    }
-    format!("{text}  expected: {expected}\n  actual:   {actual}\n")
 }

@@ -75,8 +75,8 @@ fn a_deletion_that_is_acknowledged_and_ignored_is_found() {
     });
 
     assert_eq!(violated(&result)[0], (Invariant::LocalWrite, "MGP1-STO-009"));
-    let steps = result.violation().unwrap().steps;
-    assert!(steps.iter().any(|step| step.ends_with(r#"n-0 deletes "k""#)), "{steps:#?}");
+    let steps = result.violation().unwrap().trace.steps;
+    assert!(steps.iter().any(|step| step.text.ends_with(r#"n-0 deletes "k""#)), "{steps:#?}");
 }
 
 #[test]

@@ -15,6 +15,7 @@ const LAYERS: &[&str] = &[
     "warnings",
     "retry_policy",
     "spec",
+    "trace",
     "verdict",
     "notation",
     "journal",

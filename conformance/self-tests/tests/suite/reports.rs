@@ -10,7 +10,6 @@ use conformance_runner::cases::{self, Needs, Procedure};
 use conformance_runner::implementation::adapter::recording::RecordingAdapter;
 use conformance_runner::implementation::test_paths::scratch_directory;
 use conformance_runner::interop::ClusterEvidence;
-use conformance_runner::notation::{Mark, line};
 use conformance_runner::oracle::sealed::without_keys;
 use conformance_runner::report::about::About;
 use conformance_runner::report::bundle::{self, Bundle};
@@ -20,6 +19,7 @@ use conformance_runner::run::{
     Conformance, Coverage, Mode, NotRun, Outcome, Part, ProfileVerdict, Results, Retry,
 };
 use conformance_runner::spec::message;
+use conformance_runner::trace::{Mark, Step, Trace};
 use conformance_runner::verdict::{Direction, Gap, LoggedDatagram, Verdict, Violation};
 use serde_json::json;
 
@@ -87,11 +87,11 @@ fn results() -> Results {
             failure.description = Some("A member sends two entries for one key.".to_owned());
         }
         if let Verdict::Fail(violation) = &mut failure.verdict {
-            violation.steps = vec![
-                line(Mark::None, "0 ms", "p1 sends GOSSIP"),
-                line(Mark::Held, "", "expect an entry"),
-                line(Mark::Failed, "5 ms", "expect the greater one"),
-            ];
+            violation.trace = Trace::of(vec![
+                Step::action("p1 sends GOSSIP").at_ms(0),
+                Step::check(Mark::Held, "expect an entry").at_ms(0),
+                Step::check(Mark::Failed, "expect the greater one").at_ms(5),
+            ]);
         }
         outcomes.push(failure);
     }
@@ -219,7 +219,7 @@ fn datagrams_are_shown_as_they_were_sent() {
 #[test]
 fn the_steps_of_a_cluster_failure_replace_its_last_datagrams() {
     let mut violation = Violation::new("MGP1-STO-006", "x", "y");
-    violation.steps = vec!["1.0 s node 0 writes k".to_owned()];
+    violation.trace = Trace::of(vec![Step::action("node 0 writes k").at_ms(1_000)]);
     let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Cluster, Verdict::Fail(violation.into()))];
     let results = Results { outcomes, ..Results::default() };
 
@@ -237,8 +237,8 @@ fn the_steps_of_a_cluster_failure_replace_its_last_datagrams() {
 
 #[test]
 fn the_steps_of_one_node_keep_its_last_datagrams_and_are_never_markup() {
-    let steps = vec!["the node writes <img src=x>".to_owned()];
-    let violation = Violation { steps, ..Violation::new("MGP1-STO-006", "x", "y") };
+    let trace = Trace::of(vec![Step::action("the node writes <img src=x>")]);
+    let violation = Violation { trace, ..Violation::new("MGP1-STO-006", "x", "y") };
     let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Core, Verdict::Fail(violation.into()))];
     let results = Results { outcomes, ..Results::default() };
 

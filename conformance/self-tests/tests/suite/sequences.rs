@@ -95,10 +95,9 @@ fn a_node_that_ignores_a_setting_violates_the_requirement_that_names_it() {
     for (requirement, bug) in bugs {
         let found = find(&mut altered(bug, |_| ()), requirement);
         // Only the start, the actions and the finding count, not the details of the failing step.
-        let is_detail = |line: &&String| {
-            line.contains("the node sends ") || line.ends_with("the node gets a tick")
-        };
-        let lines = found.steps.iter().filter(|line| !is_detail(line)).count();
+        let is_detail =
+            |text: &str| text.contains("the node sends ") || text == "the node gets a tick";
+        let lines = found.steps.iter().filter(|step| !is_detail(&step.text)).count();
         assert!(lines <= 9, "{requirement}: {:#?}", found.steps);
     }
 }

@@ -4,7 +4,7 @@ use super::{CLOSING, Clock, Conclusion, Entry, Event, LAST_EXPECTATIONS, Miss, R
 use crate::journal::inputs::Senders;
 use crate::journal::participants::Participants;
 use crate::journal::wording::{abbreviate, list};
-use crate::notation::{Mark, Step};
+use crate::trace::{Brief, Mark, Step, Trace};
 use crate::verdict::Violation;
 
 /// The actions beyond which a report shortens a case. It keeps the last lines, which are then
@@ -22,24 +22,26 @@ const REPEATED_CHANGES: usize = 2;
 const SENDING_TIME_MS: u64 = 20;
 
 impl Record {
-    /// Returns the steps that led to a violation, its own steps as notes, and its expectation.
-    pub(super) fn steps_to(&self, violation: &Violation) -> Vec<Step> {
+    /// Returns the steps that led to a violation, its notes as remarks, and its expectation.
+    pub(super) fn trace_to(&self, violation: &Violation) -> Trace {
         let miss = self.run.miss.filter(|miss| miss.requirement == violation.requirement);
         let concluded_at = self.run.conclusion.as_ref().map(|end| end.at_ms);
         let at_ms = concluded_at.or(miss.map_or(self.now(), |miss| miss.at_ms));
 
-        let mut steps = self.steps(miss);
-        let note = |text| Step { mark: Mark::None, at_ms: None, sentence: format!("note: {text}") };
-        steps.extend(self.reminder(violation, miss).iter().chain(&violation.steps).map(note));
-        let sentence = abbreviate(&format!("expect {}", violation.expected), self.run.epoch);
+        let mut trace = self.trace(miss);
+        let reminder = self.reminder(violation, miss);
+        let notes = reminder.iter().chain(&violation.trace.notes);
+        trace.steps.extend(notes.map(|text| Step::remark(format!("note: {text}"))));
+
+        let text = abbreviate(&format!("expect {}", violation.expected), self.run.epoch);
         // The same words for another peer or key would seem to contradict the failure.
-        steps.retain(|step| step.mark != Mark::Held || step.sentence != sentence);
-        steps.push(Step { mark: Mark::Failed, at_ms, sentence });
-        steps
+        trace.steps.retain(|step| !step.is(Mark::Held) || step.text != text);
+        trace.steps.push(Step::check(Mark::Failed, text).at_ms(at_ms));
+        trace
     }
 
     /// Puts the steps into words, up to the expectation that has failed, if that is known.
-    pub(super) fn steps(&self, miss: Option<Miss>) -> Vec<Step> {
+    pub(super) fn trace(&self, miss: Option<Miss>) -> Trace {
         let run = &self.run;
         let tolerance = match self.clock {
             Clock::Virtual(_) | Clock::Absent => 0,
@@ -51,30 +53,32 @@ impl Record {
         let mut timed = self.timed_steps(&entries, &mut senders);
         if let Some(Conclusion { at_ms, reports }) = &run.conclusion {
             timed.extend_from_slice(reports);
-            timed.retain(|step| step.at_ms <= Some(*at_ms));
-            timed.sort_by_key(|step| step.at_ms);
+            timed.retain(|step| step.ms() <= Some(*at_ms));
+            timed.sort_by_key(Step::ms);
         }
 
-        let mut start = Vec::from_iter(self.earlier_runs());
-        start.extend_from_slice(&run.settings);
-        start.extend(run.participants.introduction());
-        start.extend(senders.convention());
-        start.extend(read_backs);
-        if tolerance > 0 && timed.iter().any(|step| step.mark == Mark::Held) {
-            start.push(
-                "ok means that a check held at that time, with a tolerance for delays".to_owned(),
-            );
+        let mut steps = Vec::from_iter(self.earlier_runs().map(|text| Step::setup(text).usual()));
+        steps.extend_from_slice(&run.settings);
+        steps.extend(run.participants.introduction(senders.has_shown_updated()));
+        steps.extend(senders.convention().map(|text| Step::setup(text).usual()));
+        steps.extend(read_backs.map(|text| Step::setup(text).usual()));
+        if tolerance > 0 && timed.iter().any(|step| step.is(Mark::Held)) {
+            let text = "ok means that a check held at that time, with a tolerance for delays";
+            steps.push(Step::setup(text).usual());
         }
-        let untimed = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
-        let mut steps = Vec::from_iter(start.into_iter().map(untimed).chain(timed));
+        steps.extend(timed);
         for step in &mut steps {
-            step.sentence = abbreviate(&step.sentence, run.epoch);
+            step.text = abbreviate(&step.text, run.epoch);
+            if let Brief::As(text) = &mut step.brief {
+                *text = abbreviate(text, run.epoch);
+            }
         }
 
         if let Some(epoch) = run.epoch {
-            steps.insert(0, untimed(format!("T = {epoch} is the wall clock at 0 ms")));
+            steps.insert(0, Step::setup(format!("T = {epoch} is the wall clock at 0 ms")).usual());
         }
-        steps
+        let names = run.names.iter().cloned().chain(run.participants.names()).collect();
+        Trace { epoch: run.epoch, names, ..Trace::of(steps) }
     }
 
     /// Repeats how the peer that a violation is about last changed, because a report may drop those
@@ -132,26 +136,26 @@ impl Record {
         let mut steps: Vec<Step> = Vec::new();
         for Entry { number, at_ms, event } in entries {
             if after_gap.take_if(|first| *first <= *number).is_some() {
-                let sentence = format!("… {} more actions, which were not recorded", run.omitted);
-                steps.push(Step { mark: Mark::None, at_ms: *at_ms, sentence });
+                let text = format!("… {} more actions, which were not recorded", run.omitted);
+                steps.push(Step::remark(text).at_ms(*at_ms));
             }
-            let mark = if matches!(event, Event::Held(_)) { Mark::Held } else { Mark::None };
-            let sentence = event.sentence(&run.participants, senders);
-            let sentences = sentence.into_iter().chain(senders.take_details());
-            steps.extend(sentences.map(|sentence| Step { mark, at_ms: *at_ms, sentence }));
+            let Some(step) = event.step(&run.participants, senders) else { continue };
+            let step = step.at_ms(*at_ms);
+            let details = senders.take_details().into_iter();
+            let details = Vec::from_iter(details.map(|text| Step { text, ..step.clone() }));
+            steps.push(step);
+            steps.extend(details);
         }
 
         // A loop checks the same expectation many times.
-        steps.dedup_by(|later, earlier| {
-            later.mark == Mark::Held && later.sentence == earlier.sentence
-        });
+        steps.dedup_by(|later, earlier| later.is(Mark::Held) && later.text == earlier.text);
         steps
     }
 }
 
 impl Event {
-    fn sentence(&self, participants: &Participants, senders: &mut Senders<'_>) -> Option<String> {
-        Some(match self {
+    fn step(&self, participants: &Participants, senders: &mut Senders<'_>) -> Option<Step> {
+        let sentence = match self {
             Self::Action(sentence) => sentence.clone(),
             Self::Deferred(sentence) => sentence(),
             Self::Read { sentence, count: count @ 2.., until_ms: Some(until), .. } => {
@@ -173,10 +177,14 @@ impl Event {
                     _ => format!("{names} {predicate}"),
                 }
             }
-            Self::Input(input) => senders.sentence(input),
-            Self::Start(index) => participants.start_of(*index)?,
-            Self::Held(expected) => format!("expect {expected}"),
-        })
+            Self::Usual(sentence) => return Some(Step::action(*sentence).usual()),
+            Self::Input(input) => return Some(senders.step(input)),
+            Self::Start(index) => return participants.start_of(*index),
+            Self::Held(expected) => {
+                return Some(Step::check(Mark::Held, format!("expect {expected}")));
+            }
+        };
+        Some(Step::action(sentence))
     }
 }
 

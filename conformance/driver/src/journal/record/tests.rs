@@ -1,6 +1,9 @@
 use super::narration::LONG_CASE;
 use super::*;
 use crate::journal::{keep, note, unlisted};
+use crate::notation;
+use crate::trace::Mark;
+use crate::verdict::Topic;
 
 /// Returns the steps of a case that fails after `case`, without the line that defines `T`.
 fn failure_after(case: impl FnOnce(&Journal)) -> Vec<String> {
@@ -11,7 +14,7 @@ fn failure_after(case: impl FnOnce(&Journal)) -> Vec<String> {
     let mut violation = Violation::new("MGP1-LIV-001", "a PONG", "none");
     journal.explain(&mut violation);
     let words = |line: &String| Vec::from_iter(line.split_whitespace()).join(" ");
-    violation.steps[1..].iter().map(words).collect()
+    notation::lines(&violation.trace)[1..].iter().map(words).collect()
 }
 
 #[test]
@@ -72,9 +75,10 @@ fn a_long_case_repeats_the_changes_of_the_peer_that_its_failure_names() {
     }
     (0..LONG_CASE).for_each(|n| journal.note(n.to_string()));
 
-    let mut violation = Violation::new("MGP1-LIV-001", "a PONG to 127.0.0.1:1", "none");
+    let mut violation = Violation::new("MGP1-LIV-001", "a PONG", "none");
+    violation.topic = Some(Topic::Peer(([127, 0, 0, 1], 1).into()));
     journal.explain(&mut violation);
-    let note = &violation.steps[violation.steps.len() - 2];
+    let note = &violation.trace.steps[violation.trace.steps.len() - 2].text;
     assert!(note.ends_with("of a at 127.0.0.1:1: at 0 ms, it joins"), "{note}");
 }
 
@@ -120,16 +124,17 @@ fn a_flood_keeps_both_ends_and_counts_the_rest() {
 fn a_violation_keeps_its_own_script_and_its_notes() {
     let journal = Journal::in_virtual_time();
     journal.note("an action".to_owned());
-    let explained = |step: &str| {
-        let steps = vec![step.to_owned()];
-        let mut violation = Violation { steps, ..Violation::new("MGP1-LIV-001", "x", "y") };
+    let explained = |trace: &Trace| {
+        let plain = Violation::new("MGP1-LIV-001", "x", "y");
+        let mut violation = Violation { trace: trace.clone(), ..plain };
         journal.explain(&mut violation);
-        violation.steps
+        violation.trace
     };
 
-    let script = notation::line(Mark::Failed, "", "expect x");
-    assert_eq!(explained(&script), [&*script]);
-    assert_eq!(explained("a remark")[1].trim(), "note: a remark");
+    let script = Trace::of(vec![Step::check(Mark::Failed, "expect x")]);
+    assert_eq!(explained(&script), script);
+    let remark = Trace { notes: vec!["a remark".to_owned()], ..Trace::default() };
+    assert_eq!(explained(&remark).steps[1].text, "note: a remark");
 }
 
 #[test]

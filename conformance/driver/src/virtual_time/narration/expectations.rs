@@ -5,10 +5,11 @@ use serde_json::{Map, Value, json};
 use super::rows::{Period, Row};
 use super::start::list;
 use super::{Narrator, Visit};
-use crate::notation::{Mark, values};
+use crate::notation::values;
 use crate::oracle::pattern;
 use crate::spec::fixtures::TimelineStep;
 use crate::spec::message::without;
+use crate::trace::{Mark, Step};
 use crate::virtual_time::{Claim, config};
 
 /// A claim in words. Neighbors that differ only in their subjects share a line.
@@ -75,7 +76,7 @@ impl Narrator<'_> {
             let lead = if *has_period { "" } else { "expect that " };
             let text = format!("{lead}{before}{subject}{after}{rule}{remark}");
             let period = has_period.then_some(period);
-            rows.push(Row { mark: *mark, at: visit.checked, period, text });
+            rows.push(Row { period, ..Row::new(visit.checked, Step::check(*mark, text)) });
         }
         rows
     }
@@ -87,7 +88,7 @@ impl Narrator<'_> {
             } else if visit.played.is_some_and(|played| played.held.contains(&index)) {
                 Mark::Held
             } else {
-                Mark::None
+                Mark::NotJudged
             }
         };
 
@@ -137,7 +138,9 @@ impl Narrator<'_> {
             Claim::Member(_, wanted) if wanted.is_null() || wanted["state"] == "DEAD" => {
                 " [a peer can see only whether it is live]"
             }
-            _ if mark == Mark::None && visit.played.is_some() => " [not judged in this attempt]",
+            _ if mark == Mark::NotJudged && visit.played.is_some() => {
+                " [not judged in this attempt]"
+            }
             _ => "",
         }
     }

@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use super::Narrator;
-use super::rows::Moment;
 use super::start::list;
 use crate::notation::values;
 use crate::oracle::frame;
 use crate::spec::fixtures::{Arrival, LocalWrite, TimelineStep};
+use crate::trace::{Moment, Step, StepKind};
 use crate::virtual_time::config;
 
 /// A message with more bytes of `data` states their number, because a failure may cut its line.
@@ -15,9 +15,9 @@ const LONG_DATA: usize = 300;
 const ZLIB_DEFAULT_LEVEL: u32 = 6;
 
 impl Narrator<'_> {
-    /// Returns a sentence for each action of a step. `previous` is the time of the step before, and
+    /// Returns the actions of a step. `previous` is the time of the step before, and
     /// `calls` is how many datagrams, writes and orders to stop have reached the node.
-    pub(super) fn inputs(&self, index: usize, previous: Moment, calls: usize) -> Vec<String> {
+    pub(super) fn inputs(&self, index: usize, previous: Moment, calls: usize) -> Vec<Step> {
         // Every field is named, so that a new field cannot be left out.
         let TimelineStep {
             at: _,
@@ -56,19 +56,19 @@ impl Narrator<'_> {
             ));
         }
 
-        let mut to_node = Vec::new();
-        to_node.extend(receive.iter().map(|arrival| self.arrival(arrival)));
+        let mut commands = Vec::new();
         if !self.is_over_udp() {
-            to_node.extend(set.iter().map(|set| format!("the node {}", write(set))));
+            commands.extend(set.iter().map(|set| format!("the node {}", write(set))));
         }
-        to_node.extend(
+        commands.extend(
             delete.iter().map(|it| format!("the node deletes {}", values::string(&it.key))),
         );
-        to_node.extend(stop.then(|| self.stop()));
-        to_node.extend(leave.then(|| self.leave(index)));
+        commands.extend(stop.then(|| self.stop()));
+        commands.extend(leave.then(|| self.leave(index)));
 
-        sentences.extend(to_node.into_iter().take(calls));
-        sentences
+        let arrivals = receive.iter().map(|arrival| self.arrival(arrival));
+        let to_node = arrivals.chain(commands.into_iter().map(Step::action));
+        sentences.into_iter().map(Step::action).chain(to_node.take(calls)).collect()
     }
 
     fn resumption(&self, previous: Moment) -> String {
@@ -115,7 +115,13 @@ impl Narrator<'_> {
         Some(peer.address.to_string()).filter(|address| self.name(address) == id)
     }
 
-    fn arrival(&self, arrival: &Arrival) -> String {
+    fn arrival(&self, arrival: &Arrival) -> Step {
+        let message_type = arrival.message.as_ref().and_then(|message| message["type"].as_str());
+        let message_type = message_type.map(str::to_owned);
+        Step::new(StepKind::Input { from: Some(arrival.from), message_type }, self.sending(arrival))
+    }
+
+    fn sending(&self, arrival: &Arrival) -> String {
         let Arrival { from, message, datagram } = arrival;
         let timeline = self.script;
         let is_peer = timeline.peers.iter().any(|peer| peer.address == *from);

@@ -17,12 +17,13 @@ use std::net::SocketAddr;
 
 use serde_json::Value;
 
-use self::rows::{Moment, Period, Row};
+use self::rows::{Period, Row};
 pub use self::start::key_file;
 pub(super) use self::unscripted::{note_changes, note_peers};
 use super::{Claim, Miss, Playback, PlayedStep};
-use crate::notation::{self, Mark, Step, values};
+use crate::notation::values;
 use crate::spec::fixtures::{Timeline, TimelineStep};
+use crate::trace::{Mark, Moment, Step, Trace};
 use crate::verdict::Violation;
 
 /// How the player reaches the node.
@@ -64,8 +65,8 @@ struct Visit<'a> {
 }
 
 impl Narrator<'_> {
-    /// Returns the lines of the whole script. The times after a wait are relative to its end.
-    pub fn plan(&self) -> Vec<String> {
+    /// Returns the whole script. The times after a wait are relative to its end.
+    pub fn plan(&self) -> Trace {
         let mut visits = Vec::new();
         let mut anchor = Moment::at(0);
         let mut anchor_ms = 0;
@@ -82,16 +83,16 @@ impl Narrator<'_> {
 
         let mut rows = self.start(None);
         rows.extend(self.rows(&visits));
-        rows::lines(&rows)
+        self.trace(rows)
     }
 
     /// Returns the steps of a play that has passed.
-    pub fn pass(&self, playback: &Playback) -> Vec<Step> {
-        rows::steps(self.played_rows(playback, None))
+    pub fn pass(&self, playback: &Playback) -> Trace {
+        self.trace(self.played_rows(playback, None))
     }
 
-    /// Returns the lines of a play up to its violation.
-    pub fn failure(&self, playback: &Playback, violation: &Violation) -> Vec<String> {
+    /// Returns the steps of a play up to its violation.
+    pub fn failure(&self, playback: &Playback, violation: &Violation) -> Trace {
         let miss = playback.misses.iter().rfind(|miss| miss.expected == violation.expected);
         let mut rows = self.played_rows(playback, miss);
         if miss.is_none() {
@@ -99,21 +100,28 @@ impl Narrator<'_> {
             if violation.requirement != self.rule {
                 sentence += &format!(" ({})", violation.requirement);
             }
-            rows.push(Row::new(Mark::Failed, playback.ended_ms.map(Moment::at), sentence));
+            let at = playback.ended_ms.map(Moment::at);
+            rows.push(Row::new(at, Step::check(Mark::Failed, sentence)));
         }
 
         let shown = miss.map_or(playback.steps.len(), |miss| miss.step + 1);
         let later = self.steps().len().saturating_sub(shown);
         if later > 0 {
             let steps = if later == 1 { "step" } else { "steps" };
-            rows.push(Row::new(Mark::None, None, format!("(the script has {later} more {steps})")));
+            let note = format!("(the script has {later} more {steps})");
+            rows.push(Row::new(None, Step::remark(note).usual()));
         }
         if playback.left_out > 0 {
             let note =
                 format!("(`datagrams` omits {} more of the counted datagrams)", playback.left_out);
-            rows.push(Row::new(Mark::None, None, note));
+            rows.push(Row::new(None, Step::remark(note).usual()));
         }
-        notation::lines(&rows::steps(rows))
+        self.trace(rows)
+    }
+
+    fn trace(&self, rows: Vec<Row>) -> Trace {
+        let steps = rows.into_iter().map(Row::into_step).collect();
+        Trace { epoch: Some(self.script.wall), names: self.named_peers(), ..Trace::of(steps) }
     }
 
     fn played_rows(&self, playback: &Playback, miss: Option<&Miss>) -> Vec<Row> {
@@ -136,7 +144,7 @@ impl Narrator<'_> {
         let mut rows = self.start(Some(playback));
         rows.extend(self.rows(&visits));
         for check in &playback.further_checks {
-            rows.push(Row::new(Mark::Held, None, format!("expect that {check}")));
+            rows.push(Row::new(None, Step::check(Mark::Held, format!("expect that {check}"))));
         }
         rows
     }
@@ -148,13 +156,13 @@ impl Narrator<'_> {
         for (index, (step, visit)) in self.steps().iter().zip(visits).enumerate() {
             let previous = index.checked_sub(1).map_or(Moment::at(0), |before| visits[before].at);
             let calls = visit.played.map_or(usize::MAX, |played| played.calls);
-            let action = |sentence| Row::new(Mark::None, Some(visit.at), sentence);
+            let action = |step| Row::new(Some(visit.at), step);
             rows.extend(self.inputs(index, previous, calls).into_iter().map(action));
 
             let (Some(expect), Some(checked)) = (&step.expect, visit.checked) else { continue };
             let claims = Claim::all(expect);
             if step.within > 0 {
-                rows.push(action(wait(step.within, checked)));
+                rows.push(action(Step::action(wait(step.within, checked)).usual()));
             }
 
             if !claims.is_empty() {
@@ -163,10 +171,13 @@ impl Narrator<'_> {
                 continue;
             }
             // An empty `expect` only begins a period, which is clear unless inputs have its time.
-            if rows.last().is_some_and(|row| row.at == Some(checked)) {
+            if rows.last().is_some_and(|row| row.step.at == Some(checked)) {
                 let sentence =
                     "the next expectations count only datagrams and events after this line";
-                rows.push(Row::new(Mark::None, Some(checked), sentence.to_owned()));
+                rows.push(Row::new(
+                    Some(checked),
+                    Step::remark(sentence).in_brief("counting begins"),
+                ));
             }
             period = Period::Since(checked);
         }
@@ -188,6 +199,13 @@ impl Narrator<'_> {
 
     fn node_id(&self) -> &str {
         self.script.config.get("nodeId").and_then(Value::as_str).unwrap_or("iut")
+    }
+
+    /// Returns the peers that have a [name](Self::name) other than their address.
+    fn named_peers(&self) -> Vec<(SocketAddr, String)> {
+        let addresses = self.script.peers.iter().map(|peer| peer.address);
+        let names = addresses.map(|address| (address, self.name(&address.to_string())));
+        names.filter(|(address, name)| address.to_string() != *name).collect()
     }
 
     /// Returns the id of the peer at an address if that id names only this peer throughout the

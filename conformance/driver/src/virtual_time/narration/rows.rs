@@ -1,52 +1,11 @@
-//! The lines of a script before they are printed, and the times that they name.
+//! The steps of a script while their periods are still data, so that repeats can be folded.
 
-use std::fmt;
-
-use crate::notation::{self, Mark, Step};
+use crate::trace::{Moment, Step};
 
 /// The fewest equal groups of rows that become one group and a sentence.
 const MIN_REPEATS: usize = 4;
 /// The most rows in a group that repeats.
 const MAX_GROUP: usize = 4;
-/// The names of the ends of waits. T is taken.
-const WAIT_NAMES: &str = "ABCDEFGHIJKLMNOPQRS";
-
-/// A time in a script.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Moment {
-    /// The index of the wait from whose end `ms` counts, unless it counts from the start.
-    pub(super) after_wait: Option<usize>,
-    pub(super) ms: u64,
-}
-
-impl Moment {
-    pub(super) fn at(ms: u64) -> Self {
-        Self { after_wait: None, ms }
-    }
-
-    pub(super) fn end_of_next_wait(self) -> Self {
-        Self { after_wait: Some(self.after_wait.map_or(0, |wait| wait + 1)), ms: 0 }
-    }
-
-    pub(super) fn is_relative(self) -> bool {
-        self.after_wait.is_some()
-    }
-
-    fn plus(self, ms: u64) -> Self {
-        Self { ms: self.ms + ms, ..self }
-    }
-}
-
-impl fmt::Display for Moment {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Some(wait) = self.after_wait else { return write!(f, "{} ms", self.ms) };
-        match WAIT_NAMES.get(wait..=wait) {
-            Some(name) => f.write_str(name)?,
-            None => write!(f, "W{wait}")?,
-        }
-        if self.ms == 0 { Ok(()) } else { write!(f, "+{} ms", self.ms) }
-    }
-}
 
 /// The time in which datagrams and events count for an expectation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,56 +26,33 @@ impl Period {
     }
 }
 
-/// One line.
+/// One step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Row {
-    pub(super) mark: Mark,
-    pub(super) at: Option<Moment>,
-    /// If there is a period, `text` is only what must have happened in it.
+    pub(super) step: Step,
+    /// If there is a period, the step's text is only what must have happened in it.
     pub(super) period: Option<Period>,
-    pub(super) text: String,
 }
 
 impl Row {
-    pub(super) fn new(mark: Mark, at: Option<Moment>, text: String) -> Self {
-        Self { mark, at, period: None, text }
+    pub(super) fn new(at: Option<Moment>, step: Step) -> Self {
+        Self { step: Step { at, ..step }, period: None }
     }
 
-    fn sentence(&self) -> String {
+    pub(super) fn into_step(self) -> Step {
         let since = match self.period {
-            None => return self.text.clone(),
+            None => return self.step,
             Some(Period::SinceStart) => "its start".to_owned(),
             Some(Period::SinceCheck(start)) => format!("the check at {start}"),
             Some(Period::Since(start)) => start.to_string(),
         };
-        format!("expect that since {since}, {}", self.text)
+        Step { text: format!("expect that since {since}, {}", self.step.text), ..self.step }
     }
 
     fn plus(&self, ms: u64) -> Self {
-        let at = self.at.map(|at| at.plus(ms));
-        Self { at, period: self.period.map(|period| period.plus(ms)), ..self.clone() }
+        let step = Step { at: self.step.at.map(|at| at.plus(ms)), ..self.step.clone() };
+        Self { step, period: self.period.map(|period| period.plus(ms)) }
     }
-}
-
-/// Returns the steps of a play, whose times all count from the start.
-pub(super) fn steps(rows: Vec<Row>) -> Vec<Step> {
-    let step =
-        |row: Row| Step { mark: row.mark, at_ms: row.at.map(|at| at.ms), sentence: row.sentence() };
-    rows.into_iter().map(step).collect()
-}
-
-/// Works like [`notation::lines`], for times that can be relative to a wait.
-pub(super) fn lines(rows: &[Row]) -> Vec<String> {
-    let mut lines = Vec::new();
-    let mut shown_time = None;
-    for row in rows {
-        let new_time = if row.at == shown_time { None } else { row.at };
-        shown_time = row.at.or(shown_time);
-
-        let time = new_time.map(|at| at.to_string()).unwrap_or_default();
-        lines.push(notation::line(row.mark, &time, &row.sentence()));
-    }
-    lines
 }
 
 /// Replaces rows that repeat exactly, at a fixed interval, with a sentence that says so.
@@ -149,8 +85,8 @@ struct Repetition {
 impl Repetition {
     fn at_start_of(rows: &[Row], size: usize) -> Option<Self> {
         let group = rows.get(..size)?;
-        let first = group[0].at?;
-        let interval = rows.get(size)?.at?.ms.checked_sub(first.ms).filter(|ms| *ms > 0)?;
+        let first = group[0].step.at?;
+        let interval = rows.get(size)?.step.at?.ms.checked_sub(first.ms).filter(|ms| *ms > 0)?;
 
         let is_repeat = |(other, number): &(&[Row], u64)| {
             group.iter().map(|row| row.plus(number * interval)).eq(other.iter().cloned())
@@ -168,6 +104,6 @@ impl Repetition {
         let second = first.plus(interval);
         let last = first.plus(interval * (count as u64 - 1));
         let sentence = format!("{subject} every {interval} ms from {second} to {last}");
-        Row::new(Mark::None, Some(second), sentence)
+        Row::new(Some(second), Step::remark(sentence))
     }
 }

@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
-use super::rows::{Moment, Row};
+use super::rows::Row;
 use super::{Medium, Narrator};
 use crate::journal::wording;
-use crate::notation::{Mark, values};
+use crate::notation::values;
 use crate::oracle::sealed;
 use crate::spec::fixtures::{Arrival, PeerSpec, Timeline, one_peer};
 use crate::spec::{parameters, requirements};
+use crate::trace::{Moment, Step};
 use crate::virtual_time::{FirstProbes, Playback, config};
 
 /// The node's address, unless it is a process.
@@ -22,32 +23,33 @@ const MIN_RANGE: usize = 4;
 impl Narrator<'_> {
     /// Returns the rows before the first step. `playback` is absent for a plan.
     pub(super) fn start(&self, playback: Option<&Playback>) -> Vec<Row> {
-        let mut sentences = vec![self.introduction(), self.settings()];
-        sentences.extend(self.writes_at_start());
-        sentences.extend(self.peers());
-        sentences.extend(self.envelope());
-        sentences.extend(self.exceptions());
-        sentences.push(self.conduct());
+        let mut steps = vec![self.introduction(), self.settings()];
+        steps.extend(self.writes_at_start().map(Step::setup));
+        steps.extend(self.peers());
+        steps.extend(self.envelope());
+        steps.extend(self.exceptions());
+        steps.push(self.conduct());
 
         let began = Moment::at(playback.map_or(0, |playback| playback.began_ms));
-        let row = |sentence| Row::new(Mark::None, Some(began), sentence);
-        let mut rows = Vec::from_iter(sentences.into_iter().map(row));
+        let row = |step| Row::new(Some(began), step);
+        let mut rows = Vec::from_iter(steps.into_iter().map(row));
 
         if self.seeds().is_empty() {
             return rows;
         }
         match playback {
-            None => rows.push(row("the steps begin once the node has probed its seeds".to_owned())),
+            None => {
+                rows.push(row(Step::setup("the steps begin once the node has probed its seeds")))
+            }
             Some(Playback { first_probes: Some(probes), .. }) => {
-                let at = Some(Moment::at(probes.at_ms));
-                rows.push(Row::new(Mark::None, at, self.first_probes(probes)));
+                rows.push(Row::new(Some(Moment::at(probes.at_ms)), self.first_probes(probes)));
             }
             Some(_) => {}
         }
         rows
     }
 
-    fn introduction(&self) -> String {
+    fn introduction(&self) -> Step {
         let id = values::string(self.node_id());
         let t = self.script.wall;
         let start = match &self.medium {
@@ -65,7 +67,12 @@ impl Narrator<'_> {
                 values::timestamp(process.first_timestamp, t)
             ),
         };
-        format!("{start}; the case needs {}", self.profiles())
+        let address = match &self.medium {
+            Medium::Udp { process: Some(process), .. } => process.address.to_string(),
+            _ => NODE.to_owned(),
+        };
+        Step::setup(format!("{start}; the case needs {}", self.profiles()))
+            .in_brief(format!("the node {id} at {address}"))
     }
 
     fn profiles(&self) -> String {
@@ -86,7 +93,7 @@ impl Narrator<'_> {
         format!("the {noun} {}", profiles.join(", "))
     }
 
-    fn settings(&self) -> String {
+    fn settings(&self) -> Step {
         let config = &self.script.config;
         let seeds = self.seeds();
         let mut settings = vec![match &seeds[..] {
@@ -102,16 +109,17 @@ impl Narrator<'_> {
                 _ => settings.push(format!("{name} {}", values::json(value, None))),
             }
         }
+        let defaults = self.named_defaults();
+        let brief = [&settings[..], &defaults].concat().join(", ");
         if let Medium::Adapter { random_seed: Some(seed) } = self.medium {
             settings.push(format!("randomSeed {seed}"));
         }
 
         let mut sentence = format!("settings: {}; the rest are defaults", settings.join(", "));
-        let defaults = self.named_defaults();
         if !defaults.is_empty() {
             sentence += &format!(", so {}", defaults.join(" and "));
         }
-        sentence
+        Step::setup(sentence).in_brief(brief)
     }
 
     /// Returns the values of the parameters that the rule names and the script does not set.
@@ -144,22 +152,27 @@ impl Narrator<'_> {
     }
 
     /// Says who the peers are, and what every peer does.
-    pub(super) fn peers(&self) -> Vec<String> {
+    pub(super) fn peers(&self) -> Vec<Step> {
         let peers = &self.script.peers;
         if peers.is_empty() {
-            return vec!["no address answers the node".to_owned()];
+            return vec![Step::setup("no address answers the node")];
         }
 
+        let roster = format!("peers: {}", roster(peers));
+        let whole = Step::setup(format!("{roster}; no other address answers"));
+        // A short report lists the names by itself.
+        let are_all_named = self.named_peers().len() == peers.len();
+        let conduct = "by default, a peer answers each probe at once with PONG \
+            {\"pingId\":…,\"metadata\":{}}, plus \"heartbeats\":{} for a GOSSIP, ignores SYNC \
+            requests, and sends nothing else";
         vec![
-            format!("peers: {}; no other address answers", roster(peers)),
-            "by default, a peer answers each probe at once with PONG {\"pingId\":…,\"metadata\":{}}, \
-             plus \"heartbeats\":{} for a GOSSIP, ignores SYNC requests, and sends nothing else"
-                .to_owned(),
+            if are_all_named { whole.usual() } else { whole.in_brief(roster) },
+            Step::setup(conduct).usual(),
         ]
     }
 
     /// Says how some peers differ from the defaults.
-    pub(super) fn exceptions(&self) -> Vec<String> {
+    pub(super) fn exceptions(&self) -> Vec<Step> {
         let peers = &self.script.peers;
         let usual = config(json!(one_peer()[0]));
         let differences = |peer: &PeerSpec| {
@@ -170,17 +183,18 @@ impl Narrator<'_> {
             fields
         };
 
-        let mut sentences = Vec::new();
+        let mut steps = Vec::new();
         for alike in peers.chunk_by(|one, next| differences(one) == differences(next)) {
             let fields = differences(&alike[0]);
             if !fields.is_empty() {
                 let addresses = Vec::from_iter(alike.iter().map(|peer| peer.address.to_string()));
                 let each = if alike.len() == 1 { "" } else { "each of " };
                 let names = self.names(&addresses);
-                sentences.push(format!("but {each}{names} {}", self.traits(&fields)));
+                let sentence = format!("{each}{names} {}", self.traits(&fields));
+                steps.push(Step::setup(format!("but {sentence}")).in_brief(sentence));
             }
         }
-        sentences
+        steps
     }
 
     /// Says what these fields make a peer do.
@@ -223,7 +237,7 @@ impl Narrator<'_> {
     }
 
     /// Says what the messages of the script and the replies of the peers have in common.
-    fn envelope(&self) -> Option<String> {
+    fn envelope(&self) -> Option<Step> {
         let Timeline { config, peers, steps, .. } = self.script;
         let has_message = |arrival: &Arrival| arrival.message.is_some();
         if peers.is_empty()
@@ -232,20 +246,20 @@ impl Narrator<'_> {
             return None;
         }
 
-        let mut sentence =
-            "by default, a peer's message is uncompressed, and its envelope has only protocolVersion 1, \
-            the sender's id and address, `updated` T, and as timestamp the sender's wall clock, \
-            which equals the node's"
-                .to_owned();
-        if config.contains_key("keys") {
-            sentence += "; each message is sealed with the first key at its timestamp, but bytes \
-                are sent as they are";
-        }
-        Some(sentence)
+        let usual = "by default, a peer's message is uncompressed, and its envelope has only \
+            protocolVersion 1, the sender's id and address, `updated` T, and as timestamp the \
+            sender's wall clock, which equals the node's";
+        let sealing = "each message is sealed with the first key at its timestamp, but bytes are \
+            sent as they are";
+        Some(if config.contains_key("keys") {
+            Step::setup(format!("{usual}; {sealing}")).in_brief(sealing)
+        } else {
+            Step::setup(usual).usual()
+        })
     }
 
     /// Says what the player does between the lines.
-    fn conduct(&self) -> String {
+    fn conduct(&self) -> Step {
         let sentence = match self.medium {
             Medium::Adapter { .. } => {
                 "time is virtual: the node's due timers and the peers' replies finish before the \
@@ -258,10 +272,10 @@ impl Narrator<'_> {
                  counts the replies"
             }
         };
-        sentence.to_owned()
+        Step::setup(sentence).usual()
     }
 
-    fn first_probes(&self, probes: &FirstProbes) -> String {
+    fn first_probes(&self, probes: &FirstProbes) -> Step {
         let names = |addresses: &[&SocketAddr]| {
             self.names(&Vec::from_iter(addresses.iter().map(ToString::to_string)))
         };
@@ -281,19 +295,22 @@ impl Narrator<'_> {
                 names(&unanswered)
             ),
         };
+        let mut brief = sentence.clone();
         match self.medium {
             Medium::Adapter { .. } if probes.at_ms > 0 => {
                 sentence += "; its wall clock has stood still at T until now";
+                brief.clone_from(&sentence);
             }
             Medium::Udp { process: Some(process), .. }
                 if process.gets_answers_twice && !answered.is_empty() =>
             {
                 sentence += "; in case a busy node has lost those answers, this attempt sends \
                     them twice, so the node may log pong.unsolicited";
+                brief += " twice";
             }
             _ => {}
         }
-        sentence
+        Step::action(sentence).in_brief(brief)
     }
 
     /// Returns the names of addresses.

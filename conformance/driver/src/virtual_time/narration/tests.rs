@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::adapter::in_process::RustInProcess;
 use crate::adapter::{Adapter, AdapterError};
-use crate::notation::values::UNKNOWN;
+use crate::notation::{self, values::UNKNOWN};
 use crate::spec::fixtures::{Kind, Timeline};
 use crate::verdict::CaseError;
 use crate::virtual_time::{Medium, Narrator, WALL, run_script};
@@ -18,13 +18,13 @@ fn script(steps: &[Value]) -> Timeline {
 
 fn plan(steps: &[Value]) -> Vec<String> {
     let medium = Medium::Adapter { random_seed: None };
-    Narrator { rule: RULE, script: &script(steps), medium }.plan()
+    notation::lines(&Narrator { rule: RULE, script: &script(steps), medium }.plan())
 }
 
 fn failure(adapter: &mut dyn Adapter, steps: &[Value]) -> Vec<String> {
     let script = script(steps);
     match run_script(adapter, RULE, &script, 7, |runner| runner.run(&script)) {
-        Err(CaseError::Violated(violation)) => violation.steps,
+        Err(CaseError::Violated(violation)) => notation::lines(&violation.trace),
         result => panic!("{result:?}"),
     }
 }
@@ -86,7 +86,8 @@ fn a_wrong_count_has_its_period_its_times_and_the_number_of_omitted_datagrams() 
     assert!(times.starts_with(&violation.evidence[0].at_ms.to_string()), "{times}");
 
     let count: usize = count.rsplit(' ').next().unwrap().parse().unwrap();
-    let [failed, note] = last(&violation.steps, 2) else { unreachable!() };
+    let lines = notation::lines(&violation.trace);
+    let [failed, note] = last(&lines, 2) else { unreachable!() };
     assert!(failed.starts_with("FAIL"), "{failed}");
     assert!(failed.contains("since 2000 ms"), "{failed}");
     assert!(note.contains(&format!("omits {} more", count - violation.evidence.len())), "{note}");

@@ -2,19 +2,20 @@
 
 use serde_json::Map;
 
-use super::rows::Moment;
 use super::{Medium, Narrator};
 use crate::journal;
 use crate::spec::fixtures::{PeerSpec, Timeline, TimelineStep};
+use crate::trace::Moment;
 
 /// Notes who the peers are, and what they do by themselves. `wall` is the node's first wall clock.
 pub(in crate::virtual_time) fn note_peers(peers: &[PeerSpec], wall: u64) {
     journal::with(|journal| {
         let script = script_of(peers, wall, Vec::new());
         let narrator = narrator(&script);
-        for sentence in [narrator.peers(), narrator.exceptions()].concat() {
-            journal.note_setting(sentence);
+        for step in [narrator.peers(), narrator.exceptions()].concat() {
+            journal.note_setting(step);
         }
+        journal.note_names(narrator.named_peers());
     });
 }
 
@@ -28,7 +29,8 @@ pub(in crate::virtual_time) fn note_changes(peers: &[PeerSpec], wall: u64, step:
         // The journal has the other actions of the step already.
         let changes = TimelineStep { paused: false, step_wall: 0, ..step.clone() };
         let script = script_of(peers, wall, vec![changes]);
-        narrator(&script).inputs(0, Moment::at(0), 0).join("; ")
+        let steps = narrator(&script).inputs(0, Moment::at(0), 0);
+        Vec::from_iter(steps.into_iter().map(|step| step.text)).join("; ")
     });
 }
 

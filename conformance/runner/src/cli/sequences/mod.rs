@@ -14,8 +14,10 @@ use crate::cases::Needs;
 use crate::exit_status::Conclusion;
 use crate::implementation::Implementation;
 use crate::implementation::adapter::prefetch::StatePrefetcher;
+use crate::notation;
+use crate::report::describe_sequence;
 use crate::report::printable;
-use crate::sequences::{Detail, End, Sequence, Subject, Trial, describe};
+use crate::sequences::{Detail, End, Sequence, Subject, Trial};
 use crate::spec::message::wall_ms;
 
 pub(super) const NOTES: &str = "\
@@ -110,9 +112,9 @@ fn check_output(directory: &Path) -> Option<&Path> {
 /// Plays one sequence. Even a warning fails it, because the user is asking about that finding.
 fn replay(subject: &mut Subject<'_>, sequence: &Sequence) -> Conclusion {
     let Trial { played, end } = subject.trial(sequence, Detail::Datagrams);
-    print(&printable(&format!("{}\n", played.steps.join("\n"))));
+    print(&printable(&format!("{}\n", notation::step_lines(&played.steps).join("\n"))));
     for finding in &played.findings {
-        print(&printable(&format!("\n{}", describe(finding, &[]))));
+        print(&printable(&format!("\n{}", describe_sequence(finding, &[]))));
     }
 
     let place = format!("action {} of {}", played.actions, sequence.length());

@@ -11,10 +11,10 @@ use crate::exit_status::Conclusion;
 use crate::implementation::Implementation;
 use crate::implementation::command::quote;
 use crate::oracle::model::Check;
+use crate::report::describe_sequence;
 use crate::report::printable;
 use crate::sequences::{
-    Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, describe,
-    fresh_sequence,
+    Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, fresh_sequence,
 };
 
 /// The time between two progress lines grows with the length of the search, within these limits.
@@ -180,7 +180,7 @@ impl<'a> Search<'a> {
 
         let note = note.map(|note| format!("  note:     {note}\n")).unwrap_or_default();
         let level = if check.can_fail() { "FAIL" } else { "WARN" };
-        let description = describe(&found.finding, &found.steps);
+        let description = describe_sequence(&found.finding, &found.steps);
         let replay = self.save(&found.sequence, &check.to_string());
         print(&printable(&format!("\n{level} {description}{note}{replay}")));
     }

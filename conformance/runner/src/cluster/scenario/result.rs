@@ -6,6 +6,7 @@ use simulation::time::Micros;
 
 use super::Scenario;
 use crate::cluster::{Coverage, FailedCheck};
+use crate::trace::Trace;
 use crate::verdict::Violation;
 
 /// The results of a scenario.
@@ -27,7 +28,7 @@ pub struct ScenarioResult {
     pub(super) wrong_deaths: usize,
     pub(super) bytes: u64,
     /// The steps that led to the first failed check.
-    pub(super) explanation: Vec<String>,
+    pub(super) explanation: Trace,
 }
 
 impl ScenarioResult {
@@ -39,7 +40,7 @@ impl ScenarioResult {
     /// The first failed check, with the steps that led to it.
     pub fn violation(&self) -> Option<Violation> {
         let first = self.failed.first()?;
-        Some(Violation { steps: self.explanation.clone(), ..first.into() })
+        Some(Violation { trace: self.explanation.clone(), ..first.into() })
     }
 
     /// Prints how many writes reached all nodes, and how fast.

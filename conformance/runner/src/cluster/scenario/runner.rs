@@ -14,6 +14,7 @@ use crate::implementation::Adapter;
 use crate::journal::unlisted;
 use crate::oracle::sealed::key_line;
 use crate::spec::requirements::reason_not_to_judge;
+use crate::trace::Trace;
 use crate::verdict::{CaseError, Violation};
 
 /// Seconds after the end of a scenario in which the nodes must converge.
@@ -54,7 +55,7 @@ impl Scenario {
         &self,
         adapter: &mut dyn Adapter,
         datagrams: Datagrams,
-        mut steps: Option<&mut Vec<String>>,
+        mut steps: Option<&mut Trace>,
     ) -> Result<ScenarioResult, CaseError> {
         let checks_datagrams = datagrams == Datagrams::Checked;
         let mut cluster = Cluster::new(adapter, self.setup(checks_datagrams))?;

@@ -5,8 +5,9 @@ use crate::checks::{self, CheckedRequirements};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::recording::RecordingAdapter;
 use crate::journal::{self, Journal};
-use crate::run::outcome::script::Script;
+use crate::run::outcome::Script;
 use crate::sequences::CASE_PREFIX;
+use crate::trace::Trace;
 use crate::verdict::{LoggedDatagram, Verdict, Violation};
 
 /// The last datagrams of a cluster that a violation gets if nothing else shows what a node did.
@@ -38,22 +39,22 @@ pub(super) fn run(
 
     let mut play = || checks::record(|| procedure(&mut recording));
     let ((mut verdict, checked), offered) = match &journal {
-        Some(journal) => (journal::keep(journal, play), Vec::new()),
+        Some(journal) => (journal::keep(journal, play), Trace::default()),
         None if is_verbose => journal::collect(play),
-        None => (play(), Vec::new()),
+        None => (play(), Trace::default()),
     };
 
     let script = (is_verbose && verdict == Verdict::Pass).then(|| {
-        let steps = journal.as_ref().map_or(offered, Journal::steps);
+        let trace = journal.as_ref().map_or(offered, Journal::trace);
         let datagrams = match case.needs {
             Needs::Cluster => recording.datagrams(),
             // The journal has only the last request to the codec.
             Needs::Codec if journal.is_some() => &[],
             // The last of a case's generated sequences says nothing about the others.
-            _ if steps.is_empty() => &[],
+            _ if trace.is_empty() => &[],
             _ => recording.datagrams_of_last_node(),
         };
-        Box::new(Script { steps, datagrams: datagrams.to_vec() })
+        Box::new(Script { trace, datagrams: datagrams.to_vec() })
     });
 
     let transcript = match (&journal, &verdict, recording.datagrams_of_codec_request()) {
@@ -113,9 +114,10 @@ mod tests {
 
     fn assert_steps(recorded: &Recorded, parts: &[&str]) {
         let Verdict::Fail(violation) = &recorded.verdict else { panic!("{:?}", recorded.verdict) };
-        let mut steps = violation.steps.iter();
+        let lines = crate::notation::lines(&violation.trace);
+        let mut steps = lines.iter();
         for part in parts {
-            assert!(steps.any(|step| step.contains(part)), "{part}: {:#?}", violation.steps);
+            assert!(steps.any(|step| step.contains(part)), "{part}: {lines:#?}");
         }
     }
 
@@ -161,7 +163,7 @@ mod tests {
 
             let script = recorded(id, "", true).script.unwrap();
             assert!(
-                script.steps.iter().any(|step| step.mark == crate::notation::Mark::Held),
+                script.trace.steps.iter().any(|step| step.is(crate::trace::Mark::Held)),
                 "{id}"
             );
             assert!(!script.datagrams.is_empty(), "{id}");

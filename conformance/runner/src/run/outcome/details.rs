@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Outcome;
+use crate::notation;
 use crate::run::outcome::attempt::Retry;
 use crate::verdict::Verdict;
 
@@ -55,7 +56,7 @@ impl Details {
                 details.broken = Some(failure.requirement.to_string());
                 details.expected = Some(failure.expected.clone());
                 details.actual = Some(failure.actual.clone());
-                details.steps.clone_from(&failure.steps);
+                details.steps = notation::lines(&failure.trace);
             }
             Verdict::ClusterFailed(summary) => {
                 details.broken = outcome.violated().first().map(|id| (*id).to_owned());

@@ -4,14 +4,12 @@ pub(super) mod attempt;
 pub(crate) mod cluster_evidence;
 pub mod details;
 mod findings;
-pub(super) mod script;
 pub(super) mod status;
 
 use std::time::Duration;
 
 use self::attempt::{RecordedAttempt, Retry};
 use self::cluster_evidence::ClusterEvidence;
-use self::script::Script;
 use self::status::OutcomeStatus;
 use crate::cases::{Level, Needs};
 use crate::checks::{CheckedRequirements, Shortfall};
@@ -19,6 +17,7 @@ use crate::implementation::adapter::diagnosis::AdapterFindings;
 use crate::implementation::command::quote;
 use crate::spec::groups;
 use crate::text::shorten;
+use crate::trace::Trace;
 use crate::verdict::{LoggedDatagram, Verdict, Violation};
 
 /// The start of the id of every interop scenario.
@@ -94,6 +93,13 @@ pub struct Outcome {
     pub history: History,
     /// The arguments that select the implementation or the cluster, quoted for a shell.
     pub arguments: String,
+}
+
+/// The steps of a test case that has passed, and the datagrams that belong to them.
+#[derive(Debug, Clone, Default)]
+pub struct Script {
+    pub trace: Trace,
+    pub datagrams: Vec<LoggedDatagram>,
 }
 
 /// Why a test case was skipped although the node and the system support it.
@@ -359,7 +365,8 @@ impl Outcome {
         let limit_violation = |violation: &mut Violation| {
             limit(&mut violation.expected);
             limit(&mut violation.actual);
-            violation.steps.iter_mut().for_each(limit);
+            violation.trace.steps.iter_mut().for_each(|step| limit(&mut step.text));
+            violation.trace.notes.iter_mut().for_each(limit);
         };
 
         let model = &mut self.checked.model;

@@ -8,6 +8,7 @@ use crate::implementation::shortage::Shortage;
 use crate::run::outcome::Outcome;
 use crate::run::outcome::attempt::{AttemptResult, Cause};
 use crate::run::outcome::status::OutcomeStatus;
+use crate::trace::Trace;
 use crate::udp::{Attempt, Obstacle};
 use crate::verdict::{Basis, CaseError, Verdict, Violation, verdict_of};
 
@@ -114,9 +115,10 @@ fn own_violation(attempt: &Attempt) -> Option<Violation> {
         // A case does not see an invalid datagram, and would call the reply missing. Another case
         // may report the datagram itself, so this case fails only if it misses the reply again.
         Some(invalid) if !own.is_warning() => {
-            let step = format!("peers discard this datagram; the case expected {}", own.expected);
+            let note = format!("peers discard this datagram; the case expected {}", own.expected);
             let symptom = Some(own.requirement);
-            Some(Violation { steps: vec![step], symptom, basis: own.basis, ..invalid })
+            let trace = Trace { notes: vec![note], ..Trace::default() };
+            Some(Violation { trace, symptom, basis: own.basis, ..invalid })
         }
         _ => Some((**own).clone()),
     }

@@ -13,14 +13,15 @@ use crate::implementation::node::start_limit::Permit;
 use crate::journal;
 use crate::lock;
 use crate::run::case::run_case;
+use crate::run::outcome::Script;
 use crate::run::outcome::attempt::Cause;
-use crate::run::outcome::script::Script;
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{CHECKED_REPLAYS, History, Outcome};
 use crate::run::precondition::blame_dependent;
 use crate::run::retry::capacity::is_memory_tight;
 use crate::run::retry::judgment::{Circumstances, judge};
 use crate::spec::requirements::RequirementId;
+use crate::trace::Trace;
 use crate::udp::timeline::{Findings, PlayOptions};
 use crate::udp::{Attempt, Nodes, Obstacle, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
@@ -161,7 +162,7 @@ impl<'a> CaseRunner<'a> {
         let is_verbose = self.implementation.is_verbose;
         let run = || harness.run(procedure);
         let (mut attempt, offered) =
-            if is_verbose { journal::collect(run) } else { (run(), vec![]) };
+            if is_verbose { journal::collect(run) } else { (run(), Trace::default()) };
         let mut outcome = judge(&attempt);
         // For `run_case`, zero means that the time was not measured.
         outcome.took =
@@ -197,12 +198,12 @@ impl<'a> CaseRunner<'a> {
                 transcript::explain(violation, &attempt, journal);
             }
             (Verdict::Pass, _) if is_verbose => {
-                let steps = match journal {
-                    Some(journal) if offered.is_empty() => journal.steps(),
+                let trace = match journal {
+                    Some(journal) if offered.is_empty() => journal.trace(),
                     _ => offered,
                 };
                 let datagrams = attempt.datagrams.clone();
-                outcome.script = Some(Box::new(Script { steps, datagrams }));
+                outcome.script = Some(Box::new(Script { trace, datagrams }));
             }
             _ => {}
         }

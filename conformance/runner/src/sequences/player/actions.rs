@@ -22,7 +22,7 @@ impl Player<'_, '_> {
         if let (Err(_), Action::Wait { ms }) = (&flow, action)
             && self.mono != began + ms
         {
-            self.cut_wait(index, action);
+            self.cut_wait(index);
         }
         flow?;
         self.leave_if_done()?;

@@ -23,6 +23,7 @@ use super::peers::{Datagram, Peers};
 use super::sequence::{Action, Body, Sequence};
 use crate::implementation::AdapterError;
 use crate::oracle::model::{Input, Model, Reads, Response, Time};
+use crate::trace::Step;
 use crate::verdict::CaseError;
 use crate::virtual_time::{AdapterNode, Effects, Now, WALL};
 
@@ -72,9 +73,7 @@ struct Player<'a, 'b> {
     has_digest: bool,
     detail: Detail,
     /// What has happened so far, in words.
-    steps: Vec<String>,
-    /// The monotonic time of the last of these steps.
-    noted_at: Time,
+    steps: Vec<Step>,
 }
 
 impl Subject<'_> {
@@ -157,7 +156,6 @@ impl Subject<'_> {
             just_read: BTreeSet::new(),
             has_digest: true,
             detail,
-            noted_at: START,
             steps: std::mem::take(&mut played.steps),
         };
 

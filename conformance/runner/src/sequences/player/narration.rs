@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use super::{Player, START, TOP_LEVEL};
-use crate::notation::{Mark, line};
 use crate::oracle::beginning;
 use crate::oracle::model::{Finding, Input, Response, Time};
 use crate::sequences::sequence::Action;
+use crate::trace::{Mark, Step};
 use crate::virtual_time::Effects;
 
 /// Starts a further line of a step, indented past the step's time.
@@ -15,6 +15,8 @@ const NEXT_LINE: &str = "\n                    ";
 const PEERS: &str = "each address is a peer of its own, whatever its id; after it joins or \
     restarts, it answers each probe at once, and responds to each SYNC request with no entries; \
     before that, it answers nothing, even if it sends";
+/// How those peers differ from the peers of other test cases.
+const PEERS_IN_BRIEF: &str = "a peer answers probes and SYNC requests only after it joins";
 /// What a line leaves out of a peer's message.
 const ENVELOPE: &str = "by default, an envelope has protocolVersion 1, the node's cluster if any, \
     the sender's id, address and `updated`, and as timestamp the sender's wall clock, which is the \
@@ -33,13 +35,13 @@ pub enum Detail {
     Datagrams,
 }
 
-/// Returns the first lines of a sequence.
-pub(super) fn start(wall: Time, config: &Value) -> Vec<String> {
+/// Returns the setup of a sequence.
+pub(super) fn start(wall: Time, config: &Value) -> Vec<Step> {
     let node = format!("the node starts at {wall} with {config}, and otherwise default settings");
     vec![
-        line(Mark::None, "0 ms", &node),
-        line(Mark::None, "", PEERS),
-        line(Mark::None, "", ENVELOPE),
+        Step::setup(node).in_brief(format!("the node has {config}")).at_ms(0),
+        Step::setup(PEERS).in_brief(PEERS_IN_BRIEF),
+        Step::setup(ENVELOPE).usual(),
     ]
 }
 
@@ -47,14 +49,14 @@ impl Player<'_, '_> {
     /// Adds a line to the steps if this much detail is wanted.
     pub(super) fn note(&mut self, detail: Detail, text: impl FnOnce(&Self) -> String) {
         if self.detail >= detail {
-            self.add_line(Mark::None, &text(self));
+            self.add_step(Step::action(text(self)));
         }
     }
 
     /// Adds the line of the finding that ends the sequence.
     pub(super) fn note_failure(&mut self, finding: &Finding) {
         if self.detail >= Detail::Actions {
-            self.add_line(Mark::Failed, &format!("expect {}", finding.expected));
+            self.add_step(Step::check(Mark::Failed, format!("expect {}", finding.expected)));
         }
     }
 
@@ -66,34 +68,30 @@ impl Player<'_, '_> {
         }
 
         match (input, self.delivered.last()) {
-            (Input::Tick, _) => self.add_line(Mark::None, "the node gets a tick"),
+            (Input::Tick, _) => self.add_step(Step::action("the node gets a tick")),
             (Input::Datagram { .. }, Some(reply)) if depth > TOP_LEVEL => {
-                self.add_line(Mark::None, &reply.describe(None));
+                self.add_step(Step::action(reply.describe(None)));
             }
             _ => {}
         }
         for (to, bytes) in response.sent.iter().take(MAX_SHOWN) {
-            self.add_line(Mark::None, &format!("the node sends to {to}: {}", beginning(bytes)));
+            self.add_step(Step::action(format!("the node sends to {to}: {}", beginning(bytes))));
         }
         if response.sent.len() > MAX_SHOWN {
             let rest = response.sent.len() - MAX_SHOWN;
-            self.add_line(Mark::None, &format!("the node sends {rest} more at the same time"));
+            self.add_step(Step::action(format!("the node sends {rest} more at the same time")));
         }
     }
 
-    /// Corrects the line at `index`, whose wait has ended early together with the sequence.
-    pub(super) fn cut_wait(&mut self, index: usize, wait: &Action) {
-        let planned = self.describe(wait);
-        if let Some(line) = self.steps.get_mut(index) {
-            *line = line.replace(&planned, "time passes, with each tick that the node asks for");
+    /// Corrects the step at `index`, whose wait has ended early together with the sequence.
+    pub(super) fn cut_wait(&mut self, index: usize) {
+        if let Some(step) = self.steps.get_mut(index) {
+            "time passes, with each tick that the node asks for".clone_into(&mut step.text);
         }
     }
 
-    fn add_line(&mut self, mark: Mark, sentence: &str) {
-        let is_new_time = self.mono != self.noted_at;
-        let time = if is_new_time { format!("{} ms", self.mono - START) } else { String::new() };
-        self.noted_at = self.mono;
-        self.steps.push(line(mark, &time, sentence));
+    fn add_step(&mut self, step: Step) {
+        self.steps.push(step.at_ms(self.mono.abs_diff(START)));
     }
 
     pub(super) fn describe(&self, action: &Action) -> String {

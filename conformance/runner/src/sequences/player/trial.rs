@@ -9,6 +9,7 @@ use crate::implementation::AdapterError;
 use crate::oracle::model::{Check, Finding};
 use crate::sequences::sequence::Sequence;
 use crate::spec::settings::permitted_refusal;
+use crate::trace::Step;
 use crate::verdict::CaseError;
 
 /// The result of one sequence.
@@ -25,7 +26,7 @@ pub struct Played {
     /// A repeatable measure of the time that it took, from the requests and the sizes of the states.
     pub(in crate::sequences) work: usize,
     /// What happened, in words.
-    pub steps: Vec<String>,
+    pub steps: Vec<Step>,
     /// The check at which the sequence ended, if any. The last of the steps is about that check.
     pub(in crate::sequences) ending: Option<Check>,
 }

@@ -35,22 +35,24 @@ impl UdpHarness<'_> {
             return;
         }
 
-        let state = if self.nodes.is_shared(node) {
-            "is running; other cases share it, so it can have further members and entries"
-        } else {
+        let is_fresh = !self.nodes.is_shared(node);
+        let state = if is_fresh {
             "has started, and has answered a PING of the suite"
-        };
-        let timing = if node.settings().has_default_timing {
-            "its own defaults for all timeouts, intervals and other settings".to_owned()
         } else {
-            format!(
-                "{}{}, and otherwise its default settings",
-                times(node.timing),
-                slowdown(wanted, node)
-            )
+            "is running; other cases share it, so it can have further members and entries"
         };
         let settings = describe(node.settings());
-        journal.note_node(journal::Node { address: node.address, state, settings, timing });
+        let (timing, brief) = if node.settings().has_default_timing {
+            let defaults = "its own defaults for all timeouts, intervals and other settings";
+            (defaults.to_owned(), settings.clone())
+        } else {
+            let times = times(node.timing);
+            let slowdown = slowdown(wanted, node);
+            let timing = format!("{times}{slowdown}, and otherwise its default settings");
+            (timing, format!("{settings}, {times}"))
+        };
+        let address = node.address;
+        journal.note_node(journal::Node { address, state, is_fresh, settings, timing, brief });
     }
 }
 

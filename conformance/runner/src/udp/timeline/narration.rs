@@ -3,6 +3,7 @@
 use super::Script;
 use crate::journal;
 use crate::spec::fixtures::{Timeline, Vector};
+use crate::trace::Trace;
 use crate::verdict::Violation;
 use crate::virtual_time::{Medium, Narrator, Playback, Process};
 
@@ -47,13 +48,13 @@ impl Narration {
     }
 
     /// Returns the steps up to a violation that the player has found.
-    pub(super) fn own_failure(&self, violation: &Violation) -> Vec<String> {
+    pub(super) fn own_failure(&self, violation: &Violation) -> Trace {
         self.narrator().failure(&self.playback, violation)
     }
 
     /// Returns the steps up to a crash, or up to a violation in the traffic. The player does not
     /// notice those, so it may have played on.
-    pub(super) fn external_failure(&self, violation: &Violation) -> Vec<String> {
+    pub(super) fn external_failure(&self, violation: &Violation) -> Trace {
         let mut playback =
             Playback { misses: Vec::new(), ended_ms: None, ..self.logged_playback() };
         if let Some(last) = violation.evidence.iter().map(|datagram| datagram.at_ms).max() {
@@ -67,7 +68,7 @@ pub(super) fn medium(script: &Script, process: Option<Process>) -> Medium {
     Medium::Udp { profiles: script.profiles().collect(), process }
 }
 
-/// Returns the lines of a whole timeline, as it is played over UDP.
-pub(crate) fn plan(vector: &Vector<Script>) -> Vec<String> {
+/// Returns the steps of a whole timeline, as it is played over UDP.
+pub(crate) fn plan(vector: &Vector<Script>) -> Trace {
     Narration::unplayed(vector).map(|narration| narration.narrator().plan()).unwrap_or_default()
 }

@@ -143,7 +143,7 @@ fn play_from_first_datagram(
         log_offset,
     };
     if let Err(CaseError::Violated(violation)) = &mut play.result {
-        violation.steps = narration.own_failure(violation);
+        violation.trace = narration.own_failure(violation);
     }
     Ok(Play { narration: Some(narration), ..play })
 }

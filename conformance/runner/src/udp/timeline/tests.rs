@@ -402,5 +402,6 @@ fn a_failure_marks_only_what_a_peer_has_seen() {
         "                expect that the counter json.syntax is 0 [not checked, because no peer can see it]",
         "FAIL   2000 ms  expect that the member p1 is SUSPECT",
     ];
-    assert!(violation.steps.ends_with(&expected.map(str::to_owned)), "{:#?}", violation.steps);
+    let lines = crate::notation::lines(&violation.trace);
+    assert!(lines.ends_with(&expected.map(str::to_owned)), "{lines:#?}");
 }

@@ -158,9 +158,9 @@ fn model_finding(
         } else {
             format!("the sequence is not fully shrunk: {error}")
         };
-        violation.steps.push(note);
+        violation.trace.notes.push(note);
     }
-    violation.steps.push(REPLAY_HINT.to_owned());
+    violation.trace.notes.push(REPLAY_HINT.to_owned());
 
     let file = found.sequence.text();
     let is_crash = check.is_about_exit();

@@ -8,10 +8,11 @@ use crate::cases::adapter::shared::vectors::{vector_case, vector_case_checking, 
 use crate::cases::seed::Seed;
 use crate::cases::{Case, Needs};
 use crate::implementation::Adapter;
-use crate::notation::{self, Mark, values};
+use crate::notation::values;
 use crate::oracle::MAX_INTEGER;
 use crate::spec::fixtures::{Digest, Expect, Kind, Merge, Timeline, Vector, one_peer};
 use crate::spec::parameters;
+use crate::trace::{Mark, Step, Trace};
 use crate::verdict::CaseError;
 use crate::virtual_time::{Medium, Narrator, run_script};
 
@@ -96,17 +97,17 @@ fn script_of(config: &Map<String, Value>, wall: u64, steps: &[Value]) -> Timelin
     Timeline::read(timeline).expect("the steps have the form of a timeline")
 }
 
-fn plan(rule: &str, script: &Timeline) -> Vec<String> {
+fn plan(rule: &str, script: &Timeline) -> Trace {
     Narrator { rule, script, medium: Medium::Adapter { random_seed: None } }.plan()
 }
 
-fn plan_merge(rule: &str, vector: &Merge) -> Vec<String> {
+fn plan_merge(rule: &str, vector: &Merge) -> Trace {
     let given_order = Vec::from_iter(0..vector.local_data.len());
-    let mut lines = plan(rule, &merge_script(vector, &given_order));
+    let mut trace = plan(rule, &merge_script(vector, &given_order));
     let sentence =
         format!("all this is repeated on new nodes, with the GOSSIPs in up to {ORDERS} orders");
-    lines.push(notation::line(Mark::None, "", &sentence));
-    lines
+    trace.steps.push(Step::remark(sentence));
+    trace
 }
 
 /// Returns the given order, its reverse, and random orders, without duplicates.
@@ -194,11 +195,11 @@ fn digest_claim(prefix: &str, digest: &Value) -> String {
     }
 }
 
-fn plan_digests(rule: &str, vector: &Digest) -> Vec<String> {
-    let mut lines = plan(rule, &digest_script(vector));
+fn plan_digests(rule: &str, vector: &Digest) -> Trace {
+    let mut trace = plan(rule, &digest_script(vector));
     for (prefix, digest) in &vector.digests {
         let sentence = format!("expect that {}", digest_claim(prefix, digest));
-        lines.push(notation::line(Mark::None, "", &sentence));
+        trace.steps.push(Step::check(Mark::NotJudged, sentence));
     }
-    lines
+    trace
 }

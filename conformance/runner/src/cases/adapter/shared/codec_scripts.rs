@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use crate::journal;
 use crate::notation::values::{self, UNKNOWN};
-use crate::notation::{self, Mark, Step};
 use crate::oracle::Sender;
 use crate::spec::fixtures::{Decode, Encode, KeyFileVector, Legacy};
+use crate::trace::{Mark, Step, StepKind, Trace};
 use crate::verdict::CaseError;
 use crate::virtual_time::{self, crash_as_violation};
 
@@ -17,27 +17,27 @@ pub(crate) trait CodecScript {
     /// Completes the sentence "expect that …".
     fn expectation(&self) -> String;
 
-    fn steps(&self, mark: Mark) -> Vec<Step> {
-        let input = |sentence| Step { mark: Mark::None, at_ms: None, sentence };
+    fn trace(&self, mark: Mark) -> Trace {
+        let input = |text| Step::new(StepKind::Input { from: None, message_type: None }, text);
         let mut steps = Vec::from_iter(self.inputs().into_iter().map(input));
-        steps.push(Step { mark, ..input(format!("expect that {}", self.expectation())) });
-        steps
+        steps.push(Step::check(mark, format!("expect that {}", self.expectation())));
+        Trace::of(steps)
     }
 
-    /// Returns the lines for `explain`.
-    fn plan(&self) -> Vec<String> {
-        notation::lines(&self.steps(Mark::None))
+    /// Returns the steps for `explain`.
+    fn plan(&self) -> Trace {
+        self.trace(Mark::NotJudged)
     }
 
     /// Adds the steps to the result of checking this vector.
     fn narrate(&self, result: Result<(), CaseError>) -> Result<(), CaseError> {
         match result.map_err(crash_as_violation) {
             Ok(()) => {
-                journal::offer(|| self.steps(Mark::Held));
+                journal::offer(|| self.trace(Mark::Held));
                 Ok(())
             }
             Err(CaseError::Violated(mut violation)) => {
-                violation.steps = notation::lines(&self.steps(Mark::Failed));
+                violation.trace = self.trace(Mark::Failed);
                 Err(CaseError::Violated(violation))
             }
             Err(error) => Err(error),
@@ -172,7 +172,7 @@ mod tests {
                 continue;
             };
 
-            let script = render().join("\n");
+            let script = crate::notation::lines(&render()).join("\n");
             assert!(script.contains("expect "), "{}:\n{script}", case.id);
             assert!(!script.contains(UNKNOWN), "{}:\n{script}", case.id);
             assert_eq!(without_keys(&script), script, "{}", case.id);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::cases::{Case, Needs, declare};
 use crate::implementation::Adapter;
 use crate::spec::fixtures::{self, Kind, Vector};
+use crate::trace::Trace;
 use crate::verdict::CaseError;
 
 /// Returns the golden vectors of one kind in `fixtures/v1`.
@@ -13,7 +14,7 @@ pub(crate) fn vectors<D: Kind>() -> impl Iterator<Item = Vector<D>> {
 }
 
 /// Returns the lines of a vector for `explain`, given its first requirement and its data.
-pub(crate) type Plan<D> = fn(&str, &D) -> Vec<String>;
+pub(crate) type Plan<D> = fn(&str, &D) -> Trace;
 
 /// Makes a case that must check the vector's first requirement, which `run` gets as its `rule`.
 pub(crate) fn vector_case<D: Kind + Send + Sync + 'static>(

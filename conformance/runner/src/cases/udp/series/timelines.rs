@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use crate::cases::{Case, Level, Needs, OVER_UDP, Procedure, UdpTimeline, declare};
 use crate::spec::fixtures::Vector;
+use crate::trace::Trace;
 use crate::udp::timeline::{Script, plan, playable};
 
 /// Returns a case for each timeline that a peer can play. The timeline's own id selects it too.
@@ -12,7 +13,7 @@ pub(crate) fn cases() -> Vec<Case> {
 }
 
 /// Looks the timeline up again, because a copy in each case would slow down every run.
-fn plan_of(id: &str) -> Vec<String> {
+fn plan_of(id: &str) -> Trace {
     static TIMELINES: LazyLock<Vec<Vector<Script>>> = LazyLock::new(playable);
     TIMELINES.iter().find(|vector| vector.id == id).map(plan).unwrap_or_default()
 }

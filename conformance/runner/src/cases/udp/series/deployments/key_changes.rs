@@ -102,7 +102,7 @@ impl KeyChanges {
 fn check_settings_after(deployed: &Deployed<'_>, change: &str) -> Result<(), CaseError> {
     let mut result = deployed.check_settings();
     if let Err(CaseError::Violated(violation)) = &mut result {
-        violation.steps.push(format!("the node failed this check after {change}"));
+        violation.trace.notes.push(format!("the node failed this check after {change}"));
     }
     result
 }

@@ -236,8 +236,8 @@ impl Deployment {
                 }
                 Err(CaseError::Violated(mut violation)) => {
                     let step = "a control run with the usual settings did not fail this check";
-                    violation.steps.push(describe_repeated(case));
-                    violation.steps.push(step.to_owned());
+                    violation.trace.notes.push(describe_repeated(case));
+                    violation.trace.notes.push(step.to_owned());
                     return Err(CaseError::Violated(violation));
                 }
                 error => return error,

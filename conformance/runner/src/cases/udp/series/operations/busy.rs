@@ -253,7 +253,7 @@ impl<'a> BusyNode<'a> {
         if let CaseError::Violated(violation) = &mut error {
             let omitted = self.steps.len().saturating_sub(SHOWN_STEPS);
             let last = self.steps.iter().enumerate().skip(omitted);
-            violation.steps =
+            violation.trace.notes =
                 last.map(|(number, step)| format!("step {}: {step}", number + 1)).collect();
         }
         self.run.allow_for_own_writes(error)

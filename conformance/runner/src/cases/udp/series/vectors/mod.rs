@@ -348,7 +348,7 @@ impl VectorRun<'_> {
             let sender = VectorSender::join(self.harness, reads)?;
             match send(&sender, vector).and_then(|check| check()) {
                 Err(CaseError::Violated(mut violation)) => {
-                    violation.steps = vector.data.failure(&vector.id, &sender.node, &violation);
+                    violation.trace = vector.data.failure(&vector.id, &sender.node, &violation);
                     self.failures.push((vector.id.clone(), violation));
                     sender.node.kill_if_hung(self.harness.timeout());
                     self.has_lost_node = !sender.node.process().is_running();

@@ -1,8 +1,9 @@
 //! Says how a golden vector is sent over UDP, and what the node must do with it.
 
 use super::sender::{Treatment, treatment};
-use crate::notation::{self, Mark, Step, values};
+use crate::notation::values;
 use crate::spec::fixtures::{Decode, Merge};
+use crate::trace::{Mark, Step, Trace};
 use crate::udp::Node;
 use crate::verdict::Violation;
 
@@ -23,34 +24,30 @@ pub(super) trait UdpScript {
         format!("expect that {}", self.expectation())
     }
 
-    /// Returns the lines for `explain`.
-    fn plan(&self) -> Vec<String> {
+    /// Returns the steps for `explain`.
+    fn plan(&self) -> Trace {
         let start = "the node runs without seeds, and with shortened timers".to_owned();
-        notation::lines(&steps(start, self.inputs(), Mark::None, self.claim()))
+        trace(start, self.inputs(), Step::check(Mark::NotJudged, self.claim()))
     }
 
     /// Returns the steps after the vector has passed on this node.
-    fn pass(&self, node: &Node) -> Vec<Step> {
-        steps(introduction(node), self.inputs(), Mark::Held, self.claim())
+    fn pass(&self, node: &Node) -> Trace {
+        trace(introduction(node), self.inputs(), Step::check(Mark::Held, self.claim()))
     }
 
-    /// Returns the lines of the vector with this id, which has failed on this node.
-    fn failure(&self, id: &str, node: &Node, violation: &Violation) -> Vec<String> {
+    /// Returns the steps of the vector with this id, which has failed on this node.
+    fn failure(&self, id: &str, node: &Node, violation: &Violation) -> Trace {
         let start = format!("{}; the vector is {id}", introduction(node));
         let failed = format!("expect {}", violation.expected);
-        notation::lines(&steps(start, self.inputs(), Mark::Failed, failed))
+        trace(start, self.inputs(), Step::check(Mark::Failed, failed))
     }
 }
 
-fn step(mark: Mark, sentence: String) -> Step {
-    Step { mark, at_ms: None, sentence }
-}
-
-fn steps(start: String, inputs: Vec<String>, mark: Mark, claim: String) -> Vec<Step> {
-    let actions = [vec![start, PEER.to_owned()], inputs].concat();
-    let mut steps = Vec::from_iter(actions.into_iter().map(|action| step(Mark::None, action)));
-    steps.push(step(mark, claim));
-    steps
+fn trace(start: String, inputs: Vec<String>, check: Step) -> Trace {
+    let mut steps = vec![Step::setup(start), Step::action(PEER)];
+    steps.extend(inputs.into_iter().map(Step::action));
+    steps.push(check);
+    Trace::of(steps)
 }
 
 fn introduction(node: &Node) -> String {
