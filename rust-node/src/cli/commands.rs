@@ -5,13 +5,14 @@ use std::io::{self, Write};
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use hyper::Method;
+use serde_json::Value;
 
 use super::arguments::host_and_port;
 use super::error::CliError;
 use super::{follow, register, table, watch};
 use crate::client::{Client, ClientError, encoded, is_https, path};
 use crate::services::{Address, Retirement};
-use crate::terminal::printable;
+use crate::terminal::{printable, report};
 use crate::text::json_or_text;
 use crate::token::Token;
 
@@ -156,8 +157,8 @@ async fn execute(
     }
 
     let text = match action {
-        Action::Members { json: true } => client.get("/members").await?.to_string(),
-        Action::Members { json: false } => table::members(&client.get("/members").await?),
+        Action::Members { json: true } => members(&mut client).await?.to_string(),
+        Action::Members { json: false } => table::members(&members(&mut client).await?),
         Action::Services { prefix, json } => {
             let instances = client.get(&format!("/services?prefix={}", encoded(&prefix))).await?;
             if json {
@@ -190,6 +191,16 @@ async fn execute(
     };
 
     Ok(writeln!(output, "{}", printable(&text)).and_then(|()| output.flush()))
+}
+
+/// An agent that is not ready still lists its members, because that list helps to find the cause.
+async fn members(client: &mut Client) -> Result<Value, ClientError> {
+    let members = client.get("/members").await?;
+    let is_alone = members.get(1).is_none();
+    if is_alone && let Err(ClientError::Failed(reason)) = client.check_ready().await {
+        report(&format!("the list may be incomplete, because the node is not ready: {reason}"));
+    }
+    Ok(members)
 }
 
 async fn retire(client: &mut Client, host: &str) -> Result<String, CliError> {

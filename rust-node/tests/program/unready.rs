@@ -21,6 +21,7 @@ async fn an_agent_serves_what_it_has_but_claims_no_absence_until_it_is_ready() {
     for name in ["get", "delete"] {
         assert_eq!(status(&agent, name, &["absent", "--missing-status=42"]), Some(1));
     }
+    assert!(agent.says("members", &[]).contains("may be incomplete"));
     assert!(agent.says("retire", &["absent"]).contains("initial sync"));
     assert_eq!(status(&agent, "delete", &["api/1"]), Some(0));
 
