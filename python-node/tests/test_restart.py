@@ -184,7 +184,7 @@ class Restarts(unittest.TestCase):
         for text in ("", "[]", '{"version":1}', valid[:-3], valid.replace("version", "v"), no_valid_entry, *versions):
             path.write_text(text)
             with self.subTest(text), self.assertRaisesRegex(ConfigError, "is damaged: .*; restore it from a backup"):
-                self.node("a").start()
+                self.node("a", cluster="one").start()
             self.assertEqual(path.read_text(), text)
 
     def test_a_node_names_an_unexpanded_directory_and_the_line_at_which_its_state_is_damaged(self) -> None:
