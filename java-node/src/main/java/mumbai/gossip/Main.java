@@ -17,10 +17,6 @@ public final class Main {
      * @param arguments the command and its flags
      */
     public static void main(String[] arguments) {
-        // The output is UTF-8 in every locale, and each command decides when to flush it.
-        PrintStream out = new PrintStream(new FileOutputStream(FileDescriptor.out), false, StandardCharsets.UTF_8);
-        int code = CommandLine.run(List.of(arguments), System.in, out, System.err);
-        out.flush();
-        System.exit(code);
+        System.exit(CommandLine.run(List.of(arguments)));
     }
 }

@@ -1,5 +1,6 @@
 package mumbai.gossip.cli;
 
+import java.util.Optional;
 import java.io.BufferedOutputStream;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -41,23 +42,34 @@ public final class CommandLine {
     private CommandLine() {}
 
     /**
-     * Runs one command.
+     * Runs one command with the standard streams of this process.
      *
      * @param arguments the command and its flags
-     * @param in standard input
-     * @param out standard output
-     * @param err standard error
      * @return the exit status
      */
-    public static int run(List<String> arguments, InputStream in, PrintStream out, PrintStream err) {
+    public static int run(List<String> arguments) {
+        StandardOutput output = new StandardOutput();
+        // The output is UTF-8 in every locale.
+        System.setOut(new PrintStream(output, false, StandardCharsets.UTF_8));
+        int status = run(arguments, System.in, System.out, System.err);
+
+        Optional<IOException> loss = output.loss();
+        if (loss.isPresent()) {
+            report("cannot write to standard output: " + loss.get().getMessage(), System.err);
+            return FAILURE;
+        }
+        return status;
+    }
+
+    static int run(List<String> arguments, InputStream in, PrintStream out, PrintStream err) {
         try {
             dispatch(arguments, in, out);
             return 0;
         } catch (UsageException e) {
-            report(e, err);
+            report(e.getMessage(), err);
             return WRONG_USAGE;
         } catch (IOException e) {
-            report(e, err);
+            report(e.getMessage(), err);
             return FAILURE;
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
@@ -65,8 +77,8 @@ public final class CommandLine {
         }
     }
 
-    private static void report(Exception error, PrintStream err) {
-        err.println("mumbai-gossip: " + Secrets.hide(FlagNames.translate(error.getMessage())));
+    static void report(String error, PrintStream err) {
+        err.println("mumbai-gossip: " + Secrets.hide(FlagNames.translate(error)));
     }
 
     private static void dispatch(List<String> arguments, InputStream in, PrintStream out)
@@ -105,7 +117,7 @@ public final class CommandLine {
     }
 
     /** Decodes one datagram per line, in hexadecimal (MGP1-ERR-005). */
-    private static void decode(InputStream lines, OutputStream answers, Codec codec) throws IOException {
+    private static void decode(InputStream lines, PrintStream answers, Codec codec) throws IOException {
         BufferedReader in = new BufferedReader(new InputStreamReader(lines, StandardCharsets.ISO_8859_1));
         OutputStream out = new BufferedOutputStream(answers);
 
@@ -123,6 +135,10 @@ public final class CommandLine {
 
             if (!in.ready()) {
                 out.flush();
+            }
+            if (answers.checkError()) {
+                // Nobody gets the answers, and the input may never end.
+                return;
             }
         }
         out.flush();

@@ -129,19 +129,14 @@ record Misplaced(String place, String key, boolean isInComment) {
                 .toList();
     }
 
-    boolean disablesEncryption(boolean isEncrypted) {
-        return !isEncrypted && settingName(key).equals("key_file");
-    }
-
     /** Says what the key does instead, and what to do. */
-    String describe(boolean isEncrypted) {
+    String describe() {
         if (isInComment) {
-            return place + ": `" + key + "` is part of a comment, so this node is unencrypted; "
+            return place + ": `" + key + "` is part of a comment, so this node would be unencrypted; "
                     + "move it to a line of its own above the first [section]";
         }
 
         return place + ": `" + key + "` is below a [section], so it is data and not a setting"
-                + (disablesEncryption(isEncrypted) ? ", and this node is unencrypted" : "")
                 + "; move it above the first [section] as `" + settingName(key)
                 + "`, or write the table inline if it is data";
     }

@@ -107,7 +107,7 @@ final class Leases {
         return writers.values().stream().filter(Writer::isLive);
     }
 
-    /** Records a member's answer. */
+    /** Records a member's answer, or any message from a version 0 member. */
     void memberListed(Message answer, Mono now) {
         Writer before = writers.get(answer.address());
 

@@ -427,28 +427,31 @@ class CommandLineTest {
     @ValueSource(strings = {"keyfile", "Key-File", "key_flie", "keys_file", "key_fil"})
     void aMisspelledKeyFileIsRecognized(String key, @TempDir Path folder) throws Exception {
         Misplaced found = misplaced(folder, "[metadata]\n" + key + " = 'k'").get(0);
-        assertTrue(found.disablesEncryption(/* isEncrypted= */ false));
+        assertTrue(found.describe().contains("as `key_file`"));
     }
 
     @ParameterizedTest
     @ValueSource(strings = {"port = 1 # endkey_file = 'k'\nfanout = 2", "# end key_file='k'\n"})
     void aKeyFileThatWasAppendedToACommentIsFound(String text, @TempDir Path folder) throws Exception {
-        String description = misplaced(folder, text).get(0).describe(/* isEncrypted= */ false);
+        String description = misplaced(folder, text).get(0).describe();
         assertTrue(description.contains("line 1: `key_file` is part of a comment"));
     }
 
-    @Test
-    void onlyANodeWithoutAnotherKeyFileIsCalledUnencrypted(@TempDir Path folder) throws IOException {
-        Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nkey_file = 'k'");
-        try (RecordedLog log = new RecordedLog(RunCommand.class)) {
-            // The invalid port ends the command after its warnings.
-            run("run", "--id", "a", "--port", "65536", "--config", file.toString(), "--key-file", "k");
-            assertTrue(log.contains("line 2: `key_file`"));
-            assertFalse(log.contains("unencrypted"));
+    @ParameterizedTest
+    @CsvSource({"run, key_file = 'k'", "validate, key_file = 'k'", "run, seed = ['127.0.0.1:9100']"})
+    void aMisplacedSettingIsStatus2AndNamesItsLine(String command, String line, @TempDir Path folder)
+            throws IOException {
+        Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\n" + line);
+        assertEquals(2, run(command, "--id=a", "--config=" + file));
+        assertErrorStartsWith("mumbai-gossip: " + file + ": line 2: ");
+        assertErrorContains("move it above the first [section]");
+    }
 
-            run("run", "--id", "a", "--port", "65536", "--config", file.toString());
-            assertTrue(log.contains("this node is unencrypted"));
-        }
+    @Test
+    void anIdAsDataAndAKeyFileInACommentAreValidIfFlagsGiveBoth(@TempDir Path folder) throws IOException {
+        Path key = Files.writeString(folder.resolve("cluster.key"), Keyring.generate());
+        Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nid = 1\n# end key_file='k'");
+        assertEquals(0, run("validate", "--id=a", "--config=" + file, "--key-file=" + key), this::error);
     }
 
     @Test

@@ -1,5 +1,6 @@
 package mumbai.gossip.cli;
 
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -66,11 +67,17 @@ class ProcessTest {
         return run(List.of(), id, flags);
     }
 
-    private Process run(List<String> jvm, String id, String... flags) throws IOException {
+    private static List<String> mainCommand(List<String> jvm) {
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         List<String> command = new ArrayList<>(List.of(java));
         command.addAll(jvm);
-        command.addAll(List.of("-cp", System.getProperty("java.class.path"), "mumbai.gossip.Main", "run", "--id", id));
+        command.addAll(List.of("-cp", System.getProperty("java.class.path"), "mumbai.gossip.Main"));
+        return command;
+    }
+
+    private Process run(List<String> jvm, String id, String... flags) throws IOException {
+        List<String> command = mainCommand(jvm);
+        command.addAll(List.of("run", "--id", id));
         command.addAll(List.of(flags));
 
         Process process =
@@ -249,11 +256,28 @@ class ProcessTest {
         }
     }
 
+    @ParameterizedTest
+    @CsvSource({"keygen >/dev/full, 1", "validate --id a >/dev/full, 1", "keygen >&-, 0"})
+    void lostOutputIsAFailureUnlessTheCallerDiscardedIt(String line, int status) throws Exception {
+        assumeTrue(Files.exists(Path.of("/dev/full")));
+        List<String> command = new ArrayList<>(List.of("sh", "-c", "exec \"$@\" " + line, "sh"));
+        command.addAll(mainCommand(List.of()));
+
+        Process process = new ProcessBuilder(command).redirectError(log().toFile()).start();
+        assertEquals(status, process.waitFor(), this::logText);
+        assertEquals(status != 0, logText().contains("cannot write to standard output"), this::logText);
+    }
+
     @Test
-    void aMisplacedKeyFileIsReportedEvenIfTheLogIsOff() throws IOException {
-        Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nkey_file = 'k'");
-        run("there", "--log", "off", "--config", file.toString());
-        assertEquals(1, logged().size(), this::logText);
-        assertTrue(logged().get(0).contains("this node is unencrypted"));
+    void aPipeWhoseReaderHasGoneIsNoFailure() throws Exception {
+        List<String> command = mainCommand(List.of());
+        command.add("decode");
+        Process process = new ProcessBuilder(command).redirectError(log().toFile()).start();
+
+        process.getInputStream().close();
+        try (var input = process.outputWriter()) {
+            input.write("00\n");
+        }
+        assertEquals(0, process.waitFor(), this::logText);
     }
 }

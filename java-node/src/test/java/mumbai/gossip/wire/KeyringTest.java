@@ -1,5 +1,7 @@
 package mumbai.gossip.wire;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import java.util.List;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
@@ -28,5 +30,15 @@ class KeyringTest {
 
         assertArrayEquals(frame, keyring.open(sealed, WALL, WINDOW).frame());
         assertArrayEquals(sealed, keyring.seal(frame, WALL));
+    }
+
+    @Test
+    void aLineEndsWithLfOrCrLfButNotWithCr() {
+        String key = "ab".repeat(32);
+        assertEquals(new Keyring(key, Plain.REFUSE).ids(), new Keyring(key + " \r\n\r\n", Plain.REFUSE).ids());
+
+        for (String text : List.of(key + "\r", "\r" + key, key + "\r\r\n", key + "\r# comment\n")) {
+            assertThrows(IllegalArgumentException.class, () -> new Keyring(text, Plain.REFUSE), text);
+        }
     }
 }
