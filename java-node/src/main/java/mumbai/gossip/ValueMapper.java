@@ -51,12 +51,12 @@ final class ValueMapper {
 
     /** Loaded on first use, because a node that only handles JSON trees starts faster without it. */
     private static final class Default {
-        static final ObjectMapper MAPPER = JsonMapper.builder()
+        static final ObjectMapper MAPPER = Coercions.refuseInventions(JsonMapper.builder())
                 // A newer version of the application may have added fields.
                 .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
-                .disable(DeserializationFeature.ACCEPT_FLOAT_AS_INT)
                 .disable(JsonNodeFeature.STRIP_TRAILING_BIGDECIMAL_ZEROES)
                 .addModule(NumberRanges.module())
+                .addModule(InexactDates.module())
                 .build();
 
         private static final Map<JavaType, ObjectReader> READERS = new ConcurrentHashMap<>();

@@ -3,6 +3,7 @@ package mumbai.gossip;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
@@ -18,9 +19,13 @@ import com.fasterxml.jackson.databind.node.JsonNodeFactory;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.math.BigDecimal;
 import java.math.BigInteger;
+import java.time.DayOfWeek;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Date;
+import java.util.GregorianCalendar;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
@@ -221,12 +226,42 @@ class ValuesTest {
     }
 
     @Test
-    void aTypedReadCoercesScalars() {
+    void aTypedReadConvertsBetweenNumbersAndStrings() {
         node.setLocalData("string", "5");
         node.setLocalData("number", 7);
         assertEquals(5, node.get("string", Integer.class));
-        assertEquals(true, node.get("number", Boolean.class));
         assertEquals("7", node.get("number", String.class));
+    }
+
+    @Test
+    void aTypedReadInventsNoValue() {
+        assertUnreadable(1, new TypeReference<DayOfWeek>() {});
+        assertUnreadable("1", new TypeReference<DayOfWeek>() {});
+        assertUnreadable(-7, new TypeReference<Boolean>() {});
+        assertUnreadable(65, new TypeReference<Character>() {});
+        assertUnreadable("", new TypeReference<Integer>() {});
+        assertUnreadable("null", new TypeReference<Integer>() {});
+        assertUnreadable(Map.of("flagName", "x", "rollout", ""), new TypeReference<Flag>() {});
+        assertUnreadable(Collections.singletonMap("rollout", null), new TypeReference<Flag>() {});
+    }
+
+    @Test
+    void aRecordThatHasGainedAFieldReadsAnOlderValue() {
+        node.setLocalData("k", Map.of("flagName", "x"));
+        assertEquals(new Flag("x", 0), node.get("k", Flag.class));
+    }
+
+    @Test
+    @SuppressWarnings("JavaUtilDate") // Applications still use these types.
+    void aDateIsStoredExactlyOrRefused() {
+        assertRefused(java.sql.Date.valueOf("2024-03-01"), "java.sql.Date");
+        assertRefused(Map.of("at", new java.sql.Timestamp(1)), "java.sql.Timestamp");
+        assertRefused(Map.of(new java.sql.Time(1), 1), "java.sql.Time");
+        assertRefused(new GregorianCalendar(), "GregorianCalendar");
+        assertUnreadable(1, new TypeReference<java.sql.Date>() {});
+
+        node.setLocalData("k", new Date(1_234));
+        assertEquals(new Date(1_234), node.get("k", Date.class));
     }
 
     record Pixel(byte red, float alpha) {}
