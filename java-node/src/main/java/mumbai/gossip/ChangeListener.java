@@ -17,28 +17,30 @@ public interface ChangeListener<T> {
     void changed(T change);
 
     /**
-     * Reports that a key has changed to a value that a typed listener cannot read, in place of a call to
-     * {@link #changed}. For example, a service in maintenance has a string instead of its address, so stop
-     * using the key's previous value. The default implementation logs an error.
+     * Reports that a key has changed to a value that a typed listener cannot read. For example, a service
+     * in maintenance has a string instead of its address. By default, the node logs a warning, and calls
+     * {@link #changed} with null as the new value. If you override this method, it replaces that call.
      *
      * @param reason an exception that names the key
      */
     default void unreadable(ValueTypeException reason) {
+        reason.markUnhandled();
         new ShutdownSafeLogger(ChangeListener.class)
-                .log(
-                        System.Logger.Level.ERROR,
-                        reason.getMessage() + "; skipping the change; override ChangeListener.unreadable to handle it");
+                .log(System.Logger.Level.WARNING, reason.getMessage() + "; reporting the value as null");
     }
 
     /**
-     * Reports that this listener fell more than 10,000 changes behind. Read the keys or members again
-     * to catch up. The default implementation logs a warning.
+     * Reports that this listener fell more than 10,000 changes behind. In place of the oldest changes, it
+     * then gets one change for each of their keys or members, so it still ends with the node's view.
+     * The default implementation logs a warning.
      *
-     * @param changes how many changes were dropped
+     * @param changes how many changes were merged
      */
     default void missed(long changes) {
         new ShutdownSafeLogger(ChangeListener.class)
-                .log(System.Logger.Level.WARNING, "a listener was too slow and missed " + changes + " changes");
+                .log(
+                        System.Logger.Level.WARNING,
+                        "a listener was too slow, so it gets only the latest state for " + changes + " changes");
     }
 
     /**

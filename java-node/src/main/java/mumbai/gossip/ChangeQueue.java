@@ -6,15 +6,16 @@ import java.util.ArrayDeque;
 import java.util.Queue;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
-import java.util.function.Supplier;
+import java.util.function.Function;
+import mumbai.gossip.protocol.Event;
 import mumbai.gossip.runtime.RateLimitedLog;
 import mumbai.gossip.runtime.ShutdownSafeLogger;
 import mumbai.gossip.runtime.Standby;
 import org.jspecify.annotations.Nullable;
 
 /**
- * Delivers changes to one listener, in order. A slow listener delays no other thread. It misses the
- * oldest changes instead, and is told how many.
+ * Delivers changes to one listener, in order. A slow listener delays no other thread. Its oldest
+ * changes are merged into {@link DroppedChanges} instead, and it is told how many.
  *
  * <p>At most one delivery task runs at a time. It reports missed changes first, then delivers the
  * requested changes, and reports a failure last. No monitor is held while the listener runs, because a
@@ -28,7 +29,9 @@ final class ChangeQueue<T> {
     private final Executor threads;
     private final Executor executor;
     private final ChangeListener<? super T> listener;
-    private final Queue<Supplier<T>> waiting = new ArrayDeque<>();
+    private final Function<Event, T> convert;
+    private final Queue<Event> waiting = new ArrayDeque<>();
+    private final DroppedChanges dropped = new DroppedChanges();
     private final Runnable starting = this::startIfDue;
 
     /** How many more changes the listener has asked for. */
@@ -60,20 +63,22 @@ final class ChangeQueue<T> {
     /**
      * Creates a queue that delivers nothing until changes are requested.
      *
+     * @param convert makes the listener's change of an event, on the listener's thread
      * @param threads calls {@code executor}, which may block or run the listener on its caller's
      *     thread, and so must not be called by the node's thread
      * @param executor runs the listener
      */
-    ChangeQueue(ChangeListener<? super T> listener, Executor threads, Executor executor) {
+    ChangeQueue(ChangeListener<? super T> listener, Function<Event, T> convert, Executor threads, Executor executor) {
         this.threads = threads;
         this.executor = executor;
         this.listener = listener;
+        this.convert = convert;
     }
 
-    /** Adds a change. The supplier converts its values later, on the listener's thread. */
-    synchronized void add(Supplier<T> change) {
+    /** Adds a change to a key or a member. */
+    synchronized void add(Event change) {
         if (waiting.size() == CAPACITY) {
-            waiting.remove();
+            dropped.add(waiting.remove());
             missed++;
         }
 
@@ -128,6 +133,7 @@ final class ChangeQueue<T> {
     synchronized void cancel() {
         cancelled = true;
         waiting.clear();
+        dropped.clear();
     }
 
     private boolean isDue() {
@@ -259,19 +265,8 @@ final class ChangeQueue<T> {
         }
 
         requested--;
-        Supplier<T> change = waiting.remove();
-        return () -> convertAndCall(change);
-    }
-
-    private void convertAndCall(Supplier<T> change) {
-        T converted;
-        try {
-            converted = change.get();
-        } catch (ValueTypeException e) {
-            listener.unreadable(e);
-            return;
-        }
-        listener.changed(converted);
+        Event change = dropped.isEmpty() ? waiting.remove() : dropped.remove();
+        return () -> listener.changed(convert.apply(change));
     }
 
     /** Hands changes to a subscriber. Signals must not overlap, so the queue orders them. */
@@ -280,8 +275,12 @@ final class ChangeQueue<T> {
         private final ChangeQueue<T> queue;
         private volatile Runnable unsubscribe = () -> {};
 
-        ForSubscriber(Flow.Subscriber<? super T> subscriber, Executor threads, Executor executor) {
-            this.queue = new ChangeQueue<>(this, threads, executor);
+        ForSubscriber(
+                Flow.Subscriber<? super T> subscriber,
+                Function<Event, T> convert,
+                Executor threads,
+                Executor executor) {
+            this.queue = new ChangeQueue<>(this, convert, threads, executor);
             this.subscriber = subscriber;
             queue.pause();
         }

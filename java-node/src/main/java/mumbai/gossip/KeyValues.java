@@ -11,8 +11,6 @@ import java.util.function.Function;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.MumbaiGossipProtocol.RefusedWriteException;
 import mumbai.gossip.config.Parameter;
-import mumbai.gossip.runtime.BackgroundLogger;
-import mumbai.gossip.runtime.RateLimitedLog;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.LocalWrites;
 import mumbai.gossip.wire.Reason;
@@ -21,9 +19,6 @@ import org.jspecify.annotations.Nullable;
 
 /** The store as the application sees it: the node's entries, overlaid with the queued writes. */
 final class KeyValues {
-    private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
-
-    private final RateLimitedLog lateWrites = new RateLimitedLog(LOGGER, /* pauseSeconds= */ 10);
     private final String nodeId;
     private final GossipConfig config;
     private final NodeLifecycle lifecycle;
@@ -51,13 +46,11 @@ final class KeyValues {
 
     private void enqueueWrite(Entry entry) {
         boolean exists = get(entry.key()) != null;
-        // Counting exactly for each write would take quadratic time.
-        int size = lifecycle.visibleEntries().size() + queued.growth();
-        if (!exists && size >= config.get(Parameter.MAX_ENTRIES)) {
+        if (!exists && queued.size() >= config.get(Parameter.MAX_ENTRIES)) {
             throw new RefusedWriteException(entry.key(), new RefusedException(Reason.ENTRY_CAPACITY));
         }
 
-        enqueue(entry, exists);
+        enqueue(entry);
     }
 
     /** Runs the application's serializers, so it must be called without a lock. */
@@ -89,11 +82,11 @@ final class KeyValues {
                 /* deleted= */ true,
                 /* registered= */ false,
                 Entry.NO_DIGEST);
-        enqueue(tombstone, /* wasVisible= */ true);
+        enqueue(tombstone);
         return true;
     }
 
-    private void enqueue(Entry entry, boolean wasVisible) {
+    private void enqueue(Entry entry) {
         Entry undated = new Entry(
                 entry.key(),
                 entry.valueText(),
@@ -102,13 +95,7 @@ final class KeyValues {
                 entry.deleted(),
                 entry.registered(),
                 Entry.NO_DIGEST);
-        queued.add(undated, wasVisible);
-
-        boolean wasStarted = lifecycle.current() != null;
-        if (wasStarted) {
-            lateWrites.warn(() -> nodeId + ": the write to " + EventLogger.quote(entry.key())
-                    + " will not be sent unless the node is started again; finish writing before you stop the node");
-        }
+        queued.add(undated);
     }
 
     /** Reads the queue first, because a start moves entries from the queue to the node. */

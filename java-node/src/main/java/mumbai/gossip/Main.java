@@ -1,9 +1,5 @@
 package mumbai.gossip;
 
-import java.io.FileDescriptor;
-import java.io.FileOutputStream;
-import java.io.PrintStream;
-import java.nio.charset.StandardCharsets;
 import java.util.List;
 import mumbai.gossip.cli.CommandLine;
 

@@ -42,8 +42,8 @@ final class NodeLifecycle {
 
     /**
      * Held for a whole start, to request a stop, and for each write. A write therefore reaches either the
-     * node before its stop, or the queue before the next start. Applications can hold this lock too, so
-     * a second lock could deadlock.
+     * queue before the first start, or a run before its stop, or is refused. Applications can hold this
+     * lock too, so a second lock could deadlock.
      */
     private final Object lock;
 
@@ -53,10 +53,13 @@ final class NodeLifecycle {
     private final Seeds seeds;
     private final QueuedWrites queued;
     private final Subscriptions subscriptions;
+    private final Carryover carryover;
     /** The current or most recent run, or null before the first start. */
     private volatile @Nullable UdpNode node;
     /** The standby of that run. Guarded by the lock. */
     private @Nullable Standby standby;
+    /** The exit hook of that run. Guarded by the lock. */
+    private @Nullable ExitHook exitHook;
 
     NodeLifecycle(
             Object lock,
@@ -71,6 +74,7 @@ final class NodeLifecycle {
         this.config = config;
         this.queued = queued;
         this.subscriptions = subscriptions;
+        this.carryover = new Carryover(config.failureTimeoutMs);
         this.seeds = new Seeds(listen.getAddress(), InetAddress::getAllByName);
         config.seeds.forEach(seeds::add);
         AdvertisedName.ambiguity(config.advertised == null ? listen : config.advertised)
@@ -92,6 +96,8 @@ final class NodeLifecycle {
                 }
                 // The previous run may still be leaving, or saving its state after a failure.
                 previous.awaitStop();
+                requireNonNull(exitHook).remove();
+                carryover.addViewOf(previous);
             }
 
             Standby next = Standby.start();
@@ -115,11 +121,13 @@ final class NodeLifecycle {
         UdpNode started = null;
         try {
             StartingPoint from = new StartingPoint(earlierSnapshot(previous, stateFile), previous, queued);
-            RunObserver observer = new RunObserver(nodeId, subscriptions, next, from.events());
+            RunObserver observer = new RunObserver(nodeId, subscriptions, carryover, next, from.events());
             started = launch(from, observer, keyFile, stateFile);
 
             node = started;
             standby = next;
+            exitHook = new ExitHook(nodeId, started);
+            exitHook.add();
             queued.clear();
             observer.release();
         } finally {
@@ -138,7 +146,7 @@ final class NodeLifecycle {
             return null;
         }
 
-        Snapshot earlier = stateFile.read();
+        Snapshot earlier = stateFile.read(() -> seeds.hasOtherNode(listen, Hosts.forPeers(listen, config.advertised)));
         if (earlier != null) {
             stateFile.checkAge(earlier, config.get(Parameter.TOMBSTONE_RETENTION));
         }
@@ -165,9 +173,8 @@ final class NodeLifecycle {
     }
 
     private Config machineConfig(int port, @Nullable KeyFile keyFile) {
-        InetSocketAddress advertised = config.advertised == null ? listen : config.advertised;
-        boolean usesBoundPort = config.advertised == null || advertised.getPort() == 0;
-        String address = Address.of(advertised.getAddress(), usesBoundPort ? port : advertised.getPort());
+        InetSocketAddress bound = new InetSocketAddress(listen.getAddress(), port);
+        String address = Address.of(Hosts.forPeers(bound, config.advertised));
 
         // The machine gets the seeds' addresses later, once they have been resolved.
         List<String> seedAddresses = seeds.isEmpty() ? List.of() : null;
@@ -188,14 +195,18 @@ final class NodeLifecycle {
         long begin = System.nanoTime();
         UdpNode current;
         Standby ending;
+        ExitHook hook;
         boolean wasActive;
+        boolean isFirstRequest;
         synchronized (lock) {
             current = node;
             if (current == null) {
                 return;
             }
             ending = requireNonNull(standby);
+            hook = requireNonNull(exitHook);
             wasActive = isActive(current);
+            isFirstRequest = !current.isStopping();
             current.requestStop(leave, timeout);
         }
 
@@ -205,12 +216,25 @@ final class NodeLifecycle {
                 LOGGER.log(System.Logger.Level.INFO, nodeId + ": stopped");
             }
         } finally {
+            // Until now, an exit had to wait for the stop.
+            hook.remove();
             ending.release();
         }
 
         long remaining = TimeUnit.NANOSECONDS.convert(timeout) - (System.nanoTime() - begin);
         subscriptions.awaitIdle(Math.min(remaining, LISTENER_GRACE_NANOS));
         BackgroundLogger.flush();
+
+        if (leave && isFirstRequest) {
+            reportLoss(current);
+        }
+    }
+
+    private static void reportLoss(UdpNode stopped) {
+        Throwable saveFailure = stopped.lastSaveFailure();
+        if (saveFailure != null && !stopped.call((machine, now) -> machine.areEntriesConfirmed())) {
+            throw StopException.unsaved(saveFailure);
+        }
     }
 
     private static boolean isActive(UdpNode node) {
@@ -218,10 +242,8 @@ final class NodeLifecycle {
     }
 
     boolean isStopConfirmed() {
-        synchronized (lock) {
-            UdpNode current = node;
-            return current != null && current.isStopConfirmed() && queued.all().isEmpty();
-        }
+        UdpNode current = node;
+        return current != null && current.isStopConfirmed();
     }
 
     boolean isRunning() {
@@ -229,18 +251,33 @@ final class NodeLifecycle {
         return current != null && current.isRunning();
     }
 
-    /** Runs {@code onMachine} if the node accepts writes, and {@code onQueue} otherwise. */
+    /** Runs {@code onQueue} before the first start, and {@code onMachine} while a run is active. */
     boolean write(UdpNode.Call<Boolean, RuntimeException> onMachine, BooleanSupplier onQueue) {
+        boolean isWritten;
+        ExitHook hook;
         synchronized (lock) {
             UdpNode current = node;
-            if (current != null && isActive(current)) {
-                return current.call(onMachine);
+            if (current == null) {
+                return onQueue.getAsBoolean();
             }
-            if (current != null && current.hasFailed()) {
-                throw new IllegalStateException(
-                        "cannot write because node " + nodeId + " has failed; check the log, and start the node again");
-            }
-            return onQueue.getAsBoolean();
+
+            requireActive(current);
+            isWritten = current.call(onMachine);
+            hook = requireNonNull(exitHook);
+        }
+
+        hook.afterWrite();
+        return isWritten;
+    }
+
+    private void requireActive(UdpNode run) {
+        if (run.hasFailed()) {
+            throw new IllegalStateException(
+                    "cannot write because node " + nodeId + " has failed; check the log, and start the node again");
+        }
+        if (!isActive(run)) {
+            throw new IllegalStateException("cannot write because node " + nodeId
+                    + " was stopped; finish writing before you stop the node, or start it again");
         }
     }
 

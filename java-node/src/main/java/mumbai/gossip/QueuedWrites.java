@@ -1,10 +1,11 @@
 package mumbai.gossip;
 
+import static java.util.Objects.requireNonNull;
+
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.NavigableMap;
-import java.util.Objects;
 import java.util.concurrent.ConcurrentSkipListMap;
 import mumbai.gossip.MumbaiGossipProtocol.RefusedWriteException;
 import mumbai.gossip.protocol.Machine;
@@ -13,7 +14,7 @@ import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.RefusedException;
 import org.jspecify.annotations.Nullable;
 
-/** The writes and deletions that wait for the next start. Reads take no lock. */
+/** The writes and deletions that wait for the first start. Reads take no lock. */
 final class QueuedWrites {
     /** The timestamp of a queued entry. The node assigns the real timestamp and the digest when it starts. */
     static final long NO_TIMESTAMP = 0;
@@ -21,30 +22,22 @@ final class QueuedWrites {
     /** A deletion is queued as a tombstone. */
     private final NavigableMap<String, Entry> entries = new ConcurrentSkipListMap<>();
 
-    /** For each key, the last queued entry that a different one has replaced. */
-    private final Map<String, Entry> superseded = new HashMap<>();
+    /** For each queued deletion, the write that it has replaced. */
+    private final Map<String, Entry> cancelled = new HashMap<>();
 
-    /**
-     * How many keys the queue adds to the store, which is negative if it deletes more. It is an estimate, because the
-     * store of a stopping node still changes.
-     */
-    private volatile int growth;
-
-    /** Queues an entry. {@code wasVisible} is whether readers saw its key until now. */
-    synchronized void add(Entry entry, boolean wasVisible) {
+    /** Queues an entry. A tombstone must replace a queued write. */
+    synchronized void add(Entry entry) {
         Entry earlier = entries.put(entry.key(), entry);
-        if (earlier != null && !Objects.equals(valueOf(earlier), valueOf(entry))) {
-            superseded.put(entry.key(), earlier);
-        }
-
-        boolean isVisible = !entry.deleted();
-        if (isVisible != wasVisible) {
-            growth += isVisible ? 1 : -1;
+        if (entry.deleted()) {
+            cancelled.put(entry.key(), requireNonNull(earlier));
+        } else {
+            cancelled.remove(entry.key());
         }
     }
 
-    int growth() {
-        return growth;
+    /** Returns how many keys readers see. */
+    synchronized int size() {
+        return entries.size() - cancelled.size();
     }
 
     /** Returns the queued entry or tombstone of a key, or null. */
@@ -53,19 +46,14 @@ final class QueuedWrites {
         return entries.get(key);
     }
 
-    /** Returns a queued entry or tombstone that readers saw before the key's current one, or null. */
-    synchronized @Nullable Entry superseded(String key) {
-        return superseded.get(key);
+    /** Returns the write that a queued deletion has replaced. */
+    synchronized Entry cancelled(String key) {
+        return requireNonNull(cancelled.get(key));
     }
 
     /** Returns whether an entry is a queued write, which has neither a timestamp nor a digest yet. */
     static boolean isQueued(Entry entry) {
         return entry.timestamp() == NO_TIMESTAMP && entry.digest() == Entry.NO_DIGEST;
-    }
-
-    /** Returns the JSON that readers get for an entry, or null for a tombstone or no entry. */
-    static @Nullable String valueOf(@Nullable Entry entry) {
-        return entry == null || entry.deleted() ? null : entry.valueText();
     }
 
     NavigableMap<String, Entry> all() {
@@ -92,8 +80,7 @@ final class QueuedWrites {
 
     synchronized void clear() {
         entries.clear();
-        superseded.clear();
-        growth = 0;
+        cancelled.clear();
     }
 
     /** Writes an entry's value now, with a new timestamp. */

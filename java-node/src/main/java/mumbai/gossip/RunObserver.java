@@ -14,14 +14,16 @@ import org.jspecify.annotations.Nullable;
 final class RunObserver implements UdpNode.Observer {
     private final String nodeId;
     private final Subscriptions subscriptions;
+    private final Carryover carryover;
     private final Standby standby;
     /** Null once the events have been released. */
     private @Nullable List<Event> held;
 
     /** {@code first} is published before the run's own events, and is not logged. */
-    RunObserver(String nodeId, Subscriptions subscriptions, Standby standby, List<Event> first) {
+    RunObserver(String nodeId, Subscriptions subscriptions, Carryover carryover, Standby standby, List<Event> first) {
         this.nodeId = nodeId;
         this.subscriptions = subscriptions;
+        this.carryover = carryover;
         this.standby = standby;
         this.held = new ArrayList<>(first);
     }
@@ -37,6 +39,15 @@ final class RunObserver implements UdpNode.Observer {
     @Override
     public synchronized void observe(Event event) {
         EventLogger.log(nodeId, event);
+        carryover.continueWith(event).forEach(this::publish);
+    }
+
+    @Override
+    public synchronized void progressed(UdpNode.Progress progress) {
+        carryover.expire(progress).forEach(this::publish);
+    }
+
+    private void publish(Event event) {
         if (held == null) {
             subscriptions.publish(event);
         } else {

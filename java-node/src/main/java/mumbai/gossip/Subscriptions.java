@@ -7,7 +7,7 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.Executor;
 import java.util.concurrent.Flow;
 import java.util.function.Function;
-import java.util.function.Supplier;
+import java.util.function.Predicate;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
 import mumbai.gossip.MumbaiGossipProtocol.Subscription;
 import mumbai.gossip.protocol.Event;
@@ -21,19 +21,13 @@ final class Subscriptions {
     private final String nodeId;
     private final Executor executor;
 
-    /** Picks the events that a subscriber gets. */
-    @FunctionalInterface
-    interface Selection<T> {
-        /** Returns null to skip the event. The supplier runs later, on the listener's thread. */
-        @Nullable
-        Supplier<T> select(Event event);
-    }
+    /** Picks the events that a subscriber gets. The conversion runs later, on the listener's thread. */
+    record Selection<T>(Predicate<Event> matches, Function<Event, T> convert) {}
 
     private record Subscriber<T>(ChangeQueue<T> queue, Selection<T> selection) {
         void offer(Event event) {
-            Supplier<T> change = selection.select(event);
-            if (change != null) {
-                queue.add(change);
+            if (selection.matches().test(event)) {
+                queue.add(event);
             }
         }
     }
@@ -45,7 +39,8 @@ final class Subscriptions {
     }
 
     <T> Subscription watch(ChangeListener<T> listener, Selection<T> selection) {
-        ChangeQueue<T> queue = new ChangeQueue<>(requireNonNull(listener, "listener"), threads, executor);
+        ChangeQueue<T> queue =
+                new ChangeQueue<>(requireNonNull(listener, "listener"), selection.convert(), threads, executor);
         queue.request(Long.MAX_VALUE);
         Runnable unsubscribe = subscribe(queue, selection);
         return () -> {
@@ -56,8 +51,8 @@ final class Subscriptions {
 
     <T> Flow.Publisher<T> publisher(Selection<T> selection) {
         return subscriber -> {
-            ChangeQueue.ForSubscriber<T> subscription =
-                    new ChangeQueue.ForSubscriber<>(requireNonNull(subscriber, "subscriber"), threads, executor);
+            ChangeQueue.ForSubscriber<T> subscription = new ChangeQueue.ForSubscriber<>(
+                    requireNonNull(subscriber, "subscriber"), selection.convert(), threads, executor);
             subscription.start(subscribe(subscription.queue(), selection));
         };
     }
@@ -98,31 +93,24 @@ final class Subscriptions {
         return new KeyChange(change.key(), oldValue, newValue, deleted);
     }
 
-    /** A new value of another type throws, which makes the queue call {@link ChangeListener#unreadable}. */
-    static <T> Selection<ValueChange<T>> values(String prefix, Function<Entry, @Nullable T> reader) {
-        return below(prefix, change -> {
-            Entry after = change.after();
-            return new ValueChange<T>(
-                    change.key(),
-                    // An old value of another type must not hide the write that corrects it.
-                    ValueMapper.readOrNull(change.before(), reader),
-                    after == null ? null : reader.apply(after),
-                    after == null ? null : after.sourceNode());
-        });
+    /** Like {@link #watch}, for the keys below a prefix with their values converted by {@code reader}. */
+    <T> Subscription watchValues(
+            String prefix, Function<Entry, @Nullable T> reader, ChangeListener<ValueChange<T>> listener) {
+        TypedListener<T> typed = new TypedListener<>(requireNonNull(listener, "listener"), reader);
+        return watch(typed, below(prefix, Function.identity()));
     }
 
     private static <T> Selection<T> below(String prefix, Function<Event.KeyChanged, T> convert) {
         requireNonNull(prefix, "prefix");
-        return event -> {
-            if (event instanceof Event.KeyChanged change && change.key().startsWith(prefix)) {
-                return () -> convert.apply(change);
-            }
-            return null;
-        };
+        return new Selection<>(
+                event ->
+                        event instanceof Event.KeyChanged change && change.key().startsWith(prefix),
+                event -> convert.apply((Event.KeyChanged) event));
     }
 
     static Selection<MemberChange> members() {
-        return event -> event instanceof Event.MemberChanged change ? () -> memberChange(change) : null;
+        return new Selection<>(
+                Event.MemberChanged.class::isInstance, event -> memberChange((Event.MemberChanged) event));
     }
 
     private static MemberChange memberChange(Event.MemberChanged change) {

@@ -30,7 +30,7 @@ public final class ValueChange<T> {
         return oldValue;
     }
 
-    /** {@return the current value, or null if the key was deleted or its value is JSON null} */
+    /** {@return the current value, or null if the key was deleted, or its value is JSON null or has another type} */
     public @Nullable T newValue() {
         return newValue;
     }

@@ -6,6 +6,8 @@ public final class ValueTypeException extends RuntimeException {
 
     /** The key that was read. */
     private final String key;
+    /** Whether a listener has left this exception to the default {@link ChangeListener#unreadable}. */
+    private boolean isUnhandled;
 
     ValueTypeException(String key, String type, String why, Throwable cause) {
         super("cannot read " + EventLogger.quote(key) + " as " + type + ": " + EventLogger.escape(why), cause);
@@ -15,5 +17,13 @@ public final class ValueTypeException extends RuntimeException {
     /** {@return the key whose value has another type} */
     public String key() {
         return key;
+    }
+
+    void markUnhandled() {
+        isUnhandled = true;
+    }
+
+    boolean isUnhandled() {
+        return isUnhandled;
     }
 }

@@ -20,7 +20,8 @@ class BlockedLogTest {
     void aBlockedLogHandlerDoesNotBlockAStartThatWarnsAboutItsFiles(@TempDir Path folder) throws Exception {
         String keyInComment = " " + Keyring.generate();
         Path keys = Files.writeString(folder.resolve("keys"), Keyring.generate() + keyInComment);
-        Files.writeString(folder.resolve("state.json"), "damaged");
+        Files.writeString(folder.resolve("state.json"), """
+                {"cluster":"","entries":{},"members":["invalid"],"updated":5,"version":1}""");
         GossipConfig config =
                 GossipConfig.builder().keyFile(keys).stateDir(folder).build();
 

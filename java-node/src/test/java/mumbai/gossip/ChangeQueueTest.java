@@ -15,6 +15,7 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import java.util.stream.IntStream;
+import mumbai.gossip.protocol.Event;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
@@ -25,6 +26,15 @@ class ChangeQueueTest {
     private final ListenerThreads threads = new ListenerThreads();
     private final BlockingQueue<String> calls = new LinkedBlockingQueue<>();
 
+    /** Returns a change to the key with this number. */
+    private static Event numbered(int number) {
+        return new Event.KeyChanged(Integer.toString(number), null, null);
+    }
+
+    private static int number(Event change) {
+        return Integer.parseInt(((Event.KeyChanged) change).key());
+    }
+
     private void assertCalls(String... wanted) throws InterruptedException {
         for (String call : wanted) {
             assertEquals(call, calls.take());
@@ -32,7 +42,7 @@ class ChangeQueueTest {
     }
 
     @Test
-    void aSlowListenerLearnsHowManyChangesItMissed() throws Exception {
+    void aSlowListenerLearnsHowManyChangesWereMergedAndGetsOneForEachKey() throws Exception {
         CountDownLatch slow = new CountDownLatch(1);
         ChangeListener<Integer> listener = new ChangeListener<>() {
             @Override
@@ -50,15 +60,16 @@ class ChangeQueueTest {
                 calls.add("missed " + changes);
             }
         };
-        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, Runnable::run);
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, ChangeQueueTest::number, threads, Runnable::run);
         queue.request(Long.MAX_VALUE);
 
-        queue.add(() -> 0);
+        queue.add(numbered(0));
         assertCalls("changed 0");
 
-        IntStream.rangeClosed(1, ChangeQueue.CAPACITY + 5).forEach(change -> queue.add(() -> change));
+        List.of(1, 2, 1, 1, 2).forEach(change -> queue.add(numbered(change)));
+        IntStream.range(0, ChangeQueue.CAPACITY).forEach(change -> queue.add(numbered(3 + change)));
         slow.countDown();
-        assertCalls("missed 5", "changed 6", "changed 7");
+        assertCalls("missed 5", "changed 1", "changed 2", "changed 3", "changed 4");
     }
 
     @Test
@@ -67,10 +78,10 @@ class ChangeQueueTest {
             calls.add("changed " + change);
             throw new AssertionError("thrown by a test");
         };
-        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, Runnable::run);
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, ChangeQueueTest::number, threads, Runnable::run);
 
         queue.request(Long.MAX_VALUE);
-        List.of(1, 2).forEach(change -> queue.add(() -> change));
+        List.of(1, 2).forEach(change -> queue.add(numbered(change)));
         assertCalls("changed 1", "changed 2");
     }
 
@@ -80,17 +91,17 @@ class ChangeQueueTest {
             calls.add("changed " + change);
             throw new AssertionError("thrown by a test");
         };
-        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, Runnable::run);
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, ChangeQueueTest::number, threads, Runnable::run);
 
         RecordedLog failing = new RecordedLog(ChangeQueue.class, () -> {
             throw new OutOfMemoryError("unable to create native thread");
         });
         try (failing) {
             queue.request(2);
-            queue.add(() -> 1);
+            queue.add(numbered(1));
             threads.awaitIdle(Long.MAX_VALUE);
 
-            queue.add(() -> 2);
+            queue.add(numbered(2));
             threads.awaitIdle(Long.MAX_VALUE);
         }
         assertEquals(List.of("changed 1", "changed 2"), List.copyOf(calls));
@@ -108,9 +119,9 @@ class ChangeQueueTest {
             calls.add("changed " + change);
             throwUndeclared(new IOException("thrown by a test"));
         };
-        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, threads);
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, ChangeQueueTest::number, threads, threads);
 
-        List.of(1, 2).forEach(change -> queue.add(() -> change));
+        List.of(1, 2).forEach(change -> queue.add(numbered(change)));
         queue.request(2);
         assertCalls("changed 1", "changed 2");
     }
@@ -119,7 +130,7 @@ class ChangeQueueTest {
     void aSubscriberThatThrowsACheckedExceptionIsUnsubscribed() throws Exception {
         ChangeQueue.ForSubscriber<Integer> subscription =
                 subscribe(change -> throwUndeclared(new IOException("thrown by a test")));
-        subscription.queue().add(() -> 1);
+        subscription.queue().add(numbered(1));
         assertCalls("unsubscribed");
     }
 
@@ -129,9 +140,9 @@ class ChangeQueueTest {
             calls.add("interrupted " + Thread.currentThread().isInterrupted());
             Thread.currentThread().interrupt();
         };
-        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, Runnable::run);
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, ChangeQueueTest::number, threads, Runnable::run);
 
-        List.of(1, 2).forEach(change -> queue.add(() -> change));
+        List.of(1, 2).forEach(change -> queue.add(numbered(change)));
         queue.request(2);
         assertCalls("interrupted false", "interrupted false");
     }
@@ -146,13 +157,14 @@ class ChangeQueueTest {
             task.run();
         };
         ListenerThreads own = new ListenerThreads();
-        ChangeQueue<Integer> queue = new ChangeQueue<>(change -> calls.add("changed " + change), own, rejectsOnce);
+        ChangeQueue<Integer> queue =
+                new ChangeQueue<>(change -> calls.add("changed " + change), ChangeQueueTest::number, own, rejectsOnce);
 
         queue.request(2);
-        queue.add(() -> 1);
+        queue.add(numbered(1));
         own.awaitIdle(Long.MAX_VALUE);
 
-        queue.add(() -> 2);
+        queue.add(numbered(2));
         assertCalls("changed 1", "changed 2");
     }
 
@@ -170,9 +182,9 @@ class ChangeQueueTest {
             kept.forEach(Runnable::run);
             calls.add("changed " + change);
         };
-        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, threads, keepsFirstTask);
+        ChangeQueue<Integer> queue = new ChangeQueue<>(listener, ChangeQueueTest::number, threads, keepsFirstTask);
 
-        List.of(1, 2).forEach(change -> queue.add(() -> change));
+        List.of(1, 2).forEach(change -> queue.add(numbered(change)));
         queue.request(2);
         assertCalls("changed 1", "changed 2");
     }
@@ -206,7 +218,7 @@ class ChangeQueueTest {
         };
 
         ChangeQueue.ForSubscriber<Integer> subscription =
-                new ChangeQueue.ForSubscriber<>(subscriber, threads, Runnable::run);
+                new ChangeQueue.ForSubscriber<>(subscriber, ChangeQueueTest::number, threads, Runnable::run);
         subscription.start(() -> calls.add("unsubscribed"));
         return subscription;
     }
@@ -224,7 +236,7 @@ class ChangeQueueTest {
             calls.add("next " + change);
             finished.acquireUninterruptibly();
         });
-        List.of(1, 2).forEach(change -> subscription.queue().add(() -> change));
+        List.of(1, 2).forEach(change -> subscription.queue().add(numbered(change)));
         assertCalls("next 1");
 
         subscription.request(0);
@@ -238,7 +250,7 @@ class ChangeQueueTest {
     @Test
     void aSubscriberGetsWhatItRequestsBeforeAFailure() throws Exception {
         ChangeQueue.ForSubscriber<Integer> subscription = subscribe();
-        List.of(1, 2).forEach(change -> subscription.queue().add(() -> change));
+        List.of(1, 2).forEach(change -> subscription.queue().add(numbered(change)));
         subscription.queue().fail(new IllegalStateException("the node has failed"));
         assertCalls("next 1", "unsubscribed", "the node has failed");
     }
@@ -246,11 +258,11 @@ class ChangeQueueTest {
     @Test
     void aSubscriberGetsWhatItRequestsAndAnErrorWhenItMissesChanges() throws Exception {
         ChangeQueue.ForSubscriber<Integer> subscription = subscribe();
-        subscription.queue().add(() -> 0);
+        subscription.queue().add(numbered(0));
         assertCalls("next 0");
 
         IntStream.rangeClosed(1, ChangeQueue.CAPACITY + 1)
-                .forEach(change -> subscription.queue().add(() -> change));
+                .forEach(change -> subscription.queue().add(numbered(change)));
         assertCalls("unsubscribed", "the subscriber was too slow and missed 1 changes");
     }
 }

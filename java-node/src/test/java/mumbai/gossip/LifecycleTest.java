@@ -80,52 +80,59 @@ class LifecycleTest {
     }
 
     @Test
-    void deletionsWhileStoppedTakeEffectAtTheNextStart() throws Exception {
+    void aStoppedNodeRefusesWritesUntilItsNextStart() throws Exception {
         MumbaiGossipProtocol node = node();
         node.start();
-        node.setLocalData("a", "old");
-        node.setLocalData("b", "old");
+        node.setLocalData("k", "old");
+        node.stop();
         node.stop();
 
-        try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class)) {
-            node.setLocalData("a", "new");
-            while (!log.contains("the write to 'a' will not be sent unless the node is started again")) {
-                Thread.sleep(5);
-            }
-        }
-
-        assertTrue(node.deleteLocalData("a"));
-        assertTrue(node.deleteLocalData("b"));
-        assertEquals(Map.of(), node.getAll(""));
+        assertThrows(IllegalStateException.class, () -> node.setLocalData("k", "new"));
+        assertThrows(IllegalStateException.class, () -> node.register("k", "new"));
+        assertThrows(IllegalStateException.class, () -> node.deleteLocalData("k"));
+        assertEquals(Map.of("k", "old"), node.getAll(""));
 
         node.start();
-        assertEquals(Map.of(), node.getAll(""));
+        assertTrue(node.deleteLocalData("k"));
     }
 
     @Test
-    void aQueuedWriteIsDatedAfterTheRegistrationThatItReplaces(@TempDir Path folder) throws Exception {
-        MumbaiGossipProtocol before = node(GossipConfig.builder().stateDir(folder));
-        before.setLocalData("k", 1);
-        before.start();
-        before.stop();
-
-        // The entry now looks as if a peer with a fast clock had written it.
-        long written = before.getClusterEntry("k").timestamp;
-        long ahead = written + Duration.ofHours(1).toMillis();
-        Path file = folder.resolve("state.json");
-        String field = "\"timestamp\":";
-        Files.writeString(file, Files.readString(file).replace(field + written, field + ahead));
-
-        MumbaiGossipProtocol node = node(GossipConfig.builder().stateDir(folder));
+    void aRestartReportsOnlyWhatDoesNotReturnAsRemoved() throws Exception {
+        MumbaiGossipProtocol node = node();
+        MumbaiGossipProtocol staying = node();
+        MumbaiGossipProtocol crashing = node();
         node.start();
-        node.register("k", 2);
-        long registered = node.getClusterEntry("k").timestamp;
-        assertTrue(registered > ahead);
+        for (MumbaiGossipProtocol peer : List.of(staying, crashing)) {
+            peer.register(peer == staying ? "staying" : "crashing", 1);
+            peer.addNode("seed", "127.0.0.1", port(node));
+            peer.start();
+        }
+        while (node.getAll("").size() < 2) {
+            Thread.sleep(5);
+        }
 
-        node.kill();
-        node.setLocalData("k", 3);
+        BlockingQueue<String> removedMembers = new LinkedBlockingQueue<>();
+        BlockingQueue<String> removedKeys = new LinkedBlockingQueue<>();
+        node.watchMembers(change -> {
+            if (change.newState() == null) {
+                removedMembers.add(change.id());
+            }
+        });
+        node.watchKeys("", change -> {
+            if (change.deleted()) {
+                removedKeys.add(change.key());
+            }
+        });
+
+        node.stop();
+        crashing.kill();
         node.start();
-        assertTrue(node.getClusterEntry("k").timestamp > registered);
+        assertEquals("n2", removedMembers.take());
+        assertEquals("crashing", removedKeys.take());
+
+        node.stop();
+        assertEquals(List.of(), List.copyOf(removedMembers));
+        assertEquals(List.of(), List.copyOf(removedKeys));
     }
 
     @Test
@@ -155,8 +162,6 @@ class LifecycleTest {
         assertEquals("entry.capacity", full.reason());
         assertTrue(full.getMessage().contains("Parameter.MAX_ENTRIES"), full::getMessage);
 
-        node.start();
-        node.stop();
         node.deleteLocalData("z");
         node.setLocalData("a", 1);
         node.start();
@@ -263,11 +268,12 @@ class LifecycleTest {
         node.setLocalData("k", 1);
         Thread stop = new Thread(() -> node.stop(FOREVER));
         stop.start();
-        // A queued write has no version, which shows that the stop has begun.
-        do {
-            node.setLocalData("k", 2);
-            Thread.sleep(5);
-        } while (!node.getClusterEntry("k").version.isEmpty());
+        assertThrows(IllegalStateException.class, () -> {
+            while (true) {
+                node.setLocalData("k", 1);
+                Thread.sleep(5);
+            }
+        });
 
         assertFalse(node.pingNode("n0"));
         assertTrue(node.isRunning());
@@ -282,17 +288,16 @@ class LifecycleTest {
         stop.join();
         restart.join();
         assertTrue(node.isRunning());
-        assertEquals(2, node.getClusterData("k"));
+        assertEquals(1, node.getClusterData("k"));
     }
 
     @Test
-    void holdingTheNodesMonitorKeepsOtherThreadsFromWritingOrStopping() throws Exception {
+    void holdingTheNodesMonitorKeepsOtherThreadsFromWritingOrStarting() throws Exception {
         MumbaiGossipProtocol node = node();
         List<Thread> others = Stream.<Runnable>of(
                         () -> node.setLocalData("k", 2),
                         () -> node.deleteLocalData("other"),
-                        () -> assertDoesNotThrow(node::start),
-                        node::kill)
+                        () -> assertDoesNotThrow(node::start))
                 .map(Thread::new)
                 .toList();
 
@@ -309,6 +314,7 @@ class LifecycleTest {
             node.setLocalData("k", 1);
             assertEquals(1, node.getClusterData("k"));
             node.stop();
+            node.start();
         }
 
         for (Thread other : others) {

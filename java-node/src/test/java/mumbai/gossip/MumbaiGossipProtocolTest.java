@@ -265,8 +265,8 @@ class MumbaiGossipProtocolTest {
         metadata.failNext(1);
         await(() -> !a.isRunning());
         a.stop();
-        a.setLocalData("k", 3);
         a.start();
+        a.setLocalData("k", 3);
         await(() -> b.getClusterData("k").equals(3));
     }
 

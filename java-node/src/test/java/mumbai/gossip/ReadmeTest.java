@@ -2,6 +2,7 @@ package mumbai.gossip;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.ByteArrayOutputStream;
@@ -12,6 +13,7 @@ import java.net.DatagramSocket;
 import java.net.InetAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -20,6 +22,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import javax.tools.ToolProvider;
+import mumbai.gossip.config.Parameter;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -239,16 +242,26 @@ class ReadmeTest {
     }
 
     @Test
-    void theHookStopsADaemonNode() throws Exception {
-        String program = main("""
-                var node = started("a", 0, GossipConfig.builder().daemon(true).build());
-                node.setLocalData("k", 1);
-                %s
-                """.formatted(example("Start and stop")));
+    void theHookMakesADaemonNodeLeave() throws Exception {
+        // Without the leave message, the peer would list the node as ALIVE for longer than this test waits.
+        var patient = MumbaiGossipProtocol.GossipConfig.builder()
+                .set(Parameter.SUSPECT_TIMEOUT, Duration.ofMinutes(10))
+                .set(Parameter.FAILURE_TIMEOUT, Duration.ofMinutes(20));
+        try (var peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0, patient.build())) {
+            peer.start();
+            String program = main("""
+                    var node = started("a", 0, GossipConfig.builder().daemon(true).seed(%s).build());
+                    node.setLocalData("k", 1);
+                    %s
+                    """.formatted(loopback(peer.getLocalAddress().getPort()), example("Start and stop")));
 
-        // Only a stop logs this warning, because the node has no peer.
-        String log = run(program, Map.of()).log();
-        assertTrue(log.contains("recent writes may be lost"), log);
+            run(program, Map.of());
+            assertTimeoutPreemptively(Duration.ofMinutes(1), () -> {
+                while (peer.statistics().dead() == 0) {
+                    Thread.sleep(10);
+                }
+            });
+        }
     }
 
     @Test

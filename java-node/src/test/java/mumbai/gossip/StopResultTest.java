@@ -36,10 +36,8 @@ class StopResultTest {
             assertTrue(node.isStopConfirmed());
             assertEquals(1, peer.getClusterData("early"));
 
-            node.setLocalData("late", 2);
-            assertFalse(node.isStopConfirmed());
-
-            peer.kill();
+            // The last node takes the entry with it.
+            peer.stop();
             assertFalse(peer.isStopConfirmed());
         }
     }

@@ -359,13 +359,17 @@ class ValuesTest {
     }
 
     @Test
-    void aTypedListenerSkipsAValueOfAnotherTypeAndSeesItsCorrection() throws Exception {
+    void aLambdaGetsNullForAValueOfAnotherTypeAndSeesItsCorrection() throws Exception {
         BlockingQueue<ValueChange<Double>> changes = new LinkedBlockingQueue<>();
         node.watchKeys("k", Double.class, changes::add);
         node.start();
         node.setLocalData("k", "half");
         node.setLocalData("k", 1);
         node.deleteLocalData("k");
+
+        ValueChange<Double> unreadable = changes.take();
+        assertNull(unreadable.newValue());
+        assertFalse(unreadable.deleted());
 
         assertEquals(
                 "ValueChange[key=k, oldValue=null, newValue=1.0, writer=a]",

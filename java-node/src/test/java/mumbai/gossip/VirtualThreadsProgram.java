@@ -83,11 +83,11 @@ final class VirtualThreadsProgram {
         uses.put("getClusterData(String)", node -> node.getClusterData("one"));
         uses.put("getClusterEntry(String)", node -> node.getClusterEntry("one"));
 
-        uses.put("setLocalData(String, Object)", node -> node.setLocalData("one", new Price(20)));
+        uses.put("setLocalData(String, Object)", unlessStopped(node -> node.setLocalData("one", new Price(20))));
         uses.put("pingNode(String)", node -> node.pingNode("peer"));
-        uses.put("register(String, Object)", node -> node.register("many", List.of(new Price(20))));
-        uses.put("awaitLoaded(Duration)", VirtualThreadsProgram::checkLoaded);
-        uses.put("deleteLocalData(String)", node -> node.deleteLocalData("one"));
+        uses.put("register(String, Object)", unlessStopped(node -> node.register("many", List.of(new Price(20)))));
+        uses.put("awaitLoaded(Duration)", unlessStopped(node -> node.awaitLoaded(Duration.ZERO)));
+        uses.put("deleteLocalData(String)", unlessStopped(node -> node.deleteLocalData("one")));
         uses.put("addNode(String, String, int)", VirtualThreadsProgram::addPeerAsSeed);
 
         uses.put("isRunning()", MumbaiGossipProtocol::isRunning);
@@ -113,12 +113,14 @@ final class VirtualThreadsProgram {
         return uses;
     }
 
-    private static void checkLoaded(MumbaiGossipProtocol node) throws InterruptedException {
-        try {
-            node.awaitLoaded(Duration.ZERO);
-        } catch (IllegalStateException stopped) {
-            // Another thread is restarting the node.
-        }
+    private static Use unlessStopped(Use use) {
+        return node -> {
+            try {
+                use.on(node);
+            } catch (IllegalStateException stopped) {
+                // Another thread is restarting the node.
+            }
+        };
     }
 
     private static void addPeerAsSeed(MumbaiGossipProtocol node) {

@@ -1,6 +1,5 @@
 package mumbai.gossip.cli;
 
-import java.util.Optional;
 import java.io.BufferedOutputStream;
 import java.io.BufferedReader;
 import java.io.IOException;
@@ -11,6 +10,7 @@ import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Optional;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.Version;
 import mumbai.gossip.wire.CanonicalJson;

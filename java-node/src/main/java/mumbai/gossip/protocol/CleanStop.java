@@ -35,10 +35,15 @@ final class CleanStop {
     void leaveWithin(long timeout) {
         if (stop == null) {
             stop = new Stop(node.mono());
-            beginHandoffRound();
-            node.broadcast.chooseStopPace(node.mono(), timeout);
+            beginFirstRound(timeout);
         }
         stop.limit(node.mono().plus(timeout));
+    }
+
+    /** Queues a round now, and chooses a pace at which its entries are sent within {@code timeout} milliseconds. */
+    void beginFirstRound(long timeout) {
+        beginHandoffRound();
+        node.broadcast.chooseStopPace(node.mono(), timeout);
     }
 
     boolean isRequested() {
@@ -201,7 +206,7 @@ final class CleanStop {
      * Returns whether an entry is unconfirmed. The last node of a cluster outlives all its witnesses, so
      * it counts only the writes that never had one.
      */
-    private boolean mayLoseWrites() {
+    boolean mayLoseWrites() {
         Doubt[] doubts =
                 node.members.hasStayingLiveMember() ? Doubt.values() : new Doubt[] {Doubt.WRITTEN, Doubt.SKIPPED};
         return node.witnesses.unconfirmed(doubts).findAny().isPresent();

@@ -3,7 +3,7 @@ package mumbai.gossip.protocol;
 /**
  * The policy of a clean stop: when the node leaves. {@code rust-node/proto/src/protocol/stop.rs}
  * states the rules for all three nodes. This class has no rule for local writes, because the library
- * queues them for the next start.
+ * refuses them during a stop.
  *
  * <p>A stop that lasts longer than five seconds is in <em>overtime</em>. The node then waits for confirmations only
  * while they keep arriving, and <em>gives up</em> otherwise. It never waits beyond its deadline.

@@ -1,6 +1,6 @@
 package mumbai.gossip.protocol;
 
-/** The events by which a runtime learns the result of a stop. */
+/** The events of a stop that a runtime also reports when its process exits without one. */
 public final class StopEvents {
     /** Reported if the node leaves although its peers may lack a write. */
     public static final Event UNCONFIRMED = new Event.NetworkWarning(Warning.UNACKNOWLEDGED_WRITES.text());

@@ -26,12 +26,11 @@ final class VisibleEntries {
 
     private int hiddenRegistrations;
 
-    /** Starts with what readers of an earlier run saw, except for registrations. */
+    /** Starts with the ordinary entries that readers of an earlier run saw. */
     VisibleEntries(Map<String, Wall> visibleFrom, Consumer<Event> events, Map<String, Entry> seen) {
         this.events = events;
         this.writers = visibleFrom;
         visible.putAll(seen);
-        seen.values().stream().filter(Entry::registered).forEach(entry -> show(entry.key(), null));
     }
 
     /** The visible entries; the map follows all changes. */

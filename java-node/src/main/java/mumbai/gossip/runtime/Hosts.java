@@ -44,6 +44,16 @@ public final class Hosts {
         return InetSocketAddress.createUnresolved(host, port);
     }
 
+    /** Returns the address that peers use. {@code advertised} may be null, or have port 0 for the listen port. */
+    public static InetSocketAddress forPeers(InetSocketAddress listen, InetSocketAddress advertised) {
+        if (advertised == null) {
+            return listen;
+        }
+        return advertised.getPort() == 0
+                ? new InetSocketAddress(advertised.getAddress(), listen.getPort())
+                : advertised;
+    }
+
     /** Refuses to listen beyond loopback, unless the node has a key or its owner has opted out of encryption. */
     public static void checkExposure(InetSocketAddress listen, boolean hasKey, boolean allowsUnencrypted) {
         if (!listen.getAddress().isLoopbackAddress() && !hasKey && !allowsUnencrypted) {

@@ -175,9 +175,9 @@ public final class KeyFile {
 
     /** Warns if every user can access the file. Secrets in containers often have this mode, so it is allowed. */
     private void checkAccess() throws IOException {
-        boolean isPosix = path.getFileSystem().supportedFileAttributeViews().contains("posix");
         boolean wasOpen = openToAll;
-        openToAll = isPosix && !Collections.disjoint(Files.getPosixFilePermissions(path), OF_OTHERS);
+        openToAll =
+                PrivateFiles.hasModes(path) && !Collections.disjoint(Files.getPosixFilePermissions(path), OF_OTHERS);
         if (openToAll && !wasOpen) {
             LOGGER.log(
                     System.Logger.Level.WARNING,

@@ -77,6 +77,25 @@ public final class Seeds {
         resolve((found, isComplete) -> {});
     }
 
+    /**
+     * Looks up each seed once, and returns whether one is another node than this. A name that does not resolve does not
+     * count, because it may turn out to be this node's.
+     */
+    public boolean hasOtherNode(InetSocketAddress listen, InetSocketAddress advertised) {
+        check();
+        return addresses.values().stream()
+                .flatMap(Collection::stream)
+                .map(Address::socket)
+                .anyMatch(seed -> !seed.equals(advertised) && !isListening(listen, seed));
+    }
+
+    private static boolean isListening(InetSocketAddress listen, InetSocketAddress at) {
+        if (listen.getAddress().isAnyLocalAddress() && listen.getPort() == at.getPort()) {
+            return at.getAddress().isLoopbackAddress() || OwnAddress.isOwn(at.getAddress());
+        }
+        return listen.equals(at);
+    }
+
     /** Returns whether an address belongs to a seed. */
     boolean contains(String address) {
         return addresses.values().stream().anyMatch(found -> found.contains(address));

@@ -49,6 +49,11 @@ final class StateJson {
             JsonNode json = Json.object(in, "entries", (key, item) -> addEntry(key, item, entries, skipped));
 
             checkHeader(json, path, cluster);
+            if (entries.isEmpty() && !skipped.isEmpty()) {
+                // Skipping them all would give an empty store that counts as ready.
+                throw new RefusedException(Reason.ENTRY_SHAPE, "none of its entries is valid");
+            }
+
             List<String> members = validMembers(json.path("members"), skipped);
             return new Snapshot(json.path("updated").longValue(), members, List.copyOf(entries.values()));
         } catch (CharacterCodingException e) {

@@ -45,6 +45,8 @@ final class Workers {
     private long statePause = SHORTEST_STATE_PAUSE;
     /** Writes the last state when the node has stopped; null without a state file. */
     private NodeThread stateThread;
+    /** Why the last state was not saved, or null. */
+    private volatile Throwable lastSaveFailure;
 
     /** The node's port becomes part of the threads' names. */
     Workers(System.Logger logger, int port) {
@@ -61,13 +63,21 @@ final class Workers {
         startThread("keys", () -> followKeys(keyFile, status), () -> {});
     }
 
-    /** Saves the state periodically and after {@link #stop}, and then closes the file. */
+    /** Saves the state when it has changed and after {@link #stop}, and then closes the file. */
     void startState(StateFile stateFile, Supplier<Snapshot> state) {
         stateThread = startThread("state", () -> keepState(stateFile, state), () -> {
             try (stateFile) {
-                saveState(stateFile, state.get());
+                stateFile.save(state);
+            } catch (Throwable e) {
+                lastSaveFailure = e;
+                throw e;
             }
         });
+    }
+
+    /** Returns why the save after {@link #stop} failed, or null. */
+    Throwable lastSaveFailure() {
+        return lastSaveFailure;
     }
 
     /** Resolves the seeds now, in the background. */
@@ -187,14 +197,14 @@ final class Workers {
 
     private void keepState(StateFile stateFile, Supplier<Snapshot> state) throws IOException, InterruptedException {
         while (!ended.await(statePause, TimeUnit.MILLISECONDS)) {
-            saveState(stateFile, state.get());
+            saveChanges(stateFile, state);
         }
     }
 
-    private void saveState(StateFile stateFile, Snapshot current) throws IOException {
+    private void saveChanges(StateFile stateFile, Supplier<Snapshot> state) throws IOException {
         long begin = System.nanoTime();
         try {
-            stateFile.write(current);
+            stateFile.saveIfChanged(state);
         } finally {
             long pause = STATE_PAUSE_FACTOR * (System.nanoTime() - begin) / 1_000_000;
             statePause = Math.min(LONGEST_STATE_PAUSE, Math.max(SHORTEST_STATE_PAUSE, pause));

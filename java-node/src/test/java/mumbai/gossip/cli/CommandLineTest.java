@@ -152,6 +152,14 @@ class CommandLineTest {
     }
 
     @ParameterizedTest
+    @ValueSource(strings = {"run", "validate"})
+    void aDamagedStateWithoutASeedIsStatus2(String command, @TempDir Path folder) throws IOException {
+        Files.writeString(folder.resolve("state.json"), "{");
+        assertEquals(2, run(command, "--id", "a", "--log", "off", "--state-dir", folder.toString()));
+        assertErrorContains("restore it from a backup");
+    }
+
+    @ParameterizedTest
     @ValueSource(strings = {"--host", "--advertise"})
     void aNameWithoutAnAddressIsStatus1(String flag) {
         assertEquals(1, run("run", "--id", "a", "--log", "off", flag, "unknown.invalid"));

@@ -1,10 +1,10 @@
 package mumbai.gossip.cli;
 
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeFalse;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.BufferedReader;
@@ -21,6 +21,7 @@ import java.util.function.BooleanSupplier;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
+import mumbai.gossip.SavedStateTest;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Json;
 import org.junit.jupiter.api.AfterEach;
@@ -154,6 +155,20 @@ class ProcessTest {
     }
 
     @ParameterizedTest
+    @CsvSource({"true, 0", "false, 1"})
+    void anUnconfirmedWriteGivesStatus1OnlyIfTheLastSaveFails(boolean canSave, int status) throws Exception {
+        Path directory = folder.resolve("state");
+        Process there = run("there", "--state-dir", directory.toString(), "--set", "k=1");
+        if (!canSave) {
+            SavedStateTest.obstructSaves(directory);
+        }
+
+        there.toHandle().destroy();
+        assertEquals(status, there.waitFor(), this::logText);
+        assertEquals(!canSave, logText().contains("the state could not be saved"), this::logText);
+    }
+
+    @ParameterizedTest
     @ValueSource(booleans = {false, true})
     void aNodeThatFailsEndsWithStatus1(boolean hasStateFile) throws Exception {
         for (int i = 0; i < 15_000; i++) {
@@ -263,7 +278,8 @@ class ProcessTest {
         List<String> command = new ArrayList<>(List.of("sh", "-c", "exec \"$@\" " + line, "sh"));
         command.addAll(mainCommand(List.of()));
 
-        Process process = new ProcessBuilder(command).redirectError(log().toFile()).start();
+        Process process =
+                new ProcessBuilder(command).redirectError(log().toFile()).start();
         assertEquals(status, process.waitFor(), this::logText);
         assertEquals(status != 0, logText().contains("cannot write to standard output"), this::logText);
     }
@@ -272,7 +288,8 @@ class ProcessTest {
     void aPipeWhoseReaderHasGoneIsNoFailure() throws Exception {
         List<String> command = mainCommand(List.of());
         command.add("decode");
-        Process process = new ProcessBuilder(command).redirectError(log().toFile()).start();
+        Process process =
+                new ProcessBuilder(command).redirectError(log().toFile()).start();
 
         process.getInputStream().close();
         try (var input = process.outputWriter()) {

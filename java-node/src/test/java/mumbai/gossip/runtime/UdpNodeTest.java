@@ -158,7 +158,8 @@ class UdpNodeTest {
         write(node, "last");
         kill(node);
         try (StateFile free = new StateFile(folder, "")) {
-            Set<String> keys = free.read().entries().stream().map(Entry::key).collect(Collectors.toSet());
+            Set<String> keys =
+                    free.read(() -> false).entries().stream().map(Entry::key).collect(Collectors.toSet());
             assertEquals(Set.of("earlier", "next", "last"), keys);
         }
     }

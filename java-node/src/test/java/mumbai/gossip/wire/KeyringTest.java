@@ -1,10 +1,10 @@
 package mumbai.gossip.wire;
 
-import static org.junit.jupiter.api.Assertions.assertEquals;
-import java.util.List;
 import static org.junit.jupiter.api.Assertions.assertArrayEquals;
+import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import java.util.List;
 import mumbai.gossip.config.Plain;
 import org.junit.jupiter.api.Test;
 

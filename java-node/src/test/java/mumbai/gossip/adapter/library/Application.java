@@ -62,6 +62,12 @@ public final class Application {
         } catch (RefusedWriteException e) {
             return Map.of("refused", e.reason());
         } catch (Exception | Error e) {
+            boolean isWrite =
+                    List.of("set", "register", "delete").contains(call.get("op").asText());
+            if (isWrite && e instanceof IllegalStateException) {
+                return "stopped";
+            }
+
             boolean isInUse = e instanceof BindException || e.getCause() instanceof BindException;
             return isInUse ? "port_in_use" : Map.of("threw", Leftovers.printable(e.toString()));
         }

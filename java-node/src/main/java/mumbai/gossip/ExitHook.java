@@ -1,0 +1,151 @@
+package mumbai.gossip;
+
+import java.io.IOException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.locks.LockSupport;
+import mumbai.gossip.protocol.StopEvents;
+import mumbai.gossip.runtime.BackgroundLogger;
+import mumbai.gossip.runtime.UdpNode;
+
+/**
+ * Hands off and saves a run's entries when the JVM exits without a stop.
+ *
+ * <p>It does not stop the node, because hooks run concurrently and the application's hook may still write. The JVM
+ * halts as soon as that hook returns, so a <em>late write</em>, which is one made during the exit, waits for its own
+ * handoff. This class never takes the node's monitor, because the thread that calls {@code System.exit} may hold it.
+ */
+final class ExitHook {
+    private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
+    private static final long TIMEOUT_NANOS = UdpNode.STOP_TIMEOUT.toNanos();
+    /** The ordinary broadcast usually suffices in this time, or the application's hook begins a stop. */
+    private static final long GRACE_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
+    /** Short, because each late write waits at least this long. */
+    private static final long POLL_INTERVAL_NANOS = TimeUnit.MILLISECONDS.toNanos(2);
+
+    private final String nodeId;
+    private final UdpNode run;
+    private final Thread thread;
+    /** How long all late writes together may still wait, so that a bulk load cannot hold up the exit. */
+    private final AtomicLong lateNanosLeft = new AtomicLong(TIMEOUT_NANOS);
+
+    private volatile boolean isExiting;
+    /** Whether peers have let a whole timeout pass, so that waiting for them again is pointless. */
+    private volatile boolean hasTimedOut;
+
+    private volatile boolean hasBegunHandoff;
+    private volatile boolean hasWarned;
+
+    ExitHook(String nodeId, UdpNode run) {
+        this.nodeId = nodeId;
+        this.run = run;
+        this.thread = new Thread(
+                /* group= */ null,
+                this::onExit,
+                "mumbai-gossip-exit",
+                /* stackSize= */ 0,
+                /* inheritThreadLocals= */ false);
+    }
+
+    void add() {
+        try {
+            Runtime.getRuntime().addShutdownHook(thread);
+        } catch (IllegalStateException e) {
+            // The node was started during the exit, so all its writes are late.
+            isExiting = true;
+        }
+    }
+
+    void remove() {
+        try {
+            Runtime.getRuntime().removeShutdownHook(thread);
+        } catch (IllegalStateException e) {
+            // The hook is already running, and returns because the run has ended.
+        }
+    }
+
+    private void onExit() {
+        isExiting = true;
+        flush(TIMEOUT_NANOS);
+    }
+
+    /** Must follow each write, without the node's monitor. */
+    void afterWrite() {
+        long left = lateNanosLeft.get();
+        if (!isExiting || left <= 0) {
+            return;
+        }
+
+        long begin = System.nanoTime();
+        flush(left);
+        long spent = System.nanoTime() - begin;
+
+        long before = lateNanosLeft.getAndAdd(-spent);
+        if (before > 0 && before <= spent) {
+            warn("the JVM is exiting, and further writes may be lost unless the application stops the node");
+        }
+    }
+
+    private void flush(long timeoutNanos) {
+        if (!hasTimedOut && !awaitHandoff(timeoutNanos)) {
+            hasTimedOut = true;
+        }
+
+        if (run.isRunning()) {
+            save();
+            warnIfUnconfirmed();
+        } else {
+            // The last save may still be in progress.
+            run.awaitStop();
+            BackgroundLogger.flush();
+        }
+    }
+
+    /** Waits until waiting can deliver nothing more, or a stop has finished. Returns false after the timeout. */
+    private boolean awaitHandoff(long timeoutNanos) {
+        long begin = System.nanoTime();
+        while (run.isRunning() && (run.isStopping() || !isDelivered())) {
+            long waited = System.nanoTime() - begin;
+            if (waited >= timeoutNanos) {
+                return false;
+            }
+
+            if (!hasBegunHandoff && waited >= GRACE_NANOS) {
+                hasBegunHandoff = true;
+                run.call((machine, now) -> {
+                    machine.handOff(now, TimeUnit.NANOSECONDS.toMillis(timeoutNanos - waited));
+                    return true;
+                });
+            }
+            LockSupport.parkNanos(POLL_INTERVAL_NANOS);
+        }
+        return true;
+    }
+
+    private boolean isDelivered() {
+        return run.call(
+                (machine, now) -> machine.areEntriesConfirmed() || (hasBegunHandoff && !machine.hasUnsentEntries()));
+    }
+
+    private void save() {
+        try {
+            run.save();
+        } catch (IOException e) {
+            warn(e.getMessage() + "; the latest changes were not saved");
+        }
+    }
+
+    /** A stop has its own warning. */
+    private void warnIfUnconfirmed() {
+        if (!hasWarned && !run.isStopping() && run.call((machine, now) -> machine.mayLoseWrites())) {
+            hasWarned = true;
+            EventLogger.log(nodeId, StopEvents.UNCONFIRMED);
+            BackgroundLogger.flush();
+        }
+    }
+
+    private void warn(String text) {
+        LOGGER.log(System.Logger.Level.WARNING, nodeId + ": " + text);
+        BackgroundLogger.flush();
+    }
+}

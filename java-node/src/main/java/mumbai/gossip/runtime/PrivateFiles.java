@@ -1,0 +1,47 @@
+package mumbai.gossip.runtime;
+
+import java.io.IOException;
+import java.nio.channels.FileChannel;
+import java.nio.file.Files;
+import java.nio.file.LinkOption;
+import java.nio.file.OpenOption;
+import java.nio.file.Path;
+import java.nio.file.attribute.FileAttribute;
+import java.nio.file.attribute.PosixFilePermissions;
+import java.util.Set;
+
+/** Creates files and directories that only their owner can access, on file systems that have modes. */
+final class PrivateFiles {
+    private static final String FILE_MODE = "rw-------";
+    private static final String DIRECTORY_MODE = "rwx------";
+
+    private PrivateFiles() {}
+
+    /** Creates a directory and its missing parents. Existing directories keep their modes. */
+    static void createDirectories(Path directory) throws IOException {
+        Files.createDirectories(directory, attributes(directory, DIRECTORY_MODE));
+    }
+
+    /** Opens a file. If that creates the file, it is private from the start. */
+    static FileChannel open(Path file, OpenOption... options) throws IOException {
+        return FileChannel.open(file, Set.of(options), attributes(file, FILE_MODE));
+    }
+
+    /** Makes an existing file private, unless it is a link. */
+    static void restrict(Path file) throws IOException {
+        if (hasModes(file) && Files.isRegularFile(file, LinkOption.NOFOLLOW_LINKS)) {
+            Files.setPosixFilePermissions(file, PosixFilePermissions.fromString(FILE_MODE));
+        }
+    }
+
+    static boolean hasModes(Path path) {
+        return path.getFileSystem().supportedFileAttributeViews().contains("posix");
+    }
+
+    private static FileAttribute<?>[] attributes(Path path, String mode) {
+        if (!hasModes(path)) {
+            return new FileAttribute<?>[0];
+        }
+        return new FileAttribute<?>[] {PosixFilePermissions.asFileAttribute(PosixFilePermissions.fromString(mode))};
+    }
+}

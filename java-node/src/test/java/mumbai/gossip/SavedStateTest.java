@@ -1,0 +1,151 @@
+package mumbai.gossip;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import java.io.IOException;
+import java.nio.file.FileAlreadyExistsException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
+import mumbai.gossip.config.Parameter;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** What starts and stops do with a state directory that is damaged, removed or not writable. */
+@Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+public class SavedStateTest {
+    private static final Duration PATIENCE = Duration.ofMinutes(1);
+
+    private final List<MumbaiGossipProtocol> nodes = new ArrayList<>();
+
+    @TempDir
+    private Path folder;
+
+    /** Makes every further save fail, even for root, and returns the directory that is in the way. */
+    public static Path obstructSaves(Path directory) throws IOException {
+        while (true) {
+            try {
+                return Files.createDirectory(directory.resolve("state.json.new"));
+            } catch (FileAlreadyExistsException e) {
+                // A save is in progress.
+            }
+        }
+    }
+
+    @AfterEach
+    void stopAll() {
+        nodes.forEach(MumbaiGossipProtocol::kill);
+    }
+
+    private MumbaiGossipProtocol node(int port, GossipConfig.Builder config) {
+        MumbaiGossipProtocol node = new MumbaiGossipProtocol("n" + nodes.size(), "127.0.0.1", port, config.build());
+        nodes.add(node);
+        return node;
+    }
+
+    private GossipConfig.Builder saving() {
+        return GossipConfig.builder().stateDir(folder.resolve("state"));
+    }
+
+    private Path file() {
+        return folder.resolve("state/state.json");
+    }
+
+    private void damageState() throws IOException {
+        Files.createDirectories(file().getParent());
+        Files.writeString(file(), "{");
+    }
+
+    private int freePort() throws IOException {
+        MumbaiGossipProtocol node = node(0, GossipConfig.builder());
+        node.start();
+        node.kill();
+        return node.getLocalAddress().getPort();
+    }
+
+    @Test
+    void aStopSavesAnUnchangedStoreWhoseDirectoryWasRemoved() throws Exception {
+        MumbaiGossipProtocol node = node(0, saving());
+        node.setLocalData("precious", 1);
+        node.start();
+        Files.move(file().getParent(), folder.resolve("removed"));
+
+        node.stop();
+        assertTrue(Files.readString(file()).contains("precious"));
+    }
+
+    @Test
+    void aNodeThatIsItsOnlySeedRefusesADamagedFileAndLeavesItInPlace() throws Exception {
+        damageState();
+        int port = freePort();
+        MumbaiGossipProtocol node = node(port, saving().seed("127.0.0.1", port));
+
+        String error = assertThrows(IllegalArgumentException.class, node::start).getMessage();
+        assertTrue(error.contains("restore it from a backup"), error);
+        assertEquals("{", Files.readString(file()));
+    }
+
+    @Test
+    void aNodeWithADamagedFileIsNotReadyUntilItHasSyncedWithAPeer() throws Exception {
+        damageState();
+        int port = freePort();
+        int peerPort = freePort();
+        MumbaiGossipProtocol node = node(
+                port,
+                saving().seed("127.0.0.1", port)
+                        .seed("127.0.0.1", peerPort)
+                        .set(Parameter.GOSSIP_INTERVAL, 20)
+                        .set(Parameter.RECONNECT_INTERVAL, 50)
+                        .set(Parameter.SUSPECT_TIMEOUT, 300)
+                        .set(Parameter.FAILURE_TIMEOUT, 500));
+        node.start();
+        assertFalse(node.awaitLoaded(Duration.ofSeconds(1)));
+
+        MumbaiGossipProtocol peer = node(peerPort, GossipConfig.builder());
+        peer.setLocalData("k", 1);
+        peer.start();
+        assertTrue(node.awaitLoaded(PATIENCE));
+        assertEquals(1, node.getClusterData("k"));
+        assertEquals("{", Files.readString(file().resolveSibling("state.json.invalid")));
+    }
+
+    @Test
+    void aStopFailsOnceIfEntriesAreNeitherSavedNorConfirmedAndCanBeRetried() throws Exception {
+        MumbaiGossipProtocol node = node(freePort(), saving());
+        node.start();
+        Path obstacle = obstructSaves(file().getParent());
+        node.setLocalData("precious", 1);
+
+        assertThrows(StopException.class, node::stop);
+        node.stop();
+
+        // The start needs the port and the lock.
+        Files.delete(obstacle);
+        node.start();
+        node.stop();
+        assertTrue(Files.readString(file()).contains("precious"));
+    }
+
+    @Test
+    void aFailedSaveIsNoErrorIfAPeerHasConfirmedTheEntries() throws Exception {
+        MumbaiGossipProtocol peer = node(0, GossipConfig.builder());
+        peer.start();
+        MumbaiGossipProtocol node =
+                node(0, saving().seed("127.0.0.1", peer.getLocalAddress().getPort()));
+        node.start();
+        obstructSaves(file().getParent());
+        node.setLocalData("k", 1);
+
+        node.stop(PATIENCE);
+        assertTrue(node.failedSaves() > 0);
+        assertEquals(1, peer.getClusterData("k"));
+    }
+}
