@@ -26,7 +26,7 @@ pub struct Write {
     /// The threads of one step are concurrent.
     pub thread: usize,
     /// The last step in which the write can get its timestamp, or `None` while that is open. A node
-    /// renews its registrations when it becomes ready, and may queue a write during its stop.
+    /// renews its registrations when it becomes ready.
     pub dated_by: Option<usize>,
     /// The nodes that certainly hold the write or a later one. Without any, it may be lost.
     pub holders: BTreeSet<Language>,
@@ -73,7 +73,7 @@ impl Content {
 pub struct Model {
     /// In the order in which they took effect.
     writes: Vec<Write>,
-    /// The writes to nodes that are not running.
+    /// The writes to nodes that have never been started.
     queued: Vec<Write>,
 }
 
@@ -82,7 +82,7 @@ impl Model {
         self.writes.push(write);
     }
 
-    /// Records a write to a node that is not running. It replaces the node's queued write to the
+    /// Records a write to a node before its first start. It replaces the node's queued write to the
     /// same key, unless the two are concurrent.
     pub fn queue(&mut self, write: Write) {
         self.queued.retain(|other| {
@@ -114,12 +114,9 @@ impl Model {
         }
     }
 
-    /// A new object lacks the old object's queue, including any write that was queued in a race.
+    /// A new object lacks the old object's queue.
     pub fn lose_queue(&mut self, node: Language) {
         self.queued.retain(|write| write.writer != node);
-        for write in self.writes.iter_mut().filter(|write| write.dated_by.is_none()) {
-            write.holders.remove(&node);
-        }
     }
 
     /// After a crash, the state directory may lack any write.

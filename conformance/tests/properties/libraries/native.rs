@@ -65,6 +65,7 @@ impl Native {
             (Self::Float(text) | Self::Double(text), _) if !double(text).is_finite() => {
                 (writer == Rust).then_some(Value::Null)
             }
+            (Self::Double(text), Python) if reads_as_other_integer(double(text)) => None,
             (Self::Float(text), Rust) => Some(json!(f64::from(text.parse::<f32>().unwrap()))),
             (Self::Float(text) | Self::Double(text), _) => Some(json!(double(text))),
 
@@ -123,6 +124,12 @@ impl Native {
 
 fn double(text: &str) -> f64 {
     text.parse().unwrap()
+}
+
+/// Whether a double's JSON text is an integer other than the double's exact value. Python would
+/// read it back as an unequal `int`.
+pub fn reads_as_other_integer(number: f64) -> bool {
+    canonical(&json!(number)).parse::<i128>().is_ok_and(|integer| integer != number as i128)
 }
 
 fn fits_64_bits(digits: &str) -> bool {

@@ -58,13 +58,15 @@ fn complete_steps(program: &Program) -> Vec<Step> {
     steps
 }
 
-/// Where a node is in its life cycle. A start leads from `New` or `Ended` to `Joining`, and the
-/// next time that the cluster settles, all nodes are `Ready`.
+/// Where a node is in its life cycle. A start leads from `New` to `Joining`, and from `Ended` to
+/// `Rejoining`. The next time that the cluster settles, all nodes are `Ready`.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Phase {
     New,
     /// Running, and perhaps not ready yet.
     Joining,
+    /// Like `Joining`, but watchers may still show members and registrations of the previous run.
+    Rejoining,
     Ready,
     Ended(Ending),
 }
@@ -121,7 +123,7 @@ impl Player<'_> {
     }
 
     fn is_running(&self, node: Language) -> bool {
-        matches!(self.phases[&node], Phase::Joining | Phase::Ready)
+        matches!(self.phases[&node], Phase::Joining | Phase::Rejoining | Phase::Ready)
     }
 
     // Writes
@@ -172,13 +174,24 @@ impl Player<'_> {
         }
     }
 
+    /// Whether a node that is not running accepts the write. Only a node that has never been
+    /// started has a queue. See "Where the nodes differ" in `ARCHITECTURE.md`.
+    fn can_queue(&self, write: &Write) -> bool {
+        let has_queue = match write.writer {
+            Language::Rust => false,
+            Language::Java => true,
+            Language::Python => write.content != Content::Deletion,
+        };
+        has_queue && self.phases[&write.writer] == Phase::New
+    }
+
     /// Checks a write's outcome against the manuals, and returns whether the write took effect.
     fn is_accepted(&self, write: &Write, outcome: &Outcome) -> Result<bool, Failure> {
         let Write { writer, key, content, .. } = write;
         let is_registration = content.is_registration();
         let is_valid =
             content.value().is_none_or(|value| fits(*writer, key, value, is_registration));
-        let is_possible = self.is_running(*writer) || can_queue(write);
+        let is_possible = self.is_running(*writer) || self.can_queue(write);
 
         let is_right = match outcome {
             Outcome::Returned(_) => is_possible && is_valid,
@@ -205,7 +218,7 @@ impl Player<'_> {
         let Write { writer, key, content, .. } = write;
         // Nothing but this write can change a node that is not running.
         let is_frozen = !self.is_running(*writer);
-        if *content == Content::Deletion && (!is_frozen || can_queue(write)) {
+        if *content == Content::Deletion && (!is_frozen || self.can_queue(write)) {
             self.check_deletion(write, is_accepted, &before)?;
         }
 
@@ -282,10 +295,8 @@ impl Player<'_> {
         }
 
         for (thread, (node, writes)) in threads.iter().enumerate() {
-            let dated_by = (stopping != Some(*node)).then_some(self.step);
             let describe = |(key, value): (String, Value)| Write {
                 thread,
-                dated_by,
                 ..self.describe(*node, key, Content::Value(value))
             };
             plans.entry(*node).or_default().push(writes.iter().cloned().map(describe).collect());
@@ -311,7 +322,7 @@ impl Player<'_> {
         let mut outcomes = outcomes.concat().into_iter();
         let mut accepted = Vec::new();
         for (write, outcome) in plan.concat().into_iter().zip(&mut outcomes) {
-            let is_too_late = is_stopping && !can_queue(&write) && outcome == Outcome::Stopped;
+            let is_too_late = is_stopping && outcome == Outcome::Stopped;
             if !is_too_late && self.is_accepted(&write, &outcome)? {
                 accepted.push(write);
             }
@@ -335,7 +346,8 @@ impl Player<'_> {
         }
 
         self.cluster.start(node)?;
-        self.phases.insert(node, Phase::Joining);
+        let is_first = self.phases[&node] == Phase::New;
+        self.phases.insert(node, if is_first { Phase::Joining } else { Phase::Rejoining });
         self.model.start(node, self.step);
         self.advance(1);
         Ok(())
@@ -363,10 +375,12 @@ impl Player<'_> {
             Ending::Stop => STOP,
             Ending::Kill => Call::Kill,
         };
+        let was_rejoining = self.phases[&node] == Phase::Rejoining;
         self.applications.ask::<()>(node, &call)?;
         self.note_end(node, ending, leased);
 
         self.pace.eventually(|| match self.read(node)? {
+            Some(reading) if was_rejoining => reading.check_rejoining_watchers(node),
             Some(reading) => reading.check_watchers(node),
             None => Ok(()),
         })
@@ -499,15 +513,5 @@ fn call_for(write: &Write) -> Call {
         Content::Value(value) => Call::Set { key, value },
         Content::Registration(value, _) => Call::Register { key, value },
         Content::Deletion => Call::Delete { key },
-    }
-}
-
-/// Whether a node that is not running accepts the write. See "Where the nodes differ" in
-/// `ARCHITECTURE.md`.
-fn can_queue(write: &Write) -> bool {
-    match write.writer {
-        Language::Rust => false,
-        Language::Java => true,
-        Language::Python => write.content != Content::Deletion,
     }
 }

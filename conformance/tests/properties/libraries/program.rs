@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 
 use super::application::Language;
 use super::cluster::FAILURE_TIMEOUT_MS;
+use super::native::reads_as_other_integer;
 
 /// The input of one test run: which nodes there are, and what happens to them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -167,10 +168,13 @@ fn value() -> impl Strategy<Value = Value> {
     prop_oneof![2 => Just(Value::Null), 8 => (0..2).prop_map(Value::from), 9 => awkward, 1 => long]
 }
 
-/// Whether a value has no integer beyond those that every double can hold.
+/// Whether every library stores all numbers of a value.
 fn is_exact(value: &Value) -> bool {
     match value {
-        Value::Number(number) => number.as_i128().is_none_or(|integer| integer.abs() <= 1 << 53),
+        Value::Number(number) => match number.as_i128() {
+            Some(integer) => integer.abs() <= 1 << 53,
+            None => !number.as_f64().is_some_and(reads_as_other_integer),
+        },
         Value::Array(items) => items.iter().all(is_exact),
         Value::Object(fields) => fields.values().all(is_exact),
         _ => true,

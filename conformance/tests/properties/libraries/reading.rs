@@ -69,6 +69,13 @@ pub struct Change {
     pub deleted: bool,
 }
 
+/// Whether a view may show keys or members that its node lacks.
+#[derive(Clone, Copy, PartialEq)]
+enum Extras {
+    Allowed,
+    Forbidden,
+}
+
 impl Reading {
     pub fn values(&self) -> Map<String, Value> {
         self.entries.iter().map(|(key, entry)| (key.clone(), entry.value.clone())).collect()
@@ -89,17 +96,24 @@ impl Reading {
             })?;
         }
 
-        self.check_views(node, Rule::Getters, |view| view.changes.is_none())
+        self.check_views(node, Rule::Getters, Extras::Forbidden, |view| view.changes.is_none())
     }
 
     pub fn check_watchers(&self, node: Language) -> Result<(), Failure> {
-        self.check_views(node, Rule::Watchers, |view| view.changes.is_some())
+        self.check_views(node, Rule::Watchers, Extras::Forbidden, |view| view.changes.is_some())
+    }
+
+    /// A restarted node reports a member or registration as removed only once it has had the time
+    /// to return.
+    pub fn check_rejoining_watchers(&self, node: Language) -> Result<(), Failure> {
+        self.check_views(node, Rule::Watchers, Extras::Allowed, |view| view.changes.is_some())
     }
 
     fn check_views(
         &self,
         node: Language,
         rule: Rule,
+        extras: Extras,
         is_selected: fn(&&View) -> bool,
     ) -> Result<(), Failure> {
         let states = self.members.iter().map(|(id, member)| (id.clone(), member.state.clone()));
@@ -107,7 +121,7 @@ impl Reading {
 
         for (views, all) in subjects {
             for view in views.iter().filter(is_selected) {
-                view.check(&all).map_err(|problem| {
+                view.check(&all, extras).map_err(|problem| {
                     rule.violated(format!("{node:?}'s {}({:?}) {problem}", view.name, view.prefix))
                 })?;
             }
@@ -127,12 +141,17 @@ impl View {
     }
 
     /// Checks that the view shows its part of `all` values.
-    fn check(&self, all: &Map<String, Value>) -> Result<(), String> {
+    fn check(&self, all: &Map<String, Value>, extras: Extras) -> Result<(), String> {
         let mut expected = all.clone();
         expected.retain(|key, _| key.starts_with(&self.prefix));
         expected.retain(|_, value| !(self.hides_null && value.is_null()));
 
-        let shown = Value::from(self.replay()?);
+        let mut shown = self.replay()?;
+        if extras == Extras::Allowed {
+            shown.retain(|key, _| expected.contains_key(key));
+        }
+
+        let shown = Value::from(shown);
         let expected = Value::from(expected);
         if json_equal(&shown, &expected) {
             return Ok(());
