@@ -55,7 +55,8 @@ pub(super) struct Failure {
     pub(super) repeats: Repeats,
     /// The selection of the run that had the failure.
     pub(super) selection: Patterns,
-    /// Whether the failure is a crash under `--graceful-stop`, which a killed node may not have.
+    /// Whether the failure is a crash or a failed stop under `--graceful-stop`, which a killed node
+    /// may not have.
     pub(super) needs_graceful_stop: bool,
 }
 
@@ -122,7 +123,8 @@ impl LastFailures {
                 seed: results.seed,
                 repeats,
                 selection: extent.selection.clone(),
-                needs_graceful_stop: is_graceful && outcome.has_crashed,
+                needs_graceful_stop: is_graceful
+                    && (outcome.has_crashed || outcome.violated().contains(&"MGP1-LIV-020")),
             };
             self.failures.insert(outcome.case.clone(), failure);
         }

@@ -38,6 +38,8 @@ pub(super) struct TestOptions {
     /// machine needs that
     #[arg(long, value_name = "N", default_value_t = Limits::default().jobs, value_parser = jobs())]
     pub(super) jobs: usize,
+    #[arg(skip)]
+    records_failures: bool,
 }
 
 fn max_failures(text: &str) -> Result<NonZeroUsize, &'static str> {
@@ -48,12 +50,14 @@ impl TestOptions {
     /// Runs all cases over UDP, however many fail, unless `--max-failures` was given.
     pub(super) fn expect_failures(&mut self) {
         self.max_failures.get_or_insert(NonZeroUsize::MAX);
+        self.records_failures = true;
     }
 
     /// Works like [`ImplementationOptions::select`], and applies the limits of the run.
     pub(super) fn select(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
         let (mut selected, missing) = self.implementations.select()?;
-        for Implementation { limits, .. } in &mut selected {
+        for Implementation { limits, records_failures, .. } in &mut selected {
+            *records_failures = self.records_failures;
             if let Some(seconds) = self.case_timeout {
                 limits.case = CaseLimit::of_time(Duration::from_secs(seconds));
             }

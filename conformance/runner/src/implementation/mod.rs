@@ -227,6 +227,8 @@ pub struct Implementation {
     pub build: Option<CommandLine>,
     /// Whether all its nodes have keys (chapter 15). Then only its cases over UDP run.
     pub is_sealed: bool,
+    /// Whether the run writes its failures to a file as known failures.
+    pub records_failures: bool,
     /// Whether the outcomes of test cases that pass keep their steps (`--verbose`).
     pub is_verbose: bool,
     /// Time limits and parallel cases.
@@ -253,6 +255,7 @@ impl Implementation {
             wire_command: None,
             build: None,
             is_sealed: false,
+            records_failures: false,
             is_verbose: false,
             limits: Limits::default(),
             setup: SetupClock::default(),

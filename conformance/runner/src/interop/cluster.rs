@@ -12,7 +12,7 @@ use super::relay::{Record, Relay, Role};
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::{NodeProcess, NodeSettings, NotLaunched, Timing, shortage};
 use crate::run::crash;
-use crate::udp::{Timeout, await_late_exit};
+use crate::udp::Timeout;
 
 /// Why a scenario stopped before its end.
 #[derive(Debug)]
@@ -136,9 +136,8 @@ impl<'a> ProcessCluster<'a> {
     /// Stops a node in whichever way its command allows.
     pub fn stop(&mut self, number: usize) {
         let node = &mut self.nodes[number];
-        if let Some(process) = &mut node.process {
-            await_late_exit(&node.settings, || process.is_running());
-        }
+        let is_stopping = false;
+        node.set_aside_if_silent(is_stopping);
         node.end(NodeProcess::shut_down);
     }
 
@@ -165,6 +164,8 @@ impl<'a> ProcessCluster<'a> {
         if node.process.as_mut().is_some_and(|process| process.has_outlived_its_wrapper()) {
             return Err(ScenarioError::unsupported(node, &swallowed_sigterm()));
         }
+        let is_stopping = true;
+        node.set_aside_if_silent(is_stopping);
         node.end(NodeProcess::kill);
         Ok(status)
     }

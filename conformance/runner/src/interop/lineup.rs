@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 
 use super::cluster::{ProcessCluster, ScenarioError};
 use super::failure::StepFailure;
+use super::node::{ProcessNode, SilentNode};
 use super::{ClusterEvidence, ID_PREFIX, InteropScenario, Participant, evidence};
 use crate::cases::{Level, Needs};
 use crate::implementation::command::quote;
 use crate::implementation::{Limits, Shutdown};
 use crate::run::{
-    Circumstances, Outcome, Phase, RetryPolicy, apply_known_failures, describe_speed,
+    Circumstances, Outcome, OutcomeStatus, Phase, RetryPolicy, apply_known_failures, describe_speed,
 };
 use crate::udp::{Timeout, slowdown};
 use crate::verdict::{Verdict, Violation};
@@ -88,10 +89,15 @@ impl<'a> Lineup<'a> {
 
     /// Runs a scenario, and retries it if load may have made it fail.
     pub fn run(&self, scenario: &'static InteropScenario) -> Outcome {
+        let mut attempts = Vec::new();
         let outcome = self.retries.run(self.slowdown, self.participants.len(), |slowdown| {
             // This timeout only measures the machine's load during the attempt.
             let load = Timeout::after(Duration::ZERO);
-            let outcome = self.attempt(scenario, slowdown.unwrap_or(self.slowdown));
+            let (outcome, silent) =
+                self.watched_attempt(scenario, slowdown.unwrap_or(self.slowdown));
+            if !silent.is_empty() {
+                attempts.push((outcome.clone(), silent));
+            }
             let circumstances = Circumstances {
                 was_machine_busy: load.was_machine_busy(),
                 longest_stall: load.longest_stall(),
@@ -99,6 +105,7 @@ impl<'a> Lineup<'a> {
             };
             (outcome, circumstances)
         });
+        let outcome = self.with_hang(outcome, attempts);
 
         if scenario.phase() == Phase::Prerequisite && outcome.verdict != Verdict::Pass {
             self.cannot_join.store(true, Ordering::Relaxed);
@@ -106,10 +113,49 @@ impl<'a> Lineup<'a> {
         outcome
     }
 
+    /// Waits until the silent nodes of these attempts have answered or hung. The first hang replaces
+    /// the outcome, unless a new failure is proven already.
+    fn with_hang(&self, outcome: Outcome, attempts: Vec<(Outcome, Vec<SilentNode>)>) -> Outcome {
+        if outcome.is_proven() && outcome.status() == OutcomeStatus::Fail {
+            attempts.iter().flat_map(|(_, silent)| silent).for_each(|node| node.silence.dismiss());
+            return outcome;
+        }
+
+        for (attempt, silent) in attempts {
+            let Some(finding) = silent.iter().find_map(SilentNode::hang) else { continue };
+            let verdict = Verdict::ClusterFailed(format!("{} hung", finding.node));
+            let mut cluster = attempt.cluster.clone().unwrap_or_default();
+            cluster.findings = vec![finding];
+            let mut hung = Outcome {
+                verdict,
+                has_crashed: true,
+                cluster: Some(cluster),
+                further_proofs: Vec::new(),
+                took: outcome.took,
+                attempts: outcome.attempts,
+                ..attempt
+            };
+            self.apply_known_failures(&mut hung);
+            return hung;
+        }
+        outcome
+    }
+
     /// Runs a scenario once, with timers that are longer by the factor `slowdown`.
     pub fn attempt(&self, scenario: &'static InteropScenario, slowdown: u64) -> Outcome {
+        let (outcome, silent) = self.watched_attempt(scenario, slowdown);
+        silent.iter().for_each(|node| node.silence.dismiss());
+        outcome
+    }
+
+    /// Works like [`Self::attempt`], and also returns the nodes that have fallen silent.
+    fn watched_attempt(
+        &self,
+        scenario: &'static InteropScenario,
+        slowdown: u64,
+    ) -> (Outcome, Vec<SilentNode>) {
         let began = Instant::now();
-        let Played { verdict, evidence, has_crashed } =
+        let Played { verdict, evidence, has_crashed, silent } =
             self.play_unless_skipped(scenario, slowdown);
 
         let evidence = ClusterEvidence {
@@ -134,13 +180,16 @@ impl<'a> Lineup<'a> {
             arguments: self.arguments(),
             ..Outcome::empty(&self.name(), Needs::Wire, verdict, began.elapsed())
         };
+        self.apply_known_failures(&mut outcome);
+        (outcome, silent)
+    }
 
+    fn apply_known_failures(&self, outcome: &mut Outcome) {
         let known = self
             .participants
             .iter()
             .flat_map(|participant| &participant.implementation.known_failures);
-        apply_known_failures(&mut outcome, known);
-        outcome
+        apply_known_failures(outcome, known);
     }
 
     fn play_unless_skipped(&self, scenario: &InteropScenario, slowdown: u64) -> Played {
@@ -161,7 +210,8 @@ impl<'a> Lineup<'a> {
             }
         };
         let (verdict, evidence) = play(scenario, &mut cluster);
-        Played { verdict, evidence, has_crashed: cluster.has_crashed() }
+        let silent = cluster.nodes.iter_mut().flat_map(SilentNode::take_all).collect();
+        Played { verdict, evidence, has_crashed: cluster.has_crashed(), silent }
     }
 
     /// Returns the options that select this lineup again, quoted for a shell.
@@ -193,17 +243,18 @@ struct Played {
     verdict: Verdict,
     evidence: ClusterEvidence,
     has_crashed: bool,
+    silent: Vec<SilentNode>,
 }
 
 impl Played {
     fn without_cluster(verdict: Verdict) -> Self {
         let evidence = ClusterEvidence::default();
-        Self { verdict, evidence, has_crashed: false }
+        Self { verdict, evidence, has_crashed: false, silent: Vec::new() }
     }
 }
 
-/// Plays a scenario in a new cluster. A crash or an invalid message fails the scenario, whatever
-/// else happened.
+/// Plays a scenario in a new cluster. A crash, an invalid message or a failed shutdown fails the
+/// scenario, whatever else happened.
 fn play(
     scenario: &InteropScenario,
     cluster: &mut ProcessCluster<'_>,
@@ -214,9 +265,15 @@ fn play(
     }
 
     let invalid = evidence::invalid_messages(cluster);
-    let mut failure = match (cluster.expect_no_crash().and(result), invalid.first()) {
+    let failed_shutdown = cluster.nodes.iter().find_map(ProcessNode::failed_shutdown);
+    let summary = match (invalid.first(), &failed_shutdown) {
+        (Some(finding), _) => Some(format!("{} sent an invalid message", finding.node)),
+        (None, Some(finding)) => Some(format!("{} did not stop cleanly", finding.node)),
+        (None, None) => None,
+    };
+    let mut failure = match (cluster.expect_no_crash().and(result), summary) {
         (Err(ScenarioError::Failed(failure)), _) => failure,
-        (_, Some(finding)) => StepFailure::new(format!("{} sent an invalid message", finding.node)),
+        (_, Some(summary)) => StepFailure::new(summary),
         (Ok(()), None) => return (Verdict::Pass, ClusterEvidence::default()),
         (Err(ScenarioError::Unsupported(reason)), None) => {
             return (Verdict::Skipped(reason), ClusterEvidence::default());
@@ -225,7 +282,7 @@ fn play(
             return (Verdict::Error(reason), evidence::collect(cluster, StepFailure::default()));
         }
     };
-    failure.findings.extend(invalid);
+    failure.findings.extend(invalid.into_iter().chain(failed_shutdown));
     (Verdict::ClusterFailed(failure.summary.clone()), evidence::collect(cluster, failure))
 }
 

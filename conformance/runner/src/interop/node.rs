@@ -2,6 +2,8 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::failure::StepFailure;
@@ -9,9 +11,11 @@ use super::observer::{Observer, Unreadable};
 use super::relay::{Relay, Role};
 use super::{Blame, NodeLog, Participant};
 use crate::implementation::node::process::free_port;
+use crate::implementation::node::silence::Silence;
 use crate::implementation::{NodeProcess, NodeSettings, Timing};
 use crate::oracle::is_name;
-use crate::udp::LOCALHOST;
+use crate::run::wrong_exit_status;
+use crate::udp::{LOCALHOST, stays_silent};
 use crate::verdict::Violation;
 
 /// `deadRetention` in gossip rounds. It is short so that a partition can outlast it.
@@ -39,6 +43,10 @@ pub struct ProcessNode<'a> {
     previous_logs: Vec<String>,
     /// How the node crashed, if any of its runs did.
     pub(super) crash: Option<String>,
+    /// How a run of the node has answered the SIGTERM of `--graceful-stop`, unless with status 0.
+    failed_shutdown: Option<String>,
+    /// The watches over the runs that were silent when the scenario had finished with them.
+    silences: Vec<Silence>,
     /// The invalid datagrams that the node sent to the launcher, which the relay does not see.
     pub invalid_answers: Vec<Vec<u8>>,
 }
@@ -79,6 +87,8 @@ impl<'a> ProcessNode<'a> {
             process: None,
             previous_logs: Vec::from_iter(crash.as_ref().and_then(|exit| exit.log.clone())),
             crash: crash.map(|exit| exit.to_string()),
+            failed_shutdown: None,
+            silences: Vec::new(),
             invalid_answers: Vec::new(),
         })
     }
@@ -114,6 +124,29 @@ impl<'a> ProcessNode<'a> {
         }
     }
 
+    /// Returns the finding about a shutdown that has failed, if the node claims to exit with status 0.
+    pub(super) fn failed_shutdown(&self) -> Option<Blame> {
+        let exit =
+            self.failed_shutdown.clone().filter(|_| self.participant.claims("membership"))?;
+        Some(self.finding(wrong_exit_status(exit)))
+    }
+
+    /// Lets a process that is about to crash do so, and leaves it to a watch if it stays silent
+    /// instead. `is_stopping` says whether the process has had a stop signal.
+    pub(super) fn set_aside_if_silent(&mut self, is_stopping: bool) {
+        let is_silent = |process: &mut Box<dyn NodeProcess>| {
+            stays_silent(&self.settings, || process.is_running())
+        };
+        let Some(process) = self.process.take_if(is_silent) else { return };
+        self.previous_logs.push(output(&*process));
+        self.invalid_answers.extend(process.invalid_answer());
+
+        let is_stopping = Arc::new(AtomicBool::new(is_stopping));
+        let settings = NodeSettings { is_stopping, ..self.settings.clone() };
+        let launcher = Arc::clone(&self.participant.launcher);
+        self.silences.push(Silence::watch(Arc::new(Mutex::new(process)), settings, launcher));
+    }
+
     /// Stops the node's process with `stop`, and keeps its output.
     pub(super) fn end(&mut self, stop: fn(&mut (dyn NodeProcess + 'static))) {
         self.note_crash();
@@ -121,10 +154,36 @@ impl<'a> ProcessNode<'a> {
         stop(&mut **process);
         self.previous_logs.push(output(&**process));
         self.invalid_answers.extend(process.invalid_answer());
+        if let Some(exit) = process.failed_shutdown() {
+            self.failed_shutdown = Some(exit.to_string());
+        }
 
         // The stop itself can crash the node.
         self.note_crash();
         self.process = None;
+    }
+}
+
+/// A run of a node that has fallen silent, and may outlive its cluster.
+pub(super) struct SilentNode {
+    implementation: String,
+    id: String,
+    pub(super) silence: Silence,
+}
+
+impl SilentNode {
+    /// Takes the silent runs of a node.
+    pub(super) fn take_all(node: &mut ProcessNode<'_>) -> Vec<Self> {
+        let name = node.participant.name();
+        let silent =
+            |silence| Self { implementation: name.to_owned(), id: node.id.clone(), silence };
+        node.silences.drain(..).map(silent).collect()
+    }
+
+    /// Waits until the process has answered, exited or hung.
+    pub(super) fn hang(&self) -> Option<Blame> {
+        let hang = self.silence.hang()?;
+        Some(Blame::new(&self.implementation, &self.id, hang.violation.clone()))
     }
 }
 

@@ -11,7 +11,7 @@ pub struct Participant {
     /// The implementation's name, profiles and command.
     pub implementation: Implementation,
     /// Starts its nodes.
-    pub launcher: Box<dyn Launcher>,
+    pub launcher: Arc<dyn Launcher>,
 }
 
 impl Participant {
@@ -23,7 +23,7 @@ impl Participant {
         implementation.prepare()?;
         let launcher = implementation.launcher()?;
         launcher.launch(&NodeSettings::default()).map_err(|error| error.to_string())?;
-        Ok(Self { implementation, launcher })
+        Ok(Self { implementation, launcher: launcher.into() })
     }
 
     /// Returns the crash of the node that [`Self::prepare`] has started and stopped, if it crashed.

@@ -366,34 +366,36 @@ impl AdapterRun<'_> {
         let mut monitored = Monitored::new(adapter.as_mut(), limit, info.encodes());
         let blocker = self.blocker(index);
 
-        let outcome = run_case(self.implementation, case, || match (&case.procedure, blocker) {
-            _ if !info.offers(case.needs) => {
-                let capability = preflight::capability(case.needs);
-                Verdict::Skipped(format!("the adapter does not offer {capability}")).into()
-            }
-            (_, Some(blocker)) => Outcome::blocked(format!("{blocker} must pass first")),
-            (Procedure::Adapter(procedure), None) => {
-                let mut watcher = FieldWatcher::new(&mut monitored);
-                let is_verbose = self.implementation.is_verbose;
-                let Recorded { verdict, checked, transcript, script } =
-                    recorded::run(case, procedure, &mut watcher, is_verbose);
-                let missing_field = checked.missing_field().or(watcher.missing());
-
-                let profiles = &self.implementation.profiles;
-                let verdict = blame_precondition(verdict, case, profiles, &mut monitored);
-                Outcome {
-                    adapter: AdapterFindings { missing_field, mistakes: Vec::new() },
-                    checked,
-                    transcript,
-                    script,
-                    log: monitored.adapter.take_log(),
-                    ..monitored.explain(verdict)
+        let mut outcome =
+            run_case(self.implementation, case, || match (&case.procedure, blocker) {
+                _ if !info.offers(case.needs) => {
+                    let capability = preflight::capability(case.needs);
+                    Verdict::Skipped(format!("the adapter does not offer {capability}")).into()
                 }
-            }
-            (Procedure::Wire(_) | Procedure::Timeline(_), None) => {
-                Verdict::Error("this case needs a node process".to_owned()).into()
-            }
-        });
+                (_, Some(blocker)) => Outcome::blocked(format!("{blocker} must pass first")),
+                (Procedure::Adapter(procedure), None) => {
+                    let mut watcher = FieldWatcher::new(&mut monitored);
+                    let is_verbose = self.implementation.is_verbose;
+                    let Recorded { verdict, checked, transcript, script } =
+                        recorded::run(case, procedure, &mut watcher, is_verbose);
+                    let missing_field = checked.missing_field().or(watcher.missing());
+
+                    let profiles = &self.implementation.profiles;
+                    let verdict = blame_precondition(verdict, case, profiles, &mut monitored);
+                    Outcome {
+                        adapter: AdapterFindings { missing_field, mistakes: Vec::new() },
+                        checked,
+                        transcript,
+                        script,
+                        log: monitored.adapter.take_log(),
+                        ..monitored.explain(verdict)
+                    }
+                }
+                (Procedure::Wire(_) | Procedure::Timeline(_), None) => {
+                    Verdict::Error("this case needs a node process".to_owned()).into()
+                }
+            });
+        monitored.uncover_breakdown(&mut outcome);
         // A case of generated sequences reports its own time limit, and keeps what it has found.
         let overrun = monitored.overrun.filter(|_| outcome.status() == OutcomeStatus::Error);
         (outcome, monitored.failure.or(overrun))

@@ -7,8 +7,8 @@
 //!    [`Attempt`](crate::udp::Attempt) at a time, including the exits of its nodes.
 //! 3. `retry` judges each attempt over UDP, and accepts one or asks for another.
 //! 4. `case` turns the result of each test case into the [`Outcome`] that reports show. Steps 2
-//!    and 3 call it. After the last node has stopped, `udp::crashes` fails a test case for each
-//!    crash that no outcome shows.
+//!    and 3 call it. After the last node has stopped, `udp::crashes` and `udp::hangs` fail a test
+//!    case for each crash or hang that no outcome shows.
 //! 5. `known_failures` marks each failure that the implementation file lists as its outcome is
 //!    made, and settles the list once all test cases have finished.
 //! 6. `results` collects the outcomes. [`assess`] then derives a verdict for each claimed profile.
@@ -45,7 +45,7 @@ pub use results::coverage::Coverage;
 pub use results::gaps::{Named, NamedPattern};
 pub use results::profiles::{Claim, Conformance, ProfileVerdict, assess};
 pub use results::{Mode, NotRun, Part, Results, RunTiming};
-pub(crate) use retry::judgment::crash;
+pub(crate) use retry::judgment::{crash, wrong_exit_status};
 pub use retry::judgment::{Circumstances, attempt_verdict};
 pub use runner::run;
 pub use schedule::{Phase, Scheduler, in_parallel};

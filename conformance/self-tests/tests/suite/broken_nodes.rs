@@ -133,6 +133,25 @@ def change(it):
     }
 }
 
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn a_known_failure_of_a_python_node_covers_a_hang_only_if_it_says_so() {
+    let project =
+        Project::with_node("def change(it): return time.sleep(999) if b'}x' in it[-2:] else it");
+    for (crashes, status) in [(false, 1), (true, 0)] {
+        let file = format!(
+            "name = 'node'\nwire = {:?}\n[[known_failures]]\n\
+             case = 'MGP1-JSN-003/datagrams'\nreason = 'a bug'\ncrashes = {crashes}",
+            python(NODE)
+        );
+        std::fs::write(project.0.path().join("node.toml"), file).unwrap();
+
+        let arguments = "run --impl node.toml --start-timeout 15 --case MGP1-JSN-003/datagrams";
+        let output = project.suite(arguments).output().unwrap();
+        assert_eq!(output.status.code(), Some(status), "{output:?}");
+    }
+}
+
 /// An adapter that gives the wrong reason for every oversized message after the first.
 const STALE_ADAPTER: &str = r#"
 import json, sys

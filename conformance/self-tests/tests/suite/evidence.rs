@@ -225,6 +225,40 @@ fn a_crash_of_a_shared_python_node_in_the_last_cleanup_fails_the_run() {
 }
 
 #[test]
+fn a_python_node_that_claims_membership_must_stop_cleanly_in_a_graceful_stop() {
+    let bug = "atexit.register(os._exit, 1)";
+    let options = "--graceful-stop --profile core,membership";
+    let run = report(bug, "", &format!("run {options} --case {PING}"), 1);
+    assert_eq!(run["profiles"][1]["violated"][0], "MGP1-LIV-020");
+
+    let interop = report(bug, "", &format!("interop {options} --impl rust --scenario join"), 1);
+    assert_eq!(interop["cells"][0]["findings"][0]["requirement"], "MGP1-LIV-020");
+}
+
+/// Returns a bug that blocks one process for this many seconds, at the first datagram with `mark`.
+fn blocks_once(mark: &str, seconds: u32) -> String {
+    format!("def got(it): b'{mark}' in it and once() and time.sleep({seconds}); return it")
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn one_hang_of_a_python_node_fails_the_run_but_a_stall_does_not() {
+    let arguments = format!("run --start-timeout 15 --case {PING}");
+    let hung = report(&blocks_once("peer-", 3_600), "", &arguments, 1);
+    assert_eq!(hung["profiles"][0]["violated"][0], "MGP1-ERR-004");
+
+    report(&blocks_once("peer-", 6), "", &arguments, 0);
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn one_hang_of_a_python_node_fails_an_interop_scenario() {
+    let arguments = "interop --start-timeout 15 --impl rust --scenario join";
+    let report = report(&blocks_once("GOSSIP", 3_600), "", arguments, 1);
+    assert_eq!(report["cells"][0]["findings"][0]["requirement"], "MGP1-ERR-004");
+}
+
+#[test]
 fn a_python_node_may_change_its_metadata_once_its_first_answer_has_shown_the_given_metadata() {
     // The node sleeps so that its clock has passed the new `updated` before it reads another PING.
     let changes_after_first_answer = "

@@ -45,6 +45,8 @@ pub fn unless_interrupted<T>(
     work: impl FnOnce() -> T,
 ) -> T {
     *lock(&LAST_ACT) = Some(Box::new(last_act));
+    #[cfg(unix)]
+    signals::watch();
     let result = work();
     *lock(&LAST_ACT) = None;
     result
@@ -177,6 +179,11 @@ impl Group {
             termination.finish();
         }
         self.kill();
+    }
+
+    /// Returns whether the system shows that the group has no process but its leader.
+    pub(crate) fn is_leader_alone(&self) -> bool {
+        ProcessTable::read().is_some_and(|table| table.size_of_group(self.child.id()) == 1)
     }
 
     /// Sends a signal to the leader alone, as soon as a client can be expected to relay it.

@@ -35,6 +35,12 @@ impl ProcessTable {
         self.members(group).all(|process| process.is_zombie)
     }
 
+    /// Returns the number of processes in a group.
+    #[cfg(unix)]
+    pub(super) fn size_of_group(&self, group: u32) -> usize {
+        self.members(group).count()
+    }
+
     /// Finds out whether the node that listens on a UDP port is in a process group.
     pub(super) fn reach(&self, group: u32, port: u16) -> Reach {
         let files = Vec::from_iter(self.members(group).map(Process::open_files));

@@ -2,17 +2,17 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::SystemTime;
 
 use tempfile::{NamedTempFile, TempDir};
 
 use crate::journal;
+use crate::lock;
 use crate::oracle::Keyring;
 use crate::oracle::sealed::key_line;
 
-/// A temporary key file, which is deleted when its last clone is dropped. If a signal ends the
-/// suite, nothing is dropped, so the file and its directory remain.
+/// A temporary key file, which is deleted when its last clone is dropped.
 ///
 /// Test cases do not handle I/O errors. The launcher and the runner check [`KeyFile::problem`]
 /// instead, so that a failure is reported as an error of the suite and never blamed on the node.
@@ -26,6 +26,8 @@ struct KeyFileState {
     path: PathBuf,
     replacement: Replacement,
     problem: OnceLock<String>,
+    /// The keys of each valid text so far.
+    keyrings: Mutex<Vec<Keyring>>,
 }
 
 /// How a tool gives a file a new text.
@@ -74,7 +76,8 @@ impl KeyFile {
         };
         let path =
             directory.as_ref().map(|directory| directory.path().join(NAME)).unwrap_or_default();
-        let file = Self(Arc::new(KeyFileState { directory, path, replacement, problem }));
+        let keyrings = Mutex::default();
+        let file = Self(Arc::new(KeyFileState { directory, path, replacement, problem, keyrings }));
         file.write(text);
         file
     }
@@ -82,6 +85,7 @@ impl KeyFile {
     /// Replaces the file's text.
     pub fn write(&self, text: &str) {
         let Some(directory) = self.0.directory.as_ref().map(TempDir::path) else { return };
+        lock(&self.0.keyrings).extend(Keyring::read(text));
         let result = match self.0.replacement {
             Replacement::InPlace if self.path().exists() => std::fs::write(self.path(), text),
             #[cfg(unix)]
@@ -123,6 +127,11 @@ impl KeyFile {
     /// Returns the file's path, which is empty if the file could not be created.
     pub fn path(&self) -> &Path {
         &self.0.path
+    }
+
+    /// Returns the keys of each valid text that the file has had. A node may still use any of them.
+    pub(super) fn keyrings_so_far(&self) -> Vec<Keyring> {
+        lock(&self.0.keyrings).clone()
     }
 
     /// Returns the keys in the file, or `None` if the file is missing or invalid.

@@ -9,6 +9,7 @@ mod ports;
 pub mod process;
 pub(crate) mod ready;
 pub mod running;
+pub(crate) mod silence;
 pub(crate) mod start_limit;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -45,6 +46,16 @@ pub trait Launcher: Send + Sync {
 
     /// Returns the time after which a start has probably hung, if earlier starts show that.
     fn overdue_after(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Returns how long a new process may take to answer, if this launcher starts processes.
+    fn start_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Returns the exit of the first node whose [shutdown has failed](NodeProcess::failed_shutdown).
+    fn failed_shutdown(&self) -> Option<Arc<Exit>> {
         None
     }
 
@@ -319,6 +330,12 @@ pub trait NodeProcess: Send {
     /// Stops a node that is no longer needed, in a way on which no test case depends.
     fn shut_down(&mut self) {
         self.kill();
+    }
+
+    /// Returns the node's exit, if the node has answered the SIGTERM of
+    /// [`shut_down`](Self::shut_down) with another status than 0.
+    fn failed_shutdown(&self) -> Option<Arc<Exit>> {
+        None
     }
 
     /// Waits until a signal would be sent at once. Call this before you time a reaction to a signal.

@@ -117,6 +117,14 @@ impl Launcher for ProcessLauncher {
         self.past_starts.overdue_after()
     }
 
+    fn start_timeout(&self) -> Option<Duration> {
+        Some(self.start_timeout)
+    }
+
+    fn failed_shutdown(&self) -> Option<Arc<Exit>> {
+        self.state.first_failed_shutdown.get().cloned()
+    }
+
     fn crashes(&self) -> Vec<Arc<Exit>> {
         self.state.exits.crashes()
     }

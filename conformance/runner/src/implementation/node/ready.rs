@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 
 use super::NodeSettings;
+use super::key_file::KeyFile;
 use super::past_starts::PastStarts;
 use crate::implementation::shortage::bind;
 use crate::journal::seal::Seal;
@@ -98,6 +99,18 @@ impl ReadinessProbe {
             on_silence(began.elapsed());
         }
         Err(self.describe_failure(settings, past, began.elapsed()))
+    }
+
+    /// Sends a PING in each form that the node may accept, and returns whether any reply arrives.
+    pub(super) fn gets_reply(&mut self, settings: &NodeSettings, within: Duration) -> bool {
+        let text = || plain_ping(self.own, settings);
+        let keyrings = settings.key_file.iter().flat_map(KeyFile::keyrings_so_far);
+        let sealed = keyrings.map(|keyring| keyring.keys[0].seal(&text(), wall_ms()));
+        for ping in sealed.chain([text()]) {
+            // A PING that cannot be sent gets no answer either.
+            let _ = self.socket.send_to(&ping, self.address);
+        }
+        self.read_until_answer(settings, within) || self.wrong_answer.is_some()
     }
 
     /// Reads the datagrams that the node sent after [`Self::wait`] had last looked.
@@ -346,8 +359,17 @@ fn invalid_datagram(reason: &str, from: SocketAddr, bytes: &[u8]) -> String {
     )
 }
 
-/// Returns a PING. The suite does not answer the node's probe, so the suite never becomes a member.
+/// Returns a PING, which is encrypted if the node has keys.
 fn ping(own: SocketAddr, settings: &NodeSettings) -> Vec<u8> {
+    let text = plain_ping(own, settings);
+    match settings.keyring() {
+        Some(keyring) => keyring.keys[0].seal(&text, wall_ms()),
+        None => text,
+    }
+}
+
+/// Returns a PING. The suite does not answer the node's probe, so the suite never becomes a member.
+fn plain_ping(own: SocketAddr, settings: &NodeSettings) -> Vec<u8> {
     let id = format!("{:016x}", rand::random::<u64>());
     let now = wall_ms();
     let address = settings.readiness_address.unwrap_or(own);
@@ -355,12 +377,7 @@ fn ping(own: SocketAddr, settings: &NodeSettings) -> Vec<u8> {
     if !settings.cluster.is_empty() {
         ping["cluster"] = json!(settings.cluster);
     }
-
-    let text = ping.to_string().into_bytes();
-    match settings.keyring() {
-        Some(keyring) => keyring.keys[0].seal(&text, now),
-        None => text,
-    }
+    ping.to_string().into_bytes()
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::implementation::adapter::TimeLimit;
 use crate::implementation::{Adapter, AdapterError, CaseLimit};
+use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
 use crate::spec::settings::permitted_refusal;
 use crate::verdict::Verdict;
@@ -78,6 +79,22 @@ impl<'a> Monitored<'a> {
             },
         };
         Outcome { has_crashed, ..verdict.into() }
+    }
+
+    /// Turns an outcome that would not fail the run into an error, if the adapter has hung or exited.
+    /// That can happen after the case has its result, as while it destroys its nodes.
+    pub(super) fn uncover_breakdown(&self, outcome: &mut Outcome) {
+        let Some(breakdown @ (AdapterError::TimedOut { .. } | AdapterError::Died { .. })) =
+            &self.failure
+        else {
+            return;
+        };
+        let is_reported = outcome.findings().any(|(finding, _)| finding.is_crash)
+            && matches!(breakdown, AdapterError::Died { .. });
+        if !is_reported && !matches!(outcome.status(), OutcomeStatus::Fail | OutcomeStatus::Error) {
+            outcome.verdict = Verdict::Error(breakdown.to_string());
+            outcome.known_failure = None;
+        }
     }
 }
 

@@ -62,7 +62,7 @@ pub struct Outcome {
     pub transcript: Vec<LoggedDatagram>,
     /// The output of the nodes, if the test case did not pass and they wrote anything.
     pub log: Option<String>,
-    /// Whether a node exited on its own, or its adapter reported an internal error.
+    /// Whether a node exited on its own or hung, or its adapter reported an internal error.
     pub has_crashed: bool,
     /// Why this case reports the crash, if another case may have caused it.
     pub crash_note: Option<&'static str>,
@@ -241,7 +241,7 @@ impl Outcome {
     }
 
     /// Returns whether a crash or the bytes of a datagram prove the failure.
-    pub(super) fn is_proven(&self) -> bool {
+    pub(crate) fn is_proven(&self) -> bool {
         match (&self.verdict, &self.cluster) {
             (Verdict::Fail(violation), _) => violation.is_certain(),
             (Verdict::ClusterFailed(_), Some(cluster)) => {

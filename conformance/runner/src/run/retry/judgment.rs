@@ -70,6 +70,11 @@ pub(crate) fn crash(exit: String) -> Violation {
     Violation::proven("MGP1-ERR-004", "a node that keeps running", exit)
 }
 
+/// Returns the violation of a node that has answered a stop signal with another status than 0.
+pub(crate) fn wrong_exit_status(exit: String) -> Violation {
+    Violation::proven("MGP1-LIV-020", "exit status 0 after a stop signal", exit)
+}
+
 /// A case shows only one violation, which should be the cause of any other.
 fn most_telling_violation(attempt: &Attempt) -> Option<Violation> {
     // A node that logs a key often does so in the message with which it exits.
@@ -99,8 +104,7 @@ fn failed_stop(attempt: &Attempt) -> Option<Violation> {
     if attempt.obstacle == Some(Obstacle::SwallowedSignal) {
         return None;
     }
-    let exit = attempt.failed_stop.as_ref()?;
-    Some(Violation::proven("MGP1-LIV-020", "exit status 0 after a stop signal", exit))
+    attempt.failed_stop.clone().map(wrong_exit_status)
 }
 
 /// Returns the violation that the case's own checks have found.

@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use super::crashes::{charge, seen_crash};
+use super::crashes::{charge, report_crash, report_failed_shutdown, seen_crash};
+use super::hangs::SilentNodes;
 use super::transcript;
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
@@ -22,13 +23,16 @@ use crate::run::retry::capacity::is_memory_tight;
 use crate::run::retry::judgment::{Circumstances, judge};
 use crate::spec::requirements::RequirementId;
 use crate::trace::Trace;
+use crate::udp::blockers::Scope;
 use crate::udp::timeline::{Findings, PlayOptions};
-use crate::udp::{Attempt, Nodes, Obstacle, UdpHarness, timeline};
+use crate::udp::{Attempt, Node, Nodes, Obstacle, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
 
 /// Runs one Rust case over UDP, with the retries that the policy of `nodes` allows.
 pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes) -> Outcome {
-    let mut outcome = CaseRunner::new(implementation, nodes).run(case);
+    let runner = CaseRunner::new(implementation, nodes);
+    let mut outcome = runner.run(case);
+    runner.silent_nodes.report_hangs(implementation, &[case], std::slice::from_mut(&mut outcome));
     // No other outcome is at hand that could explain the crash of a shared node.
     if !outcome.has_crashed
         && let Some(crashed) = seen_crash(&outcome).cloned()
@@ -46,11 +50,18 @@ pub(super) struct CaseRunner<'a> {
     users: Mutex<BTreeMap<SocketAddr, Vec<String>>>,
     /// The requirements that the traffic checker has reported in each test case.
     in_traffic: Mutex<BTreeSet<(String, RequirementId)>>,
+    silent_nodes: SilentNodes,
 }
 
 impl<'a> CaseRunner<'a> {
     pub(super) fn new(implementation: &'a Implementation, nodes: &'a Nodes) -> Self {
-        Self { implementation, nodes, users: Mutex::default(), in_traffic: Mutex::default() }
+        Self {
+            implementation,
+            nodes,
+            users: Mutex::default(),
+            in_traffic: Mutex::default(),
+            silent_nodes: SilentNodes::default(),
+        }
     }
 
     /// Runs a Rust case, with the retries that the policy of the nodes allows.
@@ -89,16 +100,55 @@ impl<'a> CaseRunner<'a> {
 
     /// Returns the ids of the cases that have used the node at this address, in the order in which
     /// they ended.
-    pub(super) fn users_of(&self, node: SocketAddr) -> Vec<String> {
+    fn users_of(&self, node: SocketAddr) -> Vec<String> {
         lock(&self.users).get(&node).cloned().unwrap_or_default()
     }
 
-    /// Keeps other cases from repeating a violation in the traffic, once a case has ended with it.
+    /// Notes how a case has ended. No other case repeats a violation in the traffic that it reports.
     pub(super) fn note_result(&self, outcome: &Outcome) {
         if let Verdict::Fail(violation) = &outcome.verdict
             && lock(&self.in_traffic).contains(&(outcome.case.clone(), violation.requirement))
         {
             self.nodes.checkers.reporters.confirm(violation.requirement, &outcome.case);
+        }
+
+        let is_canceled = outcome.is_blocked() && self.nodes.blockers.of(Scope::All).is_some();
+        if outcome.status() == OutcomeStatus::Fail || is_canceled {
+            self.dismiss_silent_nodes(&outcome.case);
+        }
+    }
+
+    /// Stops probing the silent nodes of a case that fails the run whether or not they have hung,
+    /// unless that makes a difference for the known failures.
+    fn dismiss_silent_nodes(&self, case: &str) {
+        let Implementation { known_failures, records_failures, .. } = self.implementation;
+        if !records_failures && !known_failures.iter().any(|entry| entry.crashes) {
+            self.silent_nodes.dismiss(case);
+        }
+    }
+
+    /// Stops the shared nodes. Then fails a test case for each hang, crash or failed shutdown that
+    /// no outcome shows.
+    pub(super) fn finish(&self, cases: &[&Case], outcomes: &mut [Outcome]) {
+        self.nodes.finish();
+        for node in self.nodes.shared_so_far() {
+            if node.silence().is_some() && !self.silent_nodes.contains(&node) {
+                // The first shared node starts before any case, so it may have no user.
+                let last_user = self.users_of(node.address).pop();
+                let any_case = outcomes.last().map(|outcome| outcome.case.clone());
+                self.silent_nodes.add(&node, &last_user.or(any_case).unwrap_or_default());
+            }
+        }
+        self.silent_nodes.report_hangs(self.implementation, cases, outcomes);
+
+        let launcher = self.nodes.launcher();
+        for exit in launcher.crashes() {
+            let users = self.users_of(exit.address);
+            report_crash(&exit, &users, self.implementation, cases, outcomes);
+        }
+        if let Some(exit) = launcher.failed_shutdown() {
+            let users = self.users_of(exit.address);
+            report_failed_shutdown(&exit, &users, self.implementation, cases, outcomes);
         }
     }
 
@@ -174,14 +224,16 @@ impl<'a> CaseRunner<'a> {
             lock(&self.users).entry(node.address).or_default().push(case.id.clone());
         }
         if outcome.is_blocked() {
+            self.note_silent_nodes(case, &used);
             return (outcome, attempt);
         }
 
         let shared = Vec::from_iter(used.iter().filter(|node| nodes.is_shared(node)));
         let has_gone_wrong = !matches!(attempt.result, Ok(()) | Err(CaseError::Skipped(_)));
         if has_gone_wrong {
-            shared.iter().for_each(|node| node.kill_if_hung(nodes.timeout()));
+            shared.iter().for_each(|node| node.set_aside_if_silent(nodes.timeout()));
         }
+        self.note_silent_nodes(case, &used);
         if shared.is_empty() && self.implementation.target.is_none() {
             outcome.history = History::Alone;
         }
@@ -209,6 +261,12 @@ impl<'a> CaseRunner<'a> {
         }
         transcript::attach(&mut outcome, std::mem::take(&mut attempt.datagrams), &harness, began);
         (outcome, attempt)
+    }
+
+    fn note_silent_nodes(&self, case: &Case, used: &[Arc<Node>]) {
+        for node in used.iter().filter(|node| node.silence().is_some()) {
+            self.silent_nodes.add(node, &case.id);
+        }
     }
 
     /// Notes a violation in the traffic, and leaves it to other cases unless this outcome shows it.
@@ -241,6 +299,7 @@ impl<'a> CaseRunner<'a> {
             let mut nodes = self.nodes.slower(self.nodes.slowdown());
             nodes.blockers = Arc::default();
             let (alone, _) = self.attempt(case, &nodes);
+            self.dismiss_silent_nodes(&case.id);
             if alone.verdict == Verdict::Pass {
                 outcome.history = History::WholeRun;
             } else if alone.violated() == outcome.violated() {

@@ -1,4 +1,4 @@
-//! Makes sure that every crash in the launcher's list fails a test case.
+//! Makes sure that every crash in the launcher's list fails a test case, as does a failed shutdown.
 //!
 //! Most crashes have done so already. All cases that see a shared node crash are retried alone, and
 //! usually one of them crashes its own node again. This module handles the rest, such as a crash
@@ -10,7 +10,8 @@ use crate::implementation::node::Exit;
 use crate::run::case::complete;
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{History, MAX_TEXT, Outcome};
-use crate::run::retry::judgment::crash;
+use crate::run::retry::judgment::{crash, wrong_exit_status};
+use crate::spec::requirements;
 use crate::text::shorten;
 use crate::verdict::Verdict;
 
@@ -47,6 +48,37 @@ pub(super) fn report_crash(
         ..Verdict::Fail(Box::new(crash(exit.to_string()))).into()
     };
     charge(outcome, complete(implementation, case, crashed));
+}
+
+/// Fails a case for a node that `--graceful-stop` has stopped, unless an outcome shows that the
+/// node's stops fail.
+pub(super) fn report_failed_shutdown(
+    exit: &Exit,
+    users: &[String],
+    implementation: &Implementation,
+    cases: &[&Case],
+    outcomes: &mut [Outcome],
+) {
+    let violation = wrong_exit_status(exit.to_string());
+    let id = violation.requirement.as_str();
+    if requirements::reason_not_to_judge(id, &implementation.profiles).is_some()
+        || outcomes.iter().any(|outcome| outcome.violated().contains(&id))
+    {
+        return;
+    }
+
+    let Some(outcome) = outcomes.iter_mut().max_by_key(|outcome| suitability(outcome, users))
+    else {
+        return;
+    };
+    let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { return };
+    let failed = Outcome {
+        took: outcome.took,
+        log: exit.log.clone(),
+        crash_note: Some("--graceful-stop sent the signal after the case had ended"),
+        ..Verdict::Fail(Box::new(violation)).into()
+    };
+    charge(outcome, complete(implementation, case, failed));
 }
 
 /// Returns whether an outcome reports this crash already.

@@ -7,6 +7,7 @@
 
 pub(super) mod case;
 mod crashes;
+mod hangs;
 pub(super) mod speed;
 mod timelines;
 mod transcript;
@@ -17,7 +18,6 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::case::CaseRunner;
-use self::crashes::report_crash;
 use self::speed::{describe_speed, missing_timing_placeholders};
 use self::timelines::{Schedule, TimelineRun};
 use super::case::run_case;
@@ -192,10 +192,7 @@ impl<'a> UdpSession<'a> {
             runner.check_replays(cases, &mut outcomes);
         }
 
-        for exit in nodes.finish() {
-            let users = runner.users_of(exit.address);
-            report_crash(&exit, &users, implementation, cases, &mut outcomes);
-        }
+        runner.finish(cases, &mut outcomes);
         outcomes
     }
 

@@ -150,7 +150,7 @@ impl UdpHarness<'_> {
         let disappearance = used.iter().find_map(|node| node.process().unexpected_exit());
 
         for node in &own {
-            node.process().shut_down();
+            node.shut_down();
         }
 
         let crash = self.exits().into_iter().find(|exit| exit.is_crash());

@@ -22,7 +22,7 @@ mod start;
 use std::net::SocketAddr;
 use std::process::ExitStatus;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, Once};
+use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::{Duration, Instant};
 
 use super::exit::{Ending, Exit, ExitKind, ExitList, Stage, classify};
@@ -48,6 +48,7 @@ pub(super) struct LaunchedProcess {
     resources: Resources,
     /// Set when the suite first sees that the process has exited.
     exit: Option<Arc<Exit>>,
+    has_failed_shutdown: bool,
 }
 
 /// What all processes of one launcher have in common.
@@ -59,6 +60,7 @@ pub(super) struct LauncherState {
     pub(super) shutdown: Shutdown,
     /// Warns about the first node that does not shut down gracefully.
     unclean_exit: Arc<Once>,
+    pub(super) first_failed_shutdown: Arc<OnceLock<Arc<Exit>>>,
     pub(super) exits: Arc<ExitList>,
 }
 
@@ -68,6 +70,7 @@ impl LauncherState {
             reach: SharedReach::default(),
             shutdown: Shutdown::Kill,
             unclean_exit: Arc::new(Once::new()),
+            first_failed_shutdown: Arc::default(),
             exits: Arc::default(),
         }
     }
@@ -231,6 +234,10 @@ impl NodeProcess for LaunchedProcess {
             self.exit_gracefully();
         }
         self.kill();
+    }
+
+    fn failed_shutdown(&self) -> Option<Arc<Exit>> {
+        self.exit.clone().filter(|_| self.has_failed_shutdown)
     }
 
     #[cfg(unix)]

@@ -8,7 +8,7 @@ use rustix::process::Signal;
 use super::LaunchedProcess;
 use crate::implementation::NodeProcess;
 use crate::implementation::command::reach::{LEAVE_TIMEOUT, Reach};
-use crate::implementation::node::exit::Stage;
+use crate::implementation::node::exit::{Ending, ExitKind, Stage};
 use crate::implementation::node::ready::answers_now;
 
 /// How long a node may keep answering after SIGSTOP.
@@ -80,9 +80,13 @@ impl LaunchedProcess {
         if self.is_told_to_exit() {
             self.child.wait_within(LEAVE_TIMEOUT);
         } else {
-            self.find_reach();
+            let has_answered = self.stage == Stage::Running;
+            let is_node_itself = self.find_reach() == Reach::Direct && self.child.is_leader_alone();
             self.expect_exit(Stage::Stopping);
             self.child.end(LEAVE_TIMEOUT);
+            if has_answered && began.elapsed() < LEAVE_TIMEOUT {
+                self.note_failed_shutdown(is_node_itself);
+            }
         }
 
         // A crash fails the run, so it needs no warning.
@@ -96,6 +100,20 @@ impl LaunchedProcess {
             _ => format!("was killed {} s later", LEAVE_TIMEOUT.as_secs()),
         };
         self.shared.unclean_exit.call_once(|| self.warn_about_unclean_exit(&problem));
+    }
+
+    /// Records an exit with another status than 0, unless that status may be a wrapper's. SIGTERM
+    /// ends a wrapper script whatever its node does.
+    fn note_failed_shutdown(&mut self, is_node_itself: bool) {
+        let Some(exit) = self.exit() else { return };
+        self.has_failed_shutdown = match exit.kind() {
+            ExitKind::FailedStop => true,
+            ExitKind::Requested => is_node_itself && exit.ending != Ending::Success,
+            _ => false,
+        };
+        if self.has_failed_shutdown {
+            self.shared.first_failed_shutdown.get_or_init(|| exit);
+        }
     }
 
     fn warn_about_unclean_exit(&self, problem: &str) {

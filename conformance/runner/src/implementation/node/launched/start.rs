@@ -44,6 +44,7 @@ impl LaunchedProcess {
             stage: Stage::Starting,
             resources,
             exit: None,
+            has_failed_shutdown: false,
         })
     }
 

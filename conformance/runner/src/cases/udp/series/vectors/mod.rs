@@ -322,7 +322,7 @@ impl VectorRun<'_> {
             }
             let Err(error) = send_batch(&senders, batch, send) else { continue };
 
-            senders[0].node.kill_if_hung(self.harness.timeout());
+            senders[0].node.set_aside_if_silent(self.harness.timeout());
             self.send_each_alone(batch, send)?;
             if self.failures.is_empty() {
                 return Err(CaseError::disturbed(format!(
@@ -350,8 +350,8 @@ impl VectorRun<'_> {
                 Err(CaseError::Violated(mut violation)) => {
                     violation.trace = vector.data.failure(&vector.id, &sender.node, &violation);
                     self.failures.push((vector.id.clone(), violation));
-                    sender.node.kill_if_hung(self.harness.timeout());
-                    self.has_lost_node = !sender.node.process().is_running();
+                    sender.node.set_aside_if_silent(self.harness.timeout());
+                    self.has_lost_node = !sender.node.is_usable();
                 }
                 result => result?,
             }

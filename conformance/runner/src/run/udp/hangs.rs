@@ -1,0 +1,116 @@
+//! Makes sure that every process that has hung fails a test case, even if a retry has passed.
+
+use std::sync::{Arc, Mutex};
+
+use super::crashes::charge;
+use crate::cases::Case;
+use crate::implementation::Implementation;
+use crate::implementation::node::silence::Hang;
+use crate::lock;
+use crate::run::case::complete;
+use crate::run::outcome::Outcome;
+use crate::spec::requirements;
+use crate::udp::Node;
+use crate::verdict::Verdict;
+
+/// A node that has fallen silent.
+struct SilentNode {
+    node: Arc<Node>,
+    /// The ids of the test cases that found the node silent, in the order of their ends.
+    witnesses: Vec<String>,
+}
+
+/// The nodes that have fallen silent in a run.
+#[derive(Default)]
+pub(super) struct SilentNodes(Mutex<Vec<SilentNode>>);
+
+impl SilentNodes {
+    /// Notes that a test case has found a node silent.
+    pub(super) fn add(&self, node: &Arc<Node>, case: &str) {
+        let mut nodes = lock(&self.0);
+        let witness = case.to_owned();
+        match nodes.iter_mut().find(|silent| Arc::ptr_eq(&silent.node, node)) {
+            Some(silent) if silent.witnesses.contains(&witness) => {}
+            Some(silent) => silent.witnesses.push(witness),
+            None => nodes.push(SilentNode { node: Arc::clone(node), witnesses: vec![witness] }),
+        }
+    }
+
+    pub(super) fn contains(&self, node: &Arc<Node>) -> bool {
+        lock(&self.0).iter().any(|silent| Arc::ptr_eq(&silent.node, node))
+    }
+
+    /// Stops probing the nodes that a test case has found silent.
+    pub(super) fn dismiss(&self, case: &str) {
+        for SilentNode { node, witnesses } in lock(&self.0).iter() {
+            if let Some(silence) = node.silence()
+                && witnesses.iter().any(|witness| witness == case)
+            {
+                silence.dismiss();
+            }
+        }
+    }
+
+    /// Waits until each node has answered or hung, and fails a test case for each hang.
+    pub(super) fn report_hangs(
+        &self,
+        implementation: &Implementation,
+        cases: &[&Case],
+        outcomes: &mut [Outcome],
+    ) {
+        let mut nodes = std::mem::take(&mut *lock(&self.0));
+        // A case whose own node has hung also explains the hang of a node that it has shared.
+        nodes.sort_by_key(|silent| silent.witnesses.len());
+
+        for SilentNode { node, witnesses } in &nodes {
+            let Some(hang) = node.silence().and_then(|silence| silence.hang()) else { continue };
+            let requirement = &hang.violation.requirement;
+            if requirements::reason_not_to_judge(requirement, &implementation.profiles).is_none() {
+                report_hang(hang, witnesses, implementation, cases, outcomes);
+            }
+        }
+    }
+}
+
+/// Fails one of the witnesses for a hang, unless one of them shows a hang or a crash already.
+fn report_hang(
+    hang: &Hang,
+    witnesses: &[String],
+    implementation: &Implementation,
+    cases: &[&Case],
+    outcomes: &mut [Outcome],
+) {
+    let position = |outcome: &Outcome| witnesses.iter().position(|id| *id == outcome.case);
+    let candidates = Vec::from_iter(outcomes.iter_mut().filter(|it| position(it).is_some()));
+    if candidates.iter().any(|outcome| outcome.has_crashed) {
+        return;
+    }
+
+    // A case that has a problem is a likelier cause than one that has passed with a new process.
+    let rank = |outcome: &&mut Outcome| (!outcome.is_problem(), position(outcome));
+    let Some(outcome) = candidates.into_iter().min_by_key(rank) else { return };
+    let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { return };
+
+    let witness = outcome.first_attempt.as_deref().unwrap_or(outcome);
+    let mut violation = hang.violation.clone();
+    if let Verdict::Fail(symptom) = &witness.verdict {
+        violation.evidence.clone_from(&symptom.evidence);
+        violation.trace.clone_from(&symptom.trace);
+    }
+    let hung = Outcome {
+        transcript: witness.transcript.clone(),
+        took: outcome.took,
+        log: hang.log.clone(),
+        has_crashed: true,
+        crash_note: (witnesses.len() > 1)
+            .then_some("several cases shared the node that hung, so another may be the cause"),
+        ..Verdict::Fail(Box::new(violation)).into()
+    };
+    let hung = complete(implementation, case, hung);
+
+    // The hang explains a missing reply, even if the hang is a known failure.
+    if outcome.is_problem() && !outcome.is_proven() {
+        outcome.known_failure.clone_from(&hung.known_failure);
+    }
+    charge(outcome, hung);
+}
