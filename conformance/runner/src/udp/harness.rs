@@ -12,7 +12,7 @@ mod waiting;
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use super::order::InputOrder;
@@ -50,6 +50,8 @@ pub struct UdpHarness<'a> {
     failed_starts: Mutex<Vec<Arc<Exit>>>,
     /// The violations that a control run has put down to another bug.
     excused: Mutex<Vec<Violation>>,
+    /// See [`Self::doubt_pass`].
+    doubt: OnceLock<String>,
     /// How long the case has waited for nodes to start.
     starting: Mutex<Duration>,
     /// The node that stands for all others within [`Self::with_node`].
@@ -72,6 +74,7 @@ impl<'a> UdpHarness<'a> {
             used: Mutex::default(),
             failed_starts: Mutex::default(),
             excused: Mutex::default(),
+            doubt: OnceLock::new(),
             starting: Mutex::default(),
             only_node: Mutex::default(),
             timeout: nodes.timeout(),
@@ -190,6 +193,15 @@ impl<'a> UdpHarness<'a> {
     /// Returns the violations that [`Self::excuse`] has set aside.
     pub(crate) fn excused(&self) -> Vec<Violation> {
         lock(&self.excused).clone()
+    }
+
+    /// Notes why a pass would prove nothing. The case goes on, and is skipped unless it fails.
+    pub(crate) fn doubt_pass(&self, reason: String) {
+        self.doubt.get_or_init(|| reason);
+    }
+
+    fn skip_if_doubted(&self) -> Result<(), CaseError> {
+        self.doubt.get().map_or(Ok(()), |reason| Err(CaseError::Skipped(reason.clone())))
     }
 
     /// Returns whether an earlier attempt at this case did not pass.

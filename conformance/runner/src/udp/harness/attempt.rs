@@ -99,6 +99,7 @@ impl UdpHarness<'_> {
         let load = Timeout::after(Duration::ZERO);
         let (result, mut checked) =
             checks::record(|| journal::keep(self.journal(), || procedure(self)));
+        let result = result.and_then(|()| self.skip_if_doubted());
         self.journal().stop_clock();
         checked.merge(&self.log.checked());
 

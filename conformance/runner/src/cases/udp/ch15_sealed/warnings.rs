@@ -151,14 +151,17 @@ pub(super) fn warning_while_sending_plain() -> Case {
 fn plain_warning(id: &str, plain: Plain, mode: &str) -> Case {
     /// The time in milliseconds for a warning that is due to be written and to reach the suite.
     const LOG_DELAY: u64 = 1_000;
-    /// The longest wait for a periodic line. Such a line only causes a notice, and never a failure.
-    const LONGEST_WATCH: Duration = Duration::from_secs(5);
+    /// The longest wait for a periodic line. After a minute, the next line can be the next warning.
+    const LONGEST_WATCH: Duration = Duration::from_secs(50);
+    /// The period of such a line can have begun this long before the node's first answer.
+    const HEAD_START: Duration = Duration::from_secs(2);
 
     let case = declare(id, "accepts plain datagrams without a warning, or warns of each one")
     .describe(format!(
         "A node has one key, and `plain` is `{mode}`. A non-member sends sealed PINGs for a while, \
          and then an unsealed PING every 100 ms. The node must log a line within a minute, plus a \
-         `gossipInterval` and a second. Any line counts, because the wording is free. The suite \
+         `gossipInterval` and a second. Any line counts, because the wording is free, so the case \
+         is skipped if the node also logs while it gets only sealed PINGs. The suite \
          then counts the lines during {REPETITIONS} sealed PINGs and during {REPETITIONS} unsealed \
          PINGs, and the second count must be less than twice the first plus {TOO_MANY_LINES}."
     ));
@@ -181,12 +184,12 @@ fn plain_warning(id: &str, plain: Plain, mode: &str) -> Case {
         expect("MGP1-SEA-017", "a warning within a minute of accepting plain datagrams")
             .that(has_warned, NO_WARNING)?;
 
+        // A periodic line would come again within the time that the node has been running.
+        let watch_end = Instant::now() + (began.elapsed() + HEAD_START).min(LONGEST_WATCH);
         let unrelated = count_new_lines(harness, &node, &lines, |_| send_sealed())?;
-        // A periodic line would come again within the time that the node has been running. After a
-        // minute, however, the next line can be the next required warning.
-        let limit = began.elapsed().min(LONGEST_WATCH);
-        if writes_within(harness, &lines, limit, send_sealed)? {
-            note_talkative_node("plain datagrams (MGP1-SEA-017)");
+        let limit = watch_end.saturating_duration_since(Instant::now());
+        if unrelated > 0 || writes_within(harness, &lines, limit, send_sealed)? {
+            note_talkative_node(harness, "plain datagrams (MGP1-SEA-017)");
         }
 
         let repeated = count_new_lines(harness, &node, &lines, |_| send_plain())?;

@@ -14,7 +14,6 @@ use crate::oracle::sealed::{key_line, own_key};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, Timeout, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram};
-use crate::warnings::warn;
 
 /// Describes a missing warning. Many runtimes buffer their output if it goes to a pipe.
 pub(crate) const NO_WARNING: &str = "no warning (if the node buffers its log, flush each line)";
@@ -93,10 +92,10 @@ pub(crate) fn nine_keys() -> String {
     (0..9).map(|byte| format!("{}\n", hex::encode([byte; 32]))).collect()
 }
 
-/// The wording of a warning is free, so any line passes for it, even a line that has another cause.
-pub(crate) fn note_talkative_node(subject: &str) {
-    warn(&format!(
-        "a node writes to its log without a reason to warn, so the suite could not tell whether it \
+/// The wording of a warning is free, so it cannot be told from a line that has another cause.
+pub(crate) fn note_talkative_node(harness: &UdpHarness<'_>, subject: &str) {
+    harness.doubt_pass(format!(
+        "the node writes to its log without a reason to warn, so the suite could not tell whether it \
          warns of {subject}; to check that, let the node log only warnings"
     ));
 }
@@ -201,7 +200,7 @@ impl<'a> Rotation<'a> {
         let settling = Timeout::after(KEY_CHANGE);
         while self.logs_while(&lines, "the key file is valid")? {
             if settling.is_over() {
-                note_talkative_node("an unusable key file (MGP1-SEA-014)");
+                note_talkative_node(self.harness, "an unusable key file (MGP1-SEA-014)");
                 break;
             }
         }
