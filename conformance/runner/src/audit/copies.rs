@@ -6,6 +6,7 @@ use tempfile::TempDir;
 
 use super::faults::{Base, Fault, Paths};
 use crate::cases::glob::matches;
+use crate::implementation::command::scratch;
 use crate::implementation::node::placeholders::PLACEHOLDERS;
 use crate::implementation::reference::Reference;
 use crate::implementation::{self, Implementation};
@@ -47,8 +48,8 @@ impl Copy {
         patched: &[(PathBuf, String)],
         omitted: &[&str],
     ) -> Result<Self, String> {
-        let folder =
-            TempDir::new().map_err(|error| format!("cannot copy the {node:?} node: {error}"))?;
+        let folder = scratch::directory()
+            .map_err(|error| format!("cannot copy the {node:?} node: {error}"))?;
         let file = write_node(node, repository, patched, omitted, folder.path())?;
         let mut implementation = implementation::read(&file).map_err(|error| error.to_string())?;
         implementation.reference = (node == Base::Python).then_some(Reference::Python);

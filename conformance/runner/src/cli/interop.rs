@@ -10,7 +10,7 @@ use clap::{Args, value_parser};
 use super::about_this_run;
 use super::implementations::{ImplementationOptions, NodeOptions, no_node};
 use super::output::Output;
-use super::recorder::Recorder;
+use super::recorder::{Recorder, interrupted_at_start};
 use super::times;
 use crate::cases::glob::matches;
 use crate::cases::seed;
@@ -109,16 +109,18 @@ pub(super) fn main(options: &Interop) -> Result<Conclusion, String> {
 
     let about = about_this_run(options.seed);
     let focus = if options.scenarios.is_empty() { Focus::WholeRun } else { Focus::NamedCases };
+    let subjects = ["interop".to_owned()];
+    let empty = interrupted_at_start(Mode::Interop, about.seed, &subjects);
+    options.output.replace_earlier_reports(&empty, &about);
+
     let recorder = Arc::new(Recorder::new());
     let report_finished = {
         let recorder = Arc::clone(&recorder);
         let output = options.output.clone();
         let about = about.clone();
-        let own = own.clone();
         move || {
-            if let Some(results) = recorder.interrupted(Mode::Interop, about.seed) {
-                output.report(results, focus, &about, &[], &own);
-            }
+            let results = recorder.interrupted(Mode::Interop, about.seed, &subjects);
+            output.report(results, focus, &about, &[], &[]);
         }
     };
 

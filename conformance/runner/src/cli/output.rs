@@ -111,6 +111,25 @@ impl Output {
         results.conclusion().and(Conclusion { is_incomplete: !is_written, ..Conclusion::PASSED })
     }
 
+    /// Writes the requested files of an interrupted `run`.
+    pub(super) fn save_interrupted(&self, mut results: Results, about: &About, cases: &[Case]) {
+        results.input_warnings = crate::warnings::all();
+        self.write(&results, about, cases, &[], self.bundle.as_deref());
+    }
+
+    /// Replaces the reports of an earlier run with reports of `empty`, so that no earlier result
+    /// passes for the result of this run, even if the suite is killed.
+    pub(super) fn replace_earlier_reports(&self, empty: &Results, about: &About) {
+        for (_, format, file) in self.reports() {
+            // A path such as /dev/stdout can lead to a regular file, but never to an earlier report.
+            let is_stream = is_standard_output(file) || file.starts_with("/dev");
+            if !is_stream && file.is_file() {
+                // The final report will fail in the same way, and say why.
+                let _ = format.render(empty, about, &[]).and_then(|text| put(file, &text));
+            }
+        }
+    }
+
     fn print_report(&self, results: &Results, focus: Focus, seed: u64) {
         // A report on standard output must not be mixed with text for people.
         let uses_stdout = self.reports().any(|(_, _, file)| is_standard_output(file));
@@ -225,7 +244,10 @@ impl Output {
                 )
             }));
         }
-        if let (Some(file), [implementation]) = (&self.write_known_failures, implementations) {
+        if self.write_known_failures.is_some() && results.is_interrupted {
+            announce(Ok("recorded no known failures, because the run was interrupted".to_owned()));
+        } else if let (Some(file), [implementation]) = (&self.write_known_failures, implementations)
+        {
             let command = if results.mode == Mode::Interop { "interop" } else { "run" };
             let shown = quote(&file.display().to_string());
             announce(write_known_failures(file, implementation, &results.outcomes).map(|count| {

@@ -80,28 +80,31 @@ impl Recorder {
         self.ticker.announced()
     }
 
-    /// Returns the results so far, if anything has finished.
-    pub(super) fn interrupted(&self, mode: Mode, seed: u64) -> Option<Results> {
+    /// Returns the results so far. `subjects` is as for [`interrupted_at_start`].
+    pub(super) fn interrupted(&self, mode: Mode, seed: u64, subjects: &[String]) -> Results {
         let mut outcomes = lock(&self.finished).clone();
-        if outcomes.is_empty() {
-            return None;
-        }
+        outcomes.retain(|outcome| self.counts(&outcome.case) || outcome.is_problem());
         outcomes.sort_by(|a, b| a.implementation.cmp(&b.implementation));
 
-        let (command, part, tasks) = match mode {
-            Mode::Run => ("run", Part::Everything, "cases"),
-            Mode::Interop => ("interop", Part::Udp, "scenarios"),
-        };
-        let why = format!("a signal ended the run before all {tasks} had finished");
-        let not_run = vec![NotRun::failed(command, part, why)];
         let took = self.began.elapsed();
         let announced = self.announced();
-        Some(Results { mode, seed, outcomes, not_run, took, announced, ..Results::default() })
+        Results { outcomes, took, announced, ..interrupted_at_start(mode, seed, subjects) }
     }
 }
 
-/// Prints the report of an interrupted `run` if it has found a problem. It writes no file, because
-/// a script could take a report or a list of known failures for complete.
+/// Returns the results of a run that was interrupted before it had any outcome. `subjects` names
+/// what was not tested completely: the implementations of `run`, or `interop` as a whole.
+pub(super) fn interrupted_at_start(mode: Mode, seed: u64, subjects: &[String]) -> Results {
+    let (part, tasks) = match mode {
+        Mode::Run => (Part::Everything, "cases"),
+        Mode::Interop => (Part::Udp, "scenarios"),
+    };
+    let why = format!("the run was interrupted before all {tasks} had finished");
+    let not_run = subjects.iter().map(|name| NotRun::failed(name, part, why.clone())).collect();
+    Results { mode, seed, not_run, is_interrupted: true, ..Results::default() }
+}
+
+/// Prints the report of an interrupted `run` if it has found a problem.
 pub(super) fn print_interrupted(results: &Results) {
     if results.outcomes.iter().any(Outcome::is_problem) {
         let layout = Layout {

@@ -84,7 +84,7 @@ fn run(bundle: &Bundle) -> Result<Results, String> {
     announce(bundle);
     let words = std::iter::once("conformance").chain(bundle.arguments.iter().map(String::as_str));
     match Cli::try_parse_from(words).map(|cli| cli.command) {
-        Ok(Command::Run { selection, .. }) => selection.run(&selection.cases.suite()?),
+        Ok(Command::Run { selection, .. }) => selection.run(&selection.cases.suite()?, drop),
         Ok(Command::Interop(interop)) => Ok(interop.run(interop.select()?, &Ticker::default())),
         _ => Err(format!(
             "this version of the suite does not know the options in the bundle; use version {}",

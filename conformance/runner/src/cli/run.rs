@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use super::about_this_run;
 use super::last_failures::{self, Extent, Failure, LastFailures, Patterns, Repeats};
 use super::output::Output;
-use super::recorder::{Recorder, print_interrupted};
+use super::recorder::{Recorder, interrupted_at_start, print_interrupted};
 use super::reruns::{self, Rerun};
 use super::test_options::TestOptions;
 use crate::cases::glob::matches;
@@ -164,10 +164,17 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<Conclusi
             selection.cases.failures = only;
         }
 
-        let suite = selection.cases.suite()?;
+        let suite = Arc::new(selection.cases.suite()?);
         output.check(&implementations)?;
         let about = about_this_run(selection.cases.seed());
-        let mut results = selection.run(&suite)?;
+        let empty = interrupted_at_start(Mode::Run, about.seed, &names_of(&implementations));
+        output.replace_earlier_reports(&empty, &about);
+
+        let save_interrupted = {
+            let (output, about, suite) = (output.clone(), about.clone(), Arc::clone(&suite));
+            move |results| output.save_interrupted(results, &about, &suite)
+        };
+        let mut results = selection.run(&suite, save_interrupted)?;
         results.fails_on_retry = output.fail_on_retry;
 
         if reruns.is_empty() || results.exit_status() != 0 {
@@ -175,6 +182,10 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<Conclusi
             return Ok(output.report(results, focus, &about, &suite, &implementations));
         }
     }
+}
+
+fn names_of(implementations: &[Implementation]) -> Vec<String> {
+    implementations.iter().map(|implementation| implementation.name.clone()).collect()
 }
 
 /// Returns whether the report needs a basic case that ran without being selected.
@@ -255,14 +266,19 @@ impl Selection {
         Ok((implementations, missing))
     }
 
-    /// Runs the selected test cases of `suite`, and computes the verdicts.
-    pub(super) fn run(&self, suite: &[Case]) -> Result<Results, String> {
+    /// Runs the selected test cases of `suite`, and computes the verdicts. If a signal ends the
+    /// run, `save_interrupted` gets the results so far.
+    pub(super) fn run(
+        &self,
+        suite: &[Case],
+        save_interrupted: impl FnOnce(Results) + Send + 'static,
+    ) -> Result<Results, String> {
         let (mut implementations, missing) = self.implementations()?;
         for implementation in &mut implementations {
             implementation.is_verbose = self.verbose;
         }
 
-        let mut results = self.run_cases(&implementations, suite);
+        let mut results = self.run_cases(&implementations, suite, save_interrupted);
         results.not_run.extend(missing);
         results.seed = self.cases.seed();
         results.is_selection = self.cases.focus() == Focus::NamedCases
@@ -291,28 +307,34 @@ impl Selection {
         Ok(results)
     }
 
-    /// Runs the planned test cases. If a signal ends the run, records and prints its failures.
-    fn run_cases(&self, implementations: &[Implementation], suite: &[Case]) -> Results {
+    /// Runs the planned test cases. If a signal ends the run, records, prints and saves its results.
+    fn run_cases(
+        &self,
+        implementations: &[Implementation],
+        suite: &[Case],
+        save_interrupted: impl FnOnce(Results) + Send + 'static,
+    ) -> Results {
         let jobs = self.tests.jobs;
         let plan = self.plan(suite);
         let unselected = plan.iter().filter(|case| !self.selects(case)).map(|case| case.id.clone());
         let recorder =
             Recorder::describing(self.cases.seed()).with_unselected(unselected.collect());
         let recorder = Arc::new(recorder);
-        let print_failures = {
+        let report_finished = {
             let recorder = Arc::clone(&recorder);
             let seed = self.cases.seed();
             let implementations = implementations.to_vec();
             let extent = self.cases.extent();
             move || {
-                if let Some(mut results) = recorder.interrupted(Mode::Run, seed) {
-                    last_failures::record(&implementations, &mut results, &extent);
-                    print_interrupted(&results);
-                }
+                let mut results =
+                    recorder.interrupted(Mode::Run, seed, &names_of(&implementations));
+                last_failures::record(&implementations, &mut results, &extent);
+                print_interrupted(&results);
+                save_interrupted(results);
             }
         };
 
-        let mut results = unless_interrupted(print_failures, || {
+        let mut results = unless_interrupted(report_finished, || {
             run::run(implementations, &plan, jobs, &*recorder)
         });
         results

@@ -404,8 +404,10 @@ pub(super) fn totals(results: &Results, seed: u64) -> String {
          {error} errors, {known}{skipped} skipped, seed {seed}, {:.1} s",
         results.took.as_secs_f64(),
     );
-    // Without this, the counts of an unsuccessful run would read like a success.
-    if results.exit_status() != 0 && fail + inconclusive + error == 0 {
+    // Without this, the counts of an unsuccessful run would read like a success, and those of an
+    // interrupted run would seem complete.
+    let hides_status = results.exit_status() != 0 && fail + inconclusive + error == 0;
+    if hides_status || results.is_interrupted {
         text += &format!("; {}", results.headline());
     }
     text

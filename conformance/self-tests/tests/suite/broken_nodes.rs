@@ -87,10 +87,11 @@ fn a_case_names_every_vector_that_a_python_node_fails() {
 
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
-fn an_interrupted_run_prints_the_failures_of_a_python_node() {
+fn an_interrupted_run_prints_and_saves_the_failures_of_a_python_node() {
     let project = Project::with_node(TRIMS);
     let cases = "--case MGP1-JSN-003/datagrams --case MGP1-LIV-009/default-timeouts";
-    let mut suite = project.suite(&format!("run {cases} -- {}", python(NODE)));
+    let files = "--json report.json --write-known-failures node.toml";
+    let mut suite = project.suite(&format!("run {cases} {files} -- {}", python(NODE)));
     let mut suite = suite.stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
 
     let mut errors = BufReader::new(suite.stderr.take().unwrap());
@@ -103,6 +104,12 @@ fn an_interrupted_run_prints_the_failures_of_a_python_node() {
     assert_eq!(suite.wait().unwrap().code(), Some(128 + Signal::TERM.as_raw()));
     assert!(report.contains("MUST reject"), "{report}");
     assert!(report.contains("--case MGP1-JSN-003/"), "{report}");
+
+    let saved = std::fs::read(project.0.path().join("report.json")).unwrap();
+    let saved: Value = serde_json::from_slice(&saved).unwrap();
+    assert_eq!(saved["interrupted"], true);
+    assert_eq!(saved["counts"]["fail"], 1);
+    assert!(!project.0.path().join("node.toml").exists());
 }
 
 #[test]

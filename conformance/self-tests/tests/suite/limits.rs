@@ -55,7 +55,7 @@ fn no_case_of_a_slow_python_node_begins_after_the_time_for_the_run() {
 
 #[cfg(unix)]
 #[test]
-fn a_suite_that_is_killed_leaves_neither_nodes_nor_empty_reports() {
+fn a_suite_that_is_killed_leaves_no_nodes_and_reports_that_it_was_interrupted() {
     use rustix::process::{Pid, Signal, kill_process};
 
     for (signal, status) in
@@ -67,9 +67,11 @@ fn a_suite_that_is_killed_leaves_neither_nodes_nor_empty_reports() {
             "sh -c 'echo $$ >{0}.new; mv {0}.new {0}; exec sleep 600' {{id}} {{port}}",
             file.display()
         );
+        let report = folder.path().join("report.json");
+        std::fs::write(&report, "the report of an earlier run").unwrap();
         let mut suite = Command::new(suite_binary())
-            .args(["run", "--wire", &node, "--junit"])
-            .arg(folder.path().join("junit.xml"))
+            .args(["run", "--wire", &node, "--json"])
+            .arg(&report)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
@@ -80,7 +82,36 @@ fn a_suite_that_is_killed_leaves_neither_nodes_nor_empty_reports() {
 
         assert_eq!(suite.wait().unwrap().code(), status);
         wait_for(|| has_exited(written.trim()).then_some(()));
-        assert!(!folder.path().join("junit.xml").exists());
+        let report = std::fs::read_to_string(report).unwrap();
+        assert!(report.contains(r#""interrupted":true"#), "{report}");
+    }
+}
+
+#[cfg(unix)]
+#[test]
+fn a_suite_that_is_killed_leaves_no_key_files() {
+    use rustix::process::{Pid, Signal, kill_process};
+
+    for signal in [Signal::TERM, Signal::KILL] {
+        let directory = tempfile::tempdir().unwrap();
+        let temporary = directory.path().join("temporary files");
+        std::fs::create_dir(&temporary).unwrap();
+        let node = "sh -c 'touch started; exec sleep 600' {id} {port} {key_file}";
+        let mut suite = Command::new(suite_binary())
+            .args(["run", "--sealed", "--profile", "core,sealed", "--wire", node])
+            .current_dir(&directory)
+            .env("TMPDIR", &temporary)
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap();
+
+        let count = || temporary.read_dir().unwrap().count();
+        wait_for(|| (directory.path().join("started").exists() && count() > 0).then_some(()));
+        kill_process(Pid::from_child(&suite), signal).unwrap();
+
+        suite.wait().unwrap();
+        wait_for(|| (count() == 0).then_some(()));
     }
 }
 

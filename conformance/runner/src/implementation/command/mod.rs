@@ -5,6 +5,7 @@ pub(crate) mod excerpt;
 pub mod process_group;
 mod process_table;
 pub(crate) mod reach;
+pub(crate) mod scratch;
 mod shell_syntax;
 pub(crate) mod spawn;
 pub(crate) mod subject;

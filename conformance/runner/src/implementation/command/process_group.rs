@@ -262,7 +262,7 @@ impl Drop for Registered {
     }
 }
 
-/// Ends all groups, and exits with that status.
+/// Ends all groups, deletes the temporary directories, and exits with that status.
 #[cfg(unix)]
 fn exit(status: i32) -> ! {
     // Both locks stay, so that no other thread finishes the run or starts a process.
@@ -296,6 +296,7 @@ fn exit(status: i32) -> ! {
 
     groups.running.clear();
     groups.update_watchdog();
+    let _no_new_directories = super::scratch::delete_all();
     std::process::exit(status)
 }
 

@@ -1,4 +1,5 @@
-//! Kills the suite's process groups if the suite itself is killed.
+//! Kills the suite's process groups and deletes its temporary directories if the suite itself is
+//! killed.
 //!
 //! A process cannot react to SIGKILL, so a small shell script does the cleanup. The script reads
 //! the list of running groups from a pipe. However the suite exits, the system closes the pipe, and
@@ -9,13 +10,14 @@ use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command, Stdio};
 
 use super::reach::LEAVE_TIMEOUT;
-use super::spawn;
 use super::termination::Target;
+use super::{scratch, spawn};
 
 /// A list has the ids of the ordinary groups, a colon, and the ids of the clients' groups. `read`
 /// takes a system call for each byte, which is slow with hundreds of groups, so it only stands in for
-/// a missing `tail`.
+/// a missing `tail`. The arguments are the clients' grace period and [`scratch::path_prefix`].
 const SCRIPT: &str = r#"
+trap 'rm -rf -- "${2:?}"*' EXIT
 list=$(tail -n 1) || while read -r line; do list=$line; done
 groups=${list%:*} clients=${list#*:}
 [ -n "$groups$clients" ] || exit 0
@@ -41,7 +43,8 @@ impl Watchdog {
     pub(super) fn start() -> Option<Self> {
         let mut command = Command::new("/bin/sh");
         command.args(["-c", SCRIPT, "mumbai-conformance-watchdog"]);
-        command.arg(LEAVE_TIMEOUT.as_secs().to_string()).env_clear().current_dir("/");
+        command.arg(LEAVE_TIMEOUT.as_secs().to_string()).arg(scratch::path_prefix());
+        command.env_clear().current_dir("/");
         command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
         // In its own group, the watchdog survives a signal that is sent to the suite's group.
         spawn::child(command.process_group(0)).ok().map(Self)

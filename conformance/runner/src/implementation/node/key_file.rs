@@ -7,6 +7,7 @@ use std::time::SystemTime;
 
 use tempfile::{NamedTempFile, TempDir};
 
+use crate::implementation::command::scratch;
 use crate::journal;
 use crate::lock;
 use crate::oracle::Keyring;
@@ -70,7 +71,7 @@ impl KeyFile {
     }
 
     fn create(replacement: Replacement, text: &str) -> Self {
-        let (directory, problem) = match TempDir::new() {
+        let (directory, problem) = match scratch::directory() {
             Ok(directory) => (Some(directory), OnceLock::new()),
             Err(error) => (None, describe(&error).into()),
         };

@@ -168,6 +168,8 @@ pub struct Results {
     pub timings: Vec<RunTiming>,
     /// The wall-clock time of the run.
     pub took: Duration,
+    /// Whether the run was ended from outside, as by a signal. `not_run` then says so too.
+    pub is_interrupted: bool,
     /// Whether the user's options left out test cases.
     pub is_selection: bool,
     /// Whether a pass after a retry fails the run.
@@ -262,6 +264,7 @@ impl Results {
         };
 
         match self.exit_status() {
+            _ if self.is_interrupted => "interrupted".to_owned(),
             PASSED if counts.known > 0 => counted(counts.known, "known failure"),
             PASSED if self.is_conformant() => Conformance::Conformant.name().to_owned(),
             PASSED if self.is_selection || self.profiles.is_empty() => {
