@@ -7,6 +7,8 @@ mod faulty_node;
 #[path = "../support/node_socket.rs"]
 mod node_socket;
 
+use std::sync::Arc;
+
 use conformance_runner::implementation::{Implementation, built_in};
 use conformance_runner::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};
 use conformance_runner::report::console;
@@ -22,7 +24,7 @@ fn reference() -> Implementation {
 /// Checks that exactly the scenarios in `red` fail, and that no failure blames the reference node.
 fn assert_fails_exactly(bug: Bug, red: &[&str]) -> Vec<Outcome> {
     let implementation = Implementation { name: "faulty".to_owned(), ..reference() };
-    let faulty = Participant { implementation, launcher: Box::new(bug) };
+    let faulty = Participant { implementation, launcher: Arc::new(bug) };
     let rust = Participant::prepare(reference()).unwrap();
     let slowdown = initial_slowdown();
 
