@@ -127,8 +127,6 @@ granted! {
     RECENT_AGAIN = "A write that is broadcast again may count as a recent entry again.";
     POSTPONE_ROUND = "If a limit is in the way, the node may postpone the whole round";
     KEEP_ROUNDS = "The node may keep the rounds that were already answered";
-    WAIT_LONGER = "A node that has only just joined, or that still has entries to broadcast, may use more \
-        of the five seconds.";
     RESTART_FOR_REPAIR = "A node that finds future-dated entries, or whose wall clock was set back, may \
         give up a running exchange and start the next one at once.";
 
@@ -177,8 +175,6 @@ granted! {
         longest-running member.";
     OWN_UPTIME = "For MGP1-REC-014, a node may measure its own running time with either clock.";
     EXCHANGES_WHILE_LEAVING = "A node that is about to leave may continue or stop its exchanges.";
-    MAINTENANCE_AS_WRITE = "A node need not count its automatic writes (MGP1-STO-015 to MGP1-STO-017, \
-        MGP1-REC-007, MGP1-REC-012).";
     MESSAGES_BEFORE_LEAVING = "A node may send other messages directly before its MEMBERSHIP \
         messages.";
 }

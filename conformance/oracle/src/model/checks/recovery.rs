@@ -5,7 +5,7 @@
 //! `store`.
 
 use crate::model::finding::{Checked, Finding, Name};
-use crate::model::freedoms::{POSTPONE_ROUND, WAIT_LONGER};
+use crate::model::freedoms::POSTPONE_ROUND;
 use crate::model::ledger::{Ledger, require};
 use crate::model::observation::{Message, Response};
 use crate::model::state::deadlines::Due;
@@ -66,7 +66,8 @@ pub fn synchronized_despite(ledger: &Ledger, name: Name) -> Checked<Option<Findi
     ledger.suppose(name, false, expected, "`synchronized`")
 }
 
-/// Checks whether a stopping node still waits.
+/// Checks that a stopping node waits for its answers. It may wait longer, because leaving at once is
+/// only recommended.
 pub fn waiting(ledger: &Ledger, node: &Node, response: &Response) -> Checked {
     let me = &node.me;
     let leaving = &node.leaving;
@@ -80,29 +81,7 @@ pub fn waiting(ledger: &Ledger, node: &Node, response: &Response) -> Checked {
         require!(ledger, "REC-002/waits" => waits,
             expected "the node to wait for an answer to a GOSSIP after its last write", got "`unsent` false");
     }
-
-    if leaving.is_acknowledged() && !WAIT_LONGER.allows(may_wait_longer(node)) {
-        require!(ledger, "REC-010/done" => !waits,
-            expected "a node whose writes were all answered not to wait", got "`unsent` true");
-    }
     Ok(())
-}
-
-/// Whether the node has only just joined, or may still have entries to broadcast.
-fn may_wait_longer(node: &Node) -> bool {
-    let me = &node.me;
-    let is_long_ago = |since: Time| me.now() - since > 4 * me.config().gossip_interval;
-    let has_settled = me.config().seeds.is_empty()
-        || [node.exchanges.synchronized_since(), node.members.has_partner_since(me)]
-            .iter()
-            .all(|since| since.is_some_and(is_long_ago));
-
-    // An answered round does not prove that a member holds every entry, so a stopping node can
-    // still have entries to broadcast, as long as a member stays that could receive them.
-    let has_target = node.members.live().any(|(_, member)| !member.has_surely_left);
-    let may_hand_off = node.leaving.is_stopping() && has_target && !node.store.entries().is_empty();
-    let has_entries = !node.gossip.is_queue_empty() || may_hand_off;
-    !has_settled || has_entries
 }
 
 /// The repairs that the node has yet to make, and the rounds that a stopping node has yet to send.

@@ -44,10 +44,6 @@ impl Gossip {
         self.last_broadcast
     }
 
-    pub fn is_queue_empty(&self) -> bool {
-        self.queue.is_empty()
-    }
-
     pub fn is_queued(&self, key: &str) -> bool {
         self.queue.contains_key(key)
     }

@@ -6,12 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::me::Me;
 use super::members::Members;
 use super::probes::Probe;
-use super::rates::Rates;
 use super::store::Store;
-use crate::model::freedoms::{
-    ANSWER_WITHOUT_ROOM, KEEP_ROUNDS, OLD_VERSIONS, OMIT_REPLACED_WRITE, POSTPONE_ROUND,
-};
-use crate::model::observation::{Message, MessageType, Sent};
+use crate::model::freedoms::{KEEP_ROUNDS, OLD_VERSIONS, OMIT_REPLACED_WRITE};
+use crate::model::observation::{Message, Sent};
 use crate::model::stored::Stored;
 use crate::model::time::{NEVER, Time};
 
@@ -27,19 +24,12 @@ pub struct Leaving {
     /// The last write and its time, until a member answers a probe that was sent at that time or
     /// later.
     unacknowledged: Option<(Stored, Time)>,
-    /// An upper bound on the number of the node's writes, which decides how many rounds it needs.
-    write_count: usize,
-    /// The time of the last write that `write_count` includes.
-    last_write: Time,
     /// When the node was told to stop.
     stopped: Option<Time>,
     /// The time of each round. A round is a broadcast of the writes after `stop`, with probes.
     rounds: BTreeSet<Time>,
     /// The times of the rounds that a member may have answered.
     answered: BTreeSet<Time>,
-    /// The times of the rounds that had every write, each with its probes that are still
-    /// unanswered.
-    whole_rounds: BTreeMap<Time, BTreeSet<String>>,
     /// When the node last broadcast each key.
     broadcast: BTreeMap<String, Time>,
     /// The digests of the entries that the node has held or broadcast since `stop`.
@@ -99,30 +89,16 @@ impl Leaving {
             && self.unacknowledged.as_ref().is_some_and(|(entry, _)| store.holds(entry))
     }
 
-    /// Whether enough rounds since the last write have been answered, however the node counts.
-    pub fn is_acknowledged(&self) -> bool {
-        let since_last_write = self.whole_rounds.range(self.last_write + 1..);
-        let answered = since_last_write.filter(|(_, unanswered)| unanswered.is_empty());
-        answered.count() >= rounds_for(self.write_count)
-    }
-
     pub fn stop(&mut self, me: &Me) {
         self.stopped.get_or_insert(me.now());
     }
 
     /// Notes a write of the application.
     pub fn note_write(&mut self, me: &Me, entry: &Stored) {
-        self.allow_write(me);
         self.unacknowledged = Some((entry.clone(), me.now()));
         if !KEEP_ROUNDS.allows(self.is_stopping()) {
             self.writes.insert(entry.key.to_string(), entry.clone());
         }
-    }
-
-    /// Notes a write that the node may or may not count when it decides on the number of rounds.
-    pub fn allow_write(&mut self, me: &Me) {
-        self.write_count += 1;
-        self.last_write = me.now();
     }
 
     /// Notes that a member has shown that it holds all of the node's writes.
@@ -132,7 +108,7 @@ impl Leaving {
     }
 
     /// Notes the answer to a probe. Only an answer with heartbeats acknowledges anything.
-    pub fn note_answer(&mut self, answer: &Message, probe: Probe, is_listed: bool) {
+    pub fn note_answer(&mut self, answer: &Message, probe: Probe) {
         if !answer.has_heartbeats {
             return;
         }
@@ -140,15 +116,10 @@ impl Leaving {
         self.unacknowledged.take_if(|(_, written)| probe.sent >= *written);
         let last_round_before_probe = self.rounds.range(..=probe.sent).next_back();
         self.answered.extend(last_round_before_probe);
-        if ANSWER_WITHOUT_ROOM.allows(is_listed)
-            && let Some(probes) = self.whole_rounds.get_mut(&probe.sent)
-        {
-            probes.remove(&answer.ping_id);
-        }
     }
 
     /// Notes the round in the messages of a stopping node, if they have one.
-    pub fn note_round(&mut self, me: &Me, store: &Store, rates: &Rates, sent: &[Sent]) {
+    pub fn note_round(&mut self, me: &Me, store: &Store, sent: &[Sent]) {
         let messages = || sent.iter().map(|sent| &sent.message);
         let broadcast = messages().filter(|message| message.is_broadcast());
         let repeated = broadcast.clone().flat_map(|message| message.entries.values());
@@ -160,24 +131,7 @@ impl Leaving {
             return;
         }
 
-        // An answer to a probe that went out before the broadcast says nothing about the broadcast.
-        let later = sent.iter().skip_while(|sent| !sent.message.is_broadcast());
-        let is_probe =
-            |sent: &&Sent| sent.message.is_probe() && sent.message.kind == MessageType::Gossip;
-        let probes = Vec::from_iter(later.filter(is_probe));
-        let has_probe = match probes[..] {
-            [] => false,
-            // A single probe can be the periodic GOSSIP, if MGP1-DIS-005 delays the round's probe.
-            [only] => !POSTPONE_ROUND.allows(rates.latest_probes(me, &only.to).count > 1),
-            _ => true,
-        };
-
-        let is_whole = self.open_writes(store).all(|entry| keys.contains(&*entry.key));
         self.rounds.insert(me.now());
         self.broadcast.extend(keys.into_iter().map(|key| (key.to_owned(), me.now())));
-        if is_whole && has_probe {
-            let ids = probes.iter().map(|probe| probe.message.ping_id.clone());
-            self.whole_rounds.insert(me.now(), ids.collect());
-        }
     }
 }

@@ -52,8 +52,6 @@ pub struct Member {
     started: Span,
     /// Whether a MEMBERSHIP message with its address has arrived since its last answer.
     pub has_left: bool,
-    /// Whether such a message was neither from another source nor a straggler of a previous run.
-    pub has_surely_left: bool,
     pub run: Option<String>,
     /// Whether a message from the member, or a heartbeat about it, has arrived since its last
     /// answer.
@@ -93,7 +91,6 @@ impl Member {
             answered: now,
             started: TIME_OF_ANSWER.allows(Span { min: probe.sent - uptime, max: now - uptime }),
             has_left: false,
-            has_surely_left: false,
             run: answer.extensions.run.clone(),
             was_mentioned: false,
             relocated: None,
@@ -297,8 +294,6 @@ impl Members {
         let is_leaving = message.kind == MessageType::Membership;
         let member = self.list.get_mut(&message.address)?;
         member.has_left |= is_leaving;
-        member.has_surely_left |=
-            is_leaving && message.address == source && message.updated >= member.updated;
 
         if !member.is_live() || message.address != source {
             return None;

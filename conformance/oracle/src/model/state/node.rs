@@ -21,8 +21,7 @@ use crate::model::config::Config;
 use crate::model::duty::Duty;
 use crate::model::finding::Name;
 use crate::model::freedoms::{
-    COUNT_EMPTY_MESSAGE, EARLY_PROBES, HIDE_EXPIRED, MAINTENANCE_AS_WRITE, PROBE_FROM_GOSSIP,
-    SENDERS_OWN_HEARTBEAT,
+    COUNT_EMPTY_MESSAGE, EARLY_PROBES, HIDE_EXPIRED, PROBE_FROM_GOSSIP, SENDERS_OWN_HEARTBEAT,
 };
 use crate::model::observation::{Input, Message, MessageType, Status};
 use crate::model::stored::{Stored, digests, tombstone};
@@ -237,7 +236,7 @@ impl Node {
         let me = &self.me;
         let address = &answer.address;
         self.contacts.note_answer(answer, is_listed);
-        self.leaving.note_answer(answer, probe, is_listed);
+        self.leaving.note_answer(answer, probe);
         self.reports.note_answer(me, answer, probe, is_listed);
 
         if is_listed {
@@ -362,7 +361,6 @@ impl Node {
     /// WRITE, for an entry of [`Node::own_writes`]. The caller updates the store.
     pub fn note_own_write(&mut self, entry: &Stored) {
         self.registrations.note_write(entry);
-        MAINTENANCE_AS_WRITE.allows(&mut self.leaving).allow_write(&self.me);
     }
 
     /// Forgets what TICK forgets.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::me::Me;
 use crate::model::duty::Duty;
-use crate::model::freedoms::{CLOSE_PROBE, KEEP_PROBE, LIMIT_PROBES};
+use crate::model::freedoms::{CLOSE_PROBE, KEEP_PROBE, LATE_TICK, LIMIT_PROBES};
 use crate::model::observation::Message;
 use crate::model::time::Time;
 
@@ -70,8 +70,8 @@ impl Probes {
         };
 
         match open.probe.sent + me.config().failure_timeout - me.now() {
-            left if left < 0 => Duty::MustNot,
-            left if left == 0 || open.may_be_closed => Duty::May,
+            left if left < -LATE_TICK.allows(me.config().tick()) => Duty::MustNot,
+            left if left <= 0 || open.may_be_closed => Duty::May,
             _ => Duty::Must,
         }
     }

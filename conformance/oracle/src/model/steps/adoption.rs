@@ -103,7 +103,6 @@ fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) ->
 
     for (_, entry) in &unseen {
         node.counters.allow("entry.capacity", 1);
-        node.leaving.allow_write(&node.me);
         node.gossip.allow_new_entry(&node.me, entry);
     }
 

@@ -101,7 +101,7 @@ impl Step<'_> {
         output::messages(node, ledger, &sent)?;
         exchanges::requests(node, ledger, &sent, state.synchronized)?;
         if node.leaving.is_stopping() {
-            node.leaving.note_round(&node.me, &node.store, &node.rates, &sent);
+            node.leaving.note_round(&node.me, &node.store, &sent);
             checks::recovery::waiting(ledger, node, response)?;
         }
 

@@ -18,9 +18,11 @@ const STOP: u64 = 6_000;
 /// MGP1-DIS-005 can forbid its probes, and its broadcast may take one `broadcastInterval` for each
 /// datagram. A node that does not repeat a write never sends it.
 const ROUND_TIME: u64 = 2_000;
-/// How long after the last answer the node must be ready to leave. That is more than a tick of 250
-/// ms, and less than the 500 ms between two rounds.
-const READY_TIME: u64 = 300;
+/// How long after the last answer a round may still be going out. That is more than a tick of 250 ms,
+/// and less than the 500 ms between two rounds.
+const LAST_ROUND_TIME: u64 = 300;
+/// How long the node must then start no round. Even late rounds are at most 750 ms apart.
+const QUIET_TIME: u64 = 1_000;
 
 pub(crate) fn cases() -> Vec<Case> {
     // An adapter need not have the operation `stop`.
@@ -99,10 +101,10 @@ fn one_round() -> Case {
          ten keys at 1000 ms. At {STOP} ms, it is told to stop, and it should not be ready to \
          leave yet. The members stop answering, and the suite waits up to {ROUND_TIME} ms for a \
          round: a broadcast that is directly followed by probes. The members send PONGs with empty \
-         `heartbeats` for only those probes, and {READY_TIME} ms later the node should be ready to \
-         leave."
+         `heartbeats` for only those probes, and {LAST_ROUND_TIME} ms later the broadcasts should \
+         have ended."
     ));
-    case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 10, 1))
+    case.through_adapter(Needs::Core, |adapter| check_ends_after_rounds(adapter, 10, 1))
 }
 
 fn two_rounds() -> Case {
@@ -116,12 +118,12 @@ fn two_rounds() -> Case {
          answering. Twice, the suite waits up to {ROUND_TIME} ms for a round: a broadcast that is \
          directly followed by probes. The members send PONGs with empty `heartbeats` for only \
          those probes. The node should not be ready to leave after the PONGs of the first round, \
-         but should be ready {READY_TIME} ms after those of the second."
+         but its broadcasts should end within {LAST_ROUND_TIME} ms of those of the second."
     ));
-    case.through_adapter(Needs::Core, |adapter| check_leaves_after_rounds(adapter, 11, 2))
+    case.through_adapter(Needs::Core, |adapter| check_ends_after_rounds(adapter, 11, 2))
 }
 
-fn check_leaves_after_rounds(
+fn check_ends_after_rounds(
     adapter: &mut dyn Adapter,
     writes: usize,
     needed: usize,
@@ -141,7 +143,11 @@ fn check_leaves_after_rounds(
             }
         }
 
-        runner.play(json!({"at": runner.now().mono + READY_TIME, "expect": {"unsent": false}}))
+        // Leaving at once is only recommended, but the rounds must end.
+        let ended = runner.now().mono + LAST_ROUND_TIME;
+        let broadcast = json!({"message": {"type": "GOSSIP", "data": {"pingId": null}}});
+        runner.play(json!({"at": ended, "expect": {}}))?;
+        runner.play(json!({"at": ended + QUIET_TIME, "expect": {"notSent": [broadcast]}}))
     })
 }
 
