@@ -26,6 +26,16 @@ pub enum AdapterError {
         /// What the protocol demands.
         expected: String,
     },
+    /// The adapter's events do not describe what happened to its node.
+    #[error(
+        "the adapter reported {events}, but in its `state`, {state}; report each change of the state exactly once; see `mumbai-conformance spec adapter`, section effects"
+    )]
+    WrongEvents {
+        /// What the adapter reported.
+        events: String,
+        /// What the state shows instead.
+        state: String,
+    },
     /// Standard output had something other than a response.
     #[error(
         "the adapter wrote {got} to standard output after the request `{op}`; expected {expected}; see `mumbai-conformance spec adapter`, section stdio"
@@ -113,9 +123,9 @@ impl AdapterError {
         matches!(self, Self::Refused { op, code, .. } if op == "create" && code == "bad-request")
     }
 
-    /// Whether the adapter itself failed. A refusal is a valid answer.
+    /// Whether the adapter itself failed. After a refusal or a wrong event, it can go on.
     pub fn is_breakdown(&self) -> bool {
-        !matches!(self, Self::Refused { .. })
+        !matches!(self, Self::Refused { .. } | Self::WrongEvents { .. })
     }
 }
 

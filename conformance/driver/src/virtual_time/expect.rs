@@ -15,6 +15,7 @@ impl TimelineRunner<'_> {
     /// Checks the expectations, and then forgets the datagrams and events so far.
     pub fn check(&mut self, expect: &Expect) -> Result<(), CaseError> {
         let state = self.ask("state", json!({}))?;
+        self.events.add_snapshot(&state);
         let claims = Claim::all(expect);
         let sent = std::mem::take(&mut self.sent);
         let has_patterns = !expect.sent.is_empty() || !expect.not_sent.is_empty();
@@ -28,6 +29,12 @@ impl TimelineRunner<'_> {
             Ok(())
         });
         self.note_claims(held, &result);
+        self.wrong_events = match claims.get(held) {
+            Some(Claim::Event(pattern) | Claim::NoEvent(pattern)) => {
+                self.events.mistake_about(pattern)
+            }
+            _ => None,
+        };
 
         match result {
             Ok(()) => {
@@ -175,13 +182,13 @@ impl TimelineRunner<'_> {
     }
 
     fn find_event(&self, wanted: &Value) -> Option<&Value> {
-        self.events.iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
+        self.events.all().iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
     }
 
     fn check_event(&self, wanted: &Value) -> Result<(), CaseError> {
         let is_alike = |event: &&Value| event["event"] == wanted["event"];
-        let alike = Vec::from_iter(self.events.iter().filter(is_alike));
-        let actual = match (&alike[..], &self.events[..]) {
+        let alike = Vec::from_iter(self.events.all().iter().filter(is_alike));
+        let actual = match (&alike[..], self.events.all()) {
             (_, []) => "no events".to_owned(),
             ([], events) => format!("only the events {}", short(&json!(events))),
             (alike, _) => format!("of that kind, only the events {}", short(&json!(alike))),
@@ -190,8 +197,11 @@ impl TimelineRunner<'_> {
             .expect(format!("an event where {}", describe_event(wanted)))
             .that(self.find_event(wanted).is_some(), actual);
 
-        let near_miss =
-            self.events.iter().find_map(|event| Some((event, sole_difference(wanted, event)?)));
+        let near_miss = self
+            .events
+            .all()
+            .iter()
+            .find_map(|event| Some((event, sole_difference(wanted, event)?)));
         match near_miss {
             Some((event, name)) => note_missing_field(result, event, &name),
             None => result,

@@ -5,6 +5,7 @@
 //! its progress in a [`Playback`], which a [`Narrator`] puts into words.
 
 mod claim;
+mod events;
 mod evidence;
 mod expect;
 mod narration;

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
+use super::events::EventLog;
 use super::narration::{note_changes, note_peers};
 use super::node::{keyring, parameter};
 use super::{
@@ -50,7 +51,9 @@ pub struct TimelineRunner<'a> {
     /// Datagrams before the last `expect`.
     pub(super) checked: Vec<SentDatagram>,
     /// Events since the last `expect`.
-    pub events: Vec<Value>,
+    pub(super) events: EventLog,
+    /// Set if the last check has failed only because of the adapter's events.
+    pub(super) wrong_events: Option<AdapterError>,
     /// The datagrams that the script has delivered, without the automatic replies of the peers.
     pub(super) delivered: Vec<LoggedDatagram>,
     /// The last automatic reply from each address.
@@ -172,7 +175,8 @@ impl<'a> TimelineRunner<'a> {
             peers: TimelinePeers::new(peers, wall),
             key: keyring(&full_config).map(|keyring| keyring.keys[0].clone()),
             sent: Vec::new(),
-            events: Vec::new(),
+            events: EventLog::default(),
+            wrong_events: None,
             checked: Vec::new(),
             delivered: Vec::new(),
             last_replies: BTreeMap::new(),
@@ -308,7 +312,12 @@ impl<'a> TimelineRunner<'a> {
 
     /// Checks the expectations now and after each tick, until they hold or `within` has passed.
     pub fn check_within(&mut self, within: u64, expect: &Expect) -> Result<(), CaseError> {
-        self.wait_for(within, |runner| runner.check(expect))
+        let result = self.wait_for(within, |runner| runner.check(expect));
+        // Until the wait is over, a missing event can still come.
+        match (result, self.wrong_events.take()) {
+            (Err(CaseError::Violated(_)), Some(mistake)) => Err(mistake.into()),
+            (result, _) => result,
+        }
     }
 
     /// Ticks the node until an assertion holds. Returns its violation once `within` has passed.
@@ -356,6 +365,11 @@ impl<'a> TimelineRunner<'a> {
     ) -> Result<(), CaseError> {
         let message = Some(json!({"type": kind, "data": data}));
         self.receive(&Arrival { from, message, datagram: None })
+    }
+
+    /// How the node took the datagram that was last delivered.
+    pub fn outcome(&self) -> Option<&Value> {
+        self.outcome.as_ref()
     }
 
     /// Whether the node says that it would wait before it leaves.
@@ -507,10 +521,10 @@ impl<'a> TimelineRunner<'a> {
 
     /// Keeps the effects, and lets the peers answer in the same millisecond.
     fn absorb(&mut self, effects: Effects) -> Result<(), CaseError> {
+        self.note_events(&effects.events)?;
         let mut queue = VecDeque::from([effects]);
         let mut replies = 0;
         while let Some(effects) = queue.pop_front() {
-            self.events.extend(effects.events);
             self.count_reasons(&effects.outcome.unwrap_or_default());
 
             for sent in effects.sent {
@@ -525,7 +539,9 @@ impl<'a> TimelineRunner<'a> {
                 }
                 let reply = self.datagram(&reply);
                 let deliver = || self.machine.datagram(self.adapter, self.now, from, &reply);
-                queue.push_back(journal::unlisted(deliver)?);
+                let effects = journal::unlisted(deliver)?;
+                self.note_events(&effects.events)?;
+                queue.push_back(effects);
 
                 let logged = LoggedDatagram {
                     at_ms: self.now.mono,
@@ -535,6 +551,16 @@ impl<'a> TimelineRunner<'a> {
                 };
                 self.last_replies.insert(from, logged);
             }
+        }
+        Ok(())
+    }
+
+    /// Keeps the events of the latest call, and the state that has to confirm them.
+    fn note_events(&mut self, events: &[Value]) -> Result<(), CaseError> {
+        self.events.add_events(events);
+        if events.iter().any(EventLog::needs_snapshot) {
+            let state = journal::unlisted(|| self.ask("state", json!({})))?;
+            self.events.add_snapshot(&state);
         }
         Ok(())
     }

@@ -19,12 +19,15 @@ impl<'a> Cluster<'a> {
 
     /// Reports a violation of `requirement` unless `holds`.
     pub fn expect_that(
-        &self,
+        &mut self,
         holds: bool,
         requirement: &str,
         expected: &str,
         actual: &str,
     ) -> Result<(), CaseError> {
+        if !holds {
+            self.check_events()?;
+        }
         self.log_time();
         expect(requirement, expected).that(holds, actual).map_err(|error| self.explain(error, None))
     }

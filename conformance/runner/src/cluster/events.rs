@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use simulation::time::Micros;
 
+use super::wrong_events::is_incriminating;
 use super::{Cluster, ClusterNode, DatagramInFlight, EPOCH, Event, Recorded, Report};
 use crate::implementation::Adapter;
 use crate::verdict::{CaseError, Direction};
@@ -141,7 +142,7 @@ impl Cluster<'_> {
 
         let refused = effects.refused.take();
         if refused.is_none() {
-            self.apply_effects(number, effects);
+            self.apply_effects(number, effects)?;
         }
         if self.nodes[number].leaves_by.is_some() {
             self.depart(number)?;
@@ -150,14 +151,24 @@ impl Cluster<'_> {
     }
 
     /// Carries out the effects of a call.
-    pub(super) fn apply_effects(&mut self, number: usize, effects: Effects) {
+    pub(super) fn apply_effects(
+        &mut self,
+        number: usize,
+        effects: Effects,
+    ) -> Result<(), CaseError> {
+        let needs_check = effects.events.iter().any(is_incriminating);
         for event in effects.events {
             self.note_report(Report { at: self.now, node: number, event });
         }
+        if needs_check {
+            self.spot_check_events(number)?;
+        }
+
         for sent in effects.sent {
             self.transmit(number, sent);
         }
         self.schedule_wake(number);
+        Ok(())
     }
 
     /// Counts a node's datagram, and queues each of its arrivals.

@@ -86,8 +86,7 @@ impl Cluster<'_> {
             AdapterNode::create_unchecked(self.adapter, &config, now)?
         };
         self.nodes[number].machine = Some(machine);
-        self.apply_effects(number, effects);
-        Ok(())
+        self.apply_effects(number, effects)
     }
 
     /// Returns the `randomSeed` of a node for its start with this number, which counts from 1.

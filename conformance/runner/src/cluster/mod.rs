@@ -23,6 +23,7 @@ mod scenario;
 mod setup;
 mod steps;
 mod support;
+mod wrong_events;
 
 pub use crate::implementation::adapter::mixed::{Mixed, adapters, mixed};
 pub use crate::implementation::all_but_mixed as repository_nodes;
@@ -43,7 +44,7 @@ use simulation::network::Network;
 use simulation::queue::EventQueue;
 use simulation::time::Micros;
 
-use crate::implementation::Adapter;
+use crate::implementation::{Adapter, AdapterError};
 use crate::verdict::CaseError;
 use crate::virtual_time::SentDatagram;
 
@@ -131,6 +132,8 @@ pub struct Cluster<'a> {
     true_deaths: u64,
     /// How often a node marked a member DEAD that was reachable, but not for long enough.
     excused_deaths: u64,
+    /// The first difference that was found between a node's events and its state.
+    wrong_events: Option<AdapterError>,
     /// The reports of the nodes, oldest first.
     pub reports: Vec<Report>,
     /// How often a node called a member SUSPECT.
@@ -173,6 +176,7 @@ impl<'a> Cluster<'a> {
             recent_traffic: conversation::RecentTraffic::default(),
             true_deaths: 0,
             excused_deaths: 0,
+            wrong_events: None,
             reports: Vec::new(),
             suspicions: 0,
             wrong_deaths: Vec::new(),

@@ -24,6 +24,8 @@ pub struct ClusterNode {
     pub members: BTreeMap<SocketAddr, String>,
     /// Whether it has reported the end of its initial sync since its latest start.
     pub is_synchronized: bool,
+    /// How often its events have been compared with its state.
+    pub(super) spot_checks: usize,
     /// The node in the adapter, while it runs.
     pub(super) machine: Option<AdapterNode>,
     /// How often it has started.
@@ -63,6 +65,7 @@ impl ClusterNode {
             updated: 0,
             members: BTreeMap::new(),
             is_synchronized: false,
+            spot_checks: 0,
             machine: None,
             starts: 0,
             started_at: now,

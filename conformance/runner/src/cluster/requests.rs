@@ -104,7 +104,11 @@ impl Cluster<'_> {
             let outcome = json!(effects.outcome);
             let sent = effects.sent.len();
             let events = json!(effects.events);
-            if outcome["verdict"] == "accepted" || sent > 0 || !effects.events.is_empty() {
+            // Other events only repeat the state, which the caller has to check.
+            let is_report =
+                |event: &Value| event["event"] == "idConflict" || event["event"] == "clockSkew";
+            let has_reported = effects.events.iter().any(is_report);
+            if outcome["verdict"] == "accepted" || sent > 0 || has_reported {
                 reaction = Some(format!(
                     "the outcome {outcome}, {sent} datagrams, and the events {events}"
                 ));

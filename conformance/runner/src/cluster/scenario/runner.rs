@@ -68,6 +68,10 @@ impl Scenario {
 
         let result =
             ScenarioPlayer::new(self, &cluster).and_then(|player| player.play(&mut cluster));
+        let result = match result {
+            Ok(result) if !result.holds() => cluster.check_events().map(|()| result),
+            result => result,
+        };
         if let Some(steps) = &mut steps {
             **steps = cluster.steps();
         }

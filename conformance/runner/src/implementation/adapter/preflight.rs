@@ -126,9 +126,9 @@ fn problem_of(error: AdapterError, expected: &str, documented: &'static str) -> 
             Problem { read: got, expected: format!("{wanted}: {expected}"), documented }
         }
         AdapterError::NotStarted(why) => Problem::new(why, expected, documented),
-        AdapterError::Slow { .. } | AdapterError::OutOfTime { .. } => {
-            Problem::new(error, expected, documented)
-        }
+        AdapterError::Slow { .. }
+        | AdapterError::OutOfTime { .. }
+        | AdapterError::WrongEvents { .. } => Problem::new(error, expected, documented),
         AdapterError::Died { why, .. } => Problem::new(format!("it {why}"), expected, documented),
         AdapterError::Refused { code, message, .. } => {
             Problem::new(format!("the error {code}: {message}"), expected, documented)

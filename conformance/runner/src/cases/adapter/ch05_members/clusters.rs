@@ -44,8 +44,8 @@ pub(crate) fn no_eviction() -> Case {
 
         cluster.expect_all_alive("after forged datagrams")?;
         cluster.run_for(cluster.detection_time())?;
-        check_no_forged_members(&cluster)?;
-        check_detected_as_dead(&cluster, dead)?;
+        check_no_forged_members(&mut cluster)?;
+        check_detected_as_dead(&mut cluster, dead)?;
 
         cluster.set(0, "key", 1)?;
         cluster.expect_convergence("MGP1-DIS-003", "key", json!(1))?;
@@ -57,7 +57,7 @@ pub(crate) fn no_eviction() -> Case {
     })
 }
 
-fn check_no_forged_members(cluster: &Cluster<'_>) -> Result<(), CaseError> {
+fn check_no_forged_members(cluster: &mut Cluster<'_>) -> Result<(), CaseError> {
     let real: BTreeSet<SocketAddr> = cluster.nodes().iter().map(|node| node.address).collect();
     let listed = cluster.nodes().iter().flat_map(|node| node.members.keys());
     let forged: BTreeSet<_> = listed.filter(|address| !real.contains(address)).collect();
@@ -68,7 +68,7 @@ fn check_no_forged_members(cluster: &Cluster<'_>) -> Result<(), CaseError> {
 }
 
 /// Checks that each node before the node `dead` lists that node as DEAD, or not at all.
-fn check_detected_as_dead(cluster: &Cluster<'_>, dead: usize) -> Result<(), CaseError> {
+fn check_detected_as_dead(cluster: &mut Cluster<'_>, dead: usize) -> Result<(), CaseError> {
     let address = cluster.nodes()[dead].address;
     let is_unaware = |state: &String| state != "DEAD";
     let survivors = &cluster.nodes()[..dead];
@@ -144,8 +144,9 @@ pub(crate) fn no_impersonation() -> Case {
         cluster.expect_convergence("MGP1-DIS-003", "key", json!(1))?;
         cluster.run_for(cluster.detection_time())?;
 
-        let mut changes = (0..=second).flat_map(|node| cluster.reports_of(node, "member"));
-        let death = changes.find(|event| event["to"] == "DEAD").map(ToString::to_string);
+        let changes = (0..=second).flat_map(|node| cluster.reports_of(node, "member"));
+        let death =
+            changes.into_iter().find(|event| event["to"] == "DEAD").map(ToString::to_string);
         let expected = "no member DEAD so far";
         cluster.expect_that(death.is_none(), "MGP1-LIV-011", expected, &death.unwrap_or_default())
     })

@@ -180,7 +180,7 @@ fn attack_without_key() -> Case {
             cluster.run_for(ATTACK_PAUSE)?;
         }
 
-        let leaked = &cluster.bytes_to_others;
+        let leaked = cluster.bytes_to_others.clone();
         let expected = "no bytes to hosts that only plain datagrams come from or name";
         cluster.expect_that(leaked.is_empty(), RULE, expected, &format!("{leaked:?}"))?;
 
