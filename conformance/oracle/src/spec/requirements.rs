@@ -164,9 +164,30 @@ pub struct Untested {
     pub reason: String,
 }
 
+/// A part of a requirement that no case checks, although cases check its other parts.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, serde::Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct UncheckedClause {
+    /// Id of the requirement.
+    #[serde(skip_serializing)]
+    pub id: String,
+    /// The clause, in a few words.
+    pub clause: String,
+    /// Why no case checks it, in one or two sentences.
+    pub reason: String,
+}
+
+/// The content of `untestable.toml`.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct Gaps {
+    requirement: Vec<Untested>,
+    clause: Vec<UncheckedClause>,
+}
+
 struct Catalogue {
     requirements: Vec<Requirement>,
-    untested: Vec<Untested>,
+    gaps: Gaps,
     faults: Vec<String>,
 }
 
@@ -174,7 +195,7 @@ static CATALOGUE: LazyLock<Catalogue> = LazyLock::new(read_catalogue);
 
 fn read_catalogue() -> Catalogue {
     let mut catalogue =
-        Catalogue { requirements: Vec::new(), untested: Vec::new(), faults: Vec::new() };
+        Catalogue { requirements: Vec::new(), gaps: Gaps::default(), faults: Vec::new() };
     let mut pages: Vec<_> = PAGES.files().filter(|page| is_source(page.path(), "md")).collect();
     pages.sort_by_key(|page| page.path());
 
@@ -189,8 +210,8 @@ fn read_catalogue() -> Catalogue {
         catalogue.faults.extend(faults);
     }
 
-    match read_untested(REASONS) {
-        Ok(untested) => catalogue.untested = untested,
+    match toml::from_str(REASONS) {
+        Ok(gaps) => catalogue.gaps = gaps,
         Err(why) => catalogue.faults.push(format!("untestable.toml: {why}")),
     }
     catalogue
@@ -234,12 +255,22 @@ fn reason_among(all: &[Requirement], id: &str, profiles: &[String]) -> Option<St
 
 /// The requirements that have no case, and why (`untestable.toml`).
 pub fn untested() -> &'static [Untested] {
-    &CATALOGUE.untested
+    &CATALOGUE.gaps.requirement
 }
 
 /// The reason why a requirement has no case.
 pub fn untested_reason(id: &str) -> Option<&'static Untested> {
     untested().iter().find(|untested| untested.id == id)
+}
+
+/// The clauses that no case checks (`untestable.toml`).
+pub fn unchecked_clauses() -> &'static [UncheckedClause] {
+    &CATALOGUE.gaps.clause
+}
+
+/// The clauses of one requirement that no case checks.
+pub fn unchecked_clauses_of(id: &str) -> impl Iterator<Item = &'static UncheckedClause> {
+    unchecked_clauses().iter().filter(move |unchecked| unchecked.id == id)
 }
 
 /// Describes each line of the specification or of `untestable.toml` that could not be read.
@@ -338,16 +369,6 @@ fn keywords_in(sentence: &str) -> Vec<Keyword> {
             _ => None,
         })
         .collect()
-}
-
-fn read_untested(text: &str) -> Result<Vec<Untested>, String> {
-    #[derive(Deserialize)]
-    #[serde(deny_unknown_fields)]
-    struct File {
-        #[serde(default)]
-        requirement: Vec<Untested>,
-    }
-    toml::from_str::<File>(text).map(|file| file.requirement).map_err(|why| why.to_string())
 }
 
 #[cfg(test)]

@@ -116,6 +116,9 @@ fn print_requirement(requirement: &Requirement) {
     if let Some(untested) = requirements::untested_reason(id) {
         print(&format!("  {}: {}\n", untested.kind.name(), untested.reason));
     }
+    for unchecked in requirements::unchecked_clauses_of(id) {
+        print(&format!("  not checked: {}. {}\n", unchecked.clause, unchecked.reason));
+    }
 }
 
 fn print_cases(cases: &[Case]) {

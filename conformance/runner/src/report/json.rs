@@ -168,6 +168,10 @@ pub fn requirement(requirement: &Requirement) -> Value {
     if let Some(untested) = requirements::untested_reason(&requirement.id) {
         value["untested"] = json!({"kind": untested.kind.name(), "reason": untested.reason});
     }
+    let clauses = Vec::from_iter(requirements::unchecked_clauses_of(&requirement.id));
+    if !clauses.is_empty() {
+        value["uncheckedClauses"] = json!(clauses);
+    }
     value
 }
 

@@ -460,6 +460,7 @@
     row.fill = () => {
       if (body.firstChild) return;
       if (requirement.untested) body.append(el('p', { class: 'soft' }, sentence(`${requirement.untested.kind}: ${requirement.untested.reason}`)));
+      for (const { clause, reason } of requirement.uncheckedClauses ?? []) body.append(el('p', { class: 'soft' }, sentence(`Not checked: ${clause}. ${reason}`)));
       if (!found.length && !requirement.untested) body.append(el('p', { class: 'soft' }, 'No test case in this run checks this requirement.'));
       let shown = 0;
       const more = el('button', { type: 'button', class: 'more' });

@@ -12,6 +12,7 @@ use crate::cases::{Case, Level, Needs};
 use crate::implementation::{Implementation, Transport};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
+use crate::spec::requirements::unchecked_clauses;
 
 /// What became of the selected test cases of one implementation. Each is in exactly one of `counts`,
 /// `need_adapter`, `need_node`, `not_started` and `not_applicable`.
@@ -40,6 +41,8 @@ pub struct Coverage {
     pub timelines: usize,
     /// How many of those timelines have a result.
     pub timelines_played: usize,
+    /// The requirements that a test case has checked, and that have a clause which no case can check.
+    pub partly_checked: Vec<&'static str>,
     /// The arguments of the suite that play the remaining timelines, quoted for a shell.
     #[serde(skip)]
     pub rest: Option<String>,
@@ -58,6 +61,7 @@ impl Coverage {
         let mut coverage = Self {
             implementation: name.clone(),
             selected: outcomes.len() + absent.len(),
+            partly_checked: partly_checked(&outcomes),
             ..Self::default()
         };
         let mut unplayed = coverage.count_outcomes(&outcomes);
@@ -136,4 +140,16 @@ impl Coverage {
     pub fn missed(&self) -> usize {
         self.not_started + self.skipped_but_supported
     }
+}
+
+/// Returns the requirements that have a clause without a case, and whose own cases have passed.
+fn partly_checked(outcomes: &[&Outcome]) -> Vec<&'static str> {
+    let has_passed = |id: &&str| {
+        let mut passed = outcomes.iter().filter(|outcome| outcome.status() == OutcomeStatus::Pass);
+        passed.any(|outcome| outcome.requirements.iter().any(|listed| listed == id))
+    };
+    let mut ids = Vec::from_iter(unchecked_clauses().iter().map(|clause| clause.id.as_str()));
+    ids.dedup();
+    ids.retain(has_passed);
+    ids
 }
