@@ -10,6 +10,7 @@ mod ch05_members;
 mod ch06_store;
 mod ch07_dissemination;
 mod ch08_sync;
+mod ch09_legacy;
 mod ch15_sealed;
 mod ch16_recovery;
 mod ch17_networks;
@@ -48,7 +49,9 @@ pub(super) fn cases(seed: Seed, timeline_repetitions: usize) -> Vec<Case> {
         ],
         ch05_members::pauses::cases(),
         series::last_byte::cases(seed),
+        vec![ch09_legacy::named_cluster()],
         ch16_recovery::leaving::cases(),
+        ch16_recovery::backlog::cases(),
         ch16_recovery::partners::cases(),
         ch17_networks::cases(seed),
         ch18_leases::cases(seed),

@@ -1,12 +1,13 @@
-//! MGP1-LIV-013 for a pause that ends with a datagram. A timeline vector cannot express that,
-//! because each of its steps begins with a tick.
+//! Pauses that end with a datagram. A timeline vector cannot express that, because each of its steps
+//! begins with a tick.
 
 use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
 use crate::cases::{Case, Needs, declare};
-use crate::spec::fixtures::numbered_peers;
+use crate::checks::expect;
+use crate::spec::fixtures::{Expect, numbered_peers, one_peer};
 use crate::spec::message::entry;
 use crate::verdict::CaseError;
 use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
@@ -26,6 +27,10 @@ struct FirstDatagram {
 }
 
 pub(crate) fn cases() -> Vec<Case> {
+    vec![members_survive(), probes_expire()]
+}
+
+fn members_survive() -> Case {
     let case = declare(
         "MGP1-LIV-013/datagram-before-the-tick",
         "notices a pause only if its tick comes before the datagrams that have been waiting",
@@ -38,7 +43,7 @@ pub(crate) fn cases() -> Vec<Case> {
          node. The pause must not count as silence, so p2 and p3 must still be ALIVE {WATCH_TIME} \
          ms later, and the node must report no change of their states."
     ));
-    vec![case.through_adapter(Needs::Core, |adapter| {
+    case.through_adapter(Needs::Core, |adapter| {
         let peers = numbered_peers(3);
         let [member, healthy, unverified] = [0, 1, 2].map(|index| peers[index].address);
         let stranger = SocketAddr::from(([127, 0, 0, 1], 9_050));
@@ -56,7 +61,7 @@ pub(crate) fn cases() -> Vec<Case> {
             })?;
         }
         Ok(())
-    })]
+    })
 }
 
 /// One member is healthy when the pause begins, and one has just become unverified. Neither answers
@@ -88,4 +93,36 @@ fn check_pause(
     runner.play(
         json!({"at": PAUSE_END + WATCH_TIME, "expect": {"members": alive, "notEvents": changes}}),
     )
+}
+
+fn probes_expire() -> Case {
+    /// The time within which a node sends its only member a GOSSIP, even if that timer is late.
+    const GOSSIP_TIME: u64 = 1_500;
+
+    let case = declare(
+        "MGP1-LIV-004/answer-before-the-tick",
+        "lets probes expire only in its tick, and so accepts a PONG that has waited through a pause",
+    )
+    .describe(format!(
+        "A node with default settings has one member, which stops answering at {PAUSE_START} ms. \
+         After its next probe, the node is paused until {PAUSE_END} ms. Before its next tick, it \
+         gets the PONG for that probe. The probe is far older than `failureTimeout`, so the node \
+         must reject the PONG."
+    ));
+    case.through_adapter(Needs::Core, |adapter| {
+        run_timeline(adapter, "MGP1-LIV-004", &Map::new(), WALL, &one_peer(), |runner| {
+            runner.play(json!({"at": PAUSE_START, "silence": ["p1"], "expect": {}}))?;
+            let probe = runner.wait_for(GOSSIP_TIME, |runner| {
+                let probe = runner.sent.iter().find(|sent| sent.is_probe()).cloned();
+                expect("MGP1-DIS-001", "a GOSSIP to the only member").some(probe, "none")
+            })?;
+
+            runner.pause_until(PAUSE_END);
+            let ping_id = &probe.message["data"]["pingId"];
+            runner.receive_now(probe.to, "PONG", json!({"pingId": ping_id}))?;
+
+            let outcome = Some(json!({"verdict": "rejected", "reason": "pong.unsolicited"}));
+            runner.check(&Expect { outcome, ..Expect::default() })
+        })
+    })
 }

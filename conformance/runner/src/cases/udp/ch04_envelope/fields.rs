@@ -1,12 +1,12 @@
 //! Chapter 4: the fields `cluster`, `updated` and `address`, and random `pingId`s.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::cases::udp::shared::members::{is_ping_answered_with, wait_for_gossip};
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
-use crate::spec::message::wall_ms;
+use crate::spec::message::{entry, wall_ms, with, without};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 
@@ -20,13 +20,14 @@ pub(crate) fn cases() -> Vec<Case> {
 }
 
 fn clusters() -> Case {
-    let case = declare("MGP1-ENV-004/clusters", "answers a PING of another cluster")
+    let case = declare("MGP1-ENV-004/clusters", "accepts a message of another cluster")
         .also(&["MGP1-ENV-001", "MGP1-ENV-002", "MGP1-ENV-007", "MGP1-FRM-001", "MGP1-JSN-009"])
         .describe(
             "The node starts with the cluster name \"prod\", and a peer of that cluster joins. \
              The `updated` in the node's answer must be its wall clock at some time between its \
-             start and that answer. The peer then sends a PING without `cluster`, a PING with \
-             \"PROD\" and a PING with \"test\", and the node must answer none of them.",
+             start and that answer. The peer then sends a PING, GOSSIPs with an entry and a SYNC \
+             request, first without `cluster`, and then with \"PROD\", \"pro\" and \"prod2\". The \
+             node must reply to none of them, and must not store the entry.",
         );
     case.over_udp(|harness| {
         let cluster = "prod".to_owned();
@@ -39,15 +40,49 @@ fn clusters() -> Case {
         expect("MGP1-ENV-001", expected)
             .that((started..=wall_ms()).contains(&updated), updated.to_string())?;
 
-        for other in ["", "PROD", "test"] {
-            let cluster = if other.is_empty() { json!(null) } else { json!(other) };
-            let is_accepted = is_ping_answered_with(&peer, "cluster", cluster)?;
-            let expected =
-                format!("a node of the cluster \"prod\" to ignore a PING of the cluster {other:?}");
-            expect("MGP1-ENV-004", expected).that(!is_accepted, "a PONG")?;
-        }
-        Ok(())
+        ["", "PROD", "pro", "prod2"].into_iter().try_for_each(|other| check_ignores(&peer, other))
     })
+}
+
+/// Checks that a member's messages have no effect if they name this cluster.
+fn check_ignores(peer: &UdpPeer, cluster: &str) -> Result<(), CaseError> {
+    const KEY: &str = "foreign";
+    /// No read of the suite asks for a prefix of this length.
+    const PREFIX: &str = "abc";
+
+    let entries = json!({KEY: entry(json!(1), wall_ms(), "peer")});
+    let messages = [
+        ("PING", json!({"pingId": "foreign-ping"})),
+        ("GOSSIP", json!({"pingId": "foreign-gossip", "localData": entries})),
+        ("GOSSIP", json!({"localData": entries})),
+        ("SYNC", json!({"prefix": PREFIX, "digests": {}})),
+    ];
+    let seen = peer.received_count();
+    for (kind, data) in messages {
+        peer.send_message(&in_cluster(peer.build_message(kind, data), cluster));
+    }
+
+    // A node that replies to nothing must not pass.
+    peer.ping_and_wait()?;
+    let stored = peer.fetch_entry(KEY)?;
+    let is_reply = |message: &ReceivedDatagram| {
+        message.answers_handmade_probe() || message.get("data/prefix") == PREFIX
+    };
+    let reply = peer.received_since(seen).into_iter().find(is_reply);
+
+    let expected =
+        format!("a node of the cluster \"prod\" to ignore the messages of the cluster {cluster:?}");
+    expect("MGP1-ENV-004", &expected)
+        .showing(&reply)
+        .none(reply.as_ref(), |reply| format!("a {}", reply.kind()))?;
+    expect("MGP1-ENV-004", expected).none(stored, |_| format!("it holds their entry {KEY:?}"))
+}
+
+fn in_cluster(message: Value, cluster: &str) -> Value {
+    match cluster {
+        "" => without(message, "cluster"),
+        name => with(message, "cluster", json!(name)),
+    }
 }
 
 fn own_address() -> Case {
