@@ -24,7 +24,8 @@ use conformance_runner::checks;
 use conformance_runner::implementation::adapter::preflight;
 use conformance_runner::implementation::reference::Reference;
 use conformance_runner::implementation::{
-    Absent, Adapter, Implementation, NodeSettings, Transport, absent, built_in, test_paths,
+    Absent, Adapter, Implementation, NodeSettings, RunOptions, Transport, absent, built_in,
+    test_paths,
 };
 use conformance_runner::interop::{Lineup, Participant, SCENARIOS, initial_slowdown};
 use conformance_runner::report::console;
@@ -61,10 +62,10 @@ fn main() -> ExitCode {
     };
 
     let cases = cases_in_starting_order(seed);
-    let subjects = subjects();
+    let subjects = subjects(seed);
     let mut selection = Selection::new(&arguments, &subjects);
     selection.add_preflights();
-    selection.add_cases(&cases, seed);
+    selection.add_cases(&cases);
     for trial in interop_trials(seed) {
         selection.add(trial, &["rust", "java"], Needs::Wire);
     }
@@ -100,8 +101,10 @@ fn cases_in_starting_order(seed: u64) -> Vec<Arc<Case>> {
 }
 
 /// Returns the reference nodes, including any that this checkout lacks.
-fn subjects() -> Vec<Arc<Subject>> {
-    let present = built_in().into_iter().map(|node| Subject::new(node, Check::new()));
+fn subjects(seed: u64) -> Vec<Arc<Subject>> {
+    let options = RunOptions { seed, ..RunOptions::default() };
+    let subject = |node| Subject::new(Implementation { options, ..node }, Check::new());
+    let present = built_in().into_iter().map(subject);
     let missing = absent().into_iter().map(Subject::absent);
     present.chain(missing).collect()
 }
@@ -174,14 +177,14 @@ impl<'a> Selection<'a> {
     }
 
     /// Adds a test for each case and each node that offers what the case needs.
-    fn add_cases(&mut self, cases: &[Arc<Case>], seed: u64) {
+    fn add_cases(&mut self, cases: &[Arc<Case>]) {
         let nodes = Vec::from_iter(self.subjects.iter().map(|_| SharedNodes::default()));
 
         // The implementations take turns, because none of them alone keeps all CPUs busy.
         for case in cases {
             for (subject, nodes) in self.subjects.iter().zip(&nodes) {
                 if subject.implementation.offers(case.needs) {
-                    let trial = case_trial(subject, nodes, case, seed);
+                    let trial = case_trial(subject, nodes, case);
                     self.add(trial, &[&subject.implementation.name], case.needs);
                 }
             }
@@ -324,7 +327,7 @@ fn preflight_trial(subject: &Arc<Subject>) -> Trial {
 }
 
 /// Returns the test `IMPLEMENTATION::GROUP::CASE`.
-fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, seed: u64) -> Trial {
+fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>) -> Trial {
     let name = format!("{}::{}::{}", subject.implementation.name, groups::of(&case.id), case.id);
     let tags = tags(&subject.implementation, case);
     let case = Arc::clone(case);
@@ -350,7 +353,7 @@ fn case_trial(subject: &Arc<Subject>, nodes: &SharedNodes, case: &Arc<Case>, see
         }
 
         // The reference nodes must also follow every SHOULD, so a warning fails the test.
-        match console::problem(&outcome, seed) {
+        match console::problem(&outcome) {
             Some(problem) => Err(problem.into()),
             None => Ok(Completion::Completed),
         }
@@ -404,7 +407,7 @@ fn interop_trials(seed: u64) -> impl Iterator<Item = Trial> {
             note(&outcome);
 
             if outcome.verdict != Verdict::Pass {
-                return Err(console::problem(&outcome, seed).unwrap_or(outcome.summary()).into());
+                return Err(console::problem(&outcome).unwrap_or(outcome.summary()).into());
             }
             Ok(())
         })

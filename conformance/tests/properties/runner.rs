@@ -10,7 +10,8 @@ use std::env::{self, VarError};
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
-use conformance_runner::cases::seed::{self, Seed};
+use conformance_runner::cases::seed::Seed;
+use conformance_runner::implementation::DEFAULT_SEED;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::{Config, RngAlgorithm, RngSeed, TestRunner};
 
@@ -57,7 +58,7 @@ fn shrink<T: ValueTree>(
 
 /// The inputs to try. A property that shrinks in its own way loops over them itself.
 pub fn inputs(usual: u64) -> impl Iterator<Item = Input> {
-    let seed = variable("CONFORMANCE_SEED").unwrap_or(seed::DEFAULT);
+    let seed = variable("CONFORMANCE_SEED").unwrap_or(DEFAULT_SEED);
     let scale = variable("CONFORMANCE_SCALE").unwrap_or(1);
     assert!(scale > 0, "CONFORMANCE_SCALE is 0, so nothing would be tested; set it to 1 or more");
 

@@ -64,8 +64,8 @@ fn is_finding(outcome: &Outcome, counts_warnings: bool) -> bool {
 /// Raises the time limits. The audit loads the machine, and a timeout that this load causes says
 /// nothing about a test case.
 fn allow_for_load(implementation: &mut Implementation) {
-    implementation.limits.answer = Duration::from_secs(60);
-    implementation.limits.case.time = Duration::from_secs(600);
+    implementation.options.limits.answer = Some(Duration::from_secs(60));
+    implementation.options.limits.case = Some(Duration::from_secs(600));
 }
 
 struct Silent;
@@ -135,11 +135,11 @@ pub fn find(
     let node = if let Way::Udp(node) = way { node } else { Base::Python };
     let mut copy = Copy::of(node, repository, fault, omitted)?;
     // Several audits run at once, and their nodes must not wait for each other to start.
-    copy.implementation.limits.is_shared = true;
+    copy.implementation.options.limits.is_shared = true;
 
     let mut found = FirstFailure::default();
     for CaseGroup { is_wanted, max_failures } in way.groups() {
-        copy.implementation.limits.failures = max_failures;
+        copy.implementation.options.limits.failures = max_failures;
         let cases = Vec::from_iter(cases.iter().copied().filter(|case| is_wanted(case)));
         if cases.is_empty() {
             continue;

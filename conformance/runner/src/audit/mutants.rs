@@ -147,9 +147,9 @@ pub fn measure(
 ) -> Result<Measurement, String> {
     let mut copy = Copy::new(repository, mutant.cloned().map(Fault::from).as_ref())?;
     let node = &mut copy.implementation;
-    node.limits.failures = Some(1);
-    node.limits.is_shared = true;
-    node.limits.jobs = UDP_JOBS;
+    node.options.limits.failures = Some(1);
+    node.options.limits.is_shared = true;
+    node.options.limits.jobs = UDP_JOBS;
 
     let (model, written): (Vec<&Case>, Vec<&Case>) =
         cases.iter().partition(|case| case.id.starts_with(CASE_PREFIX));

@@ -4,9 +4,6 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use sha2::{Digest, Sha256};
 
-/// The default random seed.
-pub const DEFAULT: u64 = 1;
-
 /// A source of random numbers that depend only on the random seed and on a name, so that a case
 /// gets the same numbers when it runs alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

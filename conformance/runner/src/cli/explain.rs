@@ -4,6 +4,7 @@ use super::print;
 use super::test_options::TestOptions;
 use crate::cases::{self, Case, Description, Needs};
 use crate::exit_status::Conclusion;
+use crate::implementation::DEFAULT_SEED;
 use crate::implementation::NodeSettings;
 use crate::notation;
 use crate::report::about::suite_and_specification;
@@ -87,7 +88,7 @@ pub(super) fn main(explain: &Explain) -> Result<Conclusion, String> {
 /// Returns the test cases of the requirement `id`, or only those that match `case_name`. `wanted`
 /// is the whole argument, which can name a single vector.
 fn find_cases(wanted: &str, id: &String, case_name: Option<&str>) -> Result<Vec<Case>, String> {
-    let mut cases = cases::all(cases::seed::DEFAULT);
+    let mut cases = cases::all(DEFAULT_SEED);
     cases.extend(cases::single_vectors().into_iter().filter(|case| case.id == wanted));
     cases.retain(|case| case.requirements.contains(id));
     if let Some(name) = case_name {

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use super::{init, times};
 use crate::implementation::build::checkout;
-use crate::implementation::command::{CommandLine, quote, show};
+use crate::implementation::command::{CommandLine, show};
 use crate::implementation::node::placeholders;
 use crate::implementation::{
-    self, Implementation, Limits, Needs, Shutdown, absent, built_in, check_profiles, names,
+    self, Implementation, Limits, Needs, NodeSource, Shutdown, Source, absent, built_in,
+    check_profiles, names,
 };
 use crate::run::{NotRun, Part};
 use crate::udp::slowdown;
@@ -103,19 +104,18 @@ impl ImplementationOptions {
         }
 
         for implementation in &mut selected {
-            implementation.limits = self.limits(implementation);
+            implementation.options.limits = self.limits(implementation);
         }
         check_unique_names(&selected)?;
         Ok((selected, not_run))
     }
 
     fn limits(&self, implementation: &Implementation) -> Limits {
-        let default = default_limits(implementation);
         Limits {
             start: Duration::from_secs(self.nodes.start_timeout),
-            answer: self.answer_timeout.map_or(default.answer, Duration::from_secs),
+            answer: self.answer_timeout.map(Duration::from_secs),
             shutdown: if self.nodes.graceful_stop { Shutdown::Graceful } else { Shutdown::Kill },
-            ..default
+            ..default_limits(implementation)
         }
     }
 
@@ -190,44 +190,33 @@ impl ImplementationOptions {
         names.find(is_free).unwrap_or(base.clone())
     }
 
-    /// Creates an implementation from its commands, and records the arguments that select it again.
+    /// Creates an implementation from its commands.
     fn given_by(&self, name: &str, commands: Commands<'_>) -> Result<Implementation, String> {
-        let Commands { wire, adapter } = commands;
-        let mut implementation = Implementation::named(name, String::new());
-        let mut arguments = vec![format!("--name {}", quote(name))];
-        if !self.nodes.profiles.is_empty() {
-            implementation.profiles.clone_from(&self.nodes.profiles);
+        let mut implementation = Implementation::named(name);
+        let profiles = self.nodes.profiles.clone();
+        if !profiles.is_empty() {
+            implementation.profiles.clone_from(&profiles);
             implementation.has_given_profiles = true;
-            arguments.push(format!("--profile {}", self.nodes.profiles.join(",")));
         }
 
-        if self.nodes.start_timeout != Limits::default().start.as_secs() {
-            arguments.push(format!("--start-timeout {}", self.nodes.start_timeout));
-        }
-        if let Some(seconds) = self.answer_timeout {
-            arguments.push(format!("--answer-timeout {seconds}"));
-        }
+        let adapter = commands.adapter.map(|text| CommandLine::parse_without_placeholders(text));
+        let adapter = adapter.transpose().map_err(|why| format!("--adapter: {why}"))?;
+        implementation.adapter_command.clone_from(&adapter);
 
-        if let Some(text) = adapter {
-            let command = CommandLine::parse_without_placeholders(text)
-                .map_err(|why| format!("--adapter: {why}"))?;
-            implementation.adapter_command = Some(command);
-            arguments.push(format!("--adapter {}", quote(text)));
-        }
-
+        let mut node = None;
         if let Some(target) = &self.target {
             implementation.target = Some(resolve_target(target)?);
-            arguments.push(format!("--target {}", quote(target)));
-        } else if let Some(text) = wire {
+            node = Some(NodeSource::Target(target.clone()));
+        } else if let Some(text) = commands.wire {
             let is_after_dashes = *text == show(&self.nodes.command);
-            let source = if is_after_dashes { "the command after --" } else { "--wire" };
-            let command = CommandLine::parse(text).map_err(|why| format!("{source}: {why}"))?;
-            placeholders::check(&command).map_err(|why| format!("{source}: {why}"))?;
-            arguments.push(format!("-- {}", show(command.words())));
-            implementation.wire_command = Some(command);
+            let option = if is_after_dashes { "the command after --" } else { "--wire" };
+            let command = CommandLine::parse(text).map_err(|why| format!("{option}: {why}"))?;
+            placeholders::check(&command).map_err(|why| format!("{option}: {why}"))?;
+            implementation.wire_command = Some(command.clone());
+            node = Some(NodeSource::Command(command));
         }
 
-        implementation.arguments = arguments.join(" ");
+        implementation.source = Source::Commands { name: name.to_owned(), profiles, node, adapter };
         Ok(implementation)
     }
 }
@@ -235,13 +224,9 @@ impl ImplementationOptions {
 /// Returns the default limits, in which an adapter gets more time if the machine is busy.
 pub(super) fn default_limits(implementation: &Implementation) -> Limits {
     static SLOWDOWN: LazyLock<u32> = LazyLock::new(|| u32::try_from(slowdown()).unwrap_or(1));
-    let mut limits = Limits::default();
     // The measurement takes a moment, which a node without an adapter need not wait for.
-    if implementation.offers(Needs::Cluster) {
-        limits.answer *= *SLOWDOWN;
-        limits.case.time *= *SLOWDOWN;
-    }
-    limits
+    let slowdown = if implementation.offers(Needs::Cluster) { *SLOWDOWN } else { 1 };
+    Limits { slowdown, ..Limits::default() }
 }
 
 /// The commands of one implementation. With `--target`, `wire` is the node's address instead.
@@ -342,11 +327,10 @@ mod tests {
     }
 
     #[test]
-    fn a_command_is_an_implementation_whose_arguments_select_it_again() {
+    fn a_command_is_an_implementation_with_its_name_and_the_default_profiles() {
         let command = ["--", "./my-node", "--id", "{id}", "--port", "{port}"];
         let selected = &select(&command).unwrap()[0];
         assert_eq!(selected.name, "my-node");
-        assert_eq!(selected.arguments, "--name my-node -- ./my-node --id {id} --port {port}");
         assert_eq!(selected.profiles, ["core", "membership"]);
     }
 

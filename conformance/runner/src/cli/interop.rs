@@ -13,8 +13,8 @@ use super::output::Output;
 use super::recorder::{Recorder, interrupted_at_start};
 use super::times;
 use crate::cases::glob::matches;
-use crate::cases::seed;
 use crate::exit_status::Conclusion;
+use crate::implementation::DEFAULT_SEED;
 use crate::implementation::build::{checkout, choose_checkout};
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::implementation::reference::Reference;
@@ -58,7 +58,7 @@ pub(super) struct Interop {
     #[arg(long)]
     only_mine: bool,
     /// Seed the random loss and delay of datagrams
-    #[arg(long, default_value_t = seed::DEFAULT)]
+    #[arg(long, default_value_t = DEFAULT_SEED)]
     seed: u64,
     /// Run at most N clusters at a time [default: 3 per CPU]
     #[arg(long, value_name = "N", value_parser = value_parser!(u16).range(1..=256))]

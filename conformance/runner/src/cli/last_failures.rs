@@ -12,6 +12,7 @@ use crate::cases::OVER_UDP;
 use crate::files;
 use crate::implementation::{Implementation, Shutdown};
 use crate::run::{History, Omission, Outcome, OutcomeStatus, Results};
+use crate::run::{Invocation, Task};
 
 /// The patterns of `--case` and `--skip`. Without any, all test cases are selected.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,7 +86,7 @@ impl LastFailures {
 
     /// Forgets the failures that a run has refuted, and records the run's own failures.
     fn update(&mut self, implementation: &Implementation, results: &Results, extent: &Extent) {
-        let is_graceful = implementation.limits.shutdown == Shutdown::Graceful;
+        let is_graceful = implementation.options.limits.shutdown == Shutdown::Graceful;
         let own =
             results.outcomes.iter().filter(|outcome| outcome.implementation == implementation.name);
         let outcomes = BTreeMap::from_iter(own.map(|outcome| (&outcome.case, outcome)));
@@ -160,7 +161,7 @@ pub(super) fn record(implementations: &[Implementation], results: &mut Results, 
         last.update(implementation, results, extent);
         let is_saved = file(implementation).and_then(|file| last.write(&file)).is_ok();
         if is_saved && !last.failures.is_empty() {
-            results.reruns.push(format!("run --failed {}", implementation.arguments));
+            results.reruns.push(Invocation::of(implementation, Task::Failed));
         }
     }
 }
@@ -168,7 +169,8 @@ pub(super) fn record(implementations: &[Implementation], results: &mut Results, 
 /// Identifies an implementation by its name and directory, so that the record survives a change of
 /// the node's flags.
 fn file(implementation: &Implementation) -> io::Result<PathBuf> {
-    let Implementation { name, wire_command, adapter_command, is_sealed, .. } = implementation;
+    let Implementation { name, wire_command, adapter_command, .. } = implementation;
+    let is_sealed = implementation.options.is_sealed;
     let directory =
         wire_command.iter().chain(adapter_command).find_map(|command| command.directory());
     let directory = directory.unwrap_or(Path::new(".")).canonicalize()?;
@@ -198,7 +200,7 @@ mod tests {
         };
         let failure = Verdict::fail("MGP1-JSN-004", "x", "y").into();
         let failure = Outcome { history: history.clone(), ..failure };
-        let node = Implementation::named("", String::new());
+        let node = Implementation::named("");
 
         let mut last = LastFailures::default();
         last.update(&node, &run(vec![failure], SEED), &whole());

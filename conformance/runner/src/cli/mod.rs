@@ -206,6 +206,7 @@ fn warn(text: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::run::{Invocation, Task};
 
     fn parsed(arguments: &[&str]) -> Result<Command, String> {
         parse([NAME].iter().chain(arguments).map(OsString::from).collect())
@@ -244,6 +245,53 @@ mod tests {
         ] {
             let words = std::iter::once(NAME).chain(arguments.split(' '));
             assert!(Cli::try_parse_from(words).is_err(), "{arguments}");
+        }
+    }
+
+    /// Returns the invocation of a task on the only implementation that these arguments select.
+    fn invocation(arguments: &[&str], task: Task) -> Invocation {
+        let Ok(Command::Run { selection, .. }) = parsed(arguments) else { panic!("{arguments:?}") };
+        Invocation::of(&selection.implementations().unwrap().0[0], task)
+    }
+
+    const OPTIONS: &str = "run --seed 7 --sealed --graceful-stop --start-timeout 99 \
+        --answer-timeout 77 --case-timeout 88 --jobs 3 --max-failures 50";
+
+    #[test]
+    fn a_derived_command_selects_the_same_implementation_with_the_same_options() {
+        for source in [
+            &["--impl", "rust"][..],
+            &["--profile", "core,sealed", "--adapter", "a 'b c' {{d}}", "--", "n", "{id} {port};"],
+            &["--name", "x", "--target", "127.0.0.1:9100"],
+        ] {
+            let arguments = [&Vec::from_iter(OPTIONS.split(' ')), source].concat();
+            let original = invocation(&arguments, Task::WholeRun);
+            let words = original.words();
+            let words = Vec::from_iter(words.iter().map(String::as_str));
+            assert_eq!(invocation(&words, Task::WholeRun), original);
+        }
+    }
+
+    #[test]
+    fn the_command_of_each_task_has_every_timeout_that_it_accepts_and_no_other() {
+        let ids = || vec!["MGP1-LIV-009/dead".to_owned()];
+        let scenario =
+            Task::Scenario { name: "join".to_owned(), nodes: vec!["rust".to_owned(); 2] };
+        let arguments = [&Vec::from_iter(OPTIONS.split(' ')), &["--impl", "rust"][..]].concat();
+
+        for (task, timeouts) in [
+            (Task::Cases(ids()), 3),
+            (Task::CasesInOrder(ids()), 3),
+            (Task::Failed, 3),
+            (Task::Smoke, 2),
+            (Task::Sequence("a.json".into()), 2),
+            (scenario, 1),
+            (Task::Schedule("a.toml".into()), 0),
+        ] {
+            let command = invocation(&arguments, task);
+            assert_eq!(command.to_string().matches("-timeout ").count(), timeouts, "{command}");
+            let words = std::iter::once(NAME.to_owned()).chain(command.words());
+            assert!(Cli::try_parse_from(words).is_ok(), "{command}");
         }
     }
 

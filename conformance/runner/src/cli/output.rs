@@ -106,7 +106,7 @@ impl Output {
             bundle::assign_captures(directory, &mut results);
         }
 
-        self.print_report(&results, focus, about.seed);
+        self.print_report(&results, focus);
         let is_written = self.write(&results, about, cases, implementations, bundles.as_deref());
         results.conclusion().and(Conclusion { is_incomplete: !is_written, ..Conclusion::PASSED })
     }
@@ -130,7 +130,7 @@ impl Output {
         }
     }
 
-    fn print_report(&self, results: &Results, focus: Focus, seed: u64) {
+    fn print_report(&self, results: &Results, focus: Focus) {
         // A report on standard output must not be mixed with text for people.
         let uses_stdout = self.reports().any(|(_, _, file)| is_standard_output(file));
         let screen = if uses_stdout { Screen::stderr() } else { Screen::stdout() };
@@ -138,7 +138,7 @@ impl Output {
         let follows_progress = uses_stdout || Screen::is_shared();
         let layout = Layout { screen, focus, saves_evidence, follows_progress };
 
-        let mut text = layout.render(results, seed);
+        let mut text = layout.render(results);
         if self.timings {
             text += &timings::render(results);
         }

@@ -1,11 +1,14 @@
 //! The user's implementation in a simulated cluster, where `--mix` and scenario files call it
 //! `adapter`.
 
+use std::path::Path;
+
 use super::implementations::default_limits;
 use crate::cluster::Mixed;
 use crate::implementation::adapter::mixed::{adapters_with, check_names};
-use crate::implementation::command::{CommandLine, quote, show};
-use crate::implementation::{Implementation, Needs};
+use crate::implementation::command::{CommandLine, show};
+use crate::implementation::{Implementation, Needs, RunOptions, Source};
+use crate::run::{Invocation, Task};
 
 pub(super) const NAME: &str = "adapter";
 
@@ -15,10 +18,12 @@ pub(super) struct OwnNodes(Implementation);
 impl OwnNodes {
     /// Takes the command of `--adapter`.
     pub(super) fn of_command(command: &CommandLine) -> Self {
-        let arguments = format!("--adapter {}", quote(&show(command.words())));
-        let mut implementation = Implementation::named(NAME, arguments);
-        implementation.adapter_command = Some(command.clone());
-        implementation.limits = default_limits(&implementation);
+        let adapter = Some(command.clone());
+        let mut implementation = Implementation::named(NAME);
+        implementation.adapter_command.clone_from(&adapter);
+        implementation.source =
+            Source::Commands { name: NAME.to_owned(), profiles: Vec::new(), node: None, adapter };
+        implementation.options.limits = default_limits(&implementation);
         Self(implementation)
     }
 
@@ -27,10 +32,10 @@ impl OwnNodes {
         if !implementation.offers(Needs::Cluster) {
             return Err(format!(
                 "{}: simulated clusters need an adapter; set `adapter` in the file",
-                implementation.arguments
+                Self(implementation).arguments()
             ));
         }
-        implementation.limits = default_limits(&implementation);
+        implementation.options.limits = default_limits(&implementation);
         Ok(Self(implementation))
     }
 
@@ -40,9 +45,15 @@ impl OwnNodes {
     }
 
     /// Returns the option that selects these nodes again, quoted for a shell.
-    pub(super) fn arguments(&self) -> &str {
-        &self.0.arguments
+    pub(super) fn arguments(&self) -> String {
+        show(&replay(Some(self), Path::new("")).source_words())
     }
+}
+
+/// Returns the command that plays a scenario file with these nodes.
+pub(super) fn replay(own: Option<&OwnNodes>, file: &Path) -> Invocation {
+    let sources = Vec::from_iter(own.map(|own| own.0.source.clone()));
+    Invocation { task: Task::Schedule(file.to_owned()), sources, options: RunOptions::default() }
 }
 
 /// Checks that each name in `mix` stands for an implementation.

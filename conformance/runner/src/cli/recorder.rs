@@ -66,8 +66,8 @@ impl Recorder {
     }
 
     /// Creates a recorder that describes the first failure at once.
-    pub(super) fn describing(seed: u64) -> Self {
-        Self { ticker: Ticker::describing(seed), ..Self::new() }
+    pub(super) fn describing() -> Self {
+        Self { ticker: Ticker::describing(), ..Self::new() }
     }
 
     /// Names the test cases that run without being selected.
@@ -114,6 +114,6 @@ pub(super) fn print_interrupted(results: &Results) {
             follows_progress: true,
         };
         // Standard output may be meant for a report that a program reads.
-        eprintln!("\n{}", layout.render(results, results.seed).trim_end());
+        eprintln!("\n{}", layout.render(results).trim_end());
     }
 }

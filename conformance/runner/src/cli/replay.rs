@@ -33,7 +33,7 @@ pub(super) fn main(replay: &Replay) -> Result<Conclusion, String> {
 
     if let [bundle] = &bundles[..] {
         let results = run(bundle)?;
-        print(&layout.render(&results, results.seed));
+        print(&layout.render(&results));
         print(&layout.screen.fill("", &comparison(bundle, &results)));
         return Ok(results.conclusion());
     }
@@ -59,7 +59,7 @@ fn replay_several(bundles: &[Bundle], layout: Layout) -> Result<Conclusion, Stri
     for (_, line) in &lines {
         print(&layout.screen.fill("  ", line));
     }
-    print(&layout.last_line(&all, all.seed));
+    print(&layout.last_line(&all));
     Ok(lines.into_iter().map(|(conclusion, _)| conclusion).collect())
 }
 

@@ -12,6 +12,7 @@ use super::test_options::TestOptions;
 use crate::cases::glob::matches;
 use crate::cases::{self, Case, Level, Needs, OVER_UDP};
 use crate::exit_status::Conclusion;
+use crate::implementation::DEFAULT_SEED;
 use crate::implementation::command::process_group::unless_interrupted;
 use crate::implementation::{Implementation, Shutdown};
 use crate::report::console::Focus;
@@ -68,7 +69,7 @@ pub(super) struct CaseOptions {
 
 impl CaseOptions {
     pub(super) fn seed(&self) -> u64 {
-        self.seed.unwrap_or(cases::seed::DEFAULT)
+        self.seed.unwrap_or(DEFAULT_SEED)
     }
 
     fn extent(&self) -> Extent {
@@ -248,19 +249,14 @@ impl Selection {
     }
 
     /// Returns the implementations to test, and the reference nodes that are missing here.
-    fn implementations(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
+    pub(super) fn implementations(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
         let (mut implementations, missing) = self.tests.select()?;
-        for implementation in &mut implementations {
+        for Implementation { options, .. } in &mut implementations {
+            options.seed = self.cases.seed();
+            options.is_sealed = self.sealed;
+            options.is_verbose = self.verbose;
             if self.needs_graceful_stop {
-                implementation.limits.shutdown = Shutdown::Graceful;
-            }
-            // A replay without this option would miss a crash during the stop.
-            if implementation.limits.shutdown == Shutdown::Graceful {
-                implementation.arguments.insert_str(0, "--graceful-stop ");
-            }
-            if self.sealed {
-                implementation.is_sealed = true;
-                implementation.arguments.insert_str(0, "--sealed ");
+                options.limits.shutdown = Shutdown::Graceful;
             }
         }
         Ok((implementations, missing))
@@ -273,11 +269,7 @@ impl Selection {
         suite: &[Case],
         save_interrupted: impl FnOnce(Results) + Send + 'static,
     ) -> Result<Results, String> {
-        let (mut implementations, missing) = self.implementations()?;
-        for implementation in &mut implementations {
-            implementation.is_verbose = self.verbose;
-        }
-
+        let (implementations, missing) = self.implementations()?;
         let mut results = self.run_cases(&implementations, suite, save_interrupted);
         results.not_run.extend(missing);
         results.seed = self.cases.seed();
@@ -317,8 +309,7 @@ impl Selection {
         let jobs = self.tests.jobs;
         let plan = self.plan(suite);
         let unselected = plan.iter().filter(|case| !self.selects(case)).map(|case| case.id.clone());
-        let recorder =
-            Recorder::describing(self.cases.seed()).with_unselected(unselected.collect());
+        let recorder = Recorder::describing().with_unselected(unselected.collect());
         let recorder = Arc::new(recorder);
         let report_finished = {
             let recorder = Arc::clone(&recorder);

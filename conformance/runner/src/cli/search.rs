@@ -14,7 +14,7 @@ use super::{give_up, print, test_options, times};
 use crate::cluster::repository_nodes;
 use crate::exit_status::Conclusion;
 use crate::implementation::build::checkout;
-use crate::implementation::command::{CommandLine, quote};
+use crate::implementation::command::CommandLine;
 use crate::implementation::{Adapter, Transport, names};
 use crate::lock;
 use crate::notation;
@@ -159,9 +159,9 @@ pub(super) fn main(options: &SearchOptions) -> Result<Conclusion, String> {
         return Ok(unsaved.and(Conclusion::FAILED));
     }
     print(&format!(
-        "\nThe minimized schedule is in {}. To replay it:\n  {}\n",
+        "\nThe minimized schedule is in {}. To replay it:\n  mumbai-conformance {}\n",
         file.display(),
-        replay_command(own.as_ref(), &file),
+        own_nodes::replay(own.as_ref(), &file),
     ));
     Ok(Conclusion::FAILED)
 }
@@ -184,12 +184,6 @@ fn progress_printer() -> impl Fn(SearchProgress) + Sync {
         // The search continues even if nobody reads its progress.
         let _ = writeln!(std::io::stderr(), "search: {text}");
     }
-}
-
-fn replay_command(own: Option<&OwnNodes>, file: &Path) -> String {
-    let adapter = own.map(|own| format!("{} ", own.arguments()));
-    let file = quote(&file.display().to_string());
-    format!("mumbai-conformance simulate replay --steps {}{file}", adapter.unwrap_or_default())
 }
 
 fn summary(result: &SearchResult, mix: &[String], seed: u64) -> String {
@@ -244,10 +238,10 @@ mod tests {
     use crate::implementation::command::template::split;
 
     #[test]
-    fn the_suggested_command_repeats_the_adapter_and_survives_a_shell() {
+    fn the_suggested_command_repeats_the_adapter_as_one_word() {
         let adapter = OwnNodes::of_command(&CommandLine::parse("python3 'my adapter.py'").unwrap());
-        let words = split(&replay_command(Some(&adapter), Path::new("a b/found.toml"))).unwrap();
-        let [.., adapter, file] = &words[..7] else { panic!("{words:?}") };
+        let words = own_nodes::replay(Some(&adapter), Path::new("a b/found.toml")).words();
+        let [.., file, _, adapter] = &words[..] else { panic!("{words:?}") };
         assert_eq!(split(adapter).unwrap(), ["python3", "my adapter.py"]);
         assert_eq!(file, "a b/found.toml");
     }

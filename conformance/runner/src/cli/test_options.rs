@@ -7,7 +7,7 @@ use clap::builder::RangedU64ValueParser;
 
 use super::implementations::ImplementationOptions;
 use super::times;
-use crate::implementation::{CaseLimit, Implementation, Limits};
+use crate::implementation::{Implementation, Limits};
 use crate::run::NotRun;
 
 /// More threads than this would only exhaust memory.
@@ -56,11 +56,10 @@ impl TestOptions {
     /// Works like [`ImplementationOptions::select`], and applies the limits of the run.
     pub(super) fn select(&self) -> Result<(Vec<Implementation>, Vec<NotRun>), String> {
         let (mut selected, missing) = self.implementations.select()?;
-        for Implementation { limits, records_failures, .. } in &mut selected {
-            *records_failures = self.records_failures;
-            if let Some(seconds) = self.case_timeout {
-                limits.case = CaseLimit::of_time(Duration::from_secs(seconds));
-            }
+        for implementation in &mut selected {
+            implementation.options.records_failures = self.records_failures;
+            let limits = &mut implementation.options.limits;
+            limits.case = self.case_timeout.map(Duration::from_secs);
             limits.run = self.run_timeout.map(Duration::from_secs);
             limits.failures = self.max_failures.map(NonZeroUsize::get);
             limits.jobs = self.jobs;

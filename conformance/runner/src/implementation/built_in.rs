@@ -51,9 +51,8 @@ fn load_all() -> impl Iterator<Item = Result<Implementation, Absent>> {
 /// Parses a built-in file, or says why its implementation is absent.
 fn load(name: &str, text: &str, folder: &Path) -> Result<Implementation, String> {
     let shown = format!("implementations/{name}.toml");
-    let implementation =
-        file::parse(text, &shown, folder, format!("--impl {name}"), Origin::Repository)
-            .map_err(|mistake| mistake.to_string())?;
+    let implementation = file::parse(text, &shown, folder, Origin::Repository)
+        .map_err(|mistake| mistake.to_string())?;
     if let Some(directory) = implementation.missing_directory() {
         return Err(explain_missing(directory));
     }

@@ -12,7 +12,7 @@ use toml::Spanned;
 use toml::de::DeTable;
 
 use super::misplaced::{self, field_names};
-use super::{Implementation, KnownFailure, Transport, check_profiles};
+use super::{Implementation, KnownFailure, Source, Transport, check_profiles};
 use crate::implementation::command::template::TemplateError;
 use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
@@ -100,8 +100,8 @@ pub fn read(path: &Path) -> Result<Implementation, Mistake> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let folder = parent.unwrap_or(Path::new("."));
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
-    let arguments = format!("--impl {}", quote(&shown));
-    let implementation = parse(&text, &shown, &folder, arguments, Origin::User)?;
+    let source = Source::File(path.to_owned());
+    let implementation = Implementation { source, ..parse(&text, &shown, &folder, Origin::User)? };
 
     match implementation.missing_directory() {
         Some(directory) => Err(Mistake {
@@ -121,11 +121,10 @@ pub(super) fn parse(
     text: &str,
     file: &str,
     folder: &Path,
-    arguments: String,
     origin: Origin,
 ) -> Result<Implementation, Mistake> {
     let newlines = text.match_indices('\n').map(|(offset, _)| offset).collect();
-    let source = Source { newlines, file };
+    let source = FileText { newlines, file };
     if let Some((line, what)) = misplaced::first(text, field_names::<Fields>(), &["environment"]) {
         return Err(Mistake { file: file.to_owned(), line: Some(line), what });
     }
@@ -142,7 +141,7 @@ pub(super) fn parse(
             None => Mistake { file: file.to_owned(), line: None, what },
         }
     })?;
-    source.implementation(fields, folder, arguments, origin)
+    source.implementation(fields, folder, origin)
 }
 
 /// The place of `known_failures`, if it is anything but a list of tables.
@@ -157,13 +156,13 @@ fn misshapen_known_failures(text: &str) -> Option<Range<usize>> {
 type Parser = fn(&str) -> Result<CommandLine, TemplateError>;
 
 /// A file whose fields are being checked. It turns byte offsets into line numbers for errors.
-struct Source<'a> {
+struct FileText<'a> {
     /// The offset of each line feed.
     newlines: Vec<usize>,
     file: &'a str,
 }
 
-impl Source<'_> {
+impl FileText<'_> {
     fn line(&self, at: Range<usize>) -> usize {
         1 + self.newlines.partition_point(|offset| *offset < at.start)
     }
@@ -177,13 +176,12 @@ impl Source<'_> {
         &self,
         fields: Fields,
         folder: &Path,
-        arguments: String,
         origin: Origin,
     ) -> Result<Implementation, Mistake> {
         let name = fields.name.get_ref();
         check_name(name)
             .map_err(|why| self.mistake(fields.name.span(), format!("`name`: {why}")))?;
-        let mut implementation = Implementation::named(name, arguments);
+        let mut implementation = Implementation::named(name);
         implementation.language.clone_from(&fields.language);
         implementation.version.clone_from(&fields.version);
 
@@ -327,7 +325,7 @@ mod tests {
     use super::*;
 
     fn parsed(text: &str) -> Result<Implementation, String> {
-        parse(text, "n.toml", Path::new("/there"), String::new(), Origin::User)
+        parse(text, "n.toml", Path::new("/there"), Origin::User)
             .map_err(|mistake| mistake.to_string())
     }
 

@@ -10,8 +10,10 @@ pub mod jdk;
 pub(crate) mod memory;
 pub(crate) mod misplaced;
 pub mod node;
+mod options;
 pub mod reference;
 pub(crate) mod shortage;
+mod source;
 pub mod steps;
 #[doc(hidden)]
 pub mod test_paths;
@@ -35,6 +37,8 @@ pub use adapter::{Adapter, AdapterError};
 pub use built_in::{Absent, absent, built_in, names};
 pub use file::{Mistake, read, template};
 pub use node::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
+pub use options::{CaseLimit, DEFAULT_SEED, Limits, RunOptions, Shutdown};
+pub use source::{NodeSource, Source};
 
 /// The profiles that are tested if neither the user nor an adapter names any.
 pub const DEFAULT_PROFILES: [&str; 2] = ["core", "membership"];
@@ -92,74 +96,6 @@ pub struct KnownFailure {
     pub place: String,
 }
 
-/// How the suite stops a node or an adapter that it no longer needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Shutdown {
-    /// With SIGKILL, which is fastest.
-    Kill,
-    /// With SIGTERM for a node and the end of the input for an adapter, so that exit handlers run.
-    Graceful,
-}
-
-/// When a test case through an adapter is stopped, which needs both its time and its requests to be
-/// used up. Without a limit, a node that asks for a tick every millisecond would take hours.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CaseLimit {
-    /// The time that a case always gets.
-    pub time: Duration,
-    /// The number of requests that a case always gets, however slow the adapter is.
-    pub requests: u64,
-}
-
-impl CaseLimit {
-    /// Creates a limit that stops even a case that is merely slow.
-    pub fn of_time(time: Duration) -> Self {
-        Self { time, requests: 0 }
-    }
-}
-
-/// More requests than any case sends to a node that wakes only for its timers.
-const DEFAULT_CASE_REQUESTS: u64 = 500_000;
-
-/// Limits for one implementation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limits {
-    /// Time from the start of a node or an adapter to its first answer.
-    pub start: Duration,
-    /// Time for one answer of an adapter.
-    pub answer: Duration,
-    /// The limit of one case through an adapter.
-    pub case: CaseLimit,
-    /// Time for all cases, if the user has set one. No case begins later.
-    pub run: Option<Duration>,
-    /// The most cases over UDP that run at the same time.
-    pub jobs: usize,
-    /// Failed cases after which no other case begins.
-    pub failures: Option<usize>,
-    /// Whether this run shares the machine with other runs, as in an audit. Several nodes then
-    /// start at once, and their timers do not adapt to the load.
-    pub is_shared: bool,
-    /// How its processes are stopped.
-    pub shutdown: Shutdown,
-}
-
-impl Default for Limits {
-    /// Returns limits that suffice for a JVM on a busy machine, and for a node with default
-    /// timeouts.
-    fn default() -> Self {
-        Self {
-            start: Duration::from_secs(45),
-            answer: Duration::from_secs(10),
-            case: CaseLimit { time: Duration::from_secs(60), requests: DEFAULT_CASE_REQUESTS },
-            run: None,
-            jobs: 512,
-            failures: None,
-            is_shared: false,
-            shutdown: Shutdown::Kill,
-        }
-    }
-}
-
 /// The time that building and starting took.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SetupTime {
@@ -210,8 +146,8 @@ pub struct Implementation {
     pub has_given_profiles: bool,
     /// Cases that are known to fail.
     pub known_failures: Vec<KnownFailure>,
-    /// The arguments of `conformance run` that select it, quoted for a shell: `--impl java`.
-    pub arguments: String,
+    /// How the user has named it.
+    pub source: Source,
     /// How the suite reaches its adapter.
     pub transport: Transport,
     /// The reference node that this implementation is, or is a copy of. The suite sets up the
@@ -225,21 +161,15 @@ pub struct Implementation {
     pub wire_command: Option<CommandLine>,
     /// The command that builds the implementation.
     pub build: Option<CommandLine>,
-    /// Whether all its nodes have keys (chapter 15). Then only its cases over UDP run.
-    pub is_sealed: bool,
-    /// Whether the run writes its failures to a file as known failures.
-    pub records_failures: bool,
-    /// Whether the outcomes of test cases that pass keep their steps (`--verbose`).
-    pub is_verbose: bool,
-    /// Time limits and parallel cases.
-    pub limits: Limits,
+    /// How it is tested.
+    pub options: RunOptions,
     /// The time that building and starting took.
     pub setup: SetupClock,
 }
 
 impl Implementation {
     /// An implementation with that name and no commands.
-    pub fn named(name: &str, arguments: String) -> Self {
+    pub fn named(name: &str) -> Self {
         Self {
             name: name.to_owned(),
             language: None,
@@ -247,17 +177,14 @@ impl Implementation {
             profiles: DEFAULT_PROFILES.map(str::to_owned).to_vec(),
             has_given_profiles: false,
             known_failures: Vec::new(),
-            arguments,
+            source: Source::BuiltIn(name.to_owned()),
             transport: Transport::Stdio,
             reference: None,
             target: None,
             adapter_command: None,
             wire_command: None,
             build: None,
-            is_sealed: false,
-            records_failures: false,
-            is_verbose: false,
-            limits: Limits::default(),
+            options: RunOptions::default(),
             setup: SetupClock::default(),
         }
     }
@@ -365,7 +292,7 @@ impl Implementation {
             .adapter_command
             .as_ref()
             .ok_or_else(|| "no adapter command was given".to_owned())?;
-        StdioAdapter::new(self.complete(command)?, self.limits).map_err(|e| e.to_string())
+        StdioAdapter::new(self.complete(command)?, self.options.limits).map_err(|e| e.to_string())
     }
 
     /// Builds its node if needed, and returns what starts it.
@@ -377,9 +304,9 @@ impl Implementation {
         let command =
             self.wire_command.as_ref().ok_or_else(|| "no wire command was given".to_owned())?;
         let command = self.complete(command)?;
-        let launcher = ProcessLauncher::new(command, self.limits.start, self.setup.clone())
+        let launcher = ProcessLauncher::new(command, self.options.limits.start, self.setup.clone())
             .map_err(|e| e.to_string())?;
-        Ok(Box::new(launcher.with_shutdown(self.limits.shutdown)))
+        Ok(Box::new(launcher.with_shutdown(self.options.limits.shutdown)))
     }
 
     /// Names the transport that test cases with these needs use, for reports.

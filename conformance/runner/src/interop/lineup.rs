@@ -8,11 +8,11 @@ use super::failure::StepFailure;
 use super::node::{ProcessNode, SilentNode};
 use super::{ClusterEvidence, ID_PREFIX, InteropScenario, Participant, evidence};
 use crate::cases::{Level, Needs};
-use crate::implementation::command::quote;
-use crate::implementation::{Limits, Shutdown};
+use crate::implementation::RunOptions;
 use crate::run::{
     Circumstances, Outcome, OutcomeStatus, Phase, RetryPolicy, apply_known_failures, describe_speed,
 };
+use crate::run::{Invocation, Task};
 use crate::udp::{Timeout, slowdown};
 use crate::verdict::{Verdict, Violation};
 
@@ -177,7 +177,7 @@ impl<'a> Lineup<'a> {
             level: if is_basic { Level::Basic } else { Level::Behaviour },
             has_crashed,
             cluster: Some(Box::new(evidence)),
-            arguments: self.arguments(),
+            invocation: self.invocation(),
             ..Outcome::empty(&self.name(), Needs::Wire, verdict, began.elapsed())
         };
         self.apply_known_failures(&mut outcome);
@@ -214,27 +214,18 @@ impl<'a> Lineup<'a> {
         Played { verdict, evidence, has_crashed: cluster.has_crashed(), silent }
     }
 
-    /// Returns the options that select this lineup again, quoted for a shell.
-    fn arguments(&self) -> String {
-        let mut words = vec![format!("--nodes {}", quote(&self.names().join(",")))];
-        let stops_gracefully = |participant: &&Participant| {
-            participant.implementation.limits.shutdown == Shutdown::Graceful
-        };
-        if self.participants.iter().any(stops_gracefully) {
-            words.push("--graceful-stop".to_owned());
-        }
-
-        for participant in &self.participants {
-            let timeout = participant.implementation.limits.start;
-            let timeout = (timeout != Limits::default().start)
-                .then(|| format!("--start-timeout {}", timeout.as_secs()));
-            for option in timeout.into_iter().chain([participant.arguments()]) {
-                if !words.contains(&option) {
-                    words.push(option);
-                }
+    /// Returns the command that selects this lineup again.
+    fn invocation(&self) -> Invocation {
+        let mut sources = Vec::new();
+        let mut options = RunOptions::default();
+        for Participant { implementation, .. } in &self.participants {
+            if !sources.contains(&implementation.source) {
+                sources.push(implementation.source.clone());
             }
+            // One command line has set the limits of all participants.
+            options = RunOptions { seed: self.seed, ..implementation.options };
         }
-        words.join(" ")
+        Invocation { task: Task::WholeRun, sources, options }
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use crate::implementation::command::{quote, show};
 use crate::implementation::node::Exit;
 use crate::implementation::{Implementation, Launcher, NodeSettings};
 
@@ -44,21 +43,5 @@ impl Participant {
     /// Whether the implementation claims this profile.
     pub fn claims(&self, profile: &str) -> bool {
         self.implementation.profiles.iter().any(|claimed| claimed == profile)
-    }
-
-    /// Returns the options that select this implementation again, quoted for a shell. A command
-    /// is passed with `--wire`, because a command line has room for only one `--`.
-    pub fn arguments(&self) -> String {
-        let implementation = &self.implementation;
-        match &implementation.wire_command {
-            Some(command) if !implementation.arguments.starts_with("--impl ") => {
-                let mut arguments = format!("--name {}", quote(self.name()));
-                if implementation.has_given_profiles {
-                    arguments += &format!(" --profile {}", implementation.profiles.join(","));
-                }
-                format!("{arguments} --wire {}", quote(&show(command.words())))
-            }
-            _ => implementation.arguments.clone(),
-        }
     }
 }

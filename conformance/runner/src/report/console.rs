@@ -44,20 +44,20 @@ const MAX_UNCONFIRMED: usize = 300;
 const MAX_NOT_RUN_REASON: usize = 8_000;
 
 /// Describes an outcome in full. Returns `None` if the test case passed or was skipped.
-pub fn problem(outcome: &Outcome, seed: u64) -> Option<String> {
-    outcome.is_problem().then(|| describe(outcome, seed, Depth::Full))
+pub fn problem(outcome: &Outcome) -> Option<String> {
+    outcome.is_problem().then(|| describe(outcome, Depth::Full))
 }
 
 /// Describes the problem to start with, and then names the requirements that most failures share.
 pub fn cause(results: &Results) -> Option<String> {
-    let first = describe(problems_of(results).first()?, results.seed, Depth::Normal);
+    let first = describe(problems_of(results).first()?, Depth::Normal);
     Some(first + &Screen::default().fill("", &headlines(results).join("\n")))
 }
 
 /// Renders the whole report for a file or a pipe, without colors.
-pub fn render(results: &Results, seed: u64) -> String {
+pub fn render(results: &Results) -> String {
     let screen = Screen { width: None, has_colors: false };
-    Layout { screen, ..Layout::default() }.render(results, seed)
+    Layout { screen, ..Layout::default() }.render(results)
 }
 
 /// Which test cases the reader is interested in.
@@ -86,7 +86,7 @@ pub struct Layout {
 impl Layout {
     /// Renders the whole report. The last line counts the test cases, and is green only if the exit
     /// status is 0.
-    pub fn render(self, results: &Results, seed: u64) -> String {
+    pub fn render(self, results: &Results) -> String {
         let Self { screen, .. } = self;
         let problems = problems_of(results);
         let is_green = results.exit_status() == 0;
@@ -98,7 +98,7 @@ impl Layout {
         let crash = listed.iter().position(|problem| !is_short && Crash::of(problem).is_some());
         let crash = crash.map(|index| listed.remove(index));
         let mut sections = self.passes(results);
-        sections.extend(self.problems(results, &listed, seed));
+        sections.extend(self.problems(results, &listed));
 
         let mut notes = remarks(results);
         match results.mode {
@@ -115,12 +115,12 @@ impl Layout {
 
         let verdicts = verdicts(results, screen);
         let reruns = if is_green { String::new() } else { reruns(results) };
-        let ending = reruns + &self.last_line(results, seed);
-        let start = if is_short { None } else { self.where_to_start(results, &problems, seed) };
+        let ending = reruns + &self.last_line(results);
+        let start = if is_short { None } else { self.where_to_start(results, &problems) };
         if let Some(start) = start {
             sections.extend([verdicts, start]);
             if let Some(crash) = crash {
-                let description = describe_on(screen, crash, seed, Depth::Normal);
+                let description = describe_on(screen, crash, Depth::Normal);
                 sections.push(description + &self.same_crash(crash, results));
             }
             sections.push(ending);
@@ -134,7 +134,7 @@ impl Layout {
 
     /// Renders the problems and the notes, without verdicts and totals.
     pub(crate) fn render_problems(self, results: &Results) -> String {
-        let mut sections = self.problems(results, &problems_of(results), results.seed);
+        let mut sections = self.problems(results, &problems_of(results));
         sections.push(self.screen.fill("", &(remarks(results) + &skipped(results))));
         sections
             .into_iter()
@@ -144,10 +144,10 @@ impl Layout {
     }
 
     /// Renders the totals. Scripts read this line, so it is never wrapped.
-    pub(crate) fn last_line(self, results: &Results, seed: u64) -> String {
+    pub(crate) fn last_line(self, results: &Results) -> String {
         let style =
             if results.exit_status() == 0 { Style::new().green() } else { Style::new().red() };
-        format!("{}\n", style.force_styling(self.screen.has_colors).apply_to(totals(results, seed)))
+        format!("{}\n", style.force_styling(self.screen.has_colors).apply_to(totals(results)))
     }
 
     /// Shows the steps of each test case that has passed, if the run has kept them.
@@ -164,7 +164,7 @@ impl Layout {
     }
 
     /// Describes the first problems, one in each section, and counts the rest.
-    fn problems(self, results: &Results, problems: &[&Outcome], seed: u64) -> Vec<String> {
+    fn problems(self, results: &Results, problems: &[&Outcome]) -> Vec<String> {
         let is_described = |outcome: &Outcome| {
             outcome.status() != OutcomeStatus::Known || self.focus == Focus::NamedCases
         };
@@ -186,7 +186,7 @@ impl Layout {
             let is_full = is_first || Crash::of(outcome).is_some();
             let depth = if is_full { Depth::Normal } else { Depth::Brief };
 
-            let description = |depth| describe_on(self.screen, outcome, seed, depth);
+            let description = |depth| describe_on(self.screen, outcome, depth);
             let was_just_shown =
                 self.follows_progress && results.announced.contains(&description(Depth::Normal));
             let description = if was_just_shown { String::new() } else { description(depth) };
@@ -234,7 +234,7 @@ impl Layout {
 
     /// Repeats the first problem that fails the run, because its description may have scrolled away.
     /// For each other implementation or cluster, names only its first such problem.
-    fn where_to_start(self, results: &Results, problems: &[&Outcome], seed: u64) -> Option<String> {
+    fn where_to_start(self, results: &Results, problems: &[&Outcome]) -> Option<String> {
         let is_harmless = |outcome: &Outcome| {
             matches!(outcome.status(), OutcomeStatus::Warning | OutcomeStatus::Known)
         };
@@ -259,7 +259,7 @@ impl Layout {
         if Crash::of(first).is_some() {
             return Some(others + &self.screen.fill("", &heading(first)) + &next);
         }
-        Some(others + &block(self.screen, &heading(first), &key_facts(first, seed)) + &next)
+        Some(others + &block(self.screen, &heading(first), &key_facts(first)) + &next)
     }
 }
 
@@ -270,13 +270,13 @@ fn keep_first_of_each<T: Copy, K: Ord>(items: &mut Vec<T>, key: impl Fn(T) -> K)
 }
 
 /// Returns the facts that are worth repeating at the end of the report, mostly one line each.
-fn key_facts(problem: &Outcome, seed: u64) -> Vec<Fact> {
+fn key_facts(problem: &Outcome) -> Vec<Fact> {
     let wanted = [
         "adapter", "rule", "problem", "missing", "error", "at fault", "expected", "actual",
         "replay",
     ];
     let mut facts: Vec<Fact> = Vec::new();
-    for (label, text) in facts::of(problem, seed, Depth::Normal) {
+    for (label, text) in facts::of(problem, Depth::Normal) {
         let is_repeated = facts.iter().any(|(known, _)| *known == label);
         if !wanted.contains(&label) || is_repeated {
             continue;
@@ -289,8 +289,7 @@ fn key_facts(problem: &Outcome, seed: u64) -> Vec<Fact> {
 
 /// Offers the commands that rerun the recorded failures.
 fn reruns(results: &Results) -> String {
-    let offer =
-        |arguments| printable(&format!("To rerun what failed: {} {arguments}\n", facts::program()));
+    let offer = |rerun| printable(&format!("To rerun what failed: {} {rerun}\n", facts::program()));
     results.reruns.iter().map(offer).collect()
 }
 
@@ -395,13 +394,14 @@ fn verdicts(results: &Results, screen: Screen) -> String {
 }
 
 /// Counts the outcomes in one line.
-pub(super) fn totals(results: &Results, seed: u64) -> String {
+pub(super) fn totals(results: &Results) -> String {
     let StatusCounts { pass, fail, warning, inconclusive, error, known, skipped } =
         StatusCounts::of(results);
     let known = if known > 0 { format!("{known} known failures, ") } else { String::new() };
     let mut text = format!(
         "{pass} passed, {fail} failed, {warning} warnings, {inconclusive} inconclusive, \
-         {error} errors, {known}{skipped} skipped, seed {seed}, {:.1} s",
+         {error} errors, {known}{skipped} skipped, seed {}, {:.1} s",
+        results.seed,
         results.took.as_secs_f64(),
     );
     // Without this, the counts of an unsuccessful run would read like a success, and those of an

@@ -6,12 +6,12 @@ use super::facts::{self, Depth};
 use crate::run::Outcome;
 
 /// Returns a heading, followed by the facts about an outcome.
-pub(super) fn describe(outcome: &Outcome, seed: u64, depth: Depth) -> String {
-    describe_on(Screen::default(), outcome, seed, depth)
+pub(super) fn describe(outcome: &Outcome, depth: Depth) -> String {
+    describe_on(Screen::default(), outcome, depth)
 }
 
-pub(super) fn describe_on(screen: Screen, outcome: &Outcome, seed: u64, depth: Depth) -> String {
-    block(screen, &heading(outcome), &facts::of(outcome, seed, depth))
+pub(super) fn describe_on(screen: Screen, outcome: &Outcome, depth: Depth) -> String {
+    block(screen, &heading(outcome), &facts::of(outcome, depth))
 }
 
 /// Returns a line such as `FAIL my-node MGP1-JSN-004/datagrams`.

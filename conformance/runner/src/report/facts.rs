@@ -41,8 +41,8 @@ impl Depth {
     }
 }
 
-/// Returns the facts about an outcome. `seed` is the random seed of the run.
-pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
+/// Returns the facts about an outcome.
+pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
     let mut facts = of_verdict(outcome, depth);
     if let Some(suspicion) = adapter::suspicion(outcome) {
         facts.insert(0, ("adapter", suspicion));
@@ -79,7 +79,7 @@ pub fn of(outcome: &Outcome, seed: u64, depth: Depth) -> Vec<Fact> {
     }
     if depth != Depth::Brief {
         facts.extend(of_other_attempts(outcome));
-        facts.push(("replay", replay_command(outcome, seed)));
+        facts.push(("replay", replay_command(outcome)));
     }
 
     facts.retain(|(_, text)| !text.is_empty());
@@ -343,8 +343,8 @@ pub(super) fn clip(text: &str, height: usize, width: usize) -> String {
 }
 
 /// Returns the command that repeats an outcome.
-pub(super) fn replay_command(outcome: &Outcome, seed: u64) -> String {
-    format!("{} {}", program(), outcome.replay_arguments(seed))
+pub(super) fn replay_command(outcome: &Outcome) -> String {
+    format!("{} {}", program(), outcome.replay())
 }
 
 /// Returns the command that started this suite.
@@ -369,7 +369,7 @@ mod tests {
     use crate::{cases, run};
 
     fn fact(outcome: &Outcome, wanted: &str) -> Option<String> {
-        let mut facts = of(outcome, 1, Depth::Normal).into_iter();
+        let mut facts = of(outcome, Depth::Normal).into_iter();
         facts.find(|(label, _)| *label == wanted).map(|(_, text)| text)
     }
 
@@ -384,7 +384,7 @@ mod tests {
     fn failure(id: &str, violation: Violation) -> Outcome {
         let suite = cases::quick(1);
         let case = suite.iter().find(|case| case.id == id).unwrap();
-        let node = Implementation::named("node", String::new());
+        let node = Implementation::named("node");
         run::run_case(&node, case, || Verdict::Fail(Box::new(violation)))
     }
 
@@ -419,7 +419,7 @@ mod tests {
     fn a_later_failure_has_no_steps_and_no_text_about_its_rust_case() {
         let trace = Trace::of(vec![crate::trace::Step::action("a step")]);
         let violation = Violation { trace, ..Violation::new("MGP1-JSN-004", "x", "y") };
-        let facts = of(&failure("MGP1-JSN-004/datagrams", violation), 1, Depth::Brief);
+        let facts = of(&failure("MGP1-JSN-004/datagrams", violation), Depth::Brief);
         let labels = Vec::from_iter(facts.into_iter().map(|(label, _)| label));
         assert_eq!(labels, ["rule", "expected", "actual"]);
     }

@@ -8,6 +8,7 @@ use super::about::About;
 use super::trace::lines_of_pass;
 use super::{adapter, common_causes, console, datagram, facts};
 use crate::cases::Case;
+use crate::implementation::command::show;
 use crate::run::details::Details;
 use crate::run::{Coverage, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, StatusCounts};
 use crate::spec::groups;
@@ -31,7 +32,7 @@ pub fn report(results: &Results, about: &About, cases: &[Case]) -> Value {
         cases.iter().map(|case| (case.id.as_str(), case.fault.as_str())).collect();
     // Finding the program takes system calls, which thousands of outcomes should not repeat.
     let program = facts::program();
-    let replay = &|outcome: &Outcome| format!("{program} {}", outcome.replay_arguments(about.seed));
+    let replay = &|outcome: &Outcome| format!("{program} {}", outcome.replay());
     let outcomes: Vec<Value> = results
         .outcomes
         .iter()
@@ -78,7 +79,7 @@ fn interop_report(results: &Results, about: &About) -> Value {
         "exitStatus": results.exit_status(),
         "interrupted": results.is_interrupted,
         "counts": StatusCounts::of(results),
-        "cells": Vec::from_iter(results.outcomes.iter().map(|outcome| cell(outcome, about.seed))),
+        "cells": Vec::from_iter(results.outcomes.iter().map(|outcome| cell(outcome))),
         "unavailable": Vec::from_iter(unavailable),
         "notRun": Vec::from_iter(not_run.iter().map(|part| &part.why)),
         "staleKnownFailures": results.stale,
@@ -87,9 +88,9 @@ fn interop_report(results: &Results, about: &About) -> Value {
 }
 
 /// Describes one scenario in one cluster.
-fn cell(outcome: &Outcome, seed: u64) -> Value {
+fn cell(outcome: &Outcome) -> Value {
     let first = outcome.first_attempt.as_deref();
-    let replay = facts::replay_command(outcome, seed);
+    let replay = facts::replay_command(outcome);
     let fields = json!({
         "id": outcome.case,
         "status": outcome.status(),
@@ -98,7 +99,7 @@ fn cell(outcome: &Outcome, seed: u64) -> Value {
         "known": outcome.known_failure,
         "note": outcome.notes(),
         "firstAttempt": first.map(|first| Details::of(first).reason),
-        "firstAttemptCell": first.map(|first| cell(first, seed)),
+        "firstAttemptCell": first.map(|first| cell(first)),
         "repeat": replay,
         "replay": replay,
     });
@@ -135,24 +136,22 @@ pub(super) fn retried(results: &Results) -> Vec<String> {
 
 /// Lists the implementations, with their adapters' descriptions and the arguments that select them.
 pub fn implementations(results: &Results) -> Vec<Value> {
-    let tested = results
-        .outcomes
-        .iter()
-        .map(|outcome| (&*outcome.implementation, Some(&*outcome.arguments)));
+    let tested = results.outcomes.iter().map(|outcome| (&*outcome.implementation, Some(outcome)));
     let not_run = results.not_run.iter().map(|part| (&*part.implementation, None));
 
-    let mut arguments: Vec<(&str, Option<&str>)> = Vec::new();
-    for (name, given) in tested.chain(not_run) {
-        if arguments.iter().all(|(known, _)| *known != name) {
-            arguments.push((name, given));
+    let mut listed: Vec<(&str, Option<&Outcome>)> = Vec::new();
+    for (name, first) in tested.chain(not_run) {
+        if listed.iter().all(|(known, _)| *known != name) {
+            listed.push((name, first));
         }
     }
 
-    let describe = |(name, arguments)| {
+    let describe = |(name, first): (&str, Option<&Outcome>)| {
+        let arguments = first.map(|outcome| show(&outcome.selection()));
         let says = results.descriptions.get(name);
         json!({"name": name, "says": says, "arguments": arguments})
     };
-    arguments.into_iter().map(describe).collect()
+    listed.into_iter().map(describe).collect()
 }
 
 /// Describes one requirement of the specification.

@@ -86,7 +86,7 @@ impl Suites<'_> {
                     (suite, class, outcome.case.as_str())
                 }
             };
-            let mut case = case(name, outcome, cause, self.about.seed);
+            let mut case = case(name, outcome, cause);
             case.set_classname(class);
             self.add(suite, case);
         }
@@ -207,8 +207,8 @@ fn profile(verdict: &ProfileVerdict, results: &Results) -> TestCase {
     case
 }
 
-fn case(name: &str, outcome: &Outcome, cause: Option<&CommonCause>, seed: u64) -> TestCase {
-    let mut text = console::problem(outcome, seed).unwrap_or_default();
+fn case(name: &str, outcome: &Outcome, cause: Option<&CommonCause>) -> TestCase {
+    let mut text = console::problem(outcome).unwrap_or_default();
     if let Some(cause) = cause
         && cause.explains(outcome)
     {
@@ -226,14 +226,14 @@ fn case(name: &str, outcome: &Outcome, cause: Option<&CommonCause>, seed: u64) -
         let mut first = TestRerun::new(NonSuccessKind::Failure);
         first.set_type("retry").set_message(retry.first_failure.as_str());
         let first_attempt = outcome.first_attempt.as_ref();
-        if let Some(text) = first_attempt.and_then(|attempt| console::problem(attempt, seed)) {
+        if let Some(text) = first_attempt.and_then(|attempt| console::problem(attempt)) {
             first.set_description(text);
         }
         case.status.add_rerun(first);
         remarks.push(format!("passed after a retry: {}", console::retried(outcome, retry)));
     }
     let unconfirmed =
-        outcome.unconfirmed().into_iter().filter_map(|failure| console::problem(failure, seed));
+        outcome.unconfirmed().into_iter().filter_map(|failure| console::problem(failure));
     remarks.extend(unconfirmed.map(|problem| format!("not confirmed: {problem}")));
     if !remarks.is_empty() {
         case.set_system_err(remarks.join("\n"));

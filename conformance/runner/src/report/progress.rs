@@ -26,8 +26,8 @@ pub struct Ticker {
     terminal: console::Term,
     began: Instant,
     running: Mutex<StatusLine>,
-    /// The random seed for replay commands. Without it, failures are only named.
-    seed: Option<u64>,
+    /// Whether the first failure of each implementation is described, and not only named.
+    describes_failures: bool,
     /// The description of each implementation's first failure.
     announced: Mutex<BTreeMap<String, String>>,
     /// The crashes that have been named.
@@ -50,7 +50,7 @@ impl Default for Ticker {
         Self {
             terminal: console::Term::stderr(),
             began: Instant::now(),
-            seed: None,
+            describes_failures: false,
             announced: Mutex::default(),
             crashes: Mutex::default(),
             running: Mutex::new(StatusLine { counts: BTreeMap::new(), printed: Instant::now() }),
@@ -61,8 +61,8 @@ impl Default for Ticker {
 // Write errors are ignored, because a run continues even if nobody reads its progress.
 impl Ticker {
     /// Creates a ticker that describes the first failure of each implementation at once.
-    pub(crate) fn describing(seed: u64) -> Self {
-        Self { seed: Some(seed), ..Self::default() }
+    pub(crate) fn describing() -> Self {
+        Self { describes_failures: true, ..Self::default() }
     }
 
     /// Returns the descriptions that were printed.
@@ -91,12 +91,11 @@ impl Ticker {
         let mut announced = lock(&self.announced);
         let is_first = outcome.status() == OutcomeStatus::Fail
             && !announced.contains_key(&outcome.implementation);
-        let seed = match self.seed {
-            Some(seed) if is_first => seed,
-            _ => return Screen::stderr().fill("  ", &heading(outcome)),
-        };
+        if !(self.describes_failures && is_first) {
+            return Screen::stderr().fill("  ", &heading(outcome));
+        }
 
-        let description = describe_on(Screen::stderr(), outcome, seed, Depth::Normal);
+        let description = describe_on(Screen::stderr(), outcome, Depth::Normal);
         announced.insert(outcome.implementation.clone(), description.clone());
         let mut sections = adapter::diagnosis(outcome, Screen::stderr());
         sections.push(description);

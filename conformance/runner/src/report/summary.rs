@@ -22,9 +22,8 @@ const MAX_LINE: usize = 1_000;
 
 /// Renders the verdicts, the matrix, the notes and the first problems as Markdown.
 pub fn markdown(results: &Results) -> String {
-    let seed = results.seed;
     let headline = results.headline();
-    let totals = console::totals(results, seed);
+    let totals = console::totals(results);
     let mut text = format!("### Mumbai Gossip: {headline}\n\n{totals}\n\n");
     let _ = writeln!(text, "Tested with {}.\n", suite_and_specification());
 
@@ -46,7 +45,7 @@ pub fn markdown(results: &Results) -> String {
     for (index, outcome) in problems.iter().take(MAX_SHOWN).enumerate() {
         let open = if index == 0 { " open" } else { "" };
         let heading = one_line(&heading(outcome)).replace('&', "&amp;").replace('<', "&lt;");
-        let facts = block(&describe(outcome, seed, Depth::Normal));
+        let facts = block(&describe(outcome, Depth::Normal));
         let _ =
             writeln!(text, "<details{open}><summary>{heading}</summary>\n\n{facts}\n</details>\n");
     }

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use self::monitored::Monitored;
 use self::recorded::Recorded;
 use super::case::run_case;
+use super::invocation::{Invocation, Task};
 use super::outcome::status::OutcomeStatus;
 use super::outcome::{CHECKED_REPLAYS, History, Outcome};
 use super::precondition::blame_precondition;
@@ -284,7 +285,7 @@ impl AdapterRun<'_> {
             tally.failed += 1;
         }
 
-        let limit = self.implementation.limits.failures;
+        let limit = self.implementation.options.limits.failures;
         let is_at_limit = limit.is_some_and(|limit| tally.failed >= limit);
         if self.progress.stops_after(&outcome) || is_at_limit {
             tally.stop.get_or_insert(Stop::Enough);
@@ -362,7 +363,7 @@ impl AdapterRun<'_> {
     fn run_one(&self, open: &mut OpenAdapter, index: usize) -> (Outcome, Option<AdapterError>) {
         let OpenAdapter { adapter, info } = open;
         let case = self.cases[index];
-        let limit = self.implementation.limits.case;
+        let limit = self.implementation.options.limits.case_limit();
         let mut monitored = Monitored::new(adapter.as_mut(), limit, info.encodes());
         let blocker = self.blocker(index);
 
@@ -375,7 +376,7 @@ impl AdapterRun<'_> {
                 (_, Some(blocker)) => Outcome::blocked(format!("{blocker} must pass first")),
                 (Procedure::Adapter(procedure), None) => {
                     let mut watcher = FieldWatcher::new(&mut monitored);
-                    let is_verbose = self.implementation.is_verbose;
+                    let is_verbose = self.implementation.options.is_verbose;
                     let Recorded { verdict, checked, transcript, script } =
                         recorded::run(case, procedure, &mut watcher, is_verbose);
                     let missing_field = checked.missing_field().or(watcher.missing());
@@ -405,8 +406,8 @@ impl AdapterRun<'_> {
 fn start(implementation: &Implementation) -> Result<(Box<dyn Adapter>, AdapterInfo), String> {
     let mut adapter = implementation.adapter()?;
     let info = preflight::check(adapter.as_mut()).map_err(|why| {
-        let arguments = &implementation.arguments;
-        format!("the adapter does not work: {why}\n  see: mumbai-conformance smoke {arguments}")
+        let smoke = Invocation::of(implementation, Task::Smoke);
+        format!("the adapter does not work: {why}\n  see: mumbai-conformance {smoke}")
     })?;
     Ok((adapter, info))
 }

@@ -4,6 +4,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
+use super::invocation::{Invocation, Task};
 use super::known_failures::apply_known_failures;
 use super::outcome::{Omission, Outcome};
 use crate::cases::{Case, Description, Procedure, UdpTimeline};
@@ -58,7 +59,7 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: O
 
     let mut outcome = Outcome {
         implementation: implementation.name.clone(),
-        arguments: implementation.arguments.clone(),
+        invocation: Invocation::of(implementation, Task::WholeRun),
         case: case.id.clone(),
         vector_fault: vector_fault(case),
         needs: case.needs,
@@ -132,7 +133,7 @@ mod tests {
     }
 
     fn outcome(known: KnownFailure, run: impl Into<Outcome>) -> Outcome {
-        let mut implementation = Implementation::named("n", String::new());
+        let mut implementation = Implementation::named("n");
         implementation.known_failures.push(known);
         let procedure = Procedure::Adapter(Box::new(|_| Verdict::Pass));
         let case =

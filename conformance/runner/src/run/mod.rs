@@ -14,11 +14,12 @@
 //! 6. `results` collects the outcomes. [`assess`] then derives a verdict for each claimed profile.
 //!
 //! `precondition` traces a failure to a rule that the test case relies on. `schedule` runs tasks in
-//! parallel, and `progress` reports on them. This file only exports names, so the modules below
-//! it import each name from the module that defines it.
+//! parallel, `progress` reports on them, and `invocation` derives replay commands. This file only
+//! exports names, so the modules below it import each name from the module that defines it.
 
 mod adapter;
 mod case;
+mod invocation;
 mod known_failures;
 mod outcome;
 mod plan;
@@ -32,6 +33,7 @@ mod udp;
 
 pub use crate::retry_policy::RetryPolicy;
 pub use case::{applies, reason_to_skip, run_case};
+pub use invocation::{Invocation, Task};
 pub use known_failures::recording::{check_known_failures, write_known_failures};
 pub use known_failures::stale::{StaleFailure, stale_failures};
 pub use known_failures::{apply_known_failures, settle_known_failures};

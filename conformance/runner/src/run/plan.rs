@@ -27,7 +27,7 @@ impl<'a> Plan<'a> {
         let (udp_cases, adapter_cases) =
             cases.iter().copied().partition(|case| case.needs == Needs::Wire);
         let mut plan = Self { adapter: None, adapter_cases, udp_cases, not_run: Vec::new() };
-        if implementation.is_sealed {
+        if implementation.options.is_sealed {
             plan.adapter_cases.clear();
         }
         plan.open_adapter(implementation, results);
@@ -77,7 +77,7 @@ impl<'a> Plan<'a> {
         let adapter_plays = |id: &str| has_virtual_time && adapter_ids.contains(id);
 
         // Over UDP, each timeline needs a new node without keys.
-        let can_play = implementation.target.is_none() && !implementation.is_sealed;
+        let can_play = implementation.target.is_none() && !implementation.options.is_sealed;
         self.udp_cases
             .retain(|case| case.timeline().is_none_or(|id| can_play && !adapter_plays(id)));
     }

@@ -38,7 +38,7 @@ pub fn run(
     // Build everything first, because a compiler would disturb the timing-sensitive cases.
     let prepared = in_parallel(implementations, jobs, |node| (node, node.prepare()));
     let starts_nodes = cases.iter().any(|case| case.needs == Needs::Wire)
-        && implementations.iter().any(|node| !node.limits.is_shared);
+        && implementations.iter().any(|node| !node.options.limits.is_shared);
     // Measure the load before the test cases add to it.
     let slowdown = if starts_nodes { slowdown() } else { 1 };
 
@@ -119,7 +119,7 @@ fn run_one(
 ) -> Results {
     let mut results = Results::default();
     let began = Instant::now();
-    let deadline = implementation.limits.run.map(|limit| began + limit);
+    let deadline = implementation.options.limits.run.map(|limit| began + limit);
     let Plan { adapter, adapter_cases, mut udp_cases, not_run } =
         Plan::new(implementation, cases, &mut results);
     let implementation = &*implementation;
@@ -145,7 +145,7 @@ fn run_one(
 
         // With a limit on failures, the threads would decide which failures are reported.
         let is_parallel =
-            adapter.allows_parallel_processes() && implementation.limits.failures.is_none();
+            adapter.allows_parallel_processes() && implementation.options.limits.failures.is_none();
         let adapters = if is_parallel { adapters } else { 1 };
         let run_adapter_cases = || {
             let began = Instant::now();
@@ -163,7 +163,7 @@ fn run_one(
     }
 
     // The failures through the adapter count toward `--max-failures` too.
-    if implementation.limits.failures.is_some() {
+    if implementation.options.limits.failures.is_some() {
         for outcome in &results.outcomes {
             udp.count(outcome);
         }

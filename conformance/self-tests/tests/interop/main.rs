@@ -51,7 +51,7 @@ fn assert_fails_exactly(bug: Bug, red: &[&str]) -> Vec<Outcome> {
         cell.status() != expected || blames_rust
     };
 
-    let describe = |cell: &Outcome| console::problem(cell, 1).unwrap_or(cell.title());
+    let describe = |cell: &Outcome| console::problem(cell).unwrap_or(cell.title());
     let wrong: Vec<String> = cells.iter().filter(is_wrong).map(describe).collect();
     assert!(wrong.is_empty(), "these cells have the wrong result:\n{}", wrong.join("\n"));
     cells
@@ -59,7 +59,7 @@ fn assert_fails_exactly(bug: Bug, red: &[&str]) -> Vec<Outcome> {
 
 fn assert_explains(cells: &[Outcome], scenario: &str, parts: &[&str]) {
     let cell = cells.iter().find(|cell| cell.cluster.as_ref().unwrap().scenario == scenario);
-    let problem = console::problem(cell.unwrap(), 1).unwrap();
+    let problem = console::problem(cell.unwrap()).unwrap();
     for part in parts {
         assert!(problem.contains(part), "{part:?} is missing from:\n{problem}");
     }

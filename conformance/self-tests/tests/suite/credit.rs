@@ -19,7 +19,7 @@ fn wrapped(script: &str, flags: &str) -> Implementation {
     let script = format!("{script}\nexec \"$0\" reference-node run \"$@\"");
     let command =
         format!("sh -c '{script}' '{}' --id {{id}} --port {{port}} {flags}", suite_binary());
-    let mut node = Implementation::named("node", String::new());
+    let mut node = Implementation::named("node");
     node.wire_command = Some(CommandLine::parse(&command).unwrap());
     node
 }
@@ -102,7 +102,7 @@ fn after_two_silent_starts_with_a_key_file_the_remaining_sealed_cases_fail_witho
 
     let mut node = wrapped(&script, "--key-file {key_file}");
     node.profiles.push("sealed".to_owned());
-    node.limits.start = Duration::from_secs(3);
+    node.options.limits.start = Duration::from_secs(3);
 
     let outcomes =
         outcomes(node, |id| id.starts_with("MGP1-SEA-006/") && !id.ends_with("/over-udp"));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use conformance_runner::audit::{self, Copy};
 use conformance_runner::cases::{self, Procedure};
+use conformance_runner::implementation::DEFAULT_SEED;
 use conformance_runner::implementation::build::checkout;
 use conformance_runner::oracle::model::history::CHECKS;
 use conformance_runner::run::{attempt_verdict, in_parallel};
@@ -47,7 +48,7 @@ fn every_check_names_a_fault_of_the_audit() {
 
 /// Plays the case once, and returns its verdict and the checks that have found something.
 fn play(node: &Copy) -> (Verdict, BTreeSet<&'static str>) {
-    let case = cases::all(cases::seed::DEFAULT).into_iter().find(|case| case.id == CASE).unwrap();
+    let case = cases::all(DEFAULT_SEED).into_iter().find(|case| case.id == CASE).unwrap();
     let Procedure::Wire(body) = case.procedure else { unreachable!() };
 
     let nodes = Nodes::with_slowdown(node.implementation.launcher().unwrap().into(), 1);

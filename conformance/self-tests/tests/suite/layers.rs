@@ -39,6 +39,7 @@ const LAYERS: &[&str] = &[
 
 /// The modules of `run`, lowest first.
 const RUN_LAYERS: &[&str] = &[
+    "invocation",
     "outcome",
     "known_failures",
     "case",

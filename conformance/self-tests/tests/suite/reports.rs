@@ -212,7 +212,7 @@ fn datagrams_are_shown_as_they_were_sent() {
     results.outcomes[0].transcript[0].bytes =
         conformance_runner::oracle::frame::deflate(sent.as_bytes(), 6);
 
-    assert!(console::problem(&results.outcomes[0], 1).unwrap().contains(sent));
+    assert!(console::problem(&results.outcomes[0]).unwrap().contains(sent));
     assert_eq!(json::report(&results, &about(), &[])["outcomes"][0]["datagrams"][0]["text"], sent);
 }
 
@@ -223,7 +223,7 @@ fn the_steps_of_a_cluster_failure_replace_its_last_datagrams() {
     let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Cluster, Verdict::Fail(violation.into()))];
     let results = Results { outcomes, ..Results::default() };
 
-    let terminal = console::render(&results, 1);
+    let terminal = console::render(&results);
     assert!(!terminal.contains("sent to"), "{terminal}");
     for text in [
         terminal,
@@ -242,7 +242,7 @@ fn the_steps_of_one_node_keep_its_last_datagrams_and_are_never_markup() {
     let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Core, Verdict::Fail(violation.into()))];
     let results = Results { outcomes, ..Results::default() };
 
-    assert!(console::render(&results, 1).contains("sent to"));
+    assert!(console::render(&results).contains("sent to"));
     for text in [junit::report(&results, &about()).unwrap(), html::page(&results, &about(), &[])] {
         assert!(text.contains("the node writes"));
         assert!(!text.contains("<img"));
@@ -253,7 +253,7 @@ fn the_steps_of_one_node_keep_its_last_datagrams_and_are_never_markup() {
 fn the_json_report_has_the_replay_command_of_the_console() {
     let report = json::report(&results(), &about(), &[]);
     let command = report["outcomes"][0]["replay"].as_str().unwrap();
-    let failure = console::problem(&results().outcomes[0], about().seed).unwrap();
+    let failure = console::problem(&results().outcomes[0]).unwrap();
     assert!(failure.ends_with(&format!("  replay    {command}\n")), "{failure}");
 }
 
@@ -301,7 +301,7 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
         let results = Results { outcomes, ..Results::default() };
 
         roxmltree::Document::parse(&junit::report(&results, &about()).unwrap()).unwrap();
-        for text in [console::render(&results, 1), summary::markdown(&results)] {
+        for text in [console::render(&results), summary::markdown(&results)] {
             assert!(text.contains("red "));
             assert_eq!(text.contains("\\u{202e}"), portion.contains(&'\u{202e}'));
             assert_eq!(text.find(is_harmful), None);
@@ -312,7 +312,7 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
 #[test]
 fn the_console_begins_with_the_cause_and_shows_what_proves_each_failure() {
     let _snapshots = crate::use_own_snapshots();
-    insta::assert_snapshot!(console::render(&results(), 1));
+    insta::assert_snapshot!(console::render(&results()));
 }
 
 const TERMINAL: Screen = Screen { width: Some(100), has_colors: false };
@@ -320,7 +320,7 @@ const TERMINAL: Screen = Screen { width: Some(100), has_colors: false };
 /// Renders the report for a terminal, in which only a command and the summary line may be wider
 /// than the screen. Scripts read the summary line, which comes last, so it is never wrapped.
 fn in_terminal(results: &Results) -> String {
-    let text = Layout { screen: TERMINAL, ..Layout::default() }.render(results, 1);
+    let text = Layout { screen: TERMINAL, ..Layout::default() }.render(results);
     let is_too_wide = |line: &&str| line.chars().count() > 100 && !line.starts_with("  replay ");
     assert_eq!(text.lines().rev().skip(1).find(is_too_wide), None, "{text}");
     text
@@ -366,13 +366,12 @@ fn a_known_failure_is_described_only_if_the_user_names_test_cases() {
     );
 
     let named = Layout { focus: console::Focus::NamedCases, ..Layout::default() };
-    assert!(named.render(&results, 1).contains("  expected  x\n"));
+    assert!(named.render(&results).contains("  expected  x\n"));
 }
 
 #[test]
 fn the_console_does_not_recommend_a_report_that_the_run_writes() {
-    let text =
-        |saves_evidence| Layout { saves_evidence, ..Layout::default() }.render(&results(), 1);
+    let text = |saves_evidence| Layout { saves_evidence, ..Layout::default() }.render(&results());
     assert!(text(false).contains("--html"));
     assert!(!text(true).contains("--html"));
 }
@@ -383,7 +382,7 @@ fn a_matrix_that_is_wider_than_the_terminal_is_left_out() {
     let outcomes = cases::quick(1).iter().map(error).collect();
     let results = Results { outcomes, ..Results::default() };
 
-    assert!(console::render(&results, 1).contains("| implementation "));
+    assert!(console::render(&results).contains("| implementation "));
     assert!(!in_terminal(&results).contains("| implementation "));
 }
 
@@ -395,7 +394,7 @@ fn skipped_cases_are_named_and_their_missing_placeholders_share_a_line() {
     };
     let outcomes = ["set", "seed", "set", "host"].into_iter().enumerate().map(skipped).collect();
 
-    let text = console::render(&Results { outcomes, ..Results::default() }, 1);
+    let text = console::render(&Results { outcomes, ..Results::default() });
     let note = "4 skipped: the command has no {host}, {seed} or {set} \
         (MGP1-STO-006/0, MGP1-STO-006/1 and 2 more)\n";
     assert!(text.starts_with(note), "{text}");
@@ -420,7 +419,7 @@ fn the_console_counts_failures_that_hardly_anybody_would_read() {
     let failure = |number| outcome(&format!("MGP1-STO-006/{number}"), Needs::Core, fail());
     let results = Results { outcomes: (0..50).map(failure).collect(), ..Results::default() };
 
-    let text = console::render(&results, 1);
+    let text = console::render(&results);
     assert_eq!(text.matches("FAIL ").count(), 10);
     assert!(text.contains("\n40 more: MGP1-STO-006 (40)\n"));
 }
@@ -448,7 +447,7 @@ fn a_common_cause_counts_only_the_failures_that_violate_its_requirement() {
 
 #[test]
 fn the_console_names_and_shows_the_most_common_cause_even_if_its_cases_come_last() {
-    let text = console::render(&failures_with_two_causes(), 1);
+    let text = console::render(&failures_with_two_causes());
 
     assert!(text.contains("broken: start with MGP1-STO-006/first: it violates MGP1-STO-006\n"));
     let most = "then read MGP1-DIS-003/0: it violates MGP1-LIV-002, which 24 of 36 failures share";
@@ -472,7 +471,7 @@ fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
     };
 
     let results = Results { outcomes: (0..10).map(failure).collect(), ..Results::default() };
-    let text = console::render(&results, 1);
+    let text = console::render(&results);
 
     assert!(text.lines().count() < 100, "{text}");
     assert!(text.len() < 10_000, "{text}");
@@ -487,7 +486,7 @@ fn a_crash_shows_the_first_datagrams_that_the_node_did_not_answer() {
     crash.transcript.extend(vec![futile; 50]);
 
     let outcomes = vec![Outcome { has_crashed: true, ..crash }];
-    let text = console::render(&Results { outcomes, ..Results::default() }, 1);
+    let text = console::render(&Results { outcomes, ..Results::default() });
     assert!(text.contains(" 5 ms  got from"), "{text}");
 }
 
@@ -518,7 +517,7 @@ fn a_crash_in_many_cases_is_one_message_on_the_last_screen() {
 #[test]
 fn the_matrix_counts_a_failure_under_the_violated_requirement() {
     let failure = outcome("MGP1-LIV-008/a", Needs::Wire, Verdict::fail("MGP1-JSN-009", "x", "y"));
-    let text = console::render(&Results { outcomes: vec![failure], ..Results::default() }, 1);
+    let text = console::render(&Results { outcomes: vec![failure], ..Results::default() });
     assert!(text.contains("| JSN "), "{text}");
     assert!(!text.contains("| LIV "), "{text}");
 }
@@ -585,7 +584,7 @@ fn no_report_contains_a_key() {
         json::report(&results, &about(), &[]).to_string(),
         html::page(&results, &about(), &[]),
         junit::report(&results, &about()).unwrap(),
-        console::render(&results, 1),
+        console::render(&results),
     ];
 
     let bundles = bundle::write_all(&folder().join("sealed"), &results, &about()).unwrap();

@@ -272,10 +272,10 @@ fn screen_over_udp(retried: usize) -> String {
     results.not_run = vec![NotRun::by_choice("node", Part::Adapter, "add an adapter".to_owned())];
     let mut results = assessed(results);
 
-    let mut node = Implementation::named("node", String::new());
+    let mut node = Implementation::named("node");
     node.wire_command = CommandLine::parse("node").ok();
     results.coverage = vec![Coverage::of(&node, &Vec::from_iter(&*SUITE), &results)];
-    console::render(&results, 1)
+    console::render(&results)
 }
 
 #[test]
@@ -314,7 +314,7 @@ fn every_format_shows_the_same_verdicts_and_marks_a_retry() {
     let results = assessed(results);
     assert_eq!(verdicts(&results)[1..], [Partial, Failed, NotTested]);
 
-    let terminal = console::render(&results, 1);
+    let terminal = console::render(&results);
     let report = json::report(&results, &about(), &[]);
     let xml = junit::report(&results, &about()).unwrap();
     let document = roxmltree::Document::parse(&xml).unwrap();

@@ -10,6 +10,7 @@ use super::{Audit, Report, select, workers};
 use crate::audit::mutants::{self, Measurement, Mutant, Severity, WorstResult};
 use crate::cases::{self, Case};
 use crate::exit_status::Conclusion;
+use crate::implementation::DEFAULT_SEED;
 use crate::run::in_parallel;
 use crate::spec::message;
 
@@ -28,7 +29,7 @@ pub(super) fn try_sample(audit: &Audit, repository: &Path, count: usize) -> Resu
     select(&mut sample.mutants, &audit.faults, |mutant| [&mutant.name]).map_err(|pattern| {
         format!("--fault '{pattern}' matches no mutant of this sample; check --mutants and --seed")
     })?;
-    let cases = audit.select_cases(cases::quick(cases::seed::DEFAULT))?;
+    let cases = audit.select_cases(cases::quick(DEFAULT_SEED))?;
 
     let Measurements { baseline, of_mutants } = measure_all(repository, &cases, &sample.mutants)?;
     let baseline = baseline.with_model;

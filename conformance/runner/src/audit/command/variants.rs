@@ -13,9 +13,10 @@ use crate::audit::variants::alarms::{Cause, Runner};
 use crate::audit::variants::changes::{Comparison, Evidence};
 use crate::audit::variants::{self, Original, Variant, groups, sequence_cases};
 use crate::cases::glob::matches;
-use crate::cases::seed::{self, Seed};
+use crate::cases::seed::Seed;
 use crate::cases::{self, Case, Needs};
 use crate::exit_status::Conclusion;
+use crate::implementation::DEFAULT_SEED;
 use crate::run::in_parallel;
 
 /// The number of generated sequences in which a variant's change is looked for.
@@ -214,9 +215,9 @@ fn check_changes(
     report: &mut Report,
 ) -> Result<(), String> {
     // The default seed keeps `shown_by` valid. A single sequence is cheaper to replay than a batch.
-    let mut cases = cases::quick(seed::DEFAULT);
+    let mut cases = cases::quick(DEFAULT_SEED);
     cases.retain(|case| Kind::of(case) != Kind::Model);
-    cases.splice(0..0, sequence_cases(seed::DEFAULT, SEQUENCES_FOR_CHANGES));
+    cases.splice(0..0, sequence_cases(DEFAULT_SEED, SEQUENCES_FOR_CHANGES));
     let comparison = Comparison::new(original, &cases)?;
 
     let found = in_parallel(variants, cpus(), |variant| {

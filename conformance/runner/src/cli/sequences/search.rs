@@ -9,10 +9,10 @@ use crate::cases::seed::Seed;
 use crate::cli::{print, times};
 use crate::exit_status::Conclusion;
 use crate::implementation::Implementation;
-use crate::implementation::command::quote;
 use crate::oracle::model::Check;
 use crate::report::describe_sequence;
 use crate::report::printable;
+use crate::run::{Invocation, Task};
 use crate::sequences::{
     Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, fresh_sequence,
 };
@@ -187,12 +187,11 @@ impl<'a> Search<'a> {
 
     /// Saves a sequence. Returns a line with the command that replays it, or with the error.
     fn save(&mut self, sequence: &Sequence, name: &str) -> String {
-        let Implementation { name: implementation, arguments, .. } = self.implementation;
-        let name = format!("{implementation}-{name}");
+        let name = format!("{}-{name}", self.implementation.name);
         match self.directory().and_then(|directory| sequence.save(&directory, &name)) {
             Ok(file) => {
-                let file = quote(&file.display().to_string());
-                format!("  replay:   mumbai-conformance sequences --replay {file} {arguments}\n")
+                let replay = Invocation::of(self.implementation, Task::Sequence(file));
+                format!("  replay:   mumbai-conformance {replay}\n")
             }
             Err(why) => format!("  not saved: {why}\n"),
         }

@@ -77,7 +77,7 @@ pub fn mixed(names: &[String]) -> Result<Mixed, String> {
 pub fn adapters(names: &[String], command: Option<&CommandLine>) -> Result<Mixed, String> {
     let own = command.map(|command| Implementation {
         adapter_command: Some(command.clone()),
-        ..Implementation::named("adapter", String::new())
+        ..Implementation::named("adapter")
     });
     adapters_with(names, own.as_ref())
 }

@@ -107,7 +107,7 @@ impl Adapter for StdioAdapter {
             None => self.start()?,
         };
         let answered = running
-            .exchange(&op, &request, self.limits.answer)
+            .exchange(&op, &request, self.limits.answer_time())
             // Every running process has answered `hello`.
             .map_err(|error| error.after_earlier_answers("--answer-timeout"))
             .and_then(|answer| envelope::unwrap(&op, id, answer));
@@ -313,7 +313,7 @@ mod tests {
         assert!(silent.contains("--start-timeout"), "{silent}");
 
         let script = r#"read -r line; echo '{"id":0,"ok":{}}'; sleep 60"#;
-        let slow = error_of(script, Limits { answer: brief, ..Limits::default() });
+        let slow = error_of(script, Limits { answer: Some(brief), ..Limits::default() });
         assert!(!slow.contains("flush"), "{slow}");
         assert!(slow.contains("raise --answer-timeout"), "{slow}");
     }

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 pub use pcap::{pcap, pcap_of_packets};
 
-use crate::implementation::command::{show, template};
+use crate::implementation::command::show;
 use crate::oracle::sealed::{OWN_KEYS, key_line};
 use crate::report::about::About;
 use crate::report::{console, datagram};
@@ -98,7 +98,7 @@ impl Bundle {
             details,
             directory: std::env::current_dir()
                 .map_or_else(|_| String::new(), |path| path.display().to_string()),
-            arguments: template::split(&outcome.replay_arguments(about.seed)).unwrap_or_default(),
+            arguments: outcome.replay().words(),
         })
     }
 
@@ -240,7 +240,7 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
 
     let json = serde_json::to_string_pretty(bundle).map_err(|error| error.to_string())?;
     write("bundle.json", format!("{json}\n").as_bytes())?;
-    let failure = console::problem(outcome, bundle.run.seed).unwrap_or_default();
+    let failure = console::problem(outcome).unwrap_or_default();
     write("failure.txt", failure.as_bytes())?;
     if let Some(log) = &outcome.log {
         write("node.log", format!("{log}\n").as_bytes())?;

@@ -15,6 +15,7 @@ use crate::report::json::{implementations, requirement, shown};
 use crate::report::matrix::{ScenarioGrid, label};
 use crate::report::standing::{Standing, further_not_run};
 use crate::report::{adapter, console, in_order, printable};
+use crate::run::Task;
 use crate::run::{Mode, Outcome, OutcomeStatus, Results, StatusCounts};
 use crate::spec::groups;
 use crate::spec::requirements;
@@ -59,12 +60,11 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
             case,
             outcome.status(),
             milliseconds(outcome.took),
-            details(outcome, about.seed),
+            details(outcome),
         ]));
     }
 
-    let replay =
-        Vec::from_iter(implementations.iter().map(|node| replay_template(node, about.seed)));
+    let replay = Vec::from_iter(implementations.iter().map(|node| replay_template(node, results)));
     let names = implementations.iter().filter_map(|node| node["name"].as_str());
     let standings = Vec::from_iter(names.map(|name| Standing::of(name, results)));
     // The notes below the interop matrix already include the warnings.
@@ -106,9 +106,11 @@ fn milliseconds(duration: Duration) -> f64 {
 }
 
 /// Returns the command that repeats any test case on an implementation, with [`CASE`] for the id.
-fn replay_template(implementation: &Value, seed: u64) -> Option<String> {
-    let arguments = implementation["arguments"].as_str()?;
-    Some(format!("{} run --case {CASE} --seed {seed} {arguments}", facts::program()))
+fn replay_template(implementation: &Value, results: &Results) -> Option<String> {
+    let is_own = |outcome: &&Outcome| implementation["name"] == outcome.implementation;
+    let run = &results.outcomes.iter().find(is_own)?.invocation;
+    let replay = run.with_task(Task::Cases(vec![CASE.to_owned()]));
+    Some(format!("{} {replay}", facts::program()))
 }
 
 /// Returns the indices of the problems in the order of the reports, followed by those of the
@@ -122,13 +124,13 @@ fn problem_indices(results: &Results) -> Vec<Option<usize>> {
 }
 
 /// Returns what the page shows about an outcome, apart from its transcript.
-fn details(outcome: &Outcome, seed: u64) -> Value {
+fn details(outcome: &Outcome) -> Value {
     if outcome.status() == OutcomeStatus::Pass && outcome.retry.is_none() {
         return Value::Null;
     }
 
     let facts_of = |outcome: &Outcome| {
-        let mut facts = facts::of(outcome, seed, Depth::Full);
+        let mut facts = facts::of(outcome, Depth::Full);
         facts.retain(|(label, _)| !["replay", "first try"].contains(label));
         Vec::from_iter(facts.into_iter().map(|(label, text)| (label, printable(&text))))
     };
@@ -138,7 +140,7 @@ fn details(outcome: &Outcome, seed: u64) -> Value {
         "violated": outcome.violated().first(),
         "retry": outcome.retry.is_some(),
         "crashed": outcome.has_crashed,
-        "replay": outcome.cluster.as_ref().map(|_| facts::replay_command(outcome, seed)),
+        "replay": outcome.cluster.as_ref().map(|_| facts::replay_command(outcome)),
     })
 }
 

@@ -26,7 +26,7 @@ pub fn annotations(results: &Results) -> String {
     for outcome in in_order(results) {
         for failure in failures(outcome) {
             if titles.len() < MAX_ANNOTATIONS && !titles.contains(&failure.title) {
-                text += &command(outcome, &failure, results.seed);
+                text += &command(outcome, &failure);
                 titles.push(failure.title);
             }
         }
@@ -72,9 +72,9 @@ fn violation(id: &str, expected: &str, actual: &str) -> Option<Failure> {
     Some(Failure { title: format!("{id} is violated"), facts })
 }
 
-fn command(outcome: &Outcome, failure: &Failure, seed: u64) -> String {
+fn command(outcome: &Outcome, failure: &Failure) -> String {
     // The replay command is never shortened, and comes early so that GitHub does not cut it off.
-    let mut lines = vec![heading(outcome), format!("replay: {}", replay_command(outcome, seed))];
+    let mut lines = vec![heading(outcome), format!("replay: {}", replay_command(outcome))];
     for (label, text) in &failure.facts {
         lines.push(format!("{label}: {}", shorten(text, MAX_TEXT)));
     }
@@ -93,19 +93,23 @@ fn escape(message: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::implementation::Source;
     use crate::interop::{Blame, ClusterEvidence};
 
     fn failed(case: &str, requirement: &'static str, actual: &str) -> Outcome {
         Outcome {
             implementation: "node".to_owned(),
             case: case.to_owned(),
-            arguments: "--impl node.toml".to_owned(),
             ..Verdict::fail(requirement, "a PONG", actual).into()
         }
     }
 
-    fn render(outcomes: Vec<Outcome>) -> String {
-        annotations(&Results { seed: 7, outcomes, ..Results::default() })
+    fn render(mut outcomes: Vec<Outcome>) -> String {
+        for Outcome { invocation, .. } in &mut outcomes {
+            invocation.sources = vec![Source::File("node.toml".into())];
+            invocation.options.seed = 7;
+        }
+        annotations(&Results { outcomes, ..Results::default() })
     }
 
     fn titles(text: &str) -> Vec<&str> {

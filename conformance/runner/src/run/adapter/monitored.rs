@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn the_default_limit_stops_a_restless_node_but_not_a_slow_one() {
-        let limit = Limits::default().case;
+        let limit = Limits::default().case_limit();
         let is_allowed = |requests| {
             let mut node = RustInProcess::default();
             let began = Instant::now() - 2 * limit.time;

@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::files;
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::implementation::{self, Implementation, KnownFailure, file};
+use crate::run::invocation::{Invocation, Task};
 use crate::run::outcome::Outcome;
 use crate::run::outcome::status::OutcomeStatus;
 
@@ -48,7 +49,7 @@ pub fn check_known_failures(path: &Path, implementation: &Implementation) -> Res
         if command.directory().is_some() {
             return Err(format!(
                 "the run uses `{}`; name the same file here, so that it gets the failures",
-                implementation.arguments
+                show(&Invocation::of(implementation, Task::Smoke).source_words())
             ));
         }
         file::check_name(&implementation.name).map_err(|why| format!("{why}; change --name"))?;
@@ -179,7 +180,7 @@ mod tests {
     fn the_failures_of_a_run_are_known_in_the_next_one() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("new/n.toml");
-        let mut implementation = Implementation::named("n", String::new());
+        let mut implementation = Implementation::named("n");
         implementation.wire_command = Some(CommandLine::parse("'my node' {id} {port}").unwrap());
 
         for (count, id) in IDS.iter().enumerate() {
@@ -201,7 +202,7 @@ mod tests {
     fn a_file_keeps_its_text_in_every_form() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("n.toml");
-        let implementation = Implementation::named("n", String::new());
+        let implementation = Implementation::named("n");
         let outcomes = IDS.map(|id| outcome(id, Verdict::fail("MGP1-FRM-010", "a\n\"b\"", "é")));
         let head = "# Our node.\nname = 'n'\nwire = './n {id} {port}'\n";
 
@@ -242,7 +243,7 @@ mod tests {
     #[test]
     fn a_name_that_the_file_cannot_hold_is_refused_before_the_run() {
         let folder = tempfile::tempdir().unwrap();
-        let mut implementation = Implementation::named("my node", String::new());
+        let mut implementation = Implementation::named("my node");
         implementation.wire_command = Some(CommandLine::parse("n {id} {port}").unwrap());
         let refused = check_known_failures(&folder.path().join("n.toml"), &implementation);
         assert!(refused.unwrap_err().contains("--name"));

@@ -11,10 +11,11 @@ use std::time::Duration;
 use self::attempt::{RecordedAttempt, Retry};
 use self::cluster_evidence::ClusterEvidence;
 use self::status::OutcomeStatus;
+use super::invocation::{Invocation, Task};
 use crate::cases::{Level, Needs};
 use crate::checks::{CheckedRequirements, Shortfall};
+use crate::implementation::Implementation;
 use crate::implementation::adapter::diagnosis::AdapterFindings;
-use crate::implementation::command::quote;
 use crate::spec::groups;
 use crate::text::shorten;
 use crate::trace::Trace;
@@ -91,8 +92,8 @@ pub struct Outcome {
     pub adapter: AdapterFindings,
     /// What has to run before the test case to reproduce its failure.
     pub history: History,
-    /// The arguments that select the implementation or the cluster, quoted for a shell.
-    pub arguments: String,
+    /// The run on this implementation or cluster, from which [`Self::replay`] is derived.
+    pub invocation: Invocation,
 }
 
 /// The steps of a test case that has passed, and the datagrams that belong to them.
@@ -204,7 +205,7 @@ impl Outcome {
             note: None,
             adapter: AdapterFindings::default(),
             history: History::None,
-            arguments: format!("--impl {implementation}"),
+            invocation: Invocation::of(&Implementation::named(implementation), Task::WholeRun),
         }
     }
 
@@ -344,19 +345,25 @@ impl Outcome {
         }
     }
 
-    /// Returns the arguments of the suite that repeat the outcome, quoted for a shell.
-    pub fn replay_arguments(&self, seed: u64) -> String {
-        let select = |case: &String| format!(" --case {}", quote(case));
-        let selection = match (&self.cluster, &self.history) {
-            (Some(cluster), _) => format!("interop --scenario {}", cluster.scenario),
-            (None, History::None | History::Alone) => format!("run{}", select(&self.case)),
-            (None, History::Cases(earlier)) => {
-                let cases: String = earlier.iter().chain([&self.case]).map(select).collect();
-                format!("run --jobs 1{cases}")
+    /// Returns the command that repeats the outcome.
+    pub fn replay(&self) -> Invocation {
+        let case = self.case.clone();
+        self.invocation.with_task(match (&self.cluster, &self.history) {
+            (Some(cluster), _) => {
+                Task::Scenario { name: cluster.scenario.to_owned(), nodes: cluster.nodes.clone() }
             }
-            (None, History::WholeRun) => "run".to_owned(),
-        };
-        format!("{selection} --seed {seed} {}", self.arguments)
+            (None, History::None | History::Alone) => Task::Cases(vec![case]),
+            (None, History::Cases(earlier)) => Task::CasesInOrder([&earlier[..], &[case]].concat()),
+            (None, History::WholeRun) => Task::WholeRun,
+        })
+    }
+
+    /// Returns the arguments that select the implementation or the cluster for any one case.
+    pub fn selection(&self) -> Vec<String> {
+        match self.cluster {
+            Some(_) => self.replay().selection(),
+            None => self.invocation.with_task(Task::Cases(vec![self.case.clone()])).selection(),
+        }
     }
 
     /// Shortens the messages and datagrams, because an adapter can make them arbitrarily long.

@@ -14,6 +14,7 @@ use serde::{Serialize, Serializer};
 use self::counts::StatusCounts;
 use self::coverage::Coverage;
 use self::profiles::{Claim, Conformance, ProfileVerdict};
+use super::invocation::Invocation;
 use super::known_failures::stale::StaleFailure;
 use super::outcome::attempt::Retry;
 use super::outcome::{Omission, Outcome};
@@ -138,7 +139,7 @@ pub enum Mode {
 pub struct Results {
     /// The command that produced them.
     pub mode: Mode,
-    /// The random seed, which a replay command needs.
+    /// The random seed of the test cases.
     pub seed: u64,
     /// One outcome for each implementation and each test case that applies to it.
     pub outcomes: Vec<Outcome>,
@@ -162,8 +163,8 @@ pub struct Results {
     pub input_warnings: Vec<String>,
     /// The descriptions of failures that were printed to standard error during the run.
     pub announced: Vec<String>,
-    /// For each implementation with recorded failures, the arguments of the suite that rerun them.
-    pub reruns: Vec<String>,
+    /// For each implementation with recorded failures, the command that reruns them.
+    pub reruns: Vec<Invocation>,
     /// One timing for each implementation.
     pub timings: Vec<RunTiming>,
     /// The wall-clock time of the run.

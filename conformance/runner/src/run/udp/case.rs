@@ -121,8 +121,8 @@ impl<'a> CaseRunner<'a> {
     /// Stops probing the silent nodes of a case that fails the run whether or not they have hung,
     /// unless that makes a difference for the known failures.
     fn dismiss_silent_nodes(&self, case: &str) {
-        let Implementation { known_failures, records_failures, .. } = self.implementation;
-        if !records_failures && !known_failures.iter().any(|entry| entry.crashes) {
+        let Implementation { known_failures, options, .. } = self.implementation;
+        if !options.records_failures && !known_failures.iter().any(|entry| entry.crashes) {
             self.silent_nodes.dismiss(case);
         }
     }
@@ -209,7 +209,7 @@ impl<'a> CaseRunner<'a> {
             harness = harness.with_short_timeouts();
         }
 
-        let is_verbose = self.implementation.is_verbose;
+        let is_verbose = self.implementation.options.is_verbose;
         let run = || harness.run(procedure);
         let (mut attempt, offered) =
             if is_verbose { journal::collect(run) } else { (run(), Trace::default()) };
@@ -377,7 +377,7 @@ mod tests {
         let suite = crate::cases::quick(1);
         let case =
             suite.iter().find(|case| case.id == "MGP1-STO-006/changes-of-kind/over-udp").unwrap();
-        let implementation = Implementation::named("n", String::new());
+        let implementation = Implementation::named("n");
         let nodes = Nodes::with_slowdown(Arc::new(Panicking), 1);
         let runner = CaseRunner::new(&implementation, &nodes);
 

@@ -140,13 +140,13 @@ impl<'a> UdpSession<'a> {
         };
         let launcher = implementation.launcher().map_err(not_run)?.into();
 
-        let nodes = if implementation.limits.is_shared {
+        let nodes = if implementation.options.limits.is_shared {
             Nodes::with_slowdown(launcher, 1).starting_at_once()
         } else {
             Nodes::with_slowdown(launcher, slowdown)
         };
         let nodes = nodes.of_profiles(&implementation.profiles);
-        let mut nodes = if implementation.is_sealed { nodes.with_keys() } else { nodes };
+        let mut nodes = if implementation.options.is_sealed { nodes.with_keys() } else { nodes };
         nodes.blockers = Arc::clone(&self.blockers);
         nodes.retries.deadline = self.deadline;
 
@@ -179,7 +179,7 @@ impl<'a> UdpSession<'a> {
     fn run_on(&self, nodes: &Nodes, cases: &[&Case], work: impl FnOnce()) -> Vec<Outcome> {
         let Self { implementation, progress, deadline, .. } = *self;
         let runner = CaseRunner::new(implementation, nodes);
-        let jobs = Permits::new(implementation.limits.jobs);
+        let jobs = Permits::new(implementation.options.limits.jobs);
         let batch = Batch { session: self, runner, jobs, rust_cases: OnceLock::new() };
         let played = batch.run_all(cases, nodes, work);
 
@@ -207,7 +207,7 @@ impl<'a> UdpSession<'a> {
             return outcome.status();
         }
 
-        let limit = self.implementation.limits.failures.unwrap_or(MAX_FAILURES);
+        let limit = self.implementation.options.limits.failures.unwrap_or(MAX_FAILURES);
         if self.failures.fetch_add(1, Ordering::Relaxed) + 1 >= limit {
             let reason = format!("{} failed (--max-failures)", counted(limit, "other case"));
             self.blockers.add(Scope::All, reason);
@@ -315,7 +315,7 @@ impl Batch<'_> {
             _ if case.runs_last && implementation.target.is_some() => Phase::Last,
             _ => Phase::Main,
         };
-        let main_jobs = implementation.limits.jobs.min(MAX_RUST_CASE_JOBS);
+        let main_jobs = implementation.options.limits.jobs.min(MAX_RUST_CASE_JOBS);
         // The cases of the first and the last phase run one at a time.
         let jobs = [1, main_jobs, 1];
 

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use conformance_runner::cases::seed;
 use conformance_runner::cases::{self, Procedure};
+use conformance_runner::implementation::DEFAULT_SEED;
 use conformance_runner::implementation::adapter::preflight;
 use conformance_runner::implementation::{
     Launcher, NodeProcess, NodeSettings, NotLaunched, Timing,
@@ -59,13 +60,13 @@ const RANDOM_RUNS: usize = 20;
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn null_adapters_pass_no_case() {
     // This is the longest of the slow tests, so one thread would leave a CPU idle at their end.
-    let passed = in_parallel(&cases::all(seed::DEFAULT), 2, |case| {
+    let passed = in_parallel(&cases::all(DEFAULT_SEED), 2, |case| {
         let Procedure::Adapter(procedure) = &case.procedure else { return Vec::new() };
         let passes = |kind: &Kind| {
             let runs = if *kind == Kind::Random { RANDOM_RUNS } else { 1 };
             (0..runs).any(|run| {
                 let random_seed =
-                    seed::Seed(seed::DEFAULT).number(&format!("null {run}: {}", case.id));
+                    seed::Seed(DEFAULT_SEED).number(&format!("null {run}: {}", case.id));
                 procedure(&mut NullAdapter::new(*kind, random_seed)) == Verdict::Pass
             })
         };
@@ -100,7 +101,7 @@ impl Launcher for NullLauncher {
             listen: settings.listen,
             seeds: settings.seeds.clone(),
             gossip_interval_ms: settings.gossip_interval_ms,
-            random_seed: seed::DEFAULT,
+            random_seed: DEFAULT_SEED,
         };
         let mut node = NullNode::bind(self.0, options)
             .map_err(|error| NotLaunched::Failed(error.to_string()))?;
@@ -163,7 +164,7 @@ impl Drop for NullThread {
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn null_nodes_pass_no_case_over_udp() {
-    let mut cases = cases::all(seed::DEFAULT);
+    let mut cases = cases::all(DEFAULT_SEED);
     cases.retain(|case| matches!(case.procedure, Procedure::Wire(_)));
 
     let passes = |kind: Kind, case: &cases::Case| {

@@ -225,7 +225,7 @@ fn through_jni() -> Transport {
 fn in_child_process() -> Transport {
     let script = in_checkout("conformance/tests/properties/libraries/application/python.py");
     let mut python = children::python_with_adapter(&script);
-    python.limits.answer = HANG;
+    python.options.limits.answer = Some(HANG);
     let mut process = python.stdio_adapter().unwrap();
 
     Box::new(move |call| {

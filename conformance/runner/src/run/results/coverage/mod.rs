@@ -10,6 +10,7 @@ use super::counts::StatusCounts;
 use super::{Part, Results};
 use crate::cases::{Case, Level, Needs};
 use crate::implementation::{Implementation, Transport};
+use crate::run::invocation::{Invocation, Task};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
 use crate::spec::requirements::unchecked_clauses;
@@ -43,9 +44,9 @@ pub struct Coverage {
     pub timelines_played: usize,
     /// The requirements that a test case has checked, and that have a clause which no case can check.
     pub partly_checked: Vec<&'static str>,
-    /// The arguments of the suite that play the remaining timelines, quoted for a shell.
+    /// The command that plays the remaining timelines.
     #[serde(skip)]
-    pub rest: Option<String>,
+    pub rest: Option<Invocation>,
 }
 
 impl Coverage {
@@ -71,7 +72,8 @@ impl Coverage {
         // After a failure, the next step is to fix the node.
         let has_failed = coverage.counts.fail > 0 || coverage.not_started > 0;
         if !unplayed.is_empty() && !has_failed {
-            coverage.rest = Some(wording::command_for(&unplayed, &implementation.arguments));
+            let task = Task::Cases(Vec::from_iter(wording::patterns(&unplayed)));
+            coverage.rest = Some(Invocation::of(implementation, task));
         }
 
         let retried = outcomes.iter().filter(|outcome| outcome.retry.is_some()).count();

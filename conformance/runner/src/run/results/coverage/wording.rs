@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::Coverage;
 use crate::cases::OVER_UDP;
 use crate::implementation::Transport;
-use crate::implementation::command::quote;
 use crate::run::results::Results;
 use crate::run::results::counts::StatusCounts;
 use crate::run::results::profiles::Conformance;
@@ -98,15 +97,8 @@ impl Coverage {
     }
 }
 
-/// Returns the arguments of the suite that play these timelines on an implementation.
-pub(super) fn command_for(timelines: &[&str], implementation: &str) -> String {
-    let select = |pattern: String| format!(" --case {}", quote(&pattern));
-    let cases = String::from_iter(patterns(timelines).into_iter().map(select));
-    format!("run{cases} {implementation}")
-}
-
 /// Returns a few patterns that select these timelines, and as few other timelines as possible.
-fn patterns(ids: &[&str]) -> BTreeSet<String> {
+pub(super) fn patterns(ids: &[&str]) -> BTreeSet<String> {
     // Replaces all that follows the separator that `end` finds in an id with a wildcard.
     let wider = |end: fn(&str) -> Option<usize>| {
         let pattern = |id: &&str| {
