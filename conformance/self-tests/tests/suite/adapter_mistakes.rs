@@ -42,8 +42,8 @@ fn suite(change: &str, arguments: &[&str], status: i32) -> String {
 }
 
 #[test]
-fn smoke_only_warns_even_if_the_diagnosis_crashes_a_python_adapter() {
-    let output = suite("assert op != 'datagram'", &["smoke"], 0);
+fn smoke_warns_and_exits_with_3_if_the_diagnosis_crashes_a_python_adapter() {
+    let output = suite("assert op != 'datagram'", &["smoke"], 3);
     assert!(output.contains("WARN"), "{output}");
     assert!(output.contains("AssertionError"), "{output}");
 }
@@ -56,7 +56,7 @@ fn smoke_warns_about_a_python_adapter_only_if_its_output_is_not_utf_8() {
              import functools\n\
              json.dumps = functools.partial(json.dumps, ensure_ascii=False)"
         );
-        let output = suite(&change, &["smoke"], 0);
+        let output = suite(&change, &["smoke"], if is_wrong { 3 } else { 0 });
         assert_eq!(output.contains("a response is in UTF-8"), is_wrong, "{encoding}: {output}");
     }
 }
@@ -103,7 +103,9 @@ fn with_verdict<'a>(report: &'a Value, verdict: &str) -> Vec<&'a Value> {
 
 #[test]
 fn a_python_adapter_may_refuse_an_extreme_setting() {
-    let report = with_refused_limit(">= 2**31", "bad-request", 0);
+    // The refusal is no error, but it leaves a case without a result that was named on its own.
+    let report = with_refused_limit(">= 2**31", "bad-request", 3);
+    assert!(with_verdict(&report, "error").is_empty());
     let skipped = with_verdict(&report, "skipped");
     assert_eq!(skipped.len(), 2);
     for outcome in skipped {

@@ -71,7 +71,7 @@ fn a_refused_setting_is_shown_with_the_message_of_the_node() {
     let node = format!(r#"case "$*" in *--max-entries*) echo no Int32 >&2; exit 2;; esac; {NODE}"#);
     let options = "--case MGP1-STO-012/largest-limits/over-udp --case MGP1-LIV-001/plain-ping";
     let Run { status, screen, .. } = run("", options, &node);
-    assert_eq!(status, Some(0), "{screen}");
+    assert_eq!(status, Some(3), "{screen}");
     assert!(screen.contains("`maxEntries` of"), "{screen}");
     assert!(screen.contains("no Int32"), "{screen}");
 }
