@@ -1,16 +1,10 @@
 //! What a cluster guarantees, in virtual time.
 
-#[path = "cluster/diagnostics.rs"]
 mod diagnostics;
-#[path = "cluster/leases.rs"]
 mod leases;
-#[path = "cluster/network.rs"]
 mod network;
-#[path = "cluster/readiness.rs"]
 mod readiness;
-#[path = "cluster/shutdown.rs"]
 mod shutdown;
-#[path = "cluster/slow_link.rs"]
 mod slow_link;
 
 use std::net::SocketAddr;

@@ -317,7 +317,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), String> {
 
 /// Returns the file that `init` writes for an implementation with this name.
 pub fn template(name: &str) -> String {
-    include_str!("template.toml").replace("my-node", name)
+    include_str!("../template.toml").replace("my-node", name)
 }
 
 #[cfg(test)]
@@ -446,7 +446,7 @@ mod tests {
         assert_eq!(command, command.clone().with_variable("A", "{time} {{level}} {id} ${PORT}"));
     }
 
-    const REFERENCE: &str = include_str!("../../../../docs/implementation-file.md");
+    const REFERENCE: &str = include_str!("../../../../../docs/implementation-file.md");
 
     #[test]
     fn the_manual_documents_every_field_of_an_implementation_file() {
