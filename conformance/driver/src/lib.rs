@@ -11,7 +11,7 @@
 //! | [`verdict`] | how a test case ends |
 //! | [`notation`] | the lines in which reports show the steps of a test case |
 //! | [`journal`] | collects the steps of a test case |
-//! | [`blame`] | traces an invalid entry back to the datagram from which a node accepted it |
+//! | [`accepted_input`] | traces an invalid entry back to the datagram from which a node accepted it |
 //! | [`checks`] | the assertions of test cases, and which requirements they checked |
 //! | [`adapter`] | the adapter protocol, and the Rust node's adapter |
 //! | [`virtual_time`] | runs the nodes of an adapter in virtual time |
@@ -19,8 +19,8 @@
 
 use conformance_oracle::{self as oracle, spec, trace};
 
+pub mod accepted_input;
 pub mod adapter;
-pub mod blame;
 pub mod checks;
 pub mod journal;
 pub mod notation;

@@ -32,7 +32,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 #[cfg(test)]
 use conformance_allocator as _;
-use conformance_driver::blame;
+use conformance_driver::accepted_input;
 use files::{read_bytes, read_text};
 
 /// Replaces the standard macro in this crate. The standard one panics if standard error is closed,

@@ -11,8 +11,8 @@ use super::node::{keyring, parameter};
 use super::{
     AdapterNode, Effects, FirstProbes, Now, Playback, PlayedStep, SentDatagram, TimelinePeers, WALL,
 };
+use crate::accepted_input::blame_acceptance;
 use crate::adapter::{Adapter, AdapterError};
-use crate::blame::blame_acceptance;
 use crate::checks::{Evidence, Expectation, expect};
 use crate::journal;
 use crate::oracle::Key;

@@ -6,7 +6,7 @@ use crate::cases::Needs;
 use crate::exit_status::Conclusion;
 use crate::implementation::adapter::diagnosis::{StepResult, diagnose, diagnose_decoder};
 use crate::implementation::adapter::preflight::{self, AdapterInfo};
-use crate::implementation::steps::{SmokeStep, Steps};
+use crate::implementation::smoke_steps::{SmokeStep, Steps};
 use crate::implementation::{Adapter, Implementation, Transport};
 use crate::report::Screen;
 use crate::udp::smoke;

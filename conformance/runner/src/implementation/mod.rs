@@ -13,8 +13,8 @@ pub mod node;
 mod options;
 pub mod reference;
 pub(crate) mod shortage;
+pub mod smoke_steps;
 mod source;
-pub mod steps;
 #[doc(hidden)]
 pub mod test_paths;
 

@@ -5,8 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Instant;
 
 use super::invocation::{Invocation, Task};
-use super::known_failures::apply_known_failures;
 use super::outcome::{Omission, Outcome};
+use super::triage::known_failures::apply_known_failures;
 use crate::cases::{Case, Description, Procedure, UdpTimeline};
 use crate::implementation::Implementation;
 use crate::spec::requirements;

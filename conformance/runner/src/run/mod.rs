@@ -5,39 +5,32 @@
 //! 1. `plan` selects the test cases that can run.
 //! 2. `adapter` and `udp` run them. Over UDP, the harness observes one
 //!    [`Attempt`](crate::udp::Attempt) at a time, including the exits of its nodes.
-//! 3. `retry` judges each attempt over UDP, and accepts one or asks for another.
-//! 4. `case` turns the result of each test case into the [`Outcome`] that reports show. Steps 2
-//!    and 3 call it. After the last node has stopped, `udp::crashes` and `udp::hangs` fail a test
-//!    case for each crash or hang that no outcome shows.
-//! 5. `known_failures` marks each failure that the implementation file lists as its outcome is
-//!    made, and settles the list once all test cases have finished.
-//! 6. `results` collects the outcomes. [`assess`] then derives a verdict for each claimed profile.
+//! 3. `retry` makes further attempts over UDP until they decide a test case.
+//! 4. `case` turns the result of each test case into the [`Outcome`] that reports show.
+//! 5. `results` collects the outcomes. [`assess`] then derives a verdict for each claimed profile.
 //!
-//! `precondition` traces a failure to a rule that the test case relies on. `schedule` runs tasks in
+//! `triage` decides how a failure counts, at several of these steps. `schedule` runs tasks in
 //! parallel, `progress` reports on them, and `invocation` derives replay commands. This file only
 //! exports names, so the modules below it import each name from the module that defines it.
 
 mod adapter;
 mod case;
 mod invocation;
-mod known_failures;
 mod outcome;
 mod plan;
-mod precondition;
 mod progress;
 mod results;
 mod retry;
 mod runner;
 mod schedule;
+mod triage;
 mod udp;
 
 pub use crate::retry_policy::RetryPolicy;
 pub use case::{applies, reason_to_skip, run_case};
 pub use invocation::{Invocation, Task};
-pub use known_failures::recording::{check_known_failures, write_known_failures};
-pub use known_failures::stale::{StaleFailure, stale_failures};
-pub use known_failures::{apply_known_failures, settle_known_failures};
 pub use outcome::attempt::{AttemptResult, Cause, Leniency, RecordedAttempt, Retry};
+pub use outcome::part::Part;
 pub use outcome::status::OutcomeStatus;
 pub use outcome::{History, Omission, Outcome, Script, details};
 pub(crate) use outcome::{INTEROP_ID_PREFIX, cluster_evidence};
@@ -46,10 +39,13 @@ pub use results::counts::StatusCounts;
 pub use results::coverage::Coverage;
 pub use results::gaps::{Named, NamedPattern};
 pub use results::profiles::{Claim, Conformance, ProfileVerdict, assess};
-pub use results::{Mode, NotRun, Part, Results, RunTiming};
-pub use retry::judgment::{Circumstances, attempt_verdict};
-pub(crate) use retry::judgment::{crash, wrong_exit_status};
+pub use results::{Mode, NotRun, Results, RunTiming};
 pub use runner::run;
 pub use schedule::{Phase, Scheduler, in_parallel};
+pub use triage::attempt::{Circumstances, attempt_verdict};
+pub(crate) use triage::attempt::{crash, wrong_exit_status};
+pub use triage::known_failures::recording::{check_known_failures, write_known_failures};
+pub use triage::known_failures::stale::{StaleFailure, stale_failures};
+pub use triage::known_failures::{apply_known_failures, settle_known_failures};
 pub use udp::case::run_udp_case;
 pub use udp::speed::describe_speed;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use super::adapter::{self, OpenAdapter};
 use super::case::{applies, needs_profile};
-use super::results::{NotRun, Part, Results};
+use super::results::{NotRun, Results};
 use crate::cases::{Case, Needs};
 use crate::implementation::{Implementation, Transport};
+use crate::run::outcome::part::Part;
 
 /// The test cases of one implementation, by the way in which they reach it.
 pub(super) struct Plan<'a> {

@@ -4,15 +4,16 @@ use std::thread;
 use std::time::Instant;
 
 use super::adapter;
-use super::known_failures::settle_known_failures;
 use super::plan::Plan;
 use super::progress::Progress;
 use super::results::profiles::Claim;
-use super::results::{NotRun, Part, Results, RunTiming};
+use super::results::{NotRun, Results, RunTiming};
 use super::schedule::in_parallel;
+use super::triage::known_failures::settle_known_failures;
 use super::udp::UdpSession;
 use crate::cases::{Case, Level, Needs};
 use crate::implementation::{Implementation, Transport};
+use crate::run::outcome::part::Part;
 use crate::udp::slowdown;
 
 /// The most adapters of one implementation that run at once. Each may be a JVM or a container.

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use super::blockers::{Blockers, Scope};
 use super::checker::RATE_TOLERANCE_PERCENT;
-use super::reporting::Reporters;
-use crate::blame::{blame_acceptance, has_invalid_part};
+use super::reporters::Reporters;
+use crate::accepted_input::{blame_acceptance, has_invalid_part};
 use crate::checks::{self, CheckedRequirements};
 use crate::journal::Journal;
 use crate::journal::seal::name_broken_seal;
@@ -440,7 +440,7 @@ mod tests {
         let invalid = |prefix| ("SYNC", json!({"prefix": prefix, "localData": []}));
         let explains = |replies: &[_]| {
             let log = conversation(("SYNC", json!({"prefix": "a", "digests": {}})), replies);
-            crate::udp::reporting::invalid_reply_to(&log.datagrams()[0], &log).is_some()
+            crate::udp::reporters::invalid_reply_to(&log.datagrams()[0], &log).is_some()
         };
 
         let valid = ("SYNC", json!({"prefix": "a"}));

@@ -20,7 +20,7 @@ mod order;
 mod pacer;
 mod peer;
 mod probe_types;
-mod reporting;
+mod reporters;
 pub mod smoke;
 pub(crate) mod timeline;
 mod timeouts;

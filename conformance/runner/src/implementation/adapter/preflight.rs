@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::fields::without_unknown_fields;
 use super::{Adapter, AdapterError};
-use crate::implementation::steps::{Problem, SmokeStep, StepResult, Steps, Success};
+use crate::implementation::smoke_steps::{Problem, SmokeStep, StepResult, Steps, Success};
 use crate::implementation::{Needs, check_profiles};
 use crate::oracle;
 use crate::spec::message;

@@ -21,9 +21,9 @@ use super::case::run_case;
 use super::invocation::{Invocation, Task};
 use super::outcome::status::OutcomeStatus;
 use super::outcome::{CHECKED_REPLAYS, History, Outcome};
-use super::precondition::blame_precondition;
 use super::progress::Progress;
-use super::results::{NotRun, Part, Results};
+use super::results::{NotRun, Results};
+use super::triage::precondition::blame_precondition;
 use crate::cases::{Case, Level, Needs, PREREQUISITE_OF_CLUSTERS, Procedure};
 use crate::implementation::adapter::diagnosis::{
     AdapterFindings, Mistake, diagnose, diagnose_decoder,
@@ -33,6 +33,7 @@ use crate::implementation::adapter::preflight::{self, AdapterInfo};
 use crate::implementation::{Adapter, AdapterError, Implementation, Transport};
 use crate::lock;
 use crate::oracle::pattern::excerpt;
+use crate::run::outcome::part::Part;
 use crate::verdict::Verdict;
 
 /// The number of consecutive cases in which an adapter may fail.

@@ -4,6 +4,7 @@ pub(super) mod attempt;
 pub(crate) mod cluster_evidence;
 pub mod details;
 mod findings;
+pub(super) mod part;
 pub(super) mod status;
 
 use std::time::Duration;

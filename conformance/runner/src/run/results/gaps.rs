@@ -4,9 +4,10 @@
 //! therefore needs a result for each named pattern.
 
 use super::counts::StatusCounts;
-use super::{NotRun, Part, Results};
+use super::{NotRun, Results};
 use crate::cases::glob::matches;
 use crate::run::outcome::Outcome;
+use crate::run::outcome::part::Part;
 use crate::run::outcome::status::OutcomeStatus;
 
 /// One `--case` or `--scenario`.

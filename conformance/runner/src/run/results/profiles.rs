@@ -10,9 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Serialize, Serializer};
 
-use super::{Part, Results};
+use super::Results;
 use crate::cases::Case;
 use crate::checks::Shortfall;
+use crate::run::outcome::part::Part;
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
 use crate::sequences;

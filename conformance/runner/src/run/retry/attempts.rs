@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::capacity::Reservation;
-use super::decision::{Decision, MAX_SHORTAGES, decide};
-use super::judgment::{Circumstances, skip};
 use crate::implementation::shortage::{self, Shortage};
 use crate::oracle::pattern::excerpt;
 use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency, RecordedAttempt, Retry};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
+use crate::run::triage::attempt::{Circumstances, skip};
+use crate::run::triage::retry::{Decision, MAX_SHORTAGES, decide};
 use crate::verdict::Verdict;
 
 impl RecordedAttempt {
@@ -250,8 +250,8 @@ mod tests {
     use super::AttemptResult::*;
     use super::*;
     use crate::run::results::Results;
-    use crate::run::retry::decision::Summary;
-    use crate::run::retry::decision::tests::{BUSY, IDLE, WARNING, for_all_lists};
+    use crate::run::triage::retry::Summary;
+    use crate::run::triage::retry::tests::{BUSY, IDLE, WARNING, for_all_lists};
 
     fn verdict(result: AttemptResult) -> Verdict {
         match result {

@@ -1,8 +1,8 @@
 //! Makes attempts at a test case or an interop scenario until they decide its outcome.
 //!
 //! 1. `capacity` holds an attempt back until the machine has room for its nodes.
-//! 2. `judgment` gives the attempt a verdict and an [`AttemptResult`].
-//! 3. `decision` looks at all attempts so far, and accepts one or asks for another.
+//! 2. `triage::attempt` gives the attempt a verdict and an [`AttemptResult`].
+//! 3. `triage::retry` looks at all attempts so far, and accepts one or asks for another.
 //! 4. `attempts` turns that decision into the [`Outcome`].
 //!
 //! The loop in this file serves Rust cases and interop scenarios. Timelines take the same steps from
@@ -10,18 +10,16 @@
 
 pub(super) mod attempts;
 pub(super) mod capacity;
-pub(super) mod decision;
-pub(super) mod judgment;
 
 use std::time::Instant;
 
 use self::attempts::Attempts;
-use self::judgment::Circumstances;
 use super::outcome::attempt::{AttemptResult, Cause, Leniency};
 use super::outcome::status::OutcomeStatus;
 use super::outcome::{Omission, Outcome};
 use crate::lock;
 use crate::retry_policy::RetryPolicy;
+use crate::run::triage::attempt::Circumstances;
 
 impl RetryPolicy {
     /// Makes attempts with this many nodes until they decide, and returns their outcome.

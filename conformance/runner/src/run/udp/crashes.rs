@@ -10,7 +10,7 @@ use crate::implementation::node::Exit;
 use crate::run::case::complete;
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{History, MAX_TEXT, Outcome};
-use crate::run::retry::judgment::{crash, wrong_exit_status};
+use crate::run::triage::attempt::{crash, wrong_exit_status};
 use crate::spec::requirements;
 use crate::text::shorten;
 use crate::verdict::Verdict;

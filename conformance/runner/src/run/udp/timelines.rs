@@ -29,7 +29,7 @@ use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency};
 use crate::run::outcome::{Omission, Outcome};
 use crate::run::retry::attempts::Attempts;
 use crate::run::retry::capacity::Reservation;
-use crate::run::retry::judgment::Circumstances;
+use crate::run::triage::attempt::Circumstances;
 use crate::udp::timeline::{PlayOptions, Wakeups, wakeups};
 
 /// After this many late replays in a row, further replays would only waste time.

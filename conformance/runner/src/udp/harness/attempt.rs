@@ -13,7 +13,7 @@ use crate::journal;
 use crate::lock;
 use crate::udp::blockers::Scope;
 use crate::udp::datagram_log::violation_of_any_sender;
-use crate::udp::reporting::invalid_reply_to;
+use crate::udp::reporters::invalid_reply_to;
 use crate::udp::{Node, Timeout};
 use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
 

@@ -16,7 +16,7 @@ use super::nodes::free_address;
 use super::order::InputOrder;
 use super::{DatagramLog, LOCALHOST, ReceivedDatagram, Timeout, UdpPeer};
 use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
-use crate::implementation::steps::{Problem, SmokeStep, StepResult, Steps, Success};
+use crate::implementation::smoke_steps::{Problem, SmokeStep, StepResult, Steps, Success};
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched};
 use crate::spec::message;
 use crate::verdict::CaseError;

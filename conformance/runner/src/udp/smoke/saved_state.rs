@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{STEP_TIMEOUT, bind_peer, start_problem};
-use crate::implementation::steps::{Problem, StepResult, Steps, Success};
+use crate::implementation::smoke_steps::{Problem, StepResult, Steps, Success};
 use crate::implementation::{Launcher, NodeProcess, NodeSettings};
 use crate::udp::{Timeout, UdpPeer};
 use crate::verdict::CaseError;

@@ -12,7 +12,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::stage::{SentQuestion, Stage};
-use crate::blame::has_invalid_part;
+use crate::accepted_input::has_invalid_part;
 use crate::checks::Evidence;
 use crate::oracle::pattern::{self, short};
 use crate::oracle::store::path;

@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::Results;
 use super::counts::StatusCounts;
-use super::{Part, Results};
 use crate::cases::{Case, Level, Needs};
 use crate::implementation::{Implementation, Transport};
 use crate::run::invocation::{Invocation, Task};
+use crate::run::outcome::part::Part;
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
 use crate::spec::requirements::unchecked_clauses;

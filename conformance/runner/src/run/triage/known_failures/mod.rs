@@ -11,15 +11,15 @@
 //! 4. A known failure hides no proven violation of a requirement that no entry names, except for
 //!    the effects of an invalid datagram that the node has accepted.
 
-pub(super) mod recording;
-pub(super) mod stale;
+pub(in crate::run) mod recording;
+pub(in crate::run) mod stale;
 
 use std::borrow::Cow;
 
-use super::outcome::{INTEROP_ID_PREFIX, Outcome};
 use crate::cases::glob::matches;
 use crate::implementation::KnownFailure;
 use crate::oracle::{self, sealed};
+use crate::run::outcome::{INTEROP_ID_PREFIX, Outcome};
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
 /// Applies the first two rules to each finding of an outcome. If an entry names the test case but

@@ -20,7 +20,7 @@ use crate::cases::{self, Case, Needs, Procedure, glob::matches};
 use crate::checks::record;
 use crate::implementation::Adapter;
 use crate::oracle::model::Finding;
-use crate::run::results::Part;
+use crate::run::outcome::part::Part;
 use crate::sequences::{CASE_PREFIX, Replay, replay_under_model};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Verdict, Violation};

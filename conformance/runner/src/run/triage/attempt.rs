@@ -58,7 +58,7 @@ pub(in crate::run) fn judge(attempt: &Attempt) -> Outcome {
 }
 
 /// Replaces a verdict with a skip, which still says what a failed check has seen.
-pub(super) fn skip(verdict: &Verdict, reason: String) -> Verdict {
+pub(in crate::run) fn skip(verdict: &Verdict, reason: String) -> Verdict {
     match verdict {
         Verdict::Fail(failure) => CaseError::skipped_despite(failure, &reason).into(),
         _ => Verdict::Skipped(reason),
@@ -202,7 +202,7 @@ impl Circumstances {
 
 impl AttemptResult {
     /// Says how an attempt counts. `shortage` is what the machine lacked during the attempt.
-    pub(super) fn of(
+    pub(in crate::run) fn of(
         outcome: &Outcome,
         circumstances: &Circumstances,
         shortage: Option<Shortage>,

@@ -25,11 +25,11 @@ const MAX_REFUSALS: usize = 2;
 pub(in crate::run) const MAX_SHORTAGES: usize = 4;
 
 /// One attempt, as far as it matters for the decision.
-pub(super) type Summary = (Leniency, AttemptResult);
+pub(in crate::run) type Summary = (Leniency, AttemptResult);
 
 /// What follows from the attempts so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Decision {
+pub(in crate::run) enum Decision {
     /// Another attempt is needed.
     Again(Leniency),
     /// The attempt with this index gives the result.
@@ -39,7 +39,11 @@ pub(super) enum Decision {
 }
 
 /// Decides about a case. `first` is the leniency of its first attempt.
-pub(super) fn decide(first: Leniency, attempts: &[Summary], may_continue: bool) -> Decision {
+pub(in crate::run) fn decide(
+    first: Leniency,
+    attempts: &[Summary],
+    may_continue: bool,
+) -> Decision {
     let may_continue = may_continue && has_attempts_left(first, attempts);
     let accepted = proof(attempts)
         .or_else(|| expected_problem(attempts))
@@ -167,7 +171,7 @@ fn next_leniency(first: Leniency, attempts: &[Summary]) -> Leniency {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(in crate::run) mod tests {
     use super::AttemptResult::*;
     use super::Decision::*;
     use super::Leniency::*;
