@@ -181,7 +181,7 @@ impl ImplementationOptions {
         let Commands { wire, adapter } = commands;
         let command = if self.target.is_some() { adapter } else { wire.or(adapter) };
         let program = command.and_then(|command| command.split_whitespace().next());
-        let base = program.and_then(|program| name_of(Path::new(program)));
+        let base = program.and_then(|program| init::name_of(Path::new(program)));
         let base = base.unwrap_or_else(|| "node".to_owned());
 
         let numbered = (2..).map(|number| format!("{base}-{number}"));
@@ -298,15 +298,6 @@ pub(super) fn named(wanted: &str) -> Result<Implementation, String> {
         "--impl {wanted}: unknown implementation; use {} or an implementation file",
         names().join(", ")
     ))
-}
-
-/// A file name without its extension, as the name of an implementation. `None` if nothing is left.
-pub(super) fn name_of(file: &Path) -> Option<String> {
-    let stem = file.file_stem()?.to_string_lossy();
-    let is_plain =
-        |character: &char| character.is_ascii_alphanumeric() || "-_.".contains(*character);
-    let name: String = stem.chars().filter(is_plain).collect();
-    if name.is_empty() { None } else { Some(name) }
 }
 
 #[cfg(test)]

@@ -2,9 +2,8 @@
 
 use std::fs::OpenOptions;
 use std::io::{ErrorKind, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use super::implementations::name_of;
 use super::print;
 use crate::exit_status::Conclusion;
 use crate::implementation::command::quote;
@@ -39,4 +38,13 @@ pub(super) fn main(init: &Init) -> Result<Conclusion, String> {
         }
         Err(error) => Err(format!("cannot write {shown}: {error}")),
     }
+}
+
+/// A file name without its extension, as the name of an implementation. `None` if nothing is left.
+pub(super) fn name_of(file: &Path) -> Option<String> {
+    let stem = file.file_stem()?.to_string_lossy();
+    let is_plain =
+        |character: &char| character.is_ascii_alphanumeric() || "-_.".contains(*character);
+    let name: String = stem.chars().filter(is_plain).collect();
+    if name.is_empty() { None } else { Some(name) }
 }

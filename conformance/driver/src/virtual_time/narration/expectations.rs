@@ -2,8 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
+use super::ranges::list;
 use super::rows::{Period, Row};
-use super::start::list;
 use super::{Narrator, Visit};
 use crate::notation::values;
 use crate::oracle::pattern;

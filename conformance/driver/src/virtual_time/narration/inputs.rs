@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Narrator;
-use super::start::list;
+use super::ranges::list;
 use crate::notation::values;
 use crate::oracle::frame;
 use crate::spec::fixtures::{Arrival, LocalWrite, TimelineStep};

@@ -7,6 +7,7 @@
 mod expectations;
 mod inputs;
 mod patterns;
+mod ranges;
 mod rows;
 mod start;
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
 
+use super::ranges::{MIN_RANGE, are_consecutive, list};
 use super::rows::Row;
 use super::{Medium, Narrator};
 use crate::journal::wording;
@@ -17,8 +18,6 @@ use crate::virtual_time::{FirstProbes, Playback, config};
 
 /// The node's address, unless it is a process.
 const NODE: &str = "127.0.0.1:9000";
-/// The fewest numbered peers that are named as a range.
-const MIN_RANGE: usize = 4;
 
 impl Narrator<'_> {
     /// Returns the rows before the first step. `playback` is absent for a plan.
@@ -328,28 +327,6 @@ pub fn key_file(text: &str) -> String {
         lower_case.contains(first) || lower_case.contains(second)
     });
     if has_own_key { values::text(&wording::key_file(text)) } else { values::string(text) }
-}
-
-/// Joins names with commas, and shortens `p1, p2, p3, p4` to `p1 to p4`.
-pub(super) fn list(names: &[String]) -> String {
-    let mut parts = Vec::new();
-    for run in names.chunk_by(|one, next| are_consecutive(one, next)) {
-        match run {
-            [first, .., last] if run.len() >= MIN_RANGE => parts.push(format!("{first} to {last}")),
-            _ => parts.extend_from_slice(run),
-        }
-    }
-    parts.join(", ")
-}
-
-/// Returns whether two names differ only in their final numbers, the second of which is one more.
-fn are_consecutive(one: &str, next: &str) -> bool {
-    let split = |name: &str| {
-        let stem = name.trim_end_matches(|letter: char| letter.is_ascii_digit());
-        Some((stem.to_owned(), name[stem.len()..].parse::<u32>().ok()?))
-    };
-    let Some(((stem, number), following)) = split(one).zip(split(next)) else { return false };
-    following == (stem, number + 1)
 }
 
 /// Returns the id and the address of each peer.
