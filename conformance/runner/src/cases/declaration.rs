@@ -10,17 +10,17 @@ use crate::udp::UdpHarness;
 use crate::udp::blockers::Scope;
 use crate::verdict::{CaseError, verdict_of};
 
-/// Begins a test case. `id` is the requirement that the case is about, a slash and a name. `fault`
+/// Begins a test case. `id` is the requirement that the case is about, a slash and a name. `detects`
 /// completes the sentence "This case detects a node that …".
 #[track_caller]
-pub fn declare(id: &str, fault: &str) -> Declaration {
+pub fn declare(id: &str, detects: &str) -> Declaration {
     let caller = Location::caller();
     let own = id.split('/').next().unwrap_or(id);
     Declaration {
         id: id.to_owned(),
         requirements: vec![own.to_owned()],
         to_check: vec![own.to_owned()],
-        fault: fault.to_owned(),
+        detects: detects.to_owned(),
         description: Description::None,
         source: format!("{}:{}", caller.file(), caller.line()),
         profiles: Vec::new(),
@@ -41,7 +41,7 @@ pub struct Declaration {
     requirements: Vec<String>,
     /// The requirements that the body must check before the case can pass.
     to_check: Vec<String>,
-    fault: String,
+    detects: String,
     description: Description,
     source: String,
     profiles: Vec<&'static str>,
@@ -150,7 +150,7 @@ impl Declaration {
         Case {
             id: self.id,
             requirements: self.requirements,
-            fault: self.fault,
+            detects: self.detects,
             description: self.description,
             source: self.source,
             profiles: self.profiles,

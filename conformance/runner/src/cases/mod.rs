@@ -60,7 +60,7 @@ pub struct Case {
     /// only those that the case really checked.
     pub requirements: Vec<String>,
     /// The fault it is there to catch, in one line.
-    pub fault: String,
+    pub detects: String,
     /// What the suite does and expects.
     pub description: Description,
     /// Where the case is defined, as a path from the root of the repository.

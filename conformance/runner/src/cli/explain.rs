@@ -47,7 +47,7 @@ pub(super) fn main(explain: &Explain) -> Result<Conclusion, String> {
     if explain.no_run || explain.tests.implementations.is_empty() {
         if case_name.is_none() {
             for case in &cases {
-                print(&format!("  {}  {}\n", case.id, case.fault));
+                print(&format!("  {}  {}\n", case.id, case.detects));
             }
         }
         return Ok(Conclusion::PASSED);
@@ -72,7 +72,7 @@ pub(super) fn main(explain: &Explain) -> Result<Conclusion, String> {
         print("\n");
     }
     for case in &cases {
-        print(&format!("  {}  {}\n    {}\n", case.id, case.fault, verdicts(case, &results)));
+        print(&format!("  {}  {}\n    {}\n", case.id, case.detects, verdicts(case, &results)));
     }
     print_problems(&results);
 
@@ -139,7 +139,7 @@ fn print_case(case: &Case) {
     let screen = Screen::stdout();
     let way = if case.needs == Needs::Wire { "over UDP" } else { "through an adapter" };
     print("\n");
-    print(&screen.fill("", &format!("{} detects a node that {}", case.id, case.fault)));
+    print(&screen.fill("", &format!("{} detects a node that {}", case.id, case.detects)));
     print(&format!("  runs {way}, and is defined in {}\n\n", case.source));
 
     match &case.description {

@@ -10,7 +10,7 @@ use clap::{Args, value_parser};
 use super::about_this_run;
 use super::implementations::{ImplementationOptions, NodeOptions, no_node};
 use super::output::Output;
-use super::recorder::{Recorder, interrupted_at_start};
+use super::partial_results::{PartialResults, interrupted_at_start};
 use super::times;
 use crate::cases::glob::matches;
 use crate::exit_status::Conclusion;
@@ -113,18 +113,18 @@ pub(super) fn main(options: &Interop) -> Result<Conclusion, String> {
     let empty = interrupted_at_start(Mode::Interop, about.seed, &subjects);
     options.output.replace_earlier_reports(&empty, &about);
 
-    let recorder = Arc::new(Recorder::new());
+    let partial = Arc::new(PartialResults::new());
     let report_finished = {
-        let recorder = Arc::clone(&recorder);
+        let partial = Arc::clone(&partial);
         let output = options.output.clone();
         let about = about.clone();
         move || {
-            let results = recorder.interrupted(Mode::Interop, about.seed, &subjects);
+            let results = partial.interrupted(Mode::Interop, about.seed, &subjects);
             output.report(results, focus, &about, &[], &[]);
         }
     };
 
-    let results = unless_interrupted(report_finished, || options.run(selected, &*recorder));
+    let results = unless_interrupted(report_finished, || options.run(selected, &*partial));
     Ok(options.output.report(results, focus, &about, &[], &own))
 }
 

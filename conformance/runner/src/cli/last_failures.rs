@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use crate::cases::OVER_UDP;
 use crate::files;
 use crate::implementation::{Implementation, Shutdown};
-use crate::run::{History, Omission, Outcome, OutcomeStatus, Results};
+use crate::run::{DependsOn, Omission, Outcome, OutcomeStatus, Results};
 use crate::run::{Invocation, Task};
 
 /// The patterns of `--case` and `--skip`. Without any, all test cases are selected.
@@ -115,10 +115,10 @@ impl LastFailures {
         self.failures.retain(|id, failure| !is_refuted(id, failure));
 
         for outcome in outcomes.into_values().filter(|outcome| is_failure(outcome)) {
-            let repeats = match outcome.history {
-                History::Alone => Repeats::Alone,
-                History::None => Repeats::Unknown,
-                History::Cases(_) | History::WholeRun => Repeats::AfterOtherCases,
+            let repeats = match outcome.depends_on {
+                DependsOn::Alone => Repeats::Alone,
+                DependsOn::None => Repeats::Unknown,
+                DependsOn::Cases(_) | DependsOn::WholeRun => Repeats::AfterOtherCases,
             };
             let failure = Failure {
                 seed: results.seed,
@@ -191,7 +191,12 @@ mod tests {
     const OTHER_SEED: u64 = 1;
 
     /// Records a failure in a whole run with [`SEED`], and returns whether a later run forgets it.
-    fn is_forgotten(history: &History, later: Option<Outcome>, seed: u64, extent: &Extent) -> bool {
+    fn is_forgotten(
+        depends_on: &DependsOn,
+        later: Option<Outcome>,
+        seed: u64,
+        extent: &Extent,
+    ) -> bool {
         let run = |outcomes, seed| Results {
             outcomes,
             seed,
@@ -199,7 +204,7 @@ mod tests {
             ..Results::default()
         };
         let failure = Verdict::fail("MGP1-JSN-004", "x", "y").into();
-        let failure = Outcome { history: history.clone(), ..failure };
+        let failure = Outcome { depends_on: depends_on.clone(), ..failure };
         let node = Implementation::named("");
 
         let mut last = LastFailures::default();
@@ -219,12 +224,15 @@ mod tests {
         let mut selected = whole();
         selected.selection.cases.insert("one".to_owned());
 
-        for history in [History::Alone, History::None, History::WholeRun] {
-            assert!(is_forgotten(&history, pass(), SEED, &whole()));
-            assert!(!is_forgotten(&history, pass(), OTHER_SEED, &whole()));
+        for depends_on in [DependsOn::Alone, DependsOn::None, DependsOn::WholeRun] {
+            assert!(is_forgotten(&depends_on, pass(), SEED, &whole()));
+            assert!(!is_forgotten(&depends_on, pass(), OTHER_SEED, &whole()));
             for part in [&narrowed, &selected] {
-                assert_eq!(is_forgotten(&history, pass(), SEED, part), history == History::Alone);
-                assert!(!is_forgotten(&history, None, SEED, part));
+                assert_eq!(
+                    is_forgotten(&depends_on, pass(), SEED, part),
+                    depends_on == DependsOn::Alone
+                );
+                assert!(!is_forgotten(&depends_on, None, SEED, part));
             }
         }
     }
@@ -234,8 +242,8 @@ mod tests {
         let skipped = Verdict::Skipped(String::new()).into();
         let blocked = Outcome { omission: Some(Omission::Blocked), ..skipped };
 
-        assert!(is_forgotten(&History::Alone, None, SEED, &whole()));
-        assert!(!is_forgotten(&History::Alone, Some(blocked), SEED, &whole()));
+        assert!(is_forgotten(&DependsOn::Alone, None, SEED, &whole()));
+        assert!(!is_forgotten(&DependsOn::Alone, Some(blocked), SEED, &whole()));
     }
 
     #[test]
@@ -247,9 +255,9 @@ mod tests {
             extent
         };
 
-        assert!(is_forgotten(&History::None, pass(), SEED, &skipping("*/over-udp")));
-        assert!(is_forgotten(&History::None, pass(), SEED, &skipping("MGP1-LIV-*/over-udp")));
-        assert!(!is_forgotten(&History::None, pass(), SEED, &skipping("*/datagrams")));
-        assert!(!is_forgotten(&History::None, None, SEED, &skipping("*/over-udp")));
+        assert!(is_forgotten(&DependsOn::None, pass(), SEED, &skipping("*/over-udp")));
+        assert!(is_forgotten(&DependsOn::None, pass(), SEED, &skipping("MGP1-LIV-*/over-udp")));
+        assert!(!is_forgotten(&DependsOn::None, pass(), SEED, &skipping("*/datagrams")));
+        assert!(!is_forgotten(&DependsOn::None, None, SEED, &skipping("*/over-udp")));
     }
 }

@@ -81,7 +81,7 @@ fn list_cases(list: &ListOptions) -> Result<(), String> {
 
     print(&format!("{:<55} {:<8} detects a node that …\n", "case", "through"));
     for case in &suite {
-        print(&format!("{:<55} {:<8} {}\n", case.id, case.needs.name(), case.fault));
+        print(&format!("{:<55} {:<8} {}\n", case.id, case.needs.name(), case.detects));
     }
     Ok(())
 }
@@ -152,7 +152,7 @@ fn case_value(case: &Case) -> Value {
         "through": case.needs.name(),
         "requirements": case.requirements,
         "profiles": profiles_of(case),
-        "detects": case.fault,
+        "detects": case.detects,
         "description": description,
         "source": case.source,
     })

@@ -10,7 +10,7 @@ mod list;
 mod observe;
 mod output;
 mod own_nodes;
-mod recorder;
+mod partial_results;
 #[cfg(test)]
 mod reference;
 mod replay;

@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use super::about_this_run;
 use super::last_failures::{self, Extent, Failure, LastFailures, Patterns, Repeats};
 use super::output::Output;
-use super::recorder::{Recorder, interrupted_at_start, print_interrupted};
+use super::partial_results::{PartialResults, interrupted_at_start, print_interrupted};
 use super::reruns::{self, Rerun};
 use super::test_options::TestOptions;
 use crate::cases::glob::matches;
@@ -309,16 +309,15 @@ impl Selection {
         let jobs = self.tests.jobs;
         let plan = self.plan(suite);
         let unselected = plan.iter().filter(|case| !self.selects(case)).map(|case| case.id.clone());
-        let recorder = Recorder::describing().with_unselected(unselected.collect());
-        let recorder = Arc::new(recorder);
+        let partial = PartialResults::describing().with_unselected(unselected.collect());
+        let partial = Arc::new(partial);
         let report_finished = {
-            let recorder = Arc::clone(&recorder);
+            let partial = Arc::clone(&partial);
             let seed = self.cases.seed();
             let implementations = implementations.to_vec();
             let extent = self.cases.extent();
             move || {
-                let mut results =
-                    recorder.interrupted(Mode::Run, seed, &names_of(&implementations));
+                let mut results = partial.interrupted(Mode::Run, seed, &names_of(&implementations));
                 last_failures::record(&implementations, &mut results, &extent);
                 print_interrupted(&results);
                 save_interrupted(results);
@@ -326,12 +325,12 @@ impl Selection {
         };
 
         let mut results = unless_interrupted(report_finished, || {
-            run::run(implementations, &plan, jobs, &*recorder)
+            run::run(implementations, &plan, jobs, &*partial)
         });
         results
             .outcomes
             .retain(|outcome| self.cases.selects(&outcome.case) || has_seen_violation(outcome));
-        results.announced = recorder.announced();
+        results.announced = partial.announced();
         results
     }
 

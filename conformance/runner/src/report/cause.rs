@@ -6,7 +6,7 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::cases::Level;
-use crate::run::{History, Outcome, OutcomeStatus, Results};
+use crate::run::{DependsOn, Outcome, OutcomeStatus, Results};
 use crate::verdict::Verdict;
 
 /// The number of failures from which a report names a common cause.
@@ -147,7 +147,7 @@ fn by_distance(results: &Results) -> Vec<&Outcome> {
     let is_bystander = |outcome: &Outcome| {
         outcome.has_crashed
             && (outcome.notes().is_some()
-                || !matches!(outcome.history, History::None | History::Alone))
+                || !matches!(outcome.depends_on, DependsOn::None | DependsOn::Alone))
     };
     outcomes.sort_by_key(|outcome| (outcome.status(), distance(outcome), is_bystander(outcome)));
     outcomes

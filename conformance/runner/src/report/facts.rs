@@ -53,7 +53,7 @@ pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         facts.extend(of_cluster(cluster, &outcome.verdict, depth));
     }
     facts.extend(outcome.known_failure.clone().map(|reason| ("known", reason)));
-    facts.extend(outcome.history.explanation().map(|note| ("note", note)));
+    facts.extend(outcome.depends_on.explanation().map(|note| ("note", note)));
     facts.extend(outcome.notes().map(|note| ("note", note)));
     facts.extend(of_model(outcome, depth));
 
@@ -99,7 +99,7 @@ fn of_verdict(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
             ]
         }
         Verdict::Error(why) => {
-            let datagrams = last(&outcome.transcript, depth.pick([0, 1, 1]));
+            let datagrams = last(&outcome.datagrams, depth.pick([0, 1, 1]));
             vec![("error", why.clone()), ("datagrams", lines_of(datagrams, depth))]
         }
         Verdict::Skipped(why) => vec![("skipped", why.clone())],
@@ -155,7 +155,7 @@ pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
 
 /// Returns the transcript, without the suite's futile attempts to reach a node that has crashed.
 fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
-    let all = &outcome.transcript[..];
+    let all = &outcome.datagrams[..];
     if !outcome.has_crashed {
         return all;
     }
@@ -183,7 +183,7 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
         [] => last(transcript, depth.pick([0, 4, 12])),
         culprits => {
             let count = culprits.len().min(depth.pick([1, 4, usize::MAX]));
-            &in_real_order(&culprits[..count], &outcome.transcript)[..]
+            &in_real_order(&culprits[..count], &outcome.datagrams)[..]
         }
     };
     let about = if depth == Depth::Brief { None } else { outcome.description.clone() };
@@ -210,7 +210,7 @@ fn repeats_steps(evidence: &[LoggedDatagram], steps: &Trace, outcome: &Outcome) 
 /// Names the bug that the case was written for, unless a crash or another rule has failed the case.
 /// A brief failure has room for this only if the case is a single vector.
 fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<String> {
-    let fault = if depth == Depth::Brief { &outcome.vector_fault } else { &outcome.fault };
+    let fault = if depth == Depth::Brief { &outcome.vector_detects } else { &outcome.detects };
     let fault = fault.as_ref().filter(|fault| !fault.is_empty())?;
     let is_own_rule = outcome.requirements.iter().any(|id| violation.requirement == id.as_str());
     (is_own_rule && !outcome.has_crashed).then(|| match depth {
@@ -225,7 +225,7 @@ fn shown_steps(violation: &Violation, outcome: &Outcome, depth: Depth) -> String
     match depth {
         Depth::Brief => String::new(),
         Depth::Normal => {
-            let whole = match outcome.vector_fault {
+            let whole = match outcome.vector_detects {
                 Some(_) => format!("`explain {} --no-run` shows", outcome.case),
                 None => "--bundle DIR saves".to_owned(),
             };

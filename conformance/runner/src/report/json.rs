@@ -29,7 +29,7 @@ pub fn report(results: &Results, about: &About, cases: &[Case]) -> Value {
     }
 
     let faults: BTreeMap<&str, &str> =
-        cases.iter().map(|case| (case.id.as_str(), case.fault.as_str())).collect();
+        cases.iter().map(|case| (case.id.as_str(), case.detects.as_str())).collect();
     // Finding the program takes system calls, which thousands of outcomes should not repeat.
     let program = facts::program();
     let replay = &|outcome: &Outcome| format!("{program} {}", outcome.replay());
@@ -233,7 +233,7 @@ fn describe(outcome: &Outcome, fault: Option<&str>, replay: &dyn Fn(&Outcome) ->
 /// Returns the datagrams to show, and the number omitted from the middle. A test case that passed
 /// shows at most `most` datagrams.
 pub fn shown(outcome: &Outcome, most: usize) -> (Vec<&LoggedDatagram>, usize) {
-    let all = &outcome.transcript;
+    let all = &outcome.datagrams;
     if !is_brief(outcome) || all.len() <= most {
         return (all.iter().collect(), 0);
     }

@@ -51,7 +51,7 @@ fn panic_message(panic: &(dyn Any + Send)) -> &str {
 /// Names the implementation and the test case in an outcome, and applies the known failures.
 pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: Outcome) -> Outcome {
     if bare.is_problem() {
-        bare.fault = Some(case.fault.clone());
+        bare.detects = Some(case.detects.clone());
         bare.description = first_paragraph(&case.description);
     } else {
         bare.log = None;
@@ -61,7 +61,7 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: O
         implementation: implementation.name.clone(),
         invocation: Invocation::of(implementation, Task::WholeRun),
         case: case.id.clone(),
-        vector_fault: vector_fault(case),
+        vector_detects: vector_detects(case),
         needs: case.needs,
         level: case.level,
         requirements: case.requirements.clone(),
@@ -83,14 +83,14 @@ fn first_paragraph(description: &Description) -> Option<String> {
 }
 
 /// Returns the bug that a vector detects. A broader case can fail for too many other reasons.
-fn vector_fault(case: &Case) -> Option<String> {
+fn vector_detects(case: &Case) -> Option<String> {
     let is_telling = match &case.procedure {
         Procedure::Adapter(_) => case.is_golden_vector,
         Procedure::Timeline(UdpTimeline(vector)) => vector.data.is_wholly_visible(),
         // A case that sends vectors over UDP already names the bug in its violation.
         Procedure::Wire(_) => false,
     };
-    is_telling.then(|| case.fault.clone())
+    is_telling.then(|| case.detects.clone())
 }
 
 /// Returns whether a test case applies to an implementation that claims these profiles.

@@ -26,7 +26,7 @@ use std::cmp::Reverse;
 pub use self::generator::generate;
 pub use self::player::{Detail, Played};
 pub(crate) use self::player::{End, Trial};
-pub(crate) use self::second_opinion::{Replay, replay_under_model};
+pub(crate) use self::second_opinion::{ModelOpinion, replay_under_model};
 pub use self::selection::fixed_small_sequences;
 pub(crate) use self::selection::{Batch, fresh_sequence};
 pub use self::sequence::Sequence;

@@ -17,7 +17,7 @@ const MAX_STEPS: usize = 10_000;
 const NOT_COVERED: [&str; 3] = ["legacy", "keys", "saved"];
 
 /// The result of running a test case while the model checks every response of the adapter.
-pub(crate) enum Replay {
+pub(crate) enum ModelOpinion {
     /// The first violation that can fail a run, with its time.
     Violated(Finding),
     NothingFound,
@@ -31,13 +31,13 @@ pub(crate) fn replay_under_model(
     adapter: &mut dyn Adapter,
     profiles: &[String],
     case: impl FnOnce(&mut dyn Adapter),
-) -> Replay {
+) -> ModelOpinion {
     // An adapter has to be `Send` and a model is not, so the models live in their own thread.
     let (sender, steps) = sync_channel(0);
     thread::scope(|scope| {
         let models = thread::Builder::new().spawn_scoped(scope, || check(steps, profiles));
         case(&mut Watched { adapter, steps: sender });
-        models.ok().and_then(|models| models.join().ok()).unwrap_or(Replay::NothingFound)
+        models.ok().and_then(|models| models.join().ok()).unwrap_or(ModelOpinion::NothingFound)
     })
 }
 
@@ -83,13 +83,13 @@ struct WatchedNode {
 }
 
 /// Lets one model for each node check the steps, until the first violation.
-fn check(steps: Receiver<Step>, profiles: &[String]) -> Replay {
+fn check(steps: Receiver<Step>, profiles: &[String]) -> ModelOpinion {
     let mut nodes: BTreeMap<String, WatchedNode> = BTreeMap::new();
     for Step { request, effects, state } in steps.into_iter().take(MAX_STEPS) {
         let config = &request["config"];
         let is_set = |name: &&str| !config[name].is_null() && config[name] != false;
         if NOT_COVERED.iter().any(is_set) {
-            return Replay::NotCovered;
+            return ModelOpinion::NotCovered;
         }
 
         let now = &request["now"];
@@ -109,10 +109,10 @@ fn check(steps: Receiver<Step>, profiles: &[String]) -> Replay {
         let response = response(&effects, node.wake);
         if let Err(mut finding) = node.model.step(clocks, &input, &response, &state) {
             finding.actual = format!("at {} ms: {}", clocks.0, finding.actual);
-            return Replay::Violated(finding);
+            return ModelOpinion::Violated(finding);
         }
     }
-    Replay::NothingFound
+    ModelOpinion::NothingFound
 }
 
 /// The model's input for a request, or `None` if the model does not follow such requests.

@@ -47,7 +47,7 @@ fn outcome(case: &str, needs: Needs, verdict: Verdict) -> Outcome {
     Outcome {
         case: case.to_owned(),
         requirements: vec![case.split('/').next().unwrap_or(case).to_owned()],
-        transcript: vec![
+        datagrams: vec![
             logged(0, Direction::Sent, gossip.into_bytes()),
             logged(5, Direction::Received, vec![1, 2, 3]),
         ],
@@ -83,7 +83,7 @@ fn results() -> Results {
         let mut failure = outcome(&format!("MGP1-STO-006/{name}"), Needs::Core, verdict);
         if name == "hostile" {
             failure.log = Some(format!("listening\n{HOSTILE}"));
-            failure.fault = Some("keeps the older entry".to_owned());
+            failure.detects = Some("keeps the older entry".to_owned());
             failure.description = Some("A member sends two entries for one key.".to_owned());
         }
         if let Verdict::Fail(violation) = &mut failure.verdict {
@@ -209,7 +209,7 @@ fn a_badge_is_as_wide_as_its_segments() {
 fn datagrams_are_shown_as_they_were_sent() {
     let sent = r#"{"type":"PING","protocolVersion":1,"senderId":"a","address":"127.0.0.1:9000","timestamp":1,"updated":1,"run":"0123456789abcdef","data":{"pingId":"p"}}"#;
     let mut results = results();
-    results.outcomes[0].transcript[0].bytes =
+    results.outcomes[0].datagrams[0].bytes =
         conformance_runner::oracle::frame::deflate(sent.as_bytes(), 6);
 
     assert!(console::problem(&results.outcomes[0]).unwrap().contains(sent));
@@ -462,11 +462,11 @@ fn the_console_names_and_shows_the_most_common_cause_even_if_its_cases_come_last
 fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
     let failure = |number: usize| {
         let mut outcome = outcome(&format!("MGP1-STO-006/{number}"), Needs::Wire, Verdict::Pass);
-        let mut culprit = outcome.transcript[1].clone();
+        let mut culprit = outcome.datagrams[1].clone();
         culprit.bytes = b"{\"the culprit\":\"\xff\"}".to_vec();
         let violation = Violation::new("MGP1-STO-006", "x ".repeat(999), "y ".repeat(999));
         outcome.verdict = Verdict::Fail(Violation { evidence: vec![culprit], ..violation }.into());
-        outcome.transcript = vec![outcome.transcript[0].clone(); 400];
+        outcome.datagrams = vec![outcome.datagrams[0].clone(); 400];
         Outcome { log: Some("a line of another case\n".repeat(80)), ..outcome }
     };
 
@@ -482,8 +482,8 @@ fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
 #[test]
 fn a_crash_shows_the_first_datagrams_that_the_node_did_not_answer() {
     let mut crash = outcome("MGP1-LIV-008/a", Needs::Wire, Verdict::fail("MGP1-ERR-004", "x", "y"));
-    let futile = LoggedDatagram { at_ms: 9_999, ..crash.transcript[1].clone() };
-    crash.transcript.extend(vec![futile; 50]);
+    let futile = LoggedDatagram { at_ms: 9_999, ..crash.datagrams[1].clone() };
+    crash.datagrams.extend(vec![futile; 50]);
 
     let outcomes = vec![Outcome { has_crashed: true, ..crash }];
     let text = console::render(&Results { outcomes, ..Results::default() });
@@ -575,7 +575,7 @@ fn no_report_contains_a_key() {
         let mut adapter = RecordingAdapter::new(&mut null);
         let verdict = procedure(&mut adapter);
         results.outcomes.push(Outcome {
-            transcript: adapter.into_datagrams(),
+            datagrams: adapter.into_datagrams(),
             ..outcome(&case.id, case.needs, verdict)
         });
     }

@@ -262,14 +262,12 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
         return write(CAPTURE, &cluster.pcap);
     }
 
-    let lines = outcome
-        .transcript
-        .iter()
-        .map(|logged| format!("{}\n", datagram::value(logged, usize::MAX)));
+    let lines =
+        outcome.datagrams.iter().map(|logged| format!("{}\n", datagram::value(logged, usize::MAX)));
     write("datagrams.ndjson", lines.collect::<String>().as_bytes())?;
     let began = chrono::DateTime::parse_from_rfc3339(&bundle.run.started)
         .map_or(0, |at| u64::try_from(at.timestamp_millis()).unwrap_or(0));
-    write("datagrams.pcap", &pcap(&outcome.transcript, began))
+    write("datagrams.pcap", &pcap(&outcome.datagrams, began))
 }
 
 /// Returns a file name that every file system accepts. Characters other than letters, digits, `.`,

@@ -36,7 +36,7 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         .map(|(index, requirement)| (requirement.id.as_str(), index))
         .collect();
     let fault: BTreeMap<&str, &str> =
-        cases.iter().map(|case| (case.id.as_str(), case.fault.as_str())).collect();
+        cases.iter().map(|case| (case.id.as_str(), case.detects.as_str())).collect();
     let implementations = implementations(results);
     let implementation_index =
         |name: &str| implementations.iter().position(|known| known["name"] == name);

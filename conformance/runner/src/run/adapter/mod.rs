@@ -20,7 +20,7 @@ use self::recorded::Recorded;
 use super::case::run_case;
 use super::invocation::{Invocation, Task};
 use super::outcome::status::OutcomeStatus;
-use super::outcome::{CHECKED_REPLAYS, History, Outcome};
+use super::outcome::{CHECKED_REPLAYS, DependsOn, Outcome};
 use super::progress::Progress;
 use super::results::{NotRun, Results};
 use super::triage::precondition::blame_precondition;
@@ -320,14 +320,17 @@ impl AdapterRun<'_> {
     fn check_replays(&self) {
         let failures = std::mem::take(&mut lock(&self.tally).earlier);
         for (index, earlier) in failures {
-            let history = self.history_of(index, &earlier);
-            lock(&self.tally).outcomes.entry(index).and_modify(|outcome| outcome.history = history);
+            let depends_on = self.dependency_of(index, &earlier);
+            lock(&self.tally)
+                .outcomes
+                .entry(index)
+                .and_modify(|outcome| outcome.depends_on = depends_on);
         }
     }
 
     /// Runs a failed case in new adapters, first alone and then after each of the last cases that
     /// its adapter had run `earlier`.
-    fn history_of(&self, index: usize, earlier: &[usize]) -> History {
+    fn dependency_of(&self, index: usize, earlier: &[usize]) -> DependsOn {
         let fails_after = |earlier: &[usize]| {
             let Ok((adapter, info)) = start(self.implementation) else { return true };
             let mut open = OpenAdapter { adapter, info };
@@ -338,14 +341,14 @@ impl AdapterRun<'_> {
             outcome.verdict != Verdict::Pass
         };
         if earlier.is_empty() || fails_after(&[]) {
-            return History::Alone;
+            return DependsOn::Alone;
         }
 
         // A replay runs its cases in the order of the suite.
         let mut suspects = earlier.iter().rev().take(MAX_SUSPECTS).filter(|other| **other < index);
         match suspects.find(|suspect| fails_after(&[**suspect])) {
-            Some(cause) => History::Cases(vec![self.cases[*cause].id.clone()]),
-            None => History::WholeRun,
+            Some(cause) => DependsOn::Cases(vec![self.cases[*cause].id.clone()]),
+            None => DependsOn::WholeRun,
         }
     }
 
@@ -378,7 +381,7 @@ impl AdapterRun<'_> {
                 (Procedure::Adapter(procedure), None) => {
                     let mut watcher = FieldWatcher::new(&mut monitored);
                     let is_verbose = self.implementation.options.is_verbose;
-                    let Recorded { verdict, checked, transcript, script } =
+                    let Recorded { verdict, checked, datagrams, script } =
                         recorded::run(case, procedure, &mut watcher, is_verbose);
                     let missing_field = checked.missing_field().or(watcher.missing());
 
@@ -387,7 +390,7 @@ impl AdapterRun<'_> {
                     Outcome {
                         adapter: AdapterFindings { missing_field, mistakes: Vec::new() },
                         checked,
-                        transcript,
+                        datagrams,
                         script,
                         log: monitored.adapter.take_log(),
                         ..monitored.explain(verdict)

@@ -17,7 +17,7 @@ const LAST_DATAGRAMS: usize = 4;
 pub(super) struct Recorded {
     pub(super) verdict: Verdict,
     pub(super) checked: CheckedRequirements,
-    pub(super) transcript: Vec<LoggedDatagram>,
+    pub(super) datagrams: Vec<LoggedDatagram>,
     pub(super) script: Option<Box<Script>>,
 }
 
@@ -57,18 +57,18 @@ pub(super) fn run(
         Box::new(Script { trace, datagrams: datagrams.to_vec() })
     });
 
-    let transcript = match (&journal, &verdict, recording.datagrams_of_codec_request()) {
+    let datagrams = match (&journal, &verdict, recording.datagrams_of_codec_request()) {
         // The steps leave out the earlier requests to the codec, so the datagrams do too.
         (Some(_), Verdict::Fail(_), Some(datagrams)) => datagrams.to_vec(),
         _ => recording.into_datagrams(),
     };
     if let (Some(journal), Verdict::Fail(violation)) = (&journal, &mut verdict) {
         if case.needs == Needs::Cluster && !journal.is_concluded() {
-            add_last_datagrams(violation, &transcript);
+            add_last_datagrams(violation, &datagrams);
         }
         journal.explain(violation);
     }
-    Recorded { verdict, checked, transcript, script }
+    Recorded { verdict, checked, datagrams, script }
 }
 
 /// Returns whether a case renders its steps itself, as vectors and generated sequences do.
@@ -79,9 +79,9 @@ fn has_own_script(case: &Case) -> bool {
 }
 
 /// Reports show a cluster's datagrams only if they are evidence, because most are idle heartbeats.
-fn add_last_datagrams(violation: &mut Violation, transcript: &[LoggedDatagram]) {
+fn add_last_datagrams(violation: &mut Violation, datagrams: &[LoggedDatagram]) {
     if violation.evidence.is_empty() {
-        violation.evidence = transcript[transcript.len().saturating_sub(LAST_DATAGRAMS)..].to_vec();
+        violation.evidence = datagrams[datagrams.len().saturating_sub(LAST_DATAGRAMS)..].to_vec();
     }
 }
 
@@ -153,7 +153,7 @@ mod tests {
         let Procedure::Adapter(procedure) = &case.procedure else { panic!("{id}") };
         let failure = run(&case, procedure, &mut Tiring(0, RustInProcess::default()), false);
         assert_steps(&failure, &["earlier requests", "FAIL"]);
-        assert_eq!(failure.transcript.len(), 1);
+        assert_eq!(failure.datagrams.len(), 1);
     }
 
     #[test]

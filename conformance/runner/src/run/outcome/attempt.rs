@@ -47,7 +47,7 @@ pub enum AttemptResult {
         is_busy: bool,
     },
     /// The attempt says nothing about the behavior that the case checks.
-    Void(Cause),
+    Void(VoidReason),
     /// The command or the system cannot do what the case needs.
     Unsupported,
 }
@@ -68,7 +68,7 @@ impl AttemptResult {
 
 /// Why an attempt does not count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
+pub enum VoidReason {
     /// Delay or loss spoiled the measurement.
     Late,
     /// The suite itself stalled for long enough to explain the problem.

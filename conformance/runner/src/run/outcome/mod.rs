@@ -43,9 +43,9 @@ pub struct Outcome {
     /// The id of the test case.
     pub case: String,
     /// The bug that the test case detects, if the case checks one whole vector.
-    pub vector_fault: Option<String>,
+    pub vector_detects: Option<String>,
     /// The bug that the test case was written to detect, if the case did not pass.
-    pub fault: Option<String>,
+    pub detects: Option<String>,
     /// What a test case that is written in Rust does and expects, if the case did not pass.
     pub description: Option<String>,
     /// The steps of a pass, if the run is verbose.
@@ -61,7 +61,7 @@ pub struct Outcome {
     /// How long the test case took, including retries, but not the starts of its nodes.
     pub took: Duration,
     /// The datagrams that were exchanged, oldest first. Long cases omit the middle.
-    pub transcript: Vec<LoggedDatagram>,
+    pub datagrams: Vec<LoggedDatagram>,
     /// The output of the nodes, if the test case did not pass and they wrote anything.
     pub log: Option<String>,
     /// Whether a node exited on its own or hung, or its adapter reported an internal error.
@@ -92,7 +92,7 @@ pub struct Outcome {
     /// What suggests that the adapter, and not the node, is the cause of a problem.
     pub adapter: AdapterFindings,
     /// What has to run before the test case to reproduce its failure.
-    pub history: History,
+    pub depends_on: DependsOn,
     /// The run on this implementation or cluster, from which [`Self::replay`] is derived.
     pub invocation: Invocation,
 }
@@ -136,7 +136,7 @@ impl Omission {
 
 /// The earlier test cases on which a failure depends, because they used the same process.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum History {
+pub enum DependsOn {
     /// The suite knows of no such cases, but has not run the test case alone.
     None,
     /// The test case has its result in a process that no other case has used.
@@ -147,7 +147,7 @@ pub enum History {
     WholeRun,
 }
 
-impl History {
+impl DependsOn {
     /// Explains the replay command of a failure that depends on other test cases.
     pub(crate) fn explanation(&self) -> Option<String> {
         let cause = match self {
@@ -181,8 +181,8 @@ impl Outcome {
             implementation: implementation.to_owned(),
             needs,
             case: String::new(),
-            vector_fault: None,
-            fault: None,
+            vector_detects: None,
+            detects: None,
             description: None,
             script: None,
             level: Level::Behaviour,
@@ -190,7 +190,7 @@ impl Outcome {
             checked: CheckedRequirements::default(),
             verdict,
             took,
-            transcript: Vec::new(),
+            datagrams: Vec::new(),
             log: None,
             has_crashed: false,
             crash_note: None,
@@ -205,7 +205,7 @@ impl Outcome {
             known_failure: None,
             note: None,
             adapter: AdapterFindings::default(),
-            history: History::None,
+            depends_on: DependsOn::None,
             invocation: Invocation::of(&Implementation::named(implementation), Task::WholeRun),
         }
     }
@@ -349,13 +349,15 @@ impl Outcome {
     /// Returns the command that repeats the outcome.
     pub fn replay(&self) -> Invocation {
         let case = self.case.clone();
-        self.invocation.with_task(match (&self.cluster, &self.history) {
+        self.invocation.with_task(match (&self.cluster, &self.depends_on) {
             (Some(cluster), _) => {
                 Task::Scenario { name: cluster.scenario.to_owned(), nodes: cluster.nodes.clone() }
             }
-            (None, History::None | History::Alone) => Task::Cases(vec![case]),
-            (None, History::Cases(earlier)) => Task::CasesInOrder([&earlier[..], &[case]].concat()),
-            (None, History::WholeRun) => Task::WholeRun,
+            (None, DependsOn::None | DependsOn::Alone) => Task::Cases(vec![case]),
+            (None, DependsOn::Cases(earlier)) => {
+                Task::CasesInOrder([&earlier[..], &[case]].concat())
+            }
+            (None, DependsOn::WholeRun) => Task::WholeRun,
         })
     }
 
@@ -395,7 +397,7 @@ impl Outcome {
             }
             _ => &mut [],
         };
-        for datagram in self.transcript.iter_mut().chain(evidence) {
+        for datagram in self.datagrams.iter_mut().chain(evidence) {
             datagram.bytes.truncate(MAX_DATAGRAM);
         }
     }

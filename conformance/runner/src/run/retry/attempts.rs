@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::capacity::Reservation;
 use crate::implementation::shortage::{self, Shortage};
 use crate::oracle::pattern::excerpt;
-use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency, RecordedAttempt, Retry};
+use crate::run::outcome::attempt::{AttemptResult, Leniency, RecordedAttempt, Retry, VoidReason};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
 use crate::run::triage::attempt::{Circumstances, skip};
@@ -18,8 +18,8 @@ impl RecordedAttempt {
     fn is_setback(&self) -> bool {
         matches!(
             (self.result, self.leniency),
-            (AttemptResult::Suspect { .. } | AttemptResult::Void(Cause::NoStart), _)
-                | (AttemptResult::Void(Cause::Late), Leniency::Slowdown(_))
+            (AttemptResult::Suspect { .. } | AttemptResult::Void(VoidReason::NoStart), _)
+                | (AttemptResult::Void(VoidReason::Late), Leniency::Slowdown(_))
         )
     }
 
@@ -64,7 +64,7 @@ impl Attempts {
     /// Waits until the machine has room for the next attempt.
     pub(in crate::run) fn reserve(&self, nodes: usize) -> Reservation {
         let shortages =
-            self.results().filter(|result| *result == AttemptResult::Void(Cause::Shortage));
+            self.results().filter(|result| *result == AttemptResult::Void(VoidReason::Shortage));
         let is_last_try = shortages.count() + 1 >= MAX_SHORTAGES;
         Reservation::acquire(nodes, is_last_try)
     }
@@ -78,7 +78,8 @@ impl Attempts {
         circumstances: &Circumstances,
     ) -> AttemptResult {
         let is_beyond_doubt = outcome.verdict == Verdict::Pass || outcome.is_proven();
-        let is_late = matches!(circumstances.disturbance, Some(Cause::Late | Cause::Slow));
+        let is_late =
+            matches!(circumstances.disturbance, Some(VoidReason::Late | VoidReason::Slow));
         // A lack of threads shows only in a test, which is too costly for each late timeline.
         if outcome.is_problem() && !is_beyond_doubt && !is_late {
             shortage::check_threads();
@@ -136,7 +137,7 @@ impl Attempts {
             self.list.iter().flat_map(|attempt| attempt.outcome.excused.clone()).collect();
         // Thousands of attempts can be late, and no report shows their datagrams.
         for attempt in self.list.iter_mut().filter(|attempt| !attempt.outcome.has_crashed) {
-            attempt.outcome.transcript = Vec::new();
+            attempt.outcome.datagrams = Vec::new();
         }
         Outcome { attempts: std::mem::take(&mut self.list), ..outcome }
     }
@@ -148,7 +149,7 @@ impl Attempts {
 
     fn result_of(&self, accepted: &RecordedAttempt) -> Outcome {
         match (accepted.result, self.shortage) {
-            (AttemptResult::Void(Cause::Shortage), Some(shortage)) => {
+            (AttemptResult::Void(VoidReason::Shortage), Some(shortage)) => {
                 accepted.outcome.replaced_by(Verdict::Error(shortage.to_string()).into())
             }
             _ => accepted.outcome.clone(),
@@ -184,7 +185,7 @@ impl Attempts {
 fn unmeasured(last: &RecordedAttempt) -> Outcome {
     let reason = match (&last.outcome.verdict, last.result) {
         (Verdict::Error(why), _) => return Outcome::omitted(Omission::NoStart, why.clone()),
-        (_, AttemptResult::Void(Cause::Stall)) => {
+        (_, AttemptResult::Void(VoidReason::Stall)) => {
             "the timeline could not be measured, because the suite itself stalled".to_owned()
         }
         (Verdict::Inconclusive(gap), _) => format!(
@@ -200,7 +201,7 @@ fn unmeasured(last: &RecordedAttempt) -> Outcome {
 fn undecided(last: &RecordedAttempt) -> Verdict {
     let missing = match (&last.outcome.verdict, last.result) {
         (Verdict::Inconclusive(_) | Verdict::Error(_), _) => return last.outcome.verdict.clone(),
-        (_, AttemptResult::Void(Cause::Stall)) => {
+        (_, AttemptResult::Void(VoidReason::Stall)) => {
             "an attempt in which the suite itself did not stall"
         }
         _ => "a repeatable result",
@@ -258,9 +259,9 @@ mod tests {
             Pass => Verdict::Pass,
             Proven => Verdict::fail("MGP1-ERR-004", "x", "y"),
             Expected | WARNING => Verdict::fail("MGP1-FRM-003", "x", "y"),
-            IDLE | BUSY | Void(Cause::Stall) => Verdict::fail("MGP1-LIV-001", "x", "y"),
+            IDLE | BUSY | Void(VoidReason::Stall) => Verdict::fail("MGP1-LIV-001", "x", "y"),
             Suspect { .. } => Verdict::fail("MGP1-LIV-002", "x", "y"),
-            Void(Cause::Shortage | Cause::NoStart) => Verdict::Error("x".to_owned()),
+            Void(VoidReason::Shortage | VoidReason::NoStart) => Verdict::Error("x".to_owned()),
             Void(_) => Verdict::inconclusive("an answer in time", "run the case again"),
             Unsupported => Verdict::Skipped("x".to_owned()),
         }
@@ -303,7 +304,10 @@ mod tests {
             }
 
             let is_harmless = |attempt: &Summary| {
-                matches!(attempt, (Leniency::Patience(_), Pass | Void(Cause::Late | Cause::Slow)))
+                matches!(
+                    attempt,
+                    (Leniency::Patience(_), Pass | Void(VoidReason::Late | VoidReason::Slow))
+                )
             };
             if !list.is_empty() && list.iter().all(is_harmless) {
                 assert_eq!(exit_status(&outcome, true), 0, "{list:?}");
@@ -313,7 +317,7 @@ mod tests {
 
     #[test]
     fn a_pass_after_a_late_attempt_reports_the_delay_as_its_first_failure() {
-        let list = [(Leniency::Slowdown(1), Void(Cause::Late)), (Leniency::Slowdown(2), Pass)];
+        let list = [(Leniency::Slowdown(1), Void(VoidReason::Late)), (Leniency::Slowdown(2), Pass)];
         let retry = finish(list[0].0, &list, None).retry.unwrap();
         assert_eq!(retry.slowdown, 2);
         assert_eq!(retry.first_failure, "did not get an answer in time");
@@ -321,7 +325,7 @@ mod tests {
 
     #[test]
     fn a_failure_during_a_stall_of_the_suite_is_never_held_against_the_node() {
-        let stall = (Leniency::Slowdown(1), Void(Cause::Stall));
+        let stall = (Leniency::Slowdown(1), Void(VoidReason::Stall));
         let passed = finish(stall.0, &[stall, (Leniency::Slowdown(2), Pass)], None);
         assert_eq!(exit_status(&passed, true), 0);
         assert_eq!(exit_status(&finish(stall.0, &[stall; 7], None), true), 4);

@@ -14,7 +14,7 @@ pub(super) mod capacity;
 use std::time::Instant;
 
 use self::attempts::Attempts;
-use super::outcome::attempt::{AttemptResult, Cause, Leniency};
+use super::outcome::attempt::{AttemptResult, Leniency, VoidReason};
 use super::outcome::status::OutcomeStatus;
 use super::outcome::{Omission, Outcome};
 use crate::lock;
@@ -36,8 +36,9 @@ impl RetryPolicy {
         let mut turn = None;
 
         while let Some(leniency) = attempts.next() {
-            let is_retry =
-                attempts.results().any(|result| result != AttemptResult::Void(Cause::Shortage));
+            let is_retry = attempts
+                .results()
+                .any(|result| result != AttemptResult::Void(VoidReason::Shortage));
             if is_retry && turn.is_none() {
                 // Retries take turns until one of them has confirmed a failure.
                 let has_failed = lock(&self.has_failed);

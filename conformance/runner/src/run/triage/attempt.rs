@@ -6,7 +6,7 @@ use crate::cases::Level;
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::shortage::Shortage;
 use crate::run::outcome::Outcome;
-use crate::run::outcome::attempt::{AttemptResult, Cause};
+use crate::run::outcome::attempt::{AttemptResult, VoidReason};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::trace::Trace;
 use crate::udp::{Attempt, Obstacle};
@@ -181,7 +181,7 @@ fn further_proofs(attempt: &Attempt, verdict: &Verdict) -> Vec<Violation> {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Circumstances {
     /// Why the attempt has not measured what its case is about, if it has not.
-    pub(crate) disturbance: Option<Cause>,
+    pub(crate) disturbance: Option<VoidReason>,
     pub(crate) was_machine_busy: bool,
     /// The longest time for which the suite itself was late.
     pub(crate) longest_stall: Duration,
@@ -212,15 +212,15 @@ impl AttemptResult {
             return Self::Pass;
         }
         // A retry on a node of its own shows whether this case has caused the crash.
-        if circumstances.disturbance == Some(Cause::SharedCrash) {
-            return Self::Void(Cause::SharedCrash);
+        if circumstances.disturbance == Some(VoidReason::SharedCrash) {
+            return Self::Void(VoidReason::SharedCrash);
         }
         if outcome.is_proven() {
             return Self::Proven;
         }
         // A shortage can break a case in any way, and can even make a feature look unsupported.
         if shortage.is_some() {
-            return Self::Void(Cause::Shortage);
+            return Self::Void(VoidReason::Shortage);
         }
         if status == OutcomeStatus::Skipped {
             return Self::Unsupported;
@@ -233,7 +233,7 @@ impl AttemptResult {
             return Self::Expected;
         }
         if circumstances.has_stalled() {
-            return Self::Void(Cause::Stall);
+            return Self::Void(VoidReason::Stall);
         }
         if let Some(cause) = circumstances.disturbance {
             return Self::Void(cause);

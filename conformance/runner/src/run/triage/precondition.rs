@@ -21,7 +21,7 @@ use crate::checks::record;
 use crate::implementation::Adapter;
 use crate::oracle::model::Finding;
 use crate::run::outcome::part::Part;
-use crate::sequences::{CASE_PREFIX, Replay, replay_under_model};
+use crate::sequences::{CASE_PREFIX, ModelOpinion, replay_under_model};
 use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Verdict, Violation};
 
@@ -192,12 +192,12 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
 
     // If the model cannot show the violation in the case itself, it may show it in a control.
     let is_candidate = |candidate: &&Precondition| match &seen {
-        Replay::Violated(Finding { check, symptom, .. }) => {
+        ModelOpinion::Violated(Finding { check, symptom, .. }) => {
             candidate.symptoms.contains(&&*check.to_string())
                 || symptom.is_some_and(|first| first.requirement() == candidate.requirement)
         }
-        Replay::NotCovered => case.requirements.iter().any(|id| id == candidate.requirement),
-        Replay::NothingFound => false,
+        ModelOpinion::NotCovered => case.requirements.iter().any(|id| id == candidate.requirement),
+        ModelOpinion::NothingFound => false,
     };
     for precondition in musts().filter(is_candidate) {
         for control in precondition.controls(Part::Adapter) {
@@ -211,8 +211,8 @@ fn cause(case: &Case, profiles: &[String], adapter: &mut dyn Adapter) -> Option<
 }
 
 /// Returns the violation that the model saw, if it is about a precondition whose control fails.
-fn confirmed(seen: &Replay, adapter: &mut dyn Adapter) -> Option<Violation> {
-    let Replay::Violated(Finding { check, expected, actual, .. }) = seen else { return None };
+fn confirmed(seen: &ModelOpinion, adapter: &mut dyn Adapter) -> Option<Violation> {
+    let ModelOpinion::Violated(Finding { check, expected, actual, .. }) = seen else { return None };
     let requirement = check.requirement();
     let precondition = musts().find(|precondition| requirement == precondition.requirement)?;
 

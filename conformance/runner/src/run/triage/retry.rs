@@ -7,7 +7,7 @@
 //! [`Leniency`], which says how much time the node got. A *problem* is the result
 //! [`Suspect`](AttemptResult::Suspect), which counts only once it has repeated.
 
-use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency};
+use crate::run::outcome::attempt::{AttemptResult, Leniency, VoidReason};
 
 /// The largest factor by which a retry lengthens the nodes' timers.
 const MAX_SLOWDOWN: u64 = 8;
@@ -98,7 +98,7 @@ fn missing_feature(attempts: &[Summary]) -> Option<usize> {
 
 /// The last of these attempts ran alone, so the machine cannot run the case at all.
 fn lasting_shortage(attempts: &[Summary]) -> Option<usize> {
-    let shortage = AttemptResult::Void(Cause::Shortage);
+    let shortage = AttemptResult::Void(VoidReason::Shortage);
     if count(attempts, shortage) < MAX_SHORTAGES {
         return None;
     }
@@ -110,8 +110,8 @@ fn has_attempts_left(first: Leniency, attempts: &[Summary]) -> bool {
         Leniency::Slowdown(_) => MAX_ATTEMPTS,
         Leniency::Patience(_) => MAX_TIMELINE_ATTEMPTS,
     };
-    let used = attempts.len() - count(attempts, AttemptResult::Void(Cause::Shortage));
-    used < limit && count(attempts, AttemptResult::Void(Cause::NoStart)) < MAX_REFUSALS
+    let used = attempts.len() - count(attempts, AttemptResult::Void(VoidReason::Shortage));
+    used < limit && count(attempts, AttemptResult::Void(VoidReason::NoStart)) < MAX_REFUSALS
 }
 
 fn count(attempts: &[Summary], wanted: AttemptResult) -> usize {
@@ -158,12 +158,14 @@ fn next_leniency(first: Leniency, attempts: &[Summary]) -> Leniency {
         None => first,
         // The command may be unable to express longer timers.
         Some((Slowdown(_), _)) if count(attempts, Unsupported) > 0 => first,
-        Some((Slowdown(factor), Suspect { .. } | Void(Cause::Late | Cause::Stall))) => {
+        Some((Slowdown(factor), Suspect { .. } | Void(VoidReason::Late | VoidReason::Stall))) => {
             Slowdown(MAX_SLOWDOWN.min(2 * factor))
         }
         Some((Patience(is_patient), Suspect { .. })) => Patience(!is_patient),
         // A slow node may pass in only one mode, but a problem needs the mode that can confirm it.
-        Some((Patience(is_patient), Void(Cause::Slow))) if !attempts.iter().any(is_suspect) => {
+        Some((Patience(is_patient), Void(VoidReason::Slow)))
+            if !attempts.iter().any(is_suspect) =>
+        {
             Patience(!is_patient)
         }
         Some((leniency, _)) => leniency,
@@ -195,12 +197,12 @@ pub(in crate::run) mod tests {
         WARNING,
         LATER_STEP,
         Unsupported,
-        Void(Cause::Late),
-        Void(Cause::Stall),
-        Void(Cause::Slow),
-        Void(Cause::NoStart),
-        Void(Cause::Shortage),
-        Void(Cause::SharedCrash),
+        Void(VoidReason::Late),
+        Void(VoidReason::Stall),
+        Void(VoidReason::Slow),
+        Void(VoidReason::NoStart),
+        Void(VoidReason::Shortage),
+        Void(VoidReason::SharedCrash),
     ];
 
     /// Visits every list of up to `length` attempts in both modes, even if it continues after a
@@ -249,7 +251,7 @@ pub(in crate::run) mod tests {
             assert_eq!(accepted == Some(Proven), count(&[Proven]) > 0, "{list:?}");
             match accepted {
                 Some(IDLE | BUSY) => assert!(count(&[IDLE, BUSY]) > 1, "{list:?}"),
-                Some(Void(cause)) => assert_eq!(cause, Cause::Shortage),
+                Some(Void(cause)) => assert_eq!(cause, VoidReason::Shortage),
                 Some(Pass) => {
                     let mut results = list.iter().map(|(_, result)| *result);
                     let last = results.rfind(|result| matches!(result, Pass | Suspect { .. }));
@@ -262,13 +264,13 @@ pub(in crate::run) mod tests {
 
     #[test]
     fn attempts_that_are_all_late_end_without_a_result() {
-        assert_eq!(play(Slowdown(1), &[Void(Cause::Late); 7]).1, Undecided);
-        assert_eq!(play(Patience(false), &[Void(Cause::Slow); 12]).1, Undecided);
+        assert_eq!(play(Slowdown(1), &[Void(VoidReason::Late); 7]).1, Undecided);
+        assert_eq!(play(Patience(false), &[Void(VoidReason::Slow); 12]).1, Undecided);
     }
 
     #[test]
     fn a_bug_fails_once_the_timers_have_outgrown_the_stalls_of_the_suite() {
-        let stall = Void(Cause::Stall);
+        let stall = Void(VoidReason::Stall);
         let expected = ([1, 2, 4, 8].map(Slowdown).into(), Accept(3));
         assert_eq!(play(Slowdown(1), &[stall, stall, BUSY, BUSY]), expected);
     }
@@ -304,7 +306,7 @@ pub(in crate::run) mod tests {
     #[test]
     fn a_timeline_must_fail_at_one_step_with_and_without_patience() {
         assert_eq!(play(Patience(false), &[IDLE, LATER_STEP, IDLE, IDLE]).1, Accept(3));
-        let slow = Void(Cause::Slow);
+        let slow = Void(VoidReason::Slow);
         let expected = ([false, true, false, false].map(Patience).into(), Accept(3));
         assert_eq!(play(Patience(false), &[slow, IDLE, slow, IDLE]), expected);
     }

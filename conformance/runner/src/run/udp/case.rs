@@ -15,9 +15,9 @@ use crate::journal;
 use crate::lock;
 use crate::run::case::run_case;
 use crate::run::outcome::Script;
-use crate::run::outcome::attempt::Cause;
+use crate::run::outcome::attempt::VoidReason;
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{CHECKED_REPLAYS, History, Outcome};
+use crate::run::outcome::{CHECKED_REPLAYS, DependsOn, Outcome};
 use crate::run::retry::capacity::is_memory_tight;
 use crate::run::triage::attempt::{Circumstances, judge};
 use crate::run::triage::precondition::blame_dependent;
@@ -235,7 +235,7 @@ impl<'a> CaseRunner<'a> {
         }
         self.note_silent_nodes(case, &used);
         if shared.is_empty() && self.implementation.target.is_none() {
-            outcome.history = History::Alone;
+            outcome.depends_on = DependsOn::Alone;
         }
 
         let failure =
@@ -285,13 +285,13 @@ impl<'a> CaseRunner<'a> {
             users.values().any(|ids| ids.contains(id) && ids.iter().any(|other| other != id))
         };
         let unconfirmed = outcomes.iter_mut().filter(|outcome| {
-            outcome.status() == OutcomeStatus::Fail && outcome.history == History::None
+            outcome.status() == OutcomeStatus::Fail && outcome.depends_on == DependsOn::None
         });
 
         for outcome in unconfirmed.take(CHECKED_REPLAYS) {
             let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { continue };
             if !has_shared(&case.id) {
-                outcome.history = History::Alone;
+                outcome.depends_on = DependsOn::Alone;
                 continue;
             }
 
@@ -301,9 +301,9 @@ impl<'a> CaseRunner<'a> {
             let (alone, _) = self.attempt(case, &nodes);
             self.dismiss_silent_nodes(&case.id);
             if alone.verdict == Verdict::Pass {
-                outcome.history = History::WholeRun;
+                outcome.depends_on = DependsOn::WholeRun;
             } else if alone.violated() == outcome.violated() {
-                outcome.history = History::Alone;
+                outcome.depends_on = DependsOn::Alone;
             }
         }
     }
@@ -311,9 +311,9 @@ impl<'a> CaseRunner<'a> {
 
 fn circumstances_of_rust_case(attempt: &Attempt, nodes: &Nodes) -> Circumstances {
     let disturbance = if attempt.is_crash_shared && !attempt.has_written_key {
-        Some(Cause::SharedCrash)
+        Some(VoidReason::SharedCrash)
     } else if attempt.is_disturbed() {
-        Some(Cause::Late)
+        Some(VoidReason::Late)
     } else {
         None
     };
@@ -332,13 +332,13 @@ fn circumstances_of_timeline(attempt: &Attempt, found: Findings) -> Circumstance
     let lacks_setup =
         matches!(attempt.result, Err(CaseError::Suite(_))) && attempt.violation.is_none();
     let disturbance = if lacks_setup || matches!(attempt.obstacle, Some(Obstacle::System(_))) {
-        Some(Cause::NoStart)
+        Some(VoidReason::NoStart)
     } else if !attempt.is_disturbed() {
         None
     } else if found.has_failed_late {
-        Some(Cause::Slow)
+        Some(VoidReason::Slow)
     } else {
-        Some(Cause::Late)
+        Some(VoidReason::Late)
     };
 
     Circumstances {

@@ -9,7 +9,7 @@ use crate::implementation::Implementation;
 use crate::implementation::node::Exit;
 use crate::run::case::complete;
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{History, MAX_TEXT, Outcome};
+use crate::run::outcome::{DependsOn, MAX_TEXT, Outcome};
 use crate::run::triage::attempt::{crash, wrong_exit_status};
 use crate::spec::requirements;
 use crate::text::shorten;
@@ -37,7 +37,7 @@ pub(super) fn report_crash(
     // The attempt that saw the crash has the datagrams that led to it.
     let witness = seen_crash(outcome).unwrap_or(outcome);
     let crashed = Outcome {
-        transcript: witness.transcript.clone(),
+        datagrams: witness.datagrams.clone(),
         took: outcome.took,
         log: exit.log.clone(),
         has_crashed: true,
@@ -135,8 +135,8 @@ pub(super) fn charge(outcome: &mut Outcome, crashed: Outcome) {
     }
 
     let mut earlier = std::mem::replace(outcome, crashed);
-    if earlier.verdict == Verdict::Pass && earlier.history == History::Alone {
-        outcome.history = History::WholeRun;
+    if earlier.verdict == Verdict::Pass && earlier.depends_on == DependsOn::Alone {
+        outcome.depends_on = DependsOn::WholeRun;
     }
     outcome.attempts = std::mem::take(&mut earlier.attempts);
     outcome.excused = std::mem::take(&mut earlier.excused);

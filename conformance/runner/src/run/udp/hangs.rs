@@ -98,7 +98,7 @@ fn report_hang(
         violation.trace.clone_from(&symptom.trace);
     }
     let hung = Outcome {
-        transcript: witness.transcript.clone(),
+        datagrams: witness.datagrams.clone(),
         took: outcome.took,
         log: hang.log.clone(),
         has_crashed: true,

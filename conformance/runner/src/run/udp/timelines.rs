@@ -25,7 +25,7 @@ use crate::cases::Case;
 use crate::implementation::node::start_limit::{Permit, Permits, STARTS};
 use crate::implementation::shortage;
 use crate::lock;
-use crate::run::outcome::attempt::{AttemptResult, Cause, Leniency};
+use crate::run::outcome::attempt::{AttemptResult, Leniency, VoidReason};
 use crate::run::outcome::{Omission, Outcome};
 use crate::run::retry::attempts::Attempts;
 use crate::run::retry::capacity::Reservation;
@@ -113,7 +113,7 @@ impl<'a> Entry<'a> {
 }
 
 fn is_late(result: AttemptResult) -> bool {
-    matches!(result, AttemptResult::Void(Cause::Late | Cause::Slow | Cause::Stall))
+    matches!(result, AttemptResult::Void(VoidReason::Late | VoidReason::Slow | VoidReason::Stall))
 }
 
 /// A timeline that waits for its turn.
@@ -341,7 +341,7 @@ mod tests {
             }
 
             let circumstances =
-                Circumstances { disturbance: Some(Cause::Late), ..Circumstances::default() };
+                Circumstances { disturbance: Some(VoidReason::Late), ..Circumstances::default() };
             (Verdict::inconclusive("x", "y").into(), circumstances)
         }
 

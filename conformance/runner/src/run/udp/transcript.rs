@@ -40,7 +40,7 @@ pub(super) fn attach(
     }
 
     let nodes = harness.used_nodes();
-    outcome.transcript = datagrams;
+    outcome.datagrams = datagrams;
     outcome.log = logs(&nodes, moment);
     if outcome.has_crashed {
         outcome.crash_message = nodes.iter().find_map(|node| node.process().crash_message());

@@ -10,7 +10,7 @@ use crate::report::console::{Focus, Layout, Ticker};
 use crate::run::{Mode, NotRun, Outcome, Part, Progress, Results};
 
 /// Shows the progress, and keeps the outcomes.
-pub(super) struct Recorder {
+pub(super) struct PartialResults {
     ticker: Ticker,
     began: Instant,
     finished: Mutex<Vec<Outcome>>,
@@ -18,7 +18,7 @@ pub(super) struct Recorder {
     unselected: BTreeSet<String>,
 }
 
-impl Progress for Recorder {
+impl Progress for PartialResults {
     fn plan(&self, implementation: &str, cases: usize) {
         self.ticker.plan(implementation, cases);
     }
@@ -33,8 +33,8 @@ impl Progress for Recorder {
 
     fn end(&self, outcome: &Outcome) {
         // Only the report of a problem needs its datagrams, which take most of the memory.
-        let transcript = if outcome.is_problem() { outcome.transcript.clone() } else { Vec::new() };
-        lock(&self.finished).push(Outcome { transcript, script: None, ..outcome.clone() });
+        let datagrams = if outcome.is_problem() { outcome.datagrams.clone() } else { Vec::new() };
+        lock(&self.finished).push(Outcome { datagrams, script: None, ..outcome.clone() });
         if self.counts(&outcome.case) {
             self.ticker.end(outcome);
         } else {
@@ -55,7 +55,7 @@ impl Progress for Recorder {
     }
 }
 
-impl Recorder {
+impl PartialResults {
     pub(super) fn new() -> Self {
         Self {
             ticker: Ticker::default(),
