@@ -15,7 +15,7 @@ pub(super) struct Spec {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Export {
-    /// The directory to write to; files with the same names are replaced
+    /// The directory to write to; only unchanged files of an earlier export are replaced
     #[arg(value_name = "DIR")]
     folder: PathBuf,
 }

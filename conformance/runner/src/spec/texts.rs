@@ -1,10 +1,11 @@
 //! The texts that are part of the program: specification, adapter protocol, vectors and schemas.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
 use include_dir::Dir;
+use sha2::{Digest, Sha256};
 
 use super::{fixtures, requirements};
 
@@ -94,6 +95,9 @@ const RELEASE: [(&str, &str); 3] = [
     ("mgp-release/VERSION", concat!(env!("CARGO_PKG_VERSION"), "\n")),
 ];
 
+/// The checksums of an export's files, by which the next export tells them from the user's files.
+const CHECKSUMS: &str = "mgp-release/CHECKSUMS";
+
 /// A text that `spec` prints.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Text {
@@ -150,7 +154,7 @@ pub fn section_with(beginning: &str) -> Option<String> {
 /// so that their links work. Returns the number of files.
 ///
 /// # Errors
-/// The file that could not be written, in one line. Earlier files stay.
+/// The file that could not be written, or that belongs to the user, in one line.
 pub fn export(folder: &Path) -> Result<usize, String> {
     let pages = PAGES.iter().map(|(_, path, content)| (*path, *content));
     let mut files: Vec<ExportedFile> = pages
@@ -162,18 +166,53 @@ pub fn export(folder: &Path) -> Result<usize, String> {
     collect(&fixtures::FILES, &folder.join("fixtures/v1"), &mut files);
 
     let exported: BTreeSet<&Path> = files.iter().flat_map(|(file, _)| file.ancestors()).collect();
-    for (file, content) in &files {
+    let linked = files.iter().map(|(file, content)| {
         let content = match std::str::from_utf8(content) {
             Ok(text) if file.extension().is_some_and(|ending| ending == "md") => {
-                Cow::Owned(with_links(text, file, folder, &exported).into_bytes())
+                with_links(text, file, folder, &exported).into_bytes()
             }
-            _ => Cow::Borrowed(*content),
+            _ => content.to_vec(),
         };
-        create_parent(file)
-            .and_then(|()| std::fs::write(file, content))
-            .map_err(|error| format!("{}: {error}", file.display()))?;
-    }
+        (file.clone(), content)
+    });
+    write_export(folder, &Vec::from_iter(linked))?;
     Ok(files.len())
+}
+
+/// Writes the files and their checksums, unless that would replace anything but an export.
+fn write_export(folder: &Path, files: &[(PathBuf, Vec<u8>)]) -> Result<(), String> {
+    let record = folder.join(CHECKSUMS);
+    let recorded = crate::files::read_text(&record).unwrap_or_default();
+    let checksums = Vec::from_iter(files.iter().map(|(_, content)| checksum(content)));
+
+    for ((file, _), new) in files.iter().zip(&checksums) {
+        let old = match std::fs::read(file) {
+            Ok(content) => checksum(&content),
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            Err(error) => return Err(format!("{}: {error}", file.display())),
+        };
+        if old != *new && !recorded.lines().any(|line| line == old) {
+            return Err(format!(
+                "not replacing {}, because no export wrote its contents; export into an empty \
+                 directory",
+                file.display()
+            ));
+        }
+    }
+
+    // The record comes last, so that an interrupted export can be repeated.
+    let record = (record, (checksums.join("\n") + "\n").into_bytes());
+    files.iter().chain([&record]).try_for_each(|(file, content)| {
+        create_parent(file)
+            .and_then(|()| crate::files::write(file, content))
+            .map_err(|error| format!("{}: {error}", file.display()))
+    })
+}
+
+/// Ignores carriage returns, which Git may add to a committed export.
+fn checksum(content: &[u8]) -> String {
+    let content = Vec::from_iter(content.iter().copied().filter(|byte| *byte != b'\r'));
+    hex::encode(Sha256::digest(content))
 }
 
 /// Creates the folder of a file, if it is missing.
