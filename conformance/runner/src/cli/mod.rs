@@ -21,11 +21,11 @@ mod sequences;
 mod simulate;
 mod smoke;
 mod spec;
+mod stdout;
 mod test_options;
 mod times;
 
 use std::ffi::OsString;
-use std::io::Write;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
@@ -37,6 +37,7 @@ use crate::implementation::node::placeholders;
 use crate::report::about::About;
 use crate::report::{Screen, printable};
 use implementations::ImplementationOptions;
+use stdout::print;
 
 const NAME: &str = "mumbai-conformance";
 
@@ -128,7 +129,7 @@ pub fn main() -> ExitCode {
         Command::Completions { shell } => Ok(print_completions(shell)),
     });
     ExitCode::from(match result {
-        Ok(conclusion) => conclusion.exit_status(),
+        Ok(conclusion) => conclusion.and(stdout::finish()).exit_status(),
         Err(mistake) => {
             warn(&format!("{NAME}: {mistake}"));
             UNUSABLE_INPUT
@@ -173,7 +174,11 @@ fn parse(mut arguments: Vec<OsString>) -> Result<Command, String> {
                 None => format!("put `--` before the command of the node: -- {word} …"),
             })
         }
-        _ => mistake.exit(),
+        _ if mistake.use_stderr() => mistake.exit(),
+        _ => {
+            stdout::remember(mistake.print());
+            std::process::exit(stdout::finish().exit_status().into())
+        }
     }
 }
 
@@ -191,11 +196,6 @@ fn run_help() -> String {
 fn print_completions(shell: clap_complete::Shell) -> Conclusion {
     print(&mumbai_gossip::cli::completions::script(shell, Cli::command()));
     Conclusion::PASSED
-}
-
-/// Prints to standard output, and ignores a reader that has exited, as `head` does.
-fn print(text: &str) {
-    let _ = std::io::stdout().write_all(text.as_bytes());
 }
 
 /// Prints to standard error, and wraps the text in a terminal.
