@@ -151,6 +151,7 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
     }
 
     assert_eq!(node.terminate(DEADLINE), Some(0), "{} leaves in good order", kind.name);
-    executor.block_on(full.stop());
+    // The checks are done, so it does not matter whether the peer had confirmed every entry.
+    let _ = executor.block_on(full.stop());
     Ok(())
 }
