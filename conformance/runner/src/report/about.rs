@@ -4,7 +4,6 @@ use std::time::SystemTime;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::implementation::jdk::Jdk;
 use crate::spec::versions;
@@ -49,13 +48,6 @@ impl About {
             processors: std::thread::available_parallelism().map_or(1, usize::from),
             jdk: jdk(),
         }
-    }
-
-    /// Returns the field `about` of a report.
-    pub(super) fn to_json(&self) -> Value {
-        let mut about = json!(self);
-        about["specificationVersion"] = json!(versions::latest());
-        about
     }
 }
 

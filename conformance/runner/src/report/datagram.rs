@@ -1,11 +1,15 @@
 //! Datagrams in reports, shown as they were sent.
 
-use serde_json::{Value, json};
+use std::net::SocketAddr;
+
+use serde::Serialize;
+use serde_json::Value;
 
 use super::shorten;
 use crate::journal::seal::Seal;
 use crate::oracle::pattern::excerpt;
 use crate::oracle::{self, Decoded, sealed};
+use crate::run::{Outcome, OutcomeStatus};
 use crate::verdict::{Direction, LoggedDatagram};
 
 /// The characters that are shown of a message's `type`. Every valid type is shorter.
@@ -133,38 +137,67 @@ pub fn frame(bytes: &[u8]) -> &'static str {
     oracle::frame::text_of(&sealed::readable(bytes)).map_or("unread", |(frame, _)| frame.name())
 }
 
-/// Describes a datagram for the JSON report and for bundles. A datagram of more than `longest`
-/// bytes is truncated and not decoded.
-pub fn value(datagram: &LoggedDatagram, longest: usize) -> Value {
-    let bytes = &datagram.bytes;
-    let mut value = json!({
-        "atMs": datagram.at_ms,
-        "direction": match datagram.direction {
-            Direction::Sent => "sent",
-            Direction::Received => "received",
-        },
-        "peer": datagram.peer.map(|peer| peer.to_string()),
-        "frame": frame(bytes),
-        "length": bytes.len(),
-        "hex": hex::encode(&bytes[..bytes.len().min(longest)]),
-    });
-
-    let seal = Seal::of(bytes);
-    if let Some(seal) = &seal {
-        value["seal"] = json!(seal.to_string());
+/// Returns the datagrams to show, and the number omitted from the middle. A test case that passed
+/// shows at most `most` datagrams.
+pub(super) fn shown(outcome: &Outcome, most: usize) -> (Vec<&LoggedDatagram>, usize) {
+    let all = &outcome.datagrams;
+    if !is_abridged(outcome) || all.len() <= most {
+        return (all.iter().collect(), 0);
     }
+    let half = most / 2;
+    let kept = all[..half].iter().chain(&all[all.len() - half..]);
+    (kept.collect(), all.len() - 2 * half)
+}
 
-    if bytes.len() <= longest {
-        let decoded = match seal.and_then(|seal| seal.reason()) {
+/// Whether the datagrams are abridged. Thousands of test cases pass, and few readers need theirs.
+pub(super) fn is_abridged(outcome: &Outcome) -> bool {
+    matches!(outcome.status(), OutcomeStatus::Pass | OutcomeStatus::Skipped)
+}
+
+/// A datagram in the JSON report and in bundles.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct DatagramRecord {
+    at_ms: u64,
+    direction: &'static str,
+    peer: Option<SocketAddr>,
+    frame: &'static str,
+    length: usize,
+    hex: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seal: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decoded: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    text: Option<String>,
+}
+
+impl DatagramRecord {
+    /// A datagram of more than `longest` bytes is truncated and not decoded.
+    pub(super) fn of(datagram: &LoggedDatagram, longest: usize) -> Self {
+        let bytes = &datagram.bytes;
+        let is_whole = bytes.len() <= longest;
+        let seal = Seal::of(bytes);
+        let decode = || match seal.as_ref().and_then(Seal::reason) {
             Some(reason) => Decoded::Rejected { reason },
             None => oracle::decode(&sealed::readable(bytes)),
         };
-        value["decoded"] = decoded.to_value();
-        if let Some(text) = text(bytes) {
-            value["text"] = text.into();
+
+        Self {
+            at_ms: datagram.at_ms,
+            direction: match datagram.direction {
+                Direction::Sent => "sent",
+                Direction::Received => "received",
+            },
+            peer: datagram.peer,
+            frame: frame(bytes),
+            length: bytes.len(),
+            hex: hex::encode(&bytes[..bytes.len().min(longest)]),
+            seal: seal.as_ref().map(Seal::to_string),
+            decoded: is_whole.then(|| decode().to_value()),
+            text: is_whole.then(|| text(bytes)).flatten(),
         }
     }
-    value
 }
 
 #[cfg(test)]
@@ -191,7 +224,8 @@ mod tests {
             let line = whole_line(&datagram);
             assert!(line.contains("sealed"), "{line}");
             assert!(!line.contains("frame.unknown"), "{line}");
-            assert_eq!(value(&datagram, usize::MAX)["decoded"]["reason"], reason);
+            let decoded = DatagramRecord::of(&datagram, usize::MAX).decoded.unwrap();
+            assert_eq!(decoded["reason"], reason);
         }
     }
 

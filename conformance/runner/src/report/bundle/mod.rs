@@ -17,13 +17,15 @@ mod pcap;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 pub use pcap::{pcap, pcap_of_packets};
 
 use crate::implementation::command::show;
 use crate::oracle::sealed::{OWN_KEYS, key_line};
 use crate::report::about::About;
-use crate::report::{console, datagram};
+use crate::report::console;
+use crate::report::datagram::DatagramRecord;
 use crate::run::details::Details;
 use crate::run::{Outcome, OutcomeStatus, Results};
 use crate::spec::requirements;
@@ -262,8 +264,10 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
         return write(CAPTURE, &cluster.pcap);
     }
 
-    let lines =
-        outcome.datagrams.iter().map(|logged| format!("{}\n", datagram::value(logged, usize::MAX)));
+    let lines = outcome
+        .datagrams
+        .iter()
+        .map(|logged| format!("{}\n", json!(DatagramRecord::of(logged, usize::MAX))));
     write("datagrams.ndjson", lines.collect::<String>().as_bytes())?;
     let began = chrono::DateTime::parse_from_rfc3339(&bundle.run.started)
         .map_or(0, |at| u64::try_from(at.timestamp_millis()).unwrap_or(0));

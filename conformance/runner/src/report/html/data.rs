@@ -10,8 +10,9 @@ use super::pack::{self, PackedDatagrams};
 use crate::cases::Case;
 use crate::report::about::About;
 use crate::report::cause::headlines;
+use crate::report::datagram::shown;
 use crate::report::facts::{self, Depth};
-use crate::report::json::{implementations, requirement, shown};
+use crate::report::json::records::{AboutRecord, ImplementationRecord, RequirementRecord};
 use crate::report::matrix::{ScenarioGrid, label};
 use crate::report::standing::{Standing, further_not_run};
 use crate::report::{adapter, console, in_order, printable};
@@ -37,9 +38,9 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         .collect();
     let fault: BTreeMap<&str, &str> =
         cases.iter().map(|case| (case.id.as_str(), case.detects.as_str())).collect();
-    let implementations = implementations(results);
+    let implementations = ImplementationRecord::all(results);
     let implementation_index =
-        |name: &str| implementations.iter().position(|known| known["name"] == name);
+        |name: &str| implementations.iter().position(|known| known.name == name);
 
     let mut table = CaseTable::default();
     // The datagrams of passed cases are compressed, because there are so many of them.
@@ -64,8 +65,9 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         ]));
     }
 
-    let replay = Vec::from_iter(implementations.iter().map(|node| replay_template(node, results)));
-    let names = implementations.iter().filter_map(|node| node["name"].as_str());
+    let replay =
+        Vec::from_iter(implementations.iter().map(|node| replay_template(node.name, results)));
+    let names = implementations.iter().map(|node| node.name);
     let standings = Vec::from_iter(names.map(|name| Standing::of(name, results)));
     // The notes below the interop matrix already include the warnings.
     let warnings = match results.mode {
@@ -74,7 +76,7 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
     };
 
     let data = json!({
-        "about": about.to_json(),
+        "about": AboutRecord::of(about),
         "seconds": results.took.as_secs_f64(),
         "java": if results.uses_jdk { about.jdk.as_ref() } else { None },
         "exitStatus": results.exit_status(),
@@ -85,7 +87,7 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         "counts": StatusCounts::of(results),
         "implementations": implementations,
         "groups": groups::GROUPS,
-        "requirements": all.iter().map(requirement).collect::<Vec<_>>(),
+        "requirements": RequirementRecord::all(),
         "cases": table.rows,
         "outcomes": outcomes,
         "commonCauses": headlines(results),
@@ -106,8 +108,8 @@ fn milliseconds(duration: Duration) -> f64 {
 }
 
 /// Returns the command that repeats any test case on an implementation, with [`CASE`] for the id.
-fn replay_template(implementation: &Value, results: &Results) -> Option<String> {
-    let is_own = |outcome: &&Outcome| implementation["name"] == outcome.implementation;
+fn replay_template(name: &str, results: &Results) -> Option<String> {
+    let is_own = |outcome: &&Outcome| outcome.implementation == name;
     let run = &results.outcomes.iter().find(is_own)?.invocation;
     let replay = run.with_task(Task::Cases(vec![CASE.to_owned()]));
     Some(format!("{} {replay}", facts::program()))
