@@ -4,10 +4,10 @@ import json
 import subprocess
 
 import pytest
-from jsonschema import Draft202012Validator
 
-from support import ROOT, SUITE, built
+from support import SUITE, built
 from support.pages import SIZES, Checks, check_looks
+from support.report_schemas import strict_validator
 
 HOSTILE = '<img src=x onerror="document.title=1"></pre>'
 FLAGS = "--id {id} --port {port} --seed {seed} --gossip-interval-ms {gossip_interval_ms}"
@@ -51,7 +51,7 @@ def test_the_matrix_links_a_failure_to_its_logs_and_shows_them_as_text(report, b
 
 
 def test_the_json_report_matches_its_schema(report):
-    validator = Draft202012Validator(json.loads((ROOT / "conformance/interop.schema.json").read_text("utf-8")))
+    validator = strict_validator("interop.schema.json")
     results = json.loads(report.with_name("report.json").read_text("utf-8"))
     validator.validate(results)
     results["cells"][1]["firstAttemptCell"]["status"] = "perhaps"

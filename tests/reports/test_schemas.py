@@ -6,6 +6,7 @@ import pytest
 from jsonschema import Draft202012Validator
 
 from support import ROOT, TARGET
+from support.report_schemas import strict_validator
 
 
 class Adapter:
@@ -35,8 +36,8 @@ def test_adapter_requests_and_responses_match_their_schema(folder):
 
 
 def test_a_report_matches_its_schema(folder):
-    validator = Draft202012Validator(json.loads((ROOT / "conformance/report.schema.json").read_text("utf-8")))
+    validator = strict_validator("report.schema.json")
     report = json.loads((folder / "report.json").read_text("utf-8"))
     validator.validate(report)
-    report["outcomes"][0]["verdict"] = "perhaps"
-    assert not validator.is_valid(report)
+    for change in [{"verdict": "perhaps"}, {"undescribed": 1}]:
+        assert not validator.is_valid({**report, "outcomes": [{**report["outcomes"][0], **change}]}), change
