@@ -6,8 +6,10 @@ pub use conformance_driver::text::shorten;
 /// Makes a node's text safe to print. Removes color codes, and escapes the characters that control
 /// a terminal, change the direction of text, or start a command for a CI runner.
 pub fn printable(text: &str) -> String {
+    // An unfinished escape sequence must not swallow the lines after it.
+    let plain = Vec::from_iter(text.split('\n').map(console::strip_ansi_codes)).join("\n");
     let mut printable = String::with_capacity(text.len());
-    for character in console::strip_ansi_codes(text).chars() {
+    for character in plain.chars() {
         match character {
             '\n' | '\t' => printable.push(character),
             '\0'..='\u{1f}'

@@ -18,14 +18,19 @@
 use std::collections::BTreeMap;
 
 use chrono::DateTime;
-use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, TestSuite};
+use quick_junit::{
+    NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString,
+};
 
 use super::about::About;
-use super::{CommonCause, common_causes, console, facts};
+use super::{CommonCause, common_causes, console, facts, printable};
 use crate::run::{Conformance, Mode, NotRun, Outcome, OutcomeStatus, ProfileVerdict, Results};
 use crate::spec::groups;
 
-/// Renders the report, leaving out the characters that XML does not allow.
+/// What stands for a tab.
+const TAB: &str = "    ";
+
+/// Renders the report, with escapes for the characters that XML does not allow.
 ///
 /// # Errors
 /// The message of the XML serializer.
@@ -38,7 +43,8 @@ pub fn report(results: &Results, about: &About) -> Result<String, String> {
     suites.add_not_run(results);
     for stale in &results.stale {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-        status.set_type("stale-known-failure").set_message(stale.to_string());
+        status.set_type("stale-known-failure");
+        explain(&mut status, &stale.to_string());
         suites.add("known-failures".to_owned(), TestCase::new(stale.case.as_str(), status));
     }
     suites.add_properties(results);
@@ -95,7 +101,7 @@ impl Suites<'_> {
     fn add_not_run(&mut self, results: &Results) {
         for NotRun { implementation, what, why, asked, .. } in &results.not_run {
             let mut status = if *asked { TestCaseStatus::skipped() } else { not_run() };
-            status.set_message(why.as_str());
+            explain(&mut status, why);
             let (suite, class, name) = match results.mode {
                 Mode::Run => (
                     format!("{implementation}.not-run"),
@@ -122,15 +128,38 @@ impl Suites<'_> {
             suite.add_property(("summary", coverage.summary.as_str()));
             suite.add_property(("test cases", coverage.breakdown().as_str()));
             for (label, text) in facts::of_coverage(coverage) {
-                suite.add_property((label, text.as_str()));
+                suite.add_property((xml(label), xml(&text)));
             }
         }
 
         if let Some(first) = self.by_name.values_mut().next() {
             let warnings = super::adapter::with_warnings(results);
-            first.add_properties(warnings.iter().map(|text| ("warning", text.as_str())));
+            first.add_properties(warnings.iter().map(|text| (xml("warning"), xml(text))));
+            if !warnings.is_empty() {
+                // A property is an attribute, and so loses its line breaks.
+                first.set_system_err(xml(&warnings.join("\n")));
+            }
         }
     }
+}
+
+/// Prepares a text that can quote a node. The XML writer would delete its tabs and control
+/// characters, and everything after an unfinished escape sequence.
+fn xml(text: &str) -> XmlString {
+    printable(text).replace('\t', TAB).into()
+}
+
+/// Gives a status its message. A parser turns the line breaks of an attribute into spaces, so the
+/// message is the first line, and the element's text has all lines.
+fn explain(status: &mut TestCaseStatus, text: &str) {
+    status.set_message(first_line(text));
+    if text.lines().count() > 1 {
+        status.set_description(xml(text));
+    }
+}
+
+fn first_line(text: &str) -> XmlString {
+    xml(text.lines().next().unwrap_or_default())
 }
 
 /// Adds a test case. Viewers read `classname` and `time` without checking that they exist.
@@ -151,7 +180,7 @@ fn error_of_run(results: &Results) -> TestCase {
     } else {
         "some test cases did not run"
     };
-    status.set_message(results.headline()).set_description(console::notes(results));
+    status.set_message(results.headline()).set_description(xml(&console::notes(results)));
     TestCase::new(name, status)
 }
 
@@ -166,7 +195,7 @@ fn to_xml(report: &Report) -> Result<String, String> {
     let text = report.to_string().map_err(|error| error.to_string())?;
     // The schema of Jenkins' xUnit plugin allows `skipped` on a test suite, but not on the root.
     let count = format!(" skipped=\"{}\"", report.skipped);
-    // The XML writer drops the other characters that XML forbids.
+    // `xml` has escaped the other characters that XML forbids.
     Ok(text.replacen(&count, "", 1).replace(['\u{FFFE}', '\u{FFFF}'], "\u{FFFD}"))
 }
 
@@ -200,10 +229,10 @@ fn profile(verdict: &ProfileVerdict, results: &Results) -> TestCase {
         _ if results.misses(verdict) => not_run(),
         _ => TestCaseStatus::skipped(),
     };
-    status.set_message(message.as_str());
+    explain(&mut status, &message);
     let mut case = TestCase::new(verdict.profile.as_str(), status);
     case.set_classname(format!("{}.profiles", verdict.implementation));
-    case.set_system_out(message);
+    case.set_system_out(xml(&message));
     case
 }
 
@@ -224,11 +253,11 @@ fn case(name: &str, outcome: &Outcome, cause: Option<&CommonCause>) -> TestCase 
     }
     if let Some(retry) = &outcome.retry {
         let mut first = TestRerun::new(NonSuccessKind::Failure);
-        first.set_type("retry").set_message(retry.first_failure.as_str());
+        first.set_type("retry").set_message(first_line(&retry.first_failure));
         let first_attempt = outcome.first_attempt.as_ref();
-        if let Some(text) = first_attempt.and_then(|attempt| console::problem(attempt)) {
-            first.set_description(text);
-        }
+        let problem = first_attempt.and_then(|attempt| console::problem(attempt));
+        // Surefire's schema requires a stack trace, and allows no text beside it.
+        first.set_stack_trace(xml(problem.as_ref().unwrap_or(&retry.first_failure)));
         case.status.add_rerun(first);
         remarks.push(format!("passed after a retry: {}", console::retried(outcome, retry)));
     }
@@ -236,7 +265,7 @@ fn case(name: &str, outcome: &Outcome, cause: Option<&CommonCause>) -> TestCase 
         outcome.unconfirmed().into_iter().filter_map(|failure| console::problem(failure));
     remarks.extend(unconfirmed.map(|problem| format!("not confirmed: {problem}")));
     if !remarks.is_empty() {
-        case.set_system_err(remarks.join("\n"));
+        case.set_system_err(xml(&remarks.join("\n")));
     }
     case
 }
@@ -254,9 +283,9 @@ fn status_of(outcome: &Outcome, description: &str) -> TestCaseStatus {
     };
 
     let known = outcome.known_failure.as_ref().map(|reason| format!("known failure: {reason}"));
-    status.set_message(known.unwrap_or_else(|| outcome.summary()));
+    explain(&mut status, &known.unwrap_or_else(|| outcome.summary()));
     if outcome.is_problem() {
-        status.set_description(description);
+        status.set_description(xml(description));
     }
     if !matches!(verdict, OutcomeStatus::Known | OutcomeStatus::Skipped) {
         status.set_type(outcome.violated().first().copied().unwrap_or(verdict.name()));

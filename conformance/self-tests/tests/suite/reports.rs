@@ -185,6 +185,29 @@ fn junit_has_every_verdict_in_its_place() {
 }
 
 #[test]
+fn a_parser_gets_every_word_and_line_of_a_node_from_junit() {
+    let output = "it exited\nERROR\tport\n\x1b]unfinished\nlast line";
+    let retry = Retry { slowdown: 2, first_failure: output.to_owned() };
+    let retried = outcome("MGP1-LIV-001/a", Needs::Wire, Verdict::Pass);
+    let results = Results {
+        outcomes: vec![
+            Outcome { retry: Some(retry), ..retried },
+            outcome("MGP1-LIV-001/b", Needs::Wire, Verdict::Skipped(output.to_owned())),
+        ],
+        not_run: vec![NotRun::failed("absent", Part::Udp, output.to_owned())],
+        ..Results::default()
+    };
+
+    let xml = junit::report(&results, &about()).unwrap();
+    let document = roxmltree::Document::parse(&xml).unwrap();
+    for element in ["error", "skipped", "stackTrace"] {
+        let text = document.descendants().find(|node| node.has_tag_name(element)).unwrap().text();
+        let lines = Vec::from_iter(text.unwrap().lines());
+        assert_eq!([lines[1], lines[3]], ["ERROR    port", "last line"], "{element}");
+    }
+}
+
+#[test]
 fn a_summary_names_the_failures_and_their_requirements() {
     let _snapshots = crate::use_own_snapshots();
     insta::assert_snapshot!(without_version(&summary::markdown(&results())));
