@@ -13,6 +13,7 @@
 //! An interop scenario has `capture.pcap`, and `keys` if it is encrypted, instead of the datagrams.
 
 mod pcap;
+mod places;
 
 use std::path::{Path, PathBuf};
 
@@ -21,6 +22,7 @@ use serde_json::json;
 
 pub use pcap::{pcap, pcap_of_packets};
 
+use self::places::{places, test_name};
 use crate::implementation::command::show;
 use crate::oracle::sealed::{OWN_KEYS, key_line};
 use crate::report::about::About;
@@ -173,20 +175,12 @@ pub fn assign_captures(directory: &Path, results: &mut Results) {
             cluster.capture = Some(place.join(CAPTURE));
         }
     };
-    for outcome in &mut results.outcomes {
-        let place = place(directory, outcome);
+    let places = places(directory, &results.outcomes);
+    for (outcome, place) in results.outcomes.iter_mut().zip(places) {
         if let Some(first) = &mut outcome.first_attempt {
             assign(first, place.join(FIRST_ATTEMPT));
         }
         assign(outcome, place);
-    }
-}
-
-/// Returns the directory of an outcome's bundle.
-fn place(directory: &Path, outcome: &Outcome) -> PathBuf {
-    match &outcome.cluster {
-        Some(cluster) => directory.join(file_name(&cluster.nodes.join("_"))).join(cluster.scenario),
-        None => directory.join(file_name(&outcome.implementation)).join(file_name(&outcome.case)),
     }
 }
 
@@ -199,11 +193,11 @@ pub fn write_all(
     results: &Results,
     about: &About,
 ) -> Result<Vec<PathBuf>, String> {
-    let ran = results.outcomes.iter().filter(|outcome| outcome.status() != OutcomeStatus::Skipped);
+    let placed = results.outcomes.iter().zip(places(directory, &results.outcomes));
+    let ran = placed.filter(|(outcome, _)| outcome.status() != OutcomeStatus::Skipped);
 
     let mut written = Vec::new();
-    for outcome in ran {
-        let place = place(directory, outcome);
+    for (outcome, place) in ran {
         let attempts =
             [(place.join(FIRST_ATTEMPT), outcome.first_attempt.as_deref()), (place, Some(outcome))];
         for (place, attempt) in attempts {
@@ -249,7 +243,7 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
     }
 
     for finding in &outcome.checked.model.findings {
-        let name = file_name(&finding.check.to_string());
+        let name = test_name(&finding.check.to_string());
         write(&format!("{SEQUENCES}/{name}.json"), finding.file.as_bytes())?;
     }
     if let Some(file) = &outcome.checked.model.error_file {
@@ -272,30 +266,4 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
     let began = chrono::DateTime::parse_from_rfc3339(&bundle.run.started)
         .map_or(0, |at| u64::try_from(at.timestamp_millis()).unwrap_or(0));
     write("datagrams.pcap", &pcap(&outcome.datagrams, began))
-}
-
-/// Returns a file name that every file system accepts. Characters other than letters, digits, `.`,
-/// `-` and `_` become dots, and dots at either end are removed.
-fn file_name(text: &str) -> String {
-    let plain: String = text
-        .chars()
-        .map(|character| match character {
-            'a'..='z' | 'A'..='Z' | '0'..='9' | '-' | '_' | '.' => character,
-            _ => '.',
-        })
-        .collect();
-    let plain = plain.trim_matches('.');
-    if plain.is_empty() { "unnamed" } else { plain }.to_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::file_name;
-
-    #[test]
-    fn a_file_name_stays_in_its_folder() {
-        assert_eq!(file_name("MGP1-FRM-010/leading-newline"), "MGP1-FRM-010.leading-newline");
-        assert_eq!(file_name("../../etc"), "etc");
-        assert_eq!(file_name(".."), "unnamed");
-    }
 }
