@@ -11,10 +11,10 @@ use flate2::read::MultiGzDecoder;
 use pcap_file::DataLink;
 use pcap_file::pcap::{PcapHeader, PcapReader};
 
-use super::content::node_addresses;
+use super::content::{is_dated, node_addresses};
 pub use super::datagram::CapturedDatagram;
 use super::packet::{self, Packet, Unread};
-use super::pcapng;
+use super::pcapng::{self, Record};
 use crate::oracle::sealed::{self, Keyring};
 
 /// The magic number of gzip.
@@ -59,11 +59,11 @@ impl Omitted {
 pub struct Capture {
     /// The datagrams in time order, without duplicates.
     pub datagrams: Vec<CapturedDatagram>,
-    /// All packets, of any protocol.
+    /// All packets, of any protocol, and the other records that Wireshark numbers.
     pub packets: u64,
-    /// Unix time of the first packet.
+    /// Unix time of the earliest packet, which need not be the first in the file.
     pub start: Duration,
-    /// Unix time of the last packet.
+    /// Unix time of the latest packet.
     pub end: Duration,
     /// IP fragments.
     pub fragments: Omitted,
@@ -117,17 +117,22 @@ impl Capture {
         let mut reader = CaptureReader {
             capture: Self::default(),
             ports,
+            earliest: None,
             seen: HashMap::new(),
             bytes: 0,
             max_bytes: MAX_BYTES,
         };
         let end = if magic == PCAPNG {
-            pcapng::read(source, |link, at, length, data| reader.add(link, at, length, data))
+            pcapng::read(source, |record| match record {
+                Record::Packet { link, at, length, data } => reader.add(link, at, length, data),
+                Record::Other => reader.capture.packets += 1,
+            })
         } else {
             reader.read_pcap(source)
         };
 
         let mut capture = reader.capture;
+        capture.start = reader.earliest.unwrap_or_default();
         if let Err(error) = end {
             let why = text_of(&*error);
             let last = capture.packets;
@@ -189,6 +194,8 @@ fn peek<R: Read>(mut source: R) -> Result<(Vec<u8>, CaptureStream<R>), String> {
 struct CaptureReader<'a> {
     capture: Capture,
     ports: &'a [u16],
+    /// The time of the earliest packet so far.
+    earliest: Option<Duration>,
     /// For each fingerprint, the index of the last datagram that had it.
     seen: HashMap<u64, usize>,
     /// The memory that the datagrams need.
@@ -221,9 +228,7 @@ impl CaptureReader<'_> {
         let capture = &mut self.capture;
         capture.packets += 1;
         let number = capture.packets;
-        if number == 1 {
-            capture.start = at;
-        }
+        self.earliest = Some(self.earliest.map_or(at, |earliest| earliest.min(at)));
         capture.end = capture.end.max(at);
 
         let packet = match packet::read(link, data) {
@@ -254,13 +259,17 @@ impl CaptureReader<'_> {
         self.keep(number, at, &packet);
     }
 
-    /// Stores a datagram, unless it is a copy of one that was just captured.
+    /// Stores a datagram, unless it is a copy of an earlier datagram.
     fn keep(&mut self, number: u64, at: Duration, packet: &Packet<'_>) {
         let capture = &mut self.capture;
         let Packet { from, to, id, payload, .. } = *packet;
         let identity = identity(id, from, to, payload);
+        // Merged captures can have any clock skew. Equal bytes that include the time of sending are
+        // a copy however late they come.
+        let is_original =
+            |earlier: &CapturedDatagram| at.abs_diff(earlier.at) < COPY_WINDOW || is_dated(earlier);
         if let Some(index) = self.seen.get(&identity)
-            && at.abs_diff(capture.datagrams[*index].at) < COPY_WINDOW
+            && is_original(&capture.datagrams[*index])
         {
             capture.datagrams[*index].copies += 1;
             return;

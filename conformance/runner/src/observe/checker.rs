@@ -45,7 +45,7 @@ struct Probe {
 
 /// Checks the datagrams of a capture, in their order.
 pub(super) struct CaptureChecker {
-    /// The Unix time of the capture's first packet.
+    /// The Unix time of the capture's earliest packet.
     start: Duration,
     max_packet_size: usize,
     /// A lower bound for the nodes' `gossipInterval`, in milliseconds.

@@ -68,6 +68,11 @@ pub(super) fn looks_encrypted(datagram: &CapturedDatagram) -> bool {
         && Duration::from_millis(sealed::time(&datagram.payload)).abs_diff(datagram.at) <= YEAR
 }
 
+/// Returns whether a datagram includes the time at which it was sent, as every message does.
+pub(super) fn is_dated(datagram: &CapturedDatagram) -> bool {
+    looks_encrypted(datagram) || decode(&datagram.payload).message().is_some()
+}
+
 /// Returns the addresses that send anything that is recognizable as a node's datagram.
 pub(super) fn node_addresses(datagrams: &[CapturedDatagram]) -> HashSet<SocketAddr> {
     let mut nodes = HashSet::new();

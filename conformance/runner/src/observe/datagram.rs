@@ -18,6 +18,6 @@ pub struct CapturedDatagram {
     pub payload: Vec<u8>,
     /// Whether the datagram was encrypted.
     pub is_sealed: bool,
-    /// How often it was captured again: on another interface, or because the network repeated it.
+    /// How often it was captured again: on another interface or host, or because the network repeated it.
     pub copies: u32,
 }

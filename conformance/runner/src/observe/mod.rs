@@ -42,7 +42,7 @@ pub struct ObservedViolation {
     pub count: u64,
     /// The packet number of the first such datagram.
     pub number: u64,
-    /// Time from the first packet of the capture to this datagram.
+    /// Time from the earliest packet of the capture to this datagram.
     pub at: Duration,
     /// The destination of this datagram.
     pub to: SocketAddr,

@@ -33,15 +33,34 @@ const PACKET_FIELDS: usize = 20;
 /// Where the body of a packet block has the number of captured bytes.
 const CAPTURED_LENGTH_OFFSET: usize = 12;
 
-/// Calls `add` with the link type, the Unix time, the original length and the data of each packet.
+/// The other blocks that get a line and a number in Wireshark's list of packets: simple packets,
+/// systemd journal entries, three kinds of Sysdig events, and two kinds of custom blocks.
+const NUMBERED_BLOCKS: [u32; 7] = [3, 9, 0x204, 0x216, 0x221, 0xBAD, 0x4000_0BAD];
+
+/// A block that has a packet number.
+pub(super) enum Record<'a> {
+    /// A packet, with its Unix time and its length before the capture truncated it.
+    Packet {
+        link: DataLink,
+        at: Duration,
+        length: u32,
+        data: &'a [u8],
+    },
+    Other,
+}
+
+/// Calls `add` with each record.
 pub(super) fn read(
     source: impl Read,
-    mut add: impl FnMut(DataLink, Duration, u32, &[u8]),
+    mut add: impl FnMut(Record<'_>),
 ) -> Result<(), Box<dyn Error>> {
     let mut source = BufReader::new(source);
     let mut state = PcapNgState::default();
     while !source.fill_buf()?.is_empty() {
         let mut raw = read_block(&mut source, state.endianness())?;
+        if NUMBERED_BLOCKS.contains(&raw.type_) {
+            add(Record::Other);
+        }
         let Some(body) = needed_parts(&raw, state.endianness()) else { continue };
         raw.body = Cow::Owned(body);
         let block = raw.try_into_block(&state)?;
@@ -57,9 +76,10 @@ pub(super) fn read(
             }
             _ => continue,
         };
-        if let Some(interface) = state.interfaces().get(interface) {
-            add(interface.linktype, at, length, data);
-        }
+        add(match state.interfaces().get(interface) {
+            Some(interface) => Record::Packet { link: interface.linktype, at, length, data },
+            None => Record::Other,
+        });
     }
     Ok(())
 }

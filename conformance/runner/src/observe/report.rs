@@ -12,7 +12,7 @@ use super::capture::{Capture, Omitted};
 use super::{Observation, ObservedNode, ObservedViolation};
 use crate::text::printable;
 
-/// Renders the whole report. Times are seconds since the first packet, as Wireshark shows them.
+/// Renders the whole report. Times are seconds since the earliest packet.
 pub fn render(capture: &Capture, observation: &Observation) -> String {
     printable(&text_of(capture, observation))
 }

@@ -3,12 +3,14 @@
 mod files;
 mod trial;
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::process::Command;
 use std::time::Duration;
 
 use conformance_runner::audit::{self, Copy, Fault};
+use conformance_runner::cluster::Recorded;
 use conformance_runner::implementation::build::checkout;
 use conformance_runner::implementation::test_paths::suite_binary;
 use conformance_runner::observe::capture::Capture;
@@ -212,6 +214,24 @@ fn strings_in_a_pcapng_file_need_not_be_utf_8() {
     assert_eq!(capture.datagrams.len(), 3);
     assert_eq!(capture.start, Duration::from_millis(START));
     assert_eq!(capture.datagrams, read(&pcapng_blocks(b"office").concat()).datagrams);
+}
+
+#[test]
+fn custom_blocks_have_packet_numbers_as_in_wireshark() {
+    const CUSTOM: u32 = 0xBAD;
+    let mut blocks = pcapng_blocks(b"text");
+    blocks.insert(2, block(CUSTOM, &[0; 8], &[]));
+
+    let capture = read(&blocks.concat());
+    assert_eq!(Vec::from_iter(capture.datagrams.iter().map(|it| it.number)), [2, 3, 4]);
+    assert_eq!(capture.start, Duration::from_millis(START));
+}
+
+#[test]
+fn an_appended_capture_starts_with_its_earliest_packet() {
+    let at = |at| whole(at, packet(1, node(1), node(2), b"text"));
+    let capture = read(&pcap(DataLink::RAW, &[at(100_000), at(0)]));
+    assert_eq!(capture.end - capture.start, Duration::from_secs(100));
 }
 
 #[test]
@@ -531,9 +551,10 @@ fn a_capture_can_be_compressed() {
 fn a_datagram_that_was_captured_twice_is_one_datagram() {
     let probe = sent(0, 1, 2, "PING", json!({"pingId": "the-first-probe"})).message.to_string();
     let copy = |at: u64| whole(at, packet(7, node(1), node(2), probe.as_bytes()));
-    let observation = observe(&read(&pcap(DataLink::RAW, &[copy(0), copy(1)])), PACKET_SIZE);
-    assert_eq!(observation.findings, []);
-    assert_eq!(observation.nodes[0].datagrams, 1);
+    // The last copy is from a host whose clock is a minute ahead.
+    let capture = read(&pcap(DataLink::RAW, &[copy(0), copy(1), copy(60_000)]));
+    assert_eq!(capture.datagrams.len(), 1);
+    assert_eq!(observe(&capture, PACKET_SIZE).findings, []);
 }
 
 #[test]
@@ -679,6 +700,40 @@ fn correct_nodes_are_never_reported() {
         wrong
     });
     assert_none("findings about correct nodes", &wrong.concat());
+}
+
+/// Merges the captures of all hosts. Each host's clock is ahead of the previous host's by `skew` ms.
+fn merged(traffic: &[Recorded], skew: u64) -> Capture {
+    let hosts = BTreeSet::from_iter(traffic.iter().map(|datagram| datagram.from));
+    let mut packets = Vec::new();
+    for (number, host) in (0..).zip(hosts) {
+        for datagram in trial::capture(traffic, Some(host)).datagrams {
+            let at = datagram.at + Duration::from_millis(number * skew);
+            packets.push((at, packet(0, datagram.from, datagram.to, &datagram.payload)));
+        }
+    }
+    packets.sort_by_key(|(at, _)| *at);
+
+    let record = |(at, packet): (Duration, _)| whole(at.as_millis() as u64 - START, packet);
+    read(&pcap(DataLink::RAW, &Vec::from_iter(packets.into_iter().map(record))))
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn merged_captures_of_hosts_with_different_clocks_have_no_finding() {
+    let keys = Keyring::read(&sealed::key_line(0));
+    let mut wrong = Vec::new();
+    for seed in 0..8 {
+        let traffic =
+            trial::random_traffic(&mut *trial::rust(), seed).expect("a cluster that runs");
+        for skew in [0, 300, 1_500, 60_000] {
+            let mut capture = merged(&traffic, skew);
+            capture.unseal(keys.as_ref());
+            let findings = observe(&capture, PACKET_SIZE).findings;
+            wrong.extend(findings.iter().map(|it| format!("seed {seed}, skew {skew}: {it:?}")));
+        }
+    }
+    assert_none("findings about correct nodes", &wrong);
 }
 
 #[test]
