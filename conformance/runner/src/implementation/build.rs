@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use crate::implementation::cargo;
 use crate::implementation::command::excerpt::Excerpt;
+use crate::implementation::command::process_group::NO_TERMINAL;
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::Values;
 use crate::implementation::command::{CommandLine, show, spawn};
@@ -113,6 +114,7 @@ fn run_within(command: &CommandLine, max_time: Duration, max_lines: u64) -> Resu
         match build.wait_within(Duration::from_millis(50)) {
             Some(status) if status.success() => return Ok(()),
             Some(status) => break status.to_string(),
+            None if build.waits_for_terminal() => break format!("it {NO_TERMINAL}"),
             None if began.elapsed() > max_time => {
                 break format!("stopped at the limit of {} s", max_time.as_secs());
             }
@@ -164,6 +166,18 @@ mod tests {
         let error = build("sleep 600 & echo no compiler >&2; exit 2", MAX_TIME).unwrap_err();
         assert!(error.contains("status: 2"), "{error}");
         assert!(error.ends_with("\nno compiler"), "{error}");
+    }
+
+    #[test]
+    fn a_python_build_that_waits_for_the_terminal_fails_at_once() {
+        // The system sends these signals to a background group that uses its terminal.
+        for signal in ["TTIN", "TTOU"] {
+            let script = format!(
+                "import os, signal as s; s.signal(s.SIG{signal}, s.SIG_DFL); os.kill(0, s.SIG{signal})"
+            );
+            let error = build(&format!("exec python3 -c \"{script}\""), Duration::from_secs(60));
+            assert!(error.unwrap_err().contains("ask for a password"));
+        }
     }
 
     #[test]

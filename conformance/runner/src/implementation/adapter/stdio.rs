@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::lines::{Line, Lines, MAX_LINE};
 use super::{Adapter, AdapterError, envelope};
-use crate::implementation::command::process_group::Group;
+use crate::implementation::command::process_group::{Group, NO_TERMINAL};
 use crate::implementation::command::tail::Tail;
 use crate::implementation::command::template::{TemplateError, Values};
 use crate::implementation::command::{CommandLine, show};
@@ -170,6 +170,9 @@ impl RunningAdapter {
                 b"(too much)",
                 &format!("a line of at most {MAX_LINE} bytes, then a line feed"),
             )),
+            Line::TimedOut if self.child.waits_for_terminal() => {
+                Err(AdapterError::NotStarted(format!("it {NO_TERMINAL}")))
+            }
             Line::TimedOut => Err(AdapterError::TimedOut {
                 op: op.to_owned(),
                 within,

@@ -12,7 +12,9 @@ use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 #[cfg(unix)]
-use rustix::process::{Pid, Signal, WaitOptions, kill_process, waitpid};
+use rustix::process::{
+    Pid, Signal, WaitId, WaitIdOptions, WaitOptions, kill_process, waitid, waitpid,
+};
 
 use super::process_table::ProcessTable;
 use super::reach::Reach;
@@ -27,6 +29,10 @@ use super::termination::{Target, Termination};
 #[cfg(unix)]
 use super::watchdog::Watchdog;
 use crate::lock;
+
+/// Says why a command for which [`Group::waits_for_terminal`] holds cannot go on, and what to do.
+pub(crate) const NO_TERMINAL: &str = "tried to use the terminal, probably to ask for a password, \
+    but the suite runs it in the background; let it run without a prompt, as with ssh-agent";
 
 /// The running groups. They are process-wide state, because signals are too.
 #[cfg(unix)]
@@ -181,6 +187,14 @@ impl Group {
         self.kill();
     }
 
+    /// Returns whether the system has stopped the group because it has used the suite's terminal.
+    pub(crate) fn waits_for_terminal(&self) -> bool {
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let status = waitid(WaitId::Pid(Pid::from_child(&self.child)), options).ok().flatten();
+        let signal = status.and_then(|status| status.stopping_signal());
+        [Signal::TTIN, Signal::TTOU].iter().any(|stop| signal == Some(stop.as_raw()))
+    }
+
     /// Returns whether the system shows that the group has no process but its leader.
     pub(crate) fn is_leader_alone(&self) -> bool {
         ProcessTable::read().is_some_and(|table| table.size_of_group(self.child.id()) == 1)
@@ -221,6 +235,11 @@ impl Group {
 impl Group {
     pub(super) fn spawn_for(command: &mut Command, subject: Subject) -> io::Result<Self> {
         Ok(Self { child: spawn::child(command)?, subject })
+    }
+
+    /// This system lets every process use the terminal.
+    pub(crate) fn waits_for_terminal(&self) -> bool {
+        false
     }
 
     /// Kills the process at once, because this system has no SIGTERM.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::output::Output;
 use super::{LaunchedProcess, LauncherState, Resources};
+use crate::implementation::command::process_group::NO_TERMINAL;
 use crate::implementation::command::subject::Subject;
 use crate::implementation::command::{CommandLine, show};
 use crate::implementation::node::exit::Stage;
@@ -70,6 +71,7 @@ impl LaunchedProcess {
                  `< /dev/null`"
             )),
             Ok(None) if resources.last_seen.elapsed() < QUICK_START => None,
+            Ok(None) if child.waits_for_terminal() => Some(NO_TERMINAL.to_owned()),
             Ok(None) => {
                 resources.measure(child);
                 None
