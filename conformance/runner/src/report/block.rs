@@ -7,10 +7,9 @@ use crate::notation::SENTENCE_COLUMN;
 pub(super) fn block(screen: Screen, heading: &str, facts: &[(&str, String)]) -> String {
     let mut text = screen.fill("", heading);
     for (label, content) in facts {
-        // The reader copies these, and a line break would spoil the copy.
-        let screen = if ["replay", "capture"].contains(label) { Screen::default() } else { screen };
         let head = format!("  {label:<10}");
         text += &match *label {
+            "replay" | "capture" => Screen::verbatim(&head, content),
             "steps" => screen.fill_columns(&head, content, SENTENCE_COLUMN),
             _ => screen.fill(&head, content),
         };

@@ -385,9 +385,11 @@ fn verdicts(results: &Results, screen: Screen) -> String {
             let _ = writeln!(text, "{}", row.trim_end());
         }
         for (label, content) in facts {
-            // The reader copies the command, and a line break would spoil the copy.
-            let screen = if label == "the rest" { Screen::default() } else { screen };
-            text += &screen.fill(&format!("  {label:<14}"), &content);
+            let head = format!("  {label:<14}");
+            text += &match label {
+                "the rest" => Screen::verbatim(&head, &content),
+                _ => screen.fill(&head, &content),
+            };
         }
     }
     text

@@ -63,6 +63,12 @@ impl Screen {
         self.fill_columns(label, text, 0)
     }
 
+    /// Returns a label and a text that the reader copies. The text is neither wrapped nor indented,
+    /// because a command's quoted argument can have several lines.
+    pub(super) fn verbatim(label: &str, text: &str) -> String {
+        format!("{label}{}\n", printable(text))
+    }
+
     /// Works like [`Self::fill`], but a line continues at or after `column` of the text.
     pub(super) fn fill_columns(self, label: &str, text: &str, column: usize) -> String {
         let text = printable(text);

@@ -566,6 +566,22 @@ fn junit_says_why_a_run_fails_whose_cases_passed() {
 }
 
 #[test]
+fn the_page_quotes_the_id_in_a_replay_command() {
+    for verdict in [Verdict::Pass, Verdict::fail("MGP1-ENV-005", "x", "y")] {
+        let outcomes = vec![outcome("MGP1-ENV-005/[::1]", Needs::Codec, verdict)];
+        let page = html::page(&Results { outcomes, ..Results::default() }, &about(), &[]);
+        assert!(page.contains("--case 'MGP1-ENV-005/[::1]'"));
+    }
+}
+
+#[test]
+fn an_argument_with_several_lines_is_replayed_as_it_was_given() {
+    let failure = outcome("two\n lines", Needs::Codec, Verdict::fail("MGP1-ENV-005", "x", "y"));
+    let text = console::problem(&failure).unwrap();
+    assert!(text.contains("--case 'two\n lines'"), "{text}");
+}
+
+#[test]
 fn the_interop_page_has_each_warning_once() {
     let input_warnings = vec!["an odd command".to_owned()];
     let results = Results { mode: Mode::Interop, input_warnings, ..Results::default() };

@@ -217,8 +217,8 @@ pub fn quote(word: &str) -> String {
 fn quote_for(word: &str, windows: bool) -> String {
     let others = if windows { r"-_./:=,@%+\" } else { "-_./:=,@%+{}" };
     let is_plain = |c: char| c.is_ascii_alphanumeric() || others.contains(c);
-    // A shell expands `{a,b}` to two words.
-    let expands = word.contains('{') && word.contains(',');
+    // Shells expand `{a,b}` and `{1..3}`. Zsh also expands `=name`, and refuses an unpaired brace.
+    let expands = !windows && (word.starts_with('=') || !has_only_literal_braces(word));
 
     if !word.is_empty() && word.chars().all(is_plain) && !expands {
         word.to_owned()
@@ -227,6 +227,16 @@ fn quote_for(word: &str, windows: bool) -> String {
     } else {
         format!("'{}'", word.replace('\'', r"'\''"))
     }
+}
+
+/// Returns whether all braces are in pairs around a name, as in `{host}:{port}`.
+fn has_only_literal_braces(word: &str) -> bool {
+    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    let closes_once = |part: &str| {
+        part.split_once('}').is_some_and(|(name, rest)| is_name(name) && !rest.contains('}'))
+    };
+    let mut parts = word.split('{');
+    parts.next().is_some_and(|first| !first.contains('}')) && parts.all(closes_once)
 }
 
 #[cfg(test)]
@@ -240,7 +250,9 @@ mod tests {
         assert_eq!(quote("it's"), r"'it'\''s'");
         assert_eq!(quote(""), "''");
         assert_eq!(quote("--listen={host}:{port}"), "--listen={host}:{port}");
-        assert_eq!(quote("{a,b}"), "'{a,b}'");
+        for word in ["{a,b}", "/data{1..3}", "{a..c}", "{{id},b}", "}", "a}", "{", "=sh"] {
+            assert_eq!(quote(word), format!("'{word}'"));
+        }
         assert_eq!(quote_for("{id}", true), "\"{id}\"");
         assert_eq!(quote_for(r"C:\n.exe", true), r"C:\n.exe");
         assert_eq!(quote_for(r"C:\my nodes\n.exe", true), r#""C:\my nodes\n.exe""#);

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::pack::{self, PackedDatagrams};
 use crate::cases::Case;
+use crate::implementation::command::quote;
 use crate::report::about::About;
 use crate::report::cause::headlines;
 use crate::report::datagram::shown;
@@ -25,7 +26,7 @@ use crate::spec::requirements;
 /// end.
 const PASSED_DATAGRAMS: usize = 16;
 
-/// The page replaces this with the id of a test case in the command that repeats the case.
+/// The page replaces this with the id of a test case in the command that repeats a pass.
 const CASE: &str = "{case}";
 
 /// The data of the page, and the packed datagrams of the cases that passed.
@@ -128,7 +129,11 @@ fn problem_indices(results: &Results) -> Vec<Option<usize>> {
 /// Returns what the page shows about an outcome, apart from its transcript.
 fn details(outcome: &Outcome) -> Value {
     if outcome.status() == OutcomeStatus::Pass && outcome.retry.is_none() {
-        return Value::Null;
+        // The page's template fits only an id that needs no quotes.
+        if quote(&outcome.case) == outcome.case {
+            return Value::Null;
+        }
+        return json!({"facts": [], "replay": facts::replay_command(outcome)});
     }
 
     let facts_of = |outcome: &Outcome| {
@@ -142,7 +147,7 @@ fn details(outcome: &Outcome) -> Value {
         "violated": outcome.violated().first(),
         "retry": outcome.retry.is_some(),
         "crashed": outcome.has_crashed,
-        "replay": outcome.cluster.as_ref().map(|_| facts::replay_command(outcome)),
+        "replay": facts::replay_command(outcome),
     })
 }
 
