@@ -98,7 +98,8 @@ def test_services_started_by_the_recipes_stop_without_failing_a_request(
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(site.directory))
     commands = recipes()
     assert commands, "docs/service-recipes.md has a table of recipes"
-    site.start_agent(0)
+    for agent in (0, 1):
+        site.start_agent(agent)
     build(site.directory)
     wait_until("the agent is ready", lambda: site.keys(0) == {})
     keys = {f"api/{name.replace(' ', '-')}": name for name in commands}
@@ -119,7 +120,8 @@ def test_gunicorn_workers_with_a_node_stop_without_failing_a_request(
     key_file = site.directory / "cluster.key"
     key_file.touch(0o600)
     key_file.write_bytes(subprocess.check_output([site.node, "keygen"]))
-    site.start_agent(0, f"--key-file={key_file}")
+    for agent in (0, 1):
+        site.start_agent(agent, f"--key-file={key_file}")
     section = (ROOT / "docs/service-recipes.md").read_text().split("\n## A node in each worker\n")[1]
     address, seed = f"127.0.0.1:{free_port()}", f'"127.0.0.1", {site.agents[0][0]}'
     used = {"0.0.0.0": "192.0.2.10", "192.0.2.10:8000": address, "192.0.2.10": "127.0.0.1", "--threads 8": worker}
