@@ -48,7 +48,7 @@ use crate::spec::fixtures::Vector;
 use crate::spec::requirements::reason_not_to_judge;
 use crate::trace::Trace;
 use crate::udp::UdpHarness;
-use crate::udp::timeline::Script;
+use crate::udp::timeline::UdpTimeline;
 use crate::verdict::{CaseError, Verdict};
 
 /// One case. Its id is permanent: `MGP1-FRM-008/leading-newline`, the requirement it mainly tests
@@ -113,14 +113,11 @@ pub enum Procedure {
     /// Against node processes that the case starts itself, over UDP.
     Wire(WireProcedure),
     /// A timeline that also has a case of its own for adapters, played over UDP.
-    Timeline(UdpTimeline),
+    Timeline(Box<Vector<UdpTimeline>>),
 }
 
 /// The end of the id of each case that plays a timeline, or sends a single vector, over UDP.
 pub(crate) const OVER_UDP: &str = "/over-udp";
-
-/// The timeline of a [`Procedure::Timeline`].
-pub struct UdpTimeline(pub(crate) Vector<Script>);
 
 /// How much a case relies on what others test, the least first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -156,7 +153,7 @@ impl Case {
     /// Returns the id of the adapter case whose timeline this case plays over UDP, if it does.
     pub fn timeline(&self) -> Option<&str> {
         match &self.procedure {
-            Procedure::Timeline(UdpTimeline(vector)) => Some(&vector.id),
+            Procedure::Timeline(vector) => Some(&vector.id),
             Procedure::Adapter(_) | Procedure::Wire(_) => None,
         }
     }
@@ -164,9 +161,7 @@ impl Case {
     /// Returns how long the case's timeline takes over UDP if no step waits, or zero.
     pub(crate) fn timeline_duration(&self) -> Duration {
         match &self.procedure {
-            Procedure::Timeline(UdpTimeline(vector)) => {
-                Duration::from_millis(vector.data.duration())
-            }
+            Procedure::Timeline(vector) => Duration::from_millis(vector.data.duration()),
             Procedure::Adapter(_) | Procedure::Wire(_) => Duration::ZERO,
         }
     }

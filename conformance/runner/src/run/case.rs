@@ -7,7 +7,7 @@ use std::time::Instant;
 use super::invocation::{Invocation, Task};
 use super::outcome::{Omission, Outcome};
 use super::triage::known_failures::apply_known_failures;
-use crate::cases::{Case, Description, Procedure, UdpTimeline};
+use crate::cases::{Case, Description, Procedure};
 use crate::implementation::Implementation;
 use crate::spec::requirements;
 use crate::verdict::Verdict;
@@ -86,7 +86,7 @@ fn first_paragraph(description: &Description) -> Option<String> {
 fn vector_detects(case: &Case) -> Option<String> {
     let is_telling = match &case.procedure {
         Procedure::Adapter(_) => case.is_golden_vector,
-        Procedure::Timeline(UdpTimeline(vector)) => vector.data.is_wholly_visible(),
+        Procedure::Timeline(vector) => vector.data.is_wholly_visible(),
         // A case that sends vectors over UDP already names the bug in its violation.
         Procedure::Wire(_) => false,
     };

@@ -24,7 +24,7 @@ use crate::run::triage::precondition::blame_dependent;
 use crate::spec::requirements::RequirementId;
 use crate::trace::Trace;
 use crate::udp::blockers::Scope;
-use crate::udp::timeline::{Findings, PlayOptions};
+use crate::udp::timeline::{Measurements, PlayOptions};
 use crate::udp::{Attempt, Node, Nodes, Obstacle, UdpHarness, timeline};
 use crate::verdict::{CaseError, Verdict};
 
@@ -84,10 +84,10 @@ impl<'a> CaseRunner<'a> {
         start: Permit<'_>,
     ) -> (Outcome, Circumstances) {
         self.complete(case, || {
-            let mut found = Findings::default();
+            let mut found = Measurements::default();
             let play = |harness: &UdpHarness<'_>| match &case.procedure {
                 Procedure::Timeline(vector) => {
-                    timeline::attempt(harness, &vector.0, *options, start, &mut found)
+                    timeline::attempt(harness, vector, *options, start, &mut found)
                 }
                 _ => Err(CaseError::Invalid("this case is no timeline".to_owned())),
             };
@@ -327,7 +327,7 @@ fn circumstances_of_rust_case(attempt: &Attempt, nodes: &Nodes) -> Circumstances
     }
 }
 
-fn circumstances_of_timeline(attempt: &Attempt, found: Findings) -> Circumstances {
+fn circumstances_of_timeline(attempt: &Attempt, found: Measurements) -> Circumstances {
     // A panic of the suite or an invalid timeline is not among these, and stays an error.
     let lacks_setup =
         matches!(attempt.result, Err(CaseError::Suite(_))) && attempt.violation.is_none();

@@ -348,7 +348,7 @@ impl Batch<'_> {
 impl TimelineRun for Batch<'_> {
     fn skip_outcome(&self, case: &Case) -> Option<Outcome> {
         let scope = match &case.procedure {
-            Procedure::Timeline(timeline) if timeline.0.data.reads_state() => Scope::SyncRequests,
+            Procedure::Timeline(timeline) if timeline.data.reads_state() => Scope::SyncRequests,
             _ => Scope::All,
         };
         self.session.blocked(scope).or_else(|| self.other_default())

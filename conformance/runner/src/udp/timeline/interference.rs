@@ -8,21 +8,23 @@
 
 use serde_json::Value;
 
-use super::script::Script;
+use super::script::UdpTimeline;
 use crate::oracle::OwnActivity;
 use crate::oracle::store::path;
+use crate::spec::fixtures::Expect;
 
 /// With more bytes of entries than this, a node may have to choose among its recent entries.
 const ROOM_FOR_ENTRIES: usize = 600;
 
-impl Script {
+impl UdpTimeline {
     /// Returns the reason to skip a timeline that has failed at this step, if the node's own
     /// activity can explain the failure.
     ///
     /// If the timeline sets `maxEntries`, any key of the node's own excuses any failure, because
     /// the key takes a place in the store. The same holds for a tombstone and `maxTombstones`.
     pub(super) fn interference(&self, step: usize, own: &OwnActivity) -> Option<String> {
-        let expect = &self.json["steps"][step]["expect"];
+        let expect = self.steps().nth(step).and_then(|step| step.expect.clone());
+        let expect = &expect.unwrap_or_default();
         if own.has_changed_metadata && self.depends_on_updated(expect) {
             let reason = "the timeline failed, possibly only because the node changes its metadata; \
                 for a real result, turn those changes off";
@@ -31,7 +33,7 @@ impl Script {
 
         let (key, _) = own.entries.iter().find(|(key, entry)| {
             let limit = if entry.deleted { "maxTombstones" } else { "maxEntries" };
-            self.json["config"].get(limit).is_some() || self.depends_on_key(expect, key)
+            self.sets(limit) || self.depends_on_key(expect, key)
         })?;
         Some(format!(
             "the timeline failed, possibly only because the node writes keys of its own; for a real \
@@ -39,21 +41,21 @@ impl Script {
         ))
     }
 
-    fn depends_on_updated(&self, expect: &Value) -> bool {
+    fn depends_on_updated(&self, expect: &Expect) -> bool {
         let is_named = patterns(expect).any(|pattern| {
             let message = &pattern["message"];
             message.get("updated").is_some() || message["data"].get("metadata").is_some()
         });
 
         // `updated` decides who holds an id (MGP1-LIV-022), and who has run longer (MGP1-REC-014).
-        let is_compared = items(&self.json["peers"])
-            .any(|peer| peer["id"] == "iut" || peer.get("updated").is_some());
+        let is_compared =
+            self.timeline.peers.iter().any(|peer| peer.id == "iut" || peer.updated.is_some());
         // It is also the cutoff for the registrations of a node with a lease (MGP1-LEA-002).
-        is_named || is_compared || self.json["config"].get("lease").is_some()
+        is_named || is_compared || self.sets("lease")
     }
 
-    fn depends_on_key(&self, expect: &Value, key: &str) -> bool {
-        if expect["counts"].get("entries").is_some() {
+    fn depends_on_key(&self, expect: &Expect, key: &str) -> bool {
+        if expect.counts.contains_key("entries") {
             return true;
         }
         patterns(expect).any(|pattern| {
@@ -89,16 +91,12 @@ impl Script {
     }
 
     fn received_data(&self) -> impl Iterator<Item = &Value> {
-        self.steps().map(|step| &step["receive"]["message"]["data"])
+        self.messages().map(|message| &message["data"])
     }
 }
 
-fn patterns(expect: &Value) -> impl Iterator<Item = &Value> {
-    items(&expect["sent"]).chain(items(&expect["notSent"]))
-}
-
-fn items(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
+fn patterns(expect: &Expect) -> impl Iterator<Item = &Value> {
+    expect.sent.iter().chain(&expect.not_sent)
 }
 
 #[cfg(test)]
@@ -111,11 +109,12 @@ mod tests {
 
     #[test]
     fn a_nodes_own_activity_excuses_only_the_steps_that_depend_on_it() {
-        let script = Script::from(json!({"steps": [
-            {"expect": {"entries": {"k": null}, "sent": [{"message": {"type": "PONG"}}]}},
-            {"expect": {"counts": {"entries": 0}}},
-            {"expect": {"notSent": [{"message": {"updated": {"$gt": 1}}}]}},
-        ]}));
+        let script = UdpTimeline::try_from(json!({"wall": 0, "steps": [
+            {"at": 0, "expect": {"entries": {"k": null}, "sent": [{"message": {"type": "PONG"}}]}},
+            {"at": 0, "expect": {"counts": {"entries": 0}}},
+            {"at": 0, "expect": {"notSent": [{"message": {"updated": {"$gt": 1}}}]}},
+        ]}))
+        .unwrap();
 
         let excused = |own| [0, 1, 2].map(|step| script.interference(step, &own).is_some());
         let entries = [("own".to_owned(), Entry::read(&entry(json!(1), 1, "iut")).unwrap())].into();

@@ -1,6 +1,6 @@
 //! Shows the steps of a timeline over UDP, as it is planned or as one attempt has played it.
 
-use super::Script;
+use super::UdpTimeline;
 use crate::journal;
 use crate::spec::fixtures::{Timeline, Vector};
 use crate::trace::Trace;
@@ -21,14 +21,14 @@ pub(super) struct Narration {
 
 impl Narration {
     /// Returns the narration of a timeline that has not begun.
-    pub(super) fn unplayed(vector: &Vector<Script>) -> Option<Self> {
-        Some(Self {
+    pub(super) fn unplayed(vector: &Vector<UdpTimeline>) -> Self {
+        Self {
             rule: vector.requirements[0].clone(),
-            script: vector.data.parse().ok()?,
+            script: vector.data.timeline.clone(),
             medium: medium(&vector.data, None),
             playback: Playback::default(),
             log_offset: 0,
-        })
+        }
     }
 
     fn narrator(&self) -> Narrator<'_> {
@@ -64,11 +64,11 @@ impl Narration {
     }
 }
 
-pub(super) fn medium(script: &Script, process: Option<Process>) -> Medium {
+pub(super) fn medium(script: &UdpTimeline, process: Option<Process>) -> Medium {
     Medium::Udp { profiles: script.profiles().collect(), process }
 }
 
 /// Returns the steps of a whole timeline, as it is played over UDP.
-pub(crate) fn plan(vector: &Vector<Script>) -> Trace {
-    Narration::unplayed(vector).map(|narration| narration.narrator().plan()).unwrap_or_default()
+pub(crate) fn plan(vector: &Vector<UdpTimeline>) -> Trace {
+    Narration::unplayed(vector).narrator().plan()
 }

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
-use super::stage::{SentQuestion, Stage};
+use super::peers::{LivePeers, SentQuestion};
 use crate::accepted_input::has_invalid_part;
 use crate::checks::Evidence;
 use crate::oracle::pattern::{self, short};
@@ -129,16 +129,16 @@ struct Possibilities {
 
 /// Reads all subjects at once, and returns an observation for each expectation.
 pub(super) fn read(
-    stage: &mut Stage<'_>,
+    peers: &mut LivePeers<'_>,
     expectations: &[(Subject, Value)],
     intrusion: Intrusion,
 ) -> Result<Vec<Observation>, CaseError> {
-    let witness = witness(stage, intrusion)?;
+    let witness = witness(peers, intrusion)?;
     let mut sources = Vec::from_iter(witness);
     for (subject, wanted) in expectations {
         if let Subject::Member(address) = subject
             && !sources.contains(address)
-            && can_ask_as(stage, *address, wanted, intrusion)
+            && can_ask_as(peers, *address, wanted, intrusion)
         {
             sources.push(*address);
         }
@@ -146,11 +146,11 @@ pub(super) fn read(
 
     let prefixes = expectations.iter().flat_map(|(subject, _)| prefixes(subject));
     let requests = witness.map(|witness| (witness, prefixes.collect()));
-    let reading = ask(stage, &sources, requests)?;
-    stage.measure_delay();
+    let reading = ask(peers, &sources, requests)?;
+    peers.measure_delay();
 
     let observations =
-        expectations.iter().map(|(subject, wanted)| reading.observe(stage, subject, wanted));
+        expectations.iter().map(|(subject, wanted)| reading.observe(peers, subject, wanted));
     Ok(observations.collect())
 }
 
@@ -158,43 +158,46 @@ fn is_live(member: &Value) -> bool {
     member["state"] == "ALIVE" || member["state"] == "SUSPECT"
 }
 
-/// Returns a member in whose name the stage can read the whole state.
-fn witness(stage: &mut Stage<'_>, intrusion: Intrusion) -> Result<Option<SocketAddr>, CaseError> {
-    let find = |stage: &Stage<'_>| {
-        stage.answering_peers.difference(&stage.uncertain_peers).next().copied()
+/// Returns a member in whose name the player can read the whole state.
+fn witness(
+    peers: &mut LivePeers<'_>,
+    intrusion: Intrusion,
+) -> Result<Option<SocketAddr>, CaseError> {
+    let find = |peers: &LivePeers<'_>| {
+        peers.answering_peers.difference(&peers.uncertain_peers).next().copied()
     };
 
-    if find(stage).is_none()
+    if find(peers).is_none()
         && intrusion == Intrusion::Join
-        && let Some(observer) = stage.layout.observer
+        && let Some(observer) = peers.setup.observer
     {
-        let greeting = stage.probe(observer, "PING");
-        stage.wait_for_replies(&[greeting])?;
-        stage.settle()?;
+        let greeting = peers.probe(observer, "PING");
+        peers.wait_for_replies(&[greeting])?;
+        peers.settle()?;
     }
-    Ok(find(stage))
+    Ok(find(peers))
 }
 
-fn may_be_legacy(stage: &Stage<'_>, address: SocketAddr) -> bool {
-    stage.layout.has_legacy_members && !stage.answers.contains_key(&address)
+fn may_be_legacy(peers: &LivePeers<'_>, address: SocketAddr) -> bool {
+    peers.setup.has_legacy_members && !peers.answers.contains_key(&address)
 }
 
 /// Returns whether a question in the name of this member would leave the timeline undisturbed.
 fn can_ask_as(
-    stage: &Stage<'_>,
+    peers: &LivePeers<'_>,
     address: SocketAddr,
     wanted: &Value,
     intrusion: Intrusion,
 ) -> bool {
-    if address == stage.layout.node
-        || stage.uncertain_peers.contains(&address)
-        || may_be_legacy(stage, address)
+    if address == peers.setup.node
+        || peers.uncertain_peers.contains(&address)
+        || may_be_legacy(peers, address)
     {
         return false;
     }
-    if stage.peers.get(address).is_some_and(|peer| peer.answers) {
+    if peers.scripted.get(address).is_some_and(|peer| peer.answers) {
         // The hidden probe would take the place of one that makes this peer a member.
-        return stage.answering_peers.contains(&address);
+        return peers.answering_peers.contains(&address);
     }
     is_live(wanted) || intrusion >= Intrusion::Probe
 }
@@ -213,7 +216,7 @@ fn prefixes(subject: &Subject) -> Vec<String> {
 
 /// Sends a GOSSIP and a SYNC request from each source, and the requests of the witness.
 fn ask(
-    stage: &mut Stage<'_>,
+    peers: &mut LivePeers<'_>,
     sources: &[SocketAddr],
     requests: Option<(SocketAddr, Vec<String>)>,
 ) -> Result<Reading, CaseError> {
@@ -221,78 +224,78 @@ fn ask(
     let mut membership_tests = Vec::new();
     for source in sources {
         // Only a verified member gets a response (MGP1-SYN-002).
-        let prefix = stage.new_id();
-        membership_tests.push(stage.request(*source, prefix));
-        probes.push(stage.probe(*source, "GOSSIP"));
+        let prefix = peers.new_id();
+        membership_tests.push(peers.request(*source, prefix));
+        probes.push(peers.probe(*source, "GOSSIP"));
     }
 
     let mut asked: BTreeMap<String, SentQuestion> = BTreeMap::new();
     if let Some((witness, prefixes)) = requests {
         for prefix in prefixes {
-            asked.entry(prefix.clone()).or_insert_with(|| stage.request(witness, prefix));
+            asked.entry(prefix.clone()).or_insert_with(|| peers.request(witness, prefix));
         }
     }
 
-    stage.wait_for_replies(&probes)?;
-    wait_for_membership_tests(stage, &probes, &membership_tests)?;
+    peers.wait_for_replies(&probes)?;
+    wait_for_membership_tests(peers, &probes, &membership_tests)?;
     // The witness is the first source.
-    if membership_tests.first().is_some_and(|witness| stage.reply(witness).is_some()) {
-        stage.wait_for_replies(&Vec::from_iter(asked.values().cloned()))?;
+    if membership_tests.first().is_some_and(|witness| peers.reply(witness).is_some()) {
+        peers.wait_for_replies(&Vec::from_iter(asked.values().cloned()))?;
     }
 
     let mut reading = Reading {
         sources: BTreeMap::new(),
         responses: BTreeMap::new(),
-        is_complete: stage.layout.addresses < MAX_COMPLETE,
+        is_complete: peers.setup.addresses < MAX_COMPLETE,
     };
     for ((source, probe), test) in sources.iter().zip(&probes).zip(&membership_tests) {
-        if let Some(answer) = stage.reply(probe) {
-            let is_verified = stage.reply(test).is_some();
+        if let Some(answer) = peers.reply(probe) {
+            let is_verified = peers.reply(test).is_some();
             reading.sources.insert(*source, SourceReply { answer: answer.clone(), is_verified });
         }
     }
     for (prefix, request) in asked {
-        if let Some(response) = stage.reply(&request) {
+        if let Some(response) = peers.reply(&request) {
             reading.responses.insert(prefix, response.clone());
         }
     }
 
-    stage.close_questions();
+    peers.close_questions();
     Ok(reading)
 }
 
 /// Waits for the response to each source whose answer had heartbeats. The other sources probably
 /// get none, so the node only has the usual handling time for them.
 fn wait_for_membership_tests(
-    stage: &mut Stage<'_>,
+    peers: &mut LivePeers<'_>,
     probes: &[SentQuestion],
     tests: &[SentQuestion],
 ) -> Result<(), CaseError> {
     let mut due = Vec::new();
     for (probe, test) in probes.iter().zip(tests) {
-        let answer = stage.reply(probe);
+        let answer = peers.reply(probe);
         if answer.is_some_and(|answer| answer.message["data"]["heartbeats"].is_object()) {
             due.push(test.clone());
         }
     }
 
-    stage.wait_for_replies(&due)?;
+    peers.wait_for_replies(&due)?;
     if due.len() < tests.len() {
-        stage.wait_for_handling();
+        peers.wait_for_handling();
     }
     Ok(())
 }
 
 impl Reading {
     /// Compares the values that a subject can have with the wanted pattern.
-    fn observe(&self, stage: &Stage<'_>, subject: &Subject, wanted: &Value) -> Observation {
+    fn observe(&self, peers: &LivePeers<'_>, subject: &Subject, wanted: &Value) -> Observation {
         let Some(Possibilities { values: possible, evidence }) =
-            self.possible_values(stage, subject)
+            self.possible_values(peers, subject)
         else {
             return Observation::Invisible;
         };
         // A node that leaves during a reading seems to ignore some of its members.
-        if stage.is_gone() {
+        if peers.is_gone() {
             return Observation::Invisible;
         }
 
@@ -322,11 +325,11 @@ impl Reading {
     }
 
     /// Returns the values that a subject can have, or `None` if the reading does not show it.
-    fn possible_values(&self, stage: &Stage<'_>, subject: &Subject) -> Option<Possibilities> {
+    fn possible_values(&self, peers: &LivePeers<'_>, subject: &Subject) -> Option<Possibilities> {
         match subject {
-            Subject::Member(address) if may_be_legacy(stage, *address) => None,
+            Subject::Member(address) if may_be_legacy(peers, *address) => None,
             Subject::Member(address) => self.member_states(*address),
-            Subject::MemberCount => self.member_counts(stage),
+            Subject::MemberCount => self.member_counts(peers),
             Subject::EntryCount => {
                 let responses = self.whole_responses(subject)?;
                 let entries = responses
@@ -342,7 +345,7 @@ impl Reading {
                 let response = self.whole_responses(subject)?.pop()?;
                 let entry = &response.message["data"]["localData"][key];
                 let values = match subject {
-                    Subject::VisibleEntry(_) => views(stage, entry, response),
+                    Subject::VisibleEntry(_) => views(peers, entry, response),
                     _ => vec![entry.clone()],
                 };
                 Some(Possibilities { values, evidence: response.datagrams() })
@@ -362,13 +365,13 @@ impl Reading {
     }
 
     /// The heartbeats show only the ALIVE members, so any other address may be a member too.
-    fn member_counts(&self, stage: &Stage<'_>) -> Option<Possibilities> {
+    fn member_counts(&self, peers: &LivePeers<'_>) -> Option<Possibilities> {
         let answer = self.full_answers().next()?;
-        let observer = stage.layout.observer.map(|address| address.to_string());
+        let observer = peers.setup.observer.map(|address| address.to_string());
         let listed = answer.message["data"]["heartbeats"].as_object()?.keys();
         let alive = listed.filter(|address| Some(*address) != observer.as_ref()).count();
 
-        let counts = alive..=alive.max(stage.layout.addresses);
+        let counts = alive..=alive.max(peers.setup.addresses);
         let values = counts.map(Value::from).collect();
         Some(Possibilities { values, evidence: answer.datagrams() })
     }
@@ -403,7 +406,7 @@ impl Reading {
 }
 
 /// Returns what the node's readers can see of a stored entry.
-fn views(stage: &Stage<'_>, entry: &Value, response: &SentDatagram) -> Vec<Value> {
+fn views(peers: &LivePeers<'_>, entry: &Value, response: &SentDatagram) -> Vec<Value> {
     let writer = entry["sourceNode"].as_str().unwrap_or_default();
     if entry["deleted"] == true {
         return vec![Value::Null];
@@ -416,8 +419,8 @@ fn views(stage: &Stage<'_>, entry: &Value, response: &SentDatagram) -> Vec<Value
     let item = response.extensions.leases.get(writer);
     let is_shown =
         item.is_some_and(|item| item.time > 0 && entry["timestamp"].as_u64() >= Some(item.cutoff));
-    let is_described = stage.layout.has_leases
-        && !stage.without_lease.contains(writer)
+    let is_described = peers.setup.has_leases
+        && !peers.without_lease.contains(writer)
         && item.is_none_or(|item| item.time > 0);
 
     if is_shown {

@@ -6,8 +6,9 @@ use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
 
-use super::script::{NODE, Script, address_in, raw_datagram};
+use super::script::{NODE, UdpTimeline, raw_datagram};
 use crate::spec::fixtures::one_peer;
+use crate::verdict::CaseError;
 
 /// The most addresses in a timeline, each of which needs a socket.
 const MAX_ADDRESSES: usize = 80;
@@ -15,16 +16,14 @@ const MAX_ADDRESSES: usize = 80;
 /// Any other timestamp is meant to be compared with the node's clock at some step.
 const NEAR_START: RangeInclusive<i64> = -60_000..=50;
 
-impl Script {
+impl UdpTimeline {
     /// Returns every address that the timeline names, including the node's.
     pub(super) fn addresses(&self) -> BTreeSet<SocketAddr> {
         let mut addresses = BTreeSet::from([NODE]);
-        if self.json.get("peers").is_none() {
-            addresses.extend(one_peer().iter().map(|peer| peer.address));
-        }
+        addresses.extend(self.timeline.peers.iter().map(|peer| peer.address));
 
         let mut add = |text: &str| addresses.extend(address_in(text));
-        visit_texts(&self.json, &mut add);
+        visit_texts(&self.source, &mut add);
         for datagram in self.steps().filter_map(raw_datagram) {
             String::from_utf8_lossy(&datagram).split('"').for_each(&mut add);
         }
@@ -61,8 +60,11 @@ impl Script {
     }
 
     /// Returns the timeline with other addresses.
-    pub(super) fn at_addresses(&self, moved: &BTreeMap<SocketAddr, SocketAddr>) -> Self {
-        let mut script = self.json.clone();
+    pub(super) fn at_addresses(
+        &self,
+        moved: &BTreeMap<SocketAddr, SocketAddr>,
+    ) -> Result<Self, CaseError> {
+        let mut script = self.source.clone();
         if script.get("peers").is_none() {
             let peers =
                 one_peer().into_iter().map(|peer| json!({"id": peer.id, "address": peer.address}));
@@ -72,12 +74,12 @@ impl Script {
         let text = |text: &str| {
             address_in(text).and_then(|address| moved.get(&address)).map(ToString::to_string)
         };
-        Self { json: rewrite(&script, &text, &|_| None), notes: self.notes.clone() }
+        self.with_source(rewrite(&script, &text, &|_| None))
     }
 
     /// Returns the timeline for a node that started at `updated`, and whose first step is at `origin`.
-    pub(super) fn at_time(&self, updated: u64, origin: u64) -> Self {
-        let wall = self.json["wall"].as_u64().unwrap_or_default();
+    pub(super) fn at_time(&self, updated: u64, origin: u64) -> Result<Self, CaseError> {
+        let wall = self.timeline.wall;
         let number = |time: u64| {
             let offset = time
                 .checked_signed_diff(wall)
@@ -85,8 +87,18 @@ impl Script {
             let start = if NEAR_START.contains(&offset) { updated } else { origin };
             Some(start.saturating_add_signed(offset))
         };
-        Self { json: rewrite(&self.json, &|_| None, &number), notes: self.notes.clone() }
+        self.with_source(rewrite(&self.source, &|_| None, &number))
     }
+
+    fn with_source(&self, source: Value) -> Result<Self, CaseError> {
+        let moved = Self::try_from(source).map_err(|why| CaseError::Invalid(why.to_string()))?;
+        Ok(Self { notes: self.notes.clone(), ..moved })
+    }
+}
+
+/// Parses an address in its only valid form. Any other spelling must stay as it is.
+fn address_in(text: &str) -> Option<SocketAddr> {
+    text.parse().ok().filter(|address: &SocketAddr| address.to_string() == text)
 }
 
 /// Calls `visit` with each string and each name in a value.
@@ -148,7 +160,6 @@ fn rewrite_datagram(datagram: &[u8], text: NewText<'_>, number: NewNumber<'_>) -
 
 #[cfg(test)]
 mod tests {
-    use super::super::script::Notes;
     use super::*;
 
     #[test]
@@ -156,12 +167,14 @@ mod tests {
         let text = r#"{"address":"127.0.0.1:9001","timestamp":1760000001000,"n":1760000002000,"#;
         let receive = json!({"from": "127.0.0.1:9001", "datagram": hex::encode(text)});
         let json = json!({"wall": 1_760_000_000_000_u64, "steps": [{"at": 0, "receive": receive}]});
-        let script = Script { json, notes: Notes { timestamps: vec![1_000], ..Notes::default() } };
+        let mut script = UdpTimeline::try_from(json).unwrap();
+        script.notes.timestamps = vec![1_000];
 
         let moved = [(one_peer()[0].address, "127.0.0.1:21000".parse().unwrap())].into();
-        let script = script.at_addresses(&moved).at_time(1_800_000_000_000, 1_800_000_000_007);
+        let script = script.at_addresses(&moved).unwrap();
+        let script = script.at_time(1_800_000_000_000, 1_800_000_000_007).unwrap();
         assert_eq!(
-            raw_datagram(&script.json["steps"][0]).unwrap(),
+            raw_datagram(&script.timeline.steps[0]).unwrap(),
             br#"{"address":"127.0.0.1:21000","timestamp":1800000001007,"n":1760000002000,"#
         );
     }

@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 
 use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::Plain;
-use crate::spec::fixtures::{self, Kind, LocalWrite, Timeline, Vector};
-use crate::verdict::CaseError;
+use crate::spec::fixtures::{self, Kind, LocalWrite, Timeline, TimelineStep, Vector};
 
 /// The node's address in every timeline.
 pub(super) const NODE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9_000);
@@ -23,12 +22,15 @@ const LIMITS: [(&str, &str); 5] = [
     ("tombstoneRetention", "tombstone_retention_ms"),
 ];
 
-/// A timeline as it stands in its file.
+/// A timeline, and what the player must know to play it over UDP.
 #[derive(Debug, Clone, Deserialize)]
-#[serde(from = "Value")]
-pub(crate) struct Script {
-    pub(super) json: Value,
+#[serde(try_from = "Value")]
+pub struct UdpTimeline {
+    pub(super) timeline: Timeline,
     pub(super) notes: Notes,
+    /// The JSON from which `timeline` was read. Only `relocation` uses it, because addresses and
+    /// timestamps can stand anywhere, even in names.
+    pub(super) source: Value,
 }
 
 /// What the author of a timeline says about playing it over UDP, from `fixtures/over-udp.json`.
@@ -45,18 +47,20 @@ pub(super) struct Notes {
     pub(super) needs_dead_retention: bool,
 }
 
-impl From<Value> for Script {
-    fn from(json: Value) -> Self {
-        Self { json, notes: Notes::default() }
+impl TryFrom<Value> for UdpTimeline {
+    type Error = serde_json::Error;
+
+    fn try_from(source: Value) -> serde_json::Result<Self> {
+        Ok(Self { timeline: Timeline::read(source.clone())?, notes: Notes::default(), source })
     }
 }
 
 /// Returns all timelines with their notes.
-pub(super) fn load() -> Vec<Vector<Script>> {
+pub(super) fn load() -> Vec<Vector<UdpTimeline>> {
     let notes = serde_json::from_str(include_str!("../../../../../fixtures/over-udp.json"));
     let mut notes: BTreeMap<String, Notes> = notes.expect("cannot read fixtures/over-udp.json");
 
-    let mut vectors = fixtures::all::<Script>();
+    let mut vectors = fixtures::all::<UdpTimeline>();
     for vector in &mut vectors {
         vector.data.notes = notes.remove(&vector.id).unwrap_or_default();
     }
@@ -64,51 +68,61 @@ pub(super) fn load() -> Vec<Vector<Script>> {
     vectors
 }
 
-impl Kind for Script {
+impl Kind for UdpTimeline {
     const FOLDER: &'static str = Timeline::FOLDER;
 
     fn read(data: Value) -> serde_json::Result<Self> {
-        Ok(data.into())
+        data.try_into()
     }
 }
 
-impl Script {
-    pub(super) fn parse(&self) -> Result<Timeline, CaseError> {
-        Timeline::read(self.json.clone()).map_err(|why| CaseError::Invalid(why.to_string()))
+impl UdpTimeline {
+    pub(super) fn steps(&self) -> impl Iterator<Item = &TimelineStep> {
+        self.timeline.steps.iter()
     }
 
-    pub(super) fn steps(&self) -> impl Iterator<Item = &Value> {
-        self.json["steps"].as_array().into_iter().flatten()
+    /// Returns the messages that the steps deliver, without the raw datagrams.
+    pub(super) fn messages(&self) -> impl Iterator<Item = &Value> {
+        self.steps().filter_map(|step| step.receive.as_ref()?.message.as_ref())
     }
 
     /// Returns how many milliseconds the timeline takes if no step waits.
     pub(crate) fn duration(&self) -> u64 {
-        self.steps().filter_map(|step| step["at"].as_u64()).max().unwrap_or_default()
+        self.steps().map(|step| step.at).max().unwrap_or_default()
     }
 
     /// Returns the parameters that the timeline sets, as JSON.
     pub(super) fn config(&self) -> Value {
-        self.json.get("config").cloned().unwrap_or_else(|| json!({}))
+        json!(self.timeline.config)
+    }
+
+    /// Returns whether the timeline sets this parameter.
+    pub(super) fn sets(&self, parameter: &str) -> bool {
+        self.timeline.config.contains_key(parameter)
     }
 
     /// Returns the text of the node's key file, if it has keys.
     pub(super) fn keys(&self) -> Option<&str> {
-        self.json["config"]["keys"].as_str()
+        self.timeline.config.get("keys")?.as_str()
+    }
+
+    /// Returns whether the node accepts version 0.
+    pub(super) fn is_legacy(&self) -> bool {
+        self.timeline.config.get("legacy") == Some(&Value::Bool(true))
     }
 
     /// Returns whether an entry from the time of the node's start can expire during the timeline.
     pub(super) fn has_short_retention(&self) -> bool {
-        self.json["config"].get("tombstoneRetention").is_some()
+        self.sets("tombstoneRetention")
     }
 
     /// Returns the settings of a node at this address, unless no command could express them.
     pub(super) fn settings(&self, listen: SocketAddr) -> Option<NodeSettings> {
-        let peers = self.json["peers"].as_array().into_iter().flatten();
-        let seeds = peers.filter_map(|peer| address_in(peer["address"].as_str()?)).collect();
+        let seeds = self.timeline.peers.iter().map(|peer| peer.address).collect();
         let mut settings = NodeSettings { listen, seeds, ..NodeSettings::default() };
         let mut timing = Timing::scaled(1_000);
 
-        for (name, value) in self.json["config"].as_object().into_iter().flatten() {
+        for (name, value) in &self.timeline.config {
             match name.as_str() {
                 "gossipInterval" => timing.gossip_interval = value.as_u64()?,
                 "suspectTimeout" => timing.suspect_timeout = value.as_u64()?,
@@ -135,8 +149,8 @@ impl Script {
             }
         }
 
-        for write in self.steps().filter_map(|step| step.get("set")) {
-            let LocalWrite { key, value, registered } = LocalWrite::deserialize(write).ok()?;
+        for write in self.steps().filter_map(|step| step.set.clone()) {
+            let LocalWrite { key, value, registered } = write;
             let writes = if registered { &mut settings.register } else { &mut settings.set };
             writes.push((key, value));
         }
@@ -147,11 +161,6 @@ impl Script {
     }
 }
 
-/// Parses an address in its only valid form. Any other spelling must stay as it is.
-pub(super) fn address_in(text: &str) -> Option<SocketAddr> {
-    text.parse().ok().filter(|address: &SocketAddr| address.to_string() == text)
-}
-
-pub(super) fn raw_datagram(step: &Value) -> Option<Vec<u8>> {
-    hex::decode(step["receive"]["datagram"].as_str()?).ok()
+pub(super) fn raw_datagram(step: &TimelineStep) -> Option<Vec<u8>> {
+    hex::decode(step.receive.as_ref()?.datagram.as_ref()?).ok()
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use mio::net::UdpSocket;
 use mio::{Events, Interest, Poll, Token};
 
-use super::script::{NODE, Script};
-use super::{Layout, Link, Signal};
+use super::script::{NODE, UdpTimeline};
+use super::{AttemptSetup, Link, Signal};
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::start_limit::Permit;
 use crate::implementation::{NodeSettings, NotLaunched};
@@ -52,9 +52,9 @@ pub(crate) fn wakeups() -> Wakeups {
 /// Starts a node for a timeline, and calls `play` as soon as the node has sent something or is ready.
 pub(super) fn with_node<T>(
     harness: &UdpHarness<'_>,
-    vector: &Vector<Script>,
+    vector: &Vector<UdpTimeline>,
     mut permit: Permit<'_>,
-    play: impl FnOnce(&Layout, &Script, &mut dyn Link) -> T,
+    play: impl FnOnce(&AttemptSetup, &UdpTimeline, &mut dyn Link) -> T,
 ) -> Result<T, CaseError> {
     if cfg!(not(unix)) && vector.data.needs_signals() {
         return Err(CaseError::Skipped("this system has no signals".to_owned()));
@@ -72,7 +72,7 @@ pub(super) fn with_node<T>(
     let barrier = sockets.bind((LOCALHOST, 0).into()).map_err(no_socket)?;
     let observer = sockets.bind((observer_host(), 0).into()).map_err(no_socket)?;
 
-    let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer)?;
+    let (setup, script, settings) = AttemptSetup::new(vector, &moved, barrier, observer)?;
     let settings = NodeSettings { readiness_address: Some(barrier_address(barrier)), ..settings };
     let process = Arc::clone(&sockets.process);
 
@@ -88,7 +88,7 @@ pub(super) fn with_node<T>(
         let start = std::thread::Builder::new().spawn_scoped(scope, start).map_err(no_socket)?;
 
         // A node with seeds speaks first. Any other node waits for the player's PING.
-        while !layout.seeds.is_empty() && !start.is_finished() && sockets.early.is_none() {
+        while !setup.seeds.is_empty() && !start.is_finished() && sockets.early.is_none() {
             sockets.early = sockets.receive(wall_ms() + START_CHECK_INTERVAL);
         }
 
@@ -97,13 +97,13 @@ pub(super) fn with_node<T>(
         };
         if sockets.early.is_some() {
             // The timeline has begun with that datagram, so the play cannot wait for the start.
-            let result = play(&layout, &script, &mut sockets);
+            let result = play(&setup, &script, &mut sockets);
             join_start(start).map_err(|error| failed_after_first_datagram(error, &vector.data))?;
             return Ok(result);
         }
 
         match join_start(start) {
-            Ok(()) => Ok(play(&layout, &script, &mut sockets)),
+            Ok(()) => Ok(play(&setup, &script, &mut sockets)),
             Err(error) if sockets.receive(wall_ms()).is_some() => {
                 Err(failed_after_first_datagram(error, &vector.data))
             }
@@ -118,7 +118,7 @@ fn observer_host() -> IpAddr {
 }
 
 /// A node that has sent a datagram has accepted its settings, so it must keep running and answer.
-fn failed_after_first_datagram(error: NotLaunched, script: &Script) -> CaseError {
+fn failed_after_first_datagram(error: NotLaunched, script: &UdpTimeline) -> CaseError {
     match error.after_first_datagram() {
         NotLaunched::Silent(how) => {
             CaseError::violated("MGP1-LIV-001", "a PONG from a node that has probed its seeds", how)
@@ -128,7 +128,7 @@ fn failed_after_first_datagram(error: NotLaunched, script: &Script) -> CaseError
 }
 
 /// Converts a failed start. Other cases report a node that does not start at all.
-fn not_started(error: NotLaunched, script: &Script) -> CaseError {
+fn not_started(error: NotLaunched, script: &UdpTimeline) -> CaseError {
     let error = error.with_config(&script.config());
     match error {
         NotLaunched::NotOffered(reason) => CaseError::Skipped(reason),
@@ -145,7 +145,7 @@ fn not_started(error: NotLaunched, script: &Script) -> CaseError {
 
 /// Returns a free address for each address of a timeline. The new addresses share hosts as the old
 /// ones do, and have the same order, because the order decides about neighbors and holders.
-fn choose_addresses(script: &Script) -> Result<BTreeMap<SocketAddr, SocketAddr>, CaseError> {
+fn choose_addresses(script: &UdpTimeline) -> Result<BTreeMap<SocketAddr, SocketAddr>, CaseError> {
     let addresses = script.addresses();
     let hosts = script.hosts().unwrap_or_default();
     let is_missing =

@@ -7,7 +7,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
-use super::{Layout, Link, Play, PlayOptions, Punctuality, Script, Signal, player};
+use super::{AttemptSetup, Link, Play, PlayOptions, Punctuality, Signal, UdpTimeline, player};
 use crate::implementation::Adapter;
 use crate::implementation::adapter::in_process::RustInProcess;
 use crate::oracle::{self, frame, sealed};
@@ -184,25 +184,25 @@ impl Link for VirtualLink<'_> {
 }
 
 /// Returns the playable timeline with this id.
-fn timeline(id: &str) -> Vector<Script> {
+fn timeline(id: &str) -> Vector<UdpTimeline> {
     playable().into_iter().find(|vector| vector.id == id).unwrap()
 }
 
 /// Plays a timeline against the Rust node's state machine.
-fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOptions) -> Play {
+fn play(vector: &Vector<UdpTimeline>, delays: Delays, fault: Fault, options: PlayOptions) -> Play {
     let Delays { max_delay, seed } = delays;
     let adapter = &mut RustInProcess::default();
     let moved =
         BTreeMap::from_iter(vector.data.addresses().into_iter().map(|address| (address, address)));
     let [barrier, observer] =
         ["127.0.0.1:50000", "127.0.0.253:50000"].map(|text| text.parse().unwrap());
-    let (layout, script, settings) = Layout::new(vector, &moved, barrier, observer).unwrap();
+    let (setup, script, settings) = AttemptSetup::new(vector, &moved, barrier, observer).unwrap();
 
     let mut config = json!({
         "nodeId": "iut", "host": "127.0.0.1", "port": 9000,
         "randomSeed": seed, "seeds": settings.seeds,
     });
-    config.as_object_mut().unwrap().extend(script.parse().unwrap().config);
+    config.as_object_mut().unwrap().extend(script.timeline.config.clone());
 
     // A process takes a while from reading its clock to sending, and the suite to notice the process.
     let start_time = max_delay * 20 * (seed % 4);
@@ -219,7 +219,7 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
     for sent in &mut effects.sent {
         let text = frame::text_of(&sealed::readable(&sent.bytes)).unwrap().1.to_vec();
         let message = serde_json::from_slice(&text).unwrap();
-        sent.bytes = layout.datagram(&with(message, "timestamp", json!(START)));
+        sent.bytes = setup.datagram(&with(message, "timestamp", json!(START)));
     }
 
     let addresses = moved.into_keys().chain([barrier, observer]).collect();
@@ -238,12 +238,12 @@ fn play(vector: &Vector<Script>, delays: Delays, fault: Fault, options: PlayOpti
         process: ProcessState::Running,
     };
     link.apply_effects(effects);
-    if layout.seeds.is_empty() {
+    if setup.seeds.is_empty() {
         link.receive(START + start_time);
     }
 
     let play =
-        player::play(&script, &vector.requirements[0], &|_| true, &layout, &mut link, options);
+        player::play(&script, &vector.requirements[0], &|_| true, &setup, &mut link, options);
     link.node.destroy(link.adapter).unwrap();
     play
 }
@@ -292,12 +292,12 @@ fn a_correct_node_passes_every_playable_timeline_in_spite_of_delays() {
 /// the expected 2,000 and 4,000 ms. Returns a result for each phase of the node's probes.
 fn play_with_retention(dead: u64, remembered: u64) -> [Result<(), CaseError>; 4] {
     let mut vector = timeline("MGP1-LIV-016/remembered-retention");
-    vector.data.json["config"]["deadRetention"] = json!(dead);
-    vector.data.json["config"]["rememberedRetention"] = json!(remembered);
+    vector.data.source["config"]["deadRetention"] = json!(dead);
+    vector.data.source["config"]["rememberedRetention"] = json!(remembered);
 
     std::array::from_fn(|_| {
         // Each attempt is a quarter of a round later than the previous one.
-        for step in vector.data.json["steps"].as_array_mut().unwrap() {
+        for step in vector.data.source["steps"].as_array_mut().unwrap() {
             step["at"] = json!(step["at"].as_u64().unwrap() + 250);
         }
         play(&vector, NO_DELAY, Fault::None, PlayOptions::default()).result
@@ -334,7 +334,7 @@ fn a_node_that_hangs_fails_instead_of_counting_as_late() {
 #[test]
 fn a_node_that_drops_the_first_answers_of_its_seeds_passes_a_patient_attempt() {
     let patient = PlayOptions { is_patient: true, ..PlayOptions::default() };
-    let problem = |vector: Vector<Script>| {
+    let problem = |vector: Vector<UdpTimeline>| {
         let Play { result, punctuality, checks, .. } =
             play(&vector, NO_DELAY, Fault::DropAnswersUntil(1), patient);
         let has_passed = result.is_ok() && punctuality == Punctuality::OnTime && checks > 0;
@@ -390,7 +390,7 @@ fn a_node_cannot_void_a_wrong_entry_by_stalling() {
 fn a_failure_marks_only_what_a_peer_has_seen() {
     let mut vector = timeline("MGP1-LIV-008/suspect");
     let member = |state: &str| json!({"127.0.0.1:9001": {"state": state}});
-    vector.data.json["steps"] = json!([
+    vector.data.source["steps"] = json!([
         {"at": 1_000, "expect": {"members": member("ALIVE"), "counters": {"json.syntax": 0}}},
         {"at": 2_000, "expect": {"members": member("SUSPECT")}},
     ]);

@@ -2,10 +2,10 @@
 
 use std::sync::LazyLock;
 
-use crate::cases::{Case, Level, Needs, OVER_UDP, Procedure, UdpTimeline, declare};
+use crate::cases::{Case, Level, Needs, OVER_UDP, Procedure, declare};
 use crate::spec::fixtures::Vector;
 use crate::trace::Trace;
-use crate::udp::timeline::{Script, plan, playable};
+use crate::udp::timeline::{UdpTimeline, plan, playable};
 
 /// Returns a case for each timeline that a peer can play. The timeline's own id selects it too.
 pub(crate) fn cases() -> Vec<Case> {
@@ -14,11 +14,11 @@ pub(crate) fn cases() -> Vec<Case> {
 
 /// Looks the timeline up again, because a copy in each case would slow down every run.
 fn plan_of(id: &str) -> Trace {
-    static TIMELINES: LazyLock<Vec<Vector<Script>>> = LazyLock::new(playable);
+    static TIMELINES: LazyLock<Vec<Vector<UdpTimeline>>> = LazyLock::new(playable);
     TIMELINES.iter().find(|vector| vector.id == id).map(plan).unwrap_or_default()
 }
 
-fn timeline_case(vector: Vector<Script>) -> Case {
+fn timeline_case(vector: Vector<UdpTimeline>) -> Case {
     let fault = if vector.data.is_wholly_visible() {
         vector.fault.clone()
     } else {
@@ -34,5 +34,5 @@ fn timeline_case(vector: Vector<Script>) -> Case {
     for profile in vector.data.profiles() {
         case = case.needs_profile(profile);
     }
-    case.complete(Needs::Wire, Procedure::Timeline(UdpTimeline(vector)))
+    case.complete(Needs::Wire, Procedure::Timeline(Box::new(vector)))
 }

@@ -19,7 +19,7 @@ impl Player<'_> {
             }
 
             self.step = index;
-            self.stage.run_until(step.at, |_| false);
+            self.peers.run_until(step.at, |_| false);
             self.note_step(step.at);
             self.give_input(step, step.at)?;
             self.check_entries_once_caught_up()?;
@@ -38,7 +38,7 @@ impl Player<'_> {
         }
 
         let observations = self.read_once_caught_up(&entries)?;
-        self.note_checked(self.stage.now());
+        self.note_checked(self.peers.now());
         for ((subject, _), observation) in entries.iter().zip(observations) {
             if observation == Observation::Holds {
                 self.note_held(self.step, |claim| subject.is_in(claim));
@@ -47,7 +47,7 @@ impl Player<'_> {
                 let actual = format!("{actual}, even after the node had time to catch up");
                 let violation = Violation::new(self.requirement_of(self.step), expected, actual);
                 let error = Violation { evidence, ..violation }.into();
-                self.note_miss(self.stage.now(), &error, |claim| subject.is_in(claim));
+                self.note_miss(self.peers.now(), &error, |claim| subject.is_in(claim));
                 return Err(Halt::DespiteDelays(error));
             }
         }
@@ -59,14 +59,14 @@ impl Player<'_> {
         &mut self,
         wanted: &[(Subject, Value)],
     ) -> Result<Vec<Observation>, CaseError> {
-        let end = self.stage.now() + CATCH_UP_TIMEOUT;
+        let end = self.peers.now() + CATCH_UP_TIMEOUT;
         loop {
-            let is_last = self.stage.now() >= end;
-            let seen = reading::read(&mut self.stage, wanted, Intrusion::None)?;
+            let is_last = self.peers.now() >= end;
+            let seen = reading::read(&mut self.peers, wanted, Intrusion::None)?;
             if is_last || !seen.iter().any(Observation::contradicts) {
                 return Ok(seen);
             }
-            self.stage.run_until(self.stage.now() + SLACK, |_| false);
+            self.peers.run_until(self.peers.now() + SLACK, |_| false);
         }
     }
 }

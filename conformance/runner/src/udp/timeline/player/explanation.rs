@@ -10,13 +10,13 @@ use crate::virtual_time::{Claim, Miss, PlayedStep, add_triggers, with_period};
 impl<'a> Player<'a> {
     /// Notes that the current step begins. A late attempt does not wait for the step's time `at`.
     pub(super) fn note_step(&mut self, at: u64) {
-        let at_ms = at.min(self.stage.now());
+        let at_ms = at.min(self.peers.now());
         self.playback.steps.push(PlayedStep { at_ms, ..PlayedStep::default() });
     }
 
     /// Notes that the node gets a datagram or a signal of the current step.
     pub(super) fn note_call(&mut self) {
-        let now = self.stage.now();
+        let now = self.peers.now();
         if let Some(step) = self.playback.steps.last_mut() {
             step.at_ms = now;
             step.calls += 1;
@@ -59,7 +59,7 @@ impl<'a> Player<'a> {
 
     /// Completes the playback once the attempt is over.
     pub(super) fn note_end(&mut self) {
-        self.playback.ended_ms = Some(self.stage.now());
+        self.playback.ended_ms = Some(self.peers.now());
         // A reading can come before the time of its step, so it was noted apart from that step.
         for (step, claim) in &self.held {
             if let Some(played) = self.playback.steps.get_mut(*step) {
@@ -73,7 +73,7 @@ impl<'a> Player<'a> {
         let CaseError::Violated(mut violation) = error else { return error };
         let miss = self.playback.misses.iter_mut().rfind(|it| it.expected == violation.expected);
 
-        let now = self.stage.now();
+        let now = self.peers.now();
         let when = match (&self.failed_window, miss) {
             (Some(period), miss) => {
                 violation.expected = with_period(&violation.expected, period);
@@ -91,7 +91,7 @@ impl<'a> Player<'a> {
 
         let steps = &self.vector.steps[..=self.step];
         let count = steps.iter().filter(|step| step.receive.is_some()).count();
-        let inputs = &self.stage.evidence[..count.min(self.stage.evidence.len())];
+        let inputs = &self.peers.evidence[..count.min(self.peers.evidence.len())];
         self.playback.left_out = add_triggers(&mut violation.evidence, inputs);
         CaseError::Violated(violation)
     }

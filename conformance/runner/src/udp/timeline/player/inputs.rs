@@ -7,8 +7,8 @@ use serde_json::{Map, Value, json};
 use super::{Player, SLACK};
 use crate::spec::fixtures::{Arrival, TimelineStep};
 use crate::udp::timeline::Signal;
+use crate::udp::timeline::peers::{HANDLING, LivePeers};
 use crate::udp::timeline::reading::{Observation, Subject};
-use crate::udp::timeline::stage::{HANDLING, Stage};
 use crate::verdict::CaseError;
 
 /// How long a step waits for the leave message after SIGTERM, in milliseconds. A slower node
@@ -26,10 +26,10 @@ impl Player<'_> {
         if step.paused {
             self.pause_until(at)?;
         }
-        self.stage.wait_until(at);
+        self.peers.wait_until(at);
         self.note_step(at);
         if step.paused {
-            self.stage.settle()?;
+            self.peers.settle()?;
         }
 
         let changes_peers =
@@ -40,7 +40,7 @@ impl Player<'_> {
 
         for _ in [step.stop, step.leave].into_iter().filter(|is_set| *is_set) {
             self.note_call();
-            self.stage.signal(Signal::Terminate);
+            self.peers.signal(Signal::Terminate);
         }
         if step.leave {
             return Ok(at + self.wait_for_leave(at)?);
@@ -49,11 +49,11 @@ impl Player<'_> {
     }
 
     fn pause_until(&mut self, at: u64) -> Result<(), CaseError> {
-        self.stage.signal(Signal::Pause);
-        let paused = self.stage.now();
-        self.stage.wait_until(at);
-        let has_run = self.stage.seen.last().is_some_and(|seen| seen.datagram.at > paused + SLACK);
-        self.stage.signal(Signal::Resume);
+        self.peers.signal(Signal::Pause);
+        let paused = self.peers.now();
+        self.peers.wait_until(at);
+        let has_run = self.peers.seen.last().is_some_and(|seen| seen.datagram.at > paused + SLACK);
+        self.peers.signal(Signal::Resume);
 
         if has_run {
             return Err(CaseError::Skipped("SIGSTOP does not reach the node".to_owned()));
@@ -63,47 +63,47 @@ impl Player<'_> {
 
     /// Waits for the first leave message, and postpones the later steps. Returns how long it waited.
     fn wait_for_leave(&mut self, at: u64) -> Result<u64, CaseError> {
-        self.stage.run_until(self.stage.now() + LEAVE_TIMEOUT, Stage::is_gone);
-        if !self.stage.is_gone() {
+        self.peers.run_until(self.peers.now() + LEAVE_TIMEOUT, LivePeers::is_gone);
+        if !self.peers.is_gone() {
             let reason = format!("the node does not leave within {LEAVE_TIMEOUT} ms of SIGTERM");
             return Err(CaseError::Skipped(reason));
         }
 
-        let waited = self.stage.now().saturating_sub(at);
+        let waited = self.peers.now().saturating_sub(at);
         self.postponed += waited;
-        self.stage.wait_until(at + waited + HANDLING);
+        self.peers.wait_until(at + waited + HANDLING);
         Ok(waited)
     }
 
     /// Changes the peers as the step says, and delivers the step's datagram.
     pub(super) fn give_input(&mut self, step: &TimelineStep, at: u64) -> Result<(), CaseError> {
-        self.stage.peers.change(step)?;
-        let Stage { peers, answering_peers, .. } = &mut self.stage;
-        answering_peers.retain(|address| peers.get(*address).is_some_and(|peer| peer.answers));
+        self.peers.scripted.change(step)?;
+        let LivePeers { scripted, answering_peers, .. } = &mut self.peers;
+        answering_peers.retain(|address| scripted.get(*address).is_some_and(|peer| peer.answers));
 
         self.last_input = at;
-        self.drift = self.drift.max(self.stage.clock().planned().saturating_sub(at));
+        self.drift = self.drift.max(self.peers.clock().planned().saturating_sub(at));
 
         let Some(arrival) = &step.receive else { return Ok(()) };
         if !self.continues_greetings(self.step) {
-            self.stage.let_replies_settle();
+            self.peers.let_replies_settle();
         }
-        self.stage.measure_delay();
-        let began = self.stage.now();
+        self.peers.measure_delay();
+        let began = self.peers.now();
         if self.step < self.untimed_steps && !self.is_on_time() {
             self.end_untimed_steps_unless_member(arrival)?;
         }
 
-        self.stage.sender = Some(arrival.from);
+        self.peers.sender = Some(arrival.from);
         let datagram = self.datagram(step, arrival)?;
         self.note_call();
-        self.stage.deliver(arrival.from, datagram);
+        self.peers.deliver(arrival.from, datagram);
         if !self.continues_greetings(self.step + 1) {
-            self.stage.settle()?;
-            self.stage.sender = None;
+            self.peers.settle()?;
+            self.peers.sender = None;
         }
 
-        if self.stage.now() > began + MAX_STALL {
+        if self.peers.now() > began + MAX_STALL {
             self.untimed_steps = 0;
         }
         Ok(())
@@ -112,7 +112,7 @@ impl Player<'_> {
     /// A late node may not have the sender as a member, and would rightly ignore its entries.
     fn end_untimed_steps_unless_member(&mut self, arrival: &Arrival) -> Result<(), CaseError> {
         let sender = arrival.message.as_ref().and_then(address_of).unwrap_or(arrival.from);
-        if self.stage.peers.get(sender).is_none() {
+        if self.peers.scripted.get(sender).is_none() {
             return Ok(());
         }
 
@@ -128,14 +128,14 @@ impl Player<'_> {
     fn continues_greetings(&self, index: usize) -> bool {
         let greeter = |step: &TimelineStep| {
             let arrival = step.receive.as_ref().filter(|arrival| is_greeting(arrival))?;
-            self.stage.peers.get(arrival.from).map(|peer| peer.address)
+            self.peers.scripted.get(arrival.from).map(|peer| peer.address)
         };
         let steps = &self.vector.steps;
         let pair = index.checked_sub(1).and_then(|previous| steps.get(previous..=index));
         let Some([first, second]) = pair else { return false };
 
         // Until the host has a member, the node probes only one of its addresses (MGP1-DIS-006).
-        !self.stage.answers.is_empty()
+        !self.peers.answers.is_empty()
             && first.at == second.at
             && first.expect.is_none()
             && greeter(first).zip(greeter(second)).is_some_and(|(one, other)| one != other)
@@ -150,27 +150,27 @@ impl Player<'_> {
 
         let requirement = self.requirement_of(self.step);
         let message =
-            self.stage.peers.fill_in(message, arrival.from, self.stage.wall(), requirement)?;
+            self.peers.scripted.fill_in(message, arrival.from, self.peers.wall(), requirement)?;
         let outcome = step.expect.as_ref().and_then(|expect| expect.outcome.as_ref());
         let is_rejected = outcome.is_some_and(|outcome| outcome["verdict"] == "rejected");
         if !is_rejected && let Some(sender) = address_of(&message) {
             self.note_accepted(sender, &message);
         }
-        Ok(self.stage.layout.datagram(&message))
+        Ok(self.peers.setup.datagram(&message))
     }
 
     /// Notes a message of the script that may change what the node knows about its sender.
     fn note_accepted(&mut self, sender: SocketAddr, message: &Value) {
-        self.stage.sender = Some(sender);
+        self.peers.sender = Some(sender);
 
-        let last_answer = self.stage.answers.get(&sender);
+        let last_answer = self.peers.answers.get(&sender);
         let has_restarted =
             last_answer.is_some_and(|answer| answer["updated"] != message["updated"]);
         if message["type"] == "PONG" {
-            self.stage.note_answer(sender, message);
+            self.peers.note_answer(sender, message);
         }
         if has_restarted || message["type"] == "PONG" || message["type"] == "MEMBERSHIP" {
-            self.stage.uncertain_peers.insert(sender);
+            self.peers.uncertain_peers.insert(sender);
         }
     }
 }

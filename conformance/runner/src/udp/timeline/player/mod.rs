@@ -24,10 +24,10 @@ use self::windows::{Mark, Window};
 use super::clock::{Clock, Punctuality};
 use super::eligibility::is_wholly_visible;
 use super::narration::{Narration, medium};
+use super::peers::{self, HANDLING, LivePeers};
 use super::reading;
-use super::script::Script;
-use super::stage::{self, HANDLING, Stage};
-use super::{Layout, Link, Play, PlayOptions};
+use super::script::UdpTimeline;
+use super::{AttemptSetup, Link, Play, PlayOptions};
 use crate::spec::fixtures::{Expect, PeerSpec, Timeline, one_peer};
 use crate::verdict::CaseError;
 use crate::virtual_time::{Claim, FirstProbes, Playback, Process, SentDatagram, TimelinePeers};
@@ -39,16 +39,16 @@ const START_TIMEOUT: u64 = 3_000;
 /// How long a new node may be slow, in milliseconds.
 const WARM_UP: u64 = 400;
 
-/// Plays a timeline whose addresses are those of `layout`.
+/// Plays a timeline whose addresses are those of `setup`.
 pub(super) fn play(
-    script: &Script,
+    script: &UdpTimeline,
     requirement: &str,
     applies: &dyn Fn(&str) -> bool,
-    layout: &Layout,
+    setup: &AttemptSetup,
     link: &mut dyn Link,
     options: PlayOptions,
 ) -> Play {
-    let played = play_from_first_datagram(script, requirement, applies, layout, link, options);
+    let played = play_from_first_datagram(script, requirement, applies, setup, link, options);
     played.unwrap_or_else(|error| Play {
         result: Err(error),
         step: 0,
@@ -62,40 +62,41 @@ pub(super) fn play(
 
 /// Works like [`play`], but fails if the timeline cannot even begin.
 fn play_from_first_datagram(
-    script: &Script,
+    script: &UdpTimeline,
     requirement: &str,
     applies: &dyn Fn(&str) -> bool,
-    layout: &Layout,
+    setup: &AttemptSetup,
     link: &mut dyn Link,
     options: PlayOptions,
 ) -> Result<Play, CaseError> {
-    let first = first_datagram(layout, link)?;
+    let first = first_datagram(setup, link)?;
     let updated = first.message["updated"].as_u64().unwrap_or_default();
     let origin = first.message["timestamp"].as_u64().unwrap_or_default();
-    let mut vector = script.at_time(updated, origin).parse()?;
+    let mut vector = script.at_time(updated, origin)?.timeline;
     vector.wall = updated;
     let first_step_at = origin + options.clock_lag;
     let log_offset = link.log_start().map_or(0, |start| first_step_at.saturating_sub(start));
 
     // A runtime such as the JVM is slow at first, which is harmless long before the first step.
     let first_step = vector.steps.first().map_or(0, |step| step.at);
-    let warm_up = if first_step >= 2 * WARM_UP && !layout.depends_on_start { WARM_UP } else { 0 };
+    let warm_up = if first_step >= 2 * WARM_UP && !setup.depends_on_start { WARM_UP } else { 0 };
     let mut clock = Clock::new(origin, warm_up);
-    if layout.depends_on_start {
+    if setup.depends_on_start {
         clock.note_delay(origin.saturating_sub(updated));
     }
 
-    let observer = layout.observer.map(|address| PeerSpec {
+    let observer = setup.observer.map(|address| PeerSpec {
         id: "observer".to_owned(),
         address,
         ..one_peer().remove(0)
     });
     let peers = Vec::from_iter(vector.peers.iter().cloned().chain(observer));
-    let mut stage = Stage::new(link, layout, TimelinePeers::new(&peers, updated), clock, options);
-    stage.receive(SentDatagram { at: 0, ..first });
+    let mut peers =
+        LivePeers::new(link, setup, TimelinePeers::new(&peers, updated), clock, options);
+    peers.receive(SentDatagram { at: 0, ..first });
 
     let mut player = Player {
-        stage,
+        peers,
         vector: &vector,
         requirement,
         applies,
@@ -123,15 +124,15 @@ fn play_from_first_datagram(
     let mut play = Play {
         result,
         step: player.step,
-        punctuality: player.stage.clock().punctuality(),
+        punctuality: player.peers.clock().punctuality(),
         has_failed_regardless,
         checks: player.checks,
-        clock_lag: player.stage.further_lag.unwrap_or_default(),
+        clock_lag: player.peers.further_lag.unwrap_or_default(),
         narration: None,
     };
 
     let process = Process {
-        address: layout.node,
+        address: setup.node,
         first_timestamp: origin,
         gets_answers_twice: options.is_patient,
     };
@@ -149,16 +150,16 @@ fn play_from_first_datagram(
 }
 
 /// Returns the node's first datagram, whose `timestamp` is the time of the first step.
-fn first_datagram(layout: &Layout, link: &mut dyn Link) -> Result<SentDatagram, CaseError> {
+fn first_datagram(setup: &AttemptSetup, link: &mut dyn Link) -> Result<SentDatagram, CaseError> {
     let end = link.wall() + START_TIMEOUT;
     while link.wall() < end && !link.is_blocked() {
-        if layout.seeds.is_empty() {
+        if setup.seeds.is_empty() {
             let ping =
-                layout.own_message(layout.barrier, "PING", link.wall(), json!({"pingId": "start"}));
-            link.send(layout.barrier, &layout.datagram(&ping));
+                setup.own_message(setup.barrier, "PING", link.wall(), json!({"pingId": "start"}));
+            link.send(setup.barrier, &setup.datagram(&ping));
         }
         if let Some((to, bytes)) = link.receive(link.wall() + SLACK)
-            && let Some(first) = stage::decode(to, bytes, 0)
+            && let Some(first) = peers::decode(to, bytes, 0)
         {
             return Ok(first);
         }
@@ -182,7 +183,7 @@ impl From<CaseError> for Halt {
 
 /// One attempt at a timeline. Times are milliseconds since the first step.
 struct Player<'a> {
-    stage: Stage<'a>,
+    peers: LivePeers<'a>,
     vector: &'a Timeline,
     requirement: &'a str,
     /// Returns whether the node claims the profile of a requirement.
@@ -221,13 +222,13 @@ impl Player<'_> {
         self.prepare(warm_up, is_patient)?;
 
         for index in 0..self.vector.steps.len() {
-            if self.stage.clock().is_late() {
+            if self.peers.clock().is_late() {
                 return self.play_untimed(index);
             }
 
             self.step = index;
             let result = self.play_step(index);
-            if self.stage.clock().is_late() || (result.is_err() && !self.is_on_time()) {
+            if self.peers.clock().is_late() || (result.is_err() && !self.is_on_time()) {
                 self.check_entries_once_caught_up()?;
             }
             // A datagram that is missing at an earlier step can be the cause, so report it first.
@@ -235,32 +236,33 @@ impl Player<'_> {
         }
 
         if let Some(last) = self.windows.last() {
-            self.stage.wait_until(last.times.end + self.slack_after() + HANDLING);
+            self.peers.wait_until(last.times.end + self.slack_after() + HANDLING);
             // A node that has been paused must first send what is overdue.
-            self.stage.settle()?;
+            self.peers.settle()?;
         }
         Ok(self.check_windows()?)
     }
 
     /// Lets the node meet its seeds, warm up, and make the writes of its command line.
     fn prepare(&mut self, warm_up: u64, is_patient: bool) -> Result<(), CaseError> {
-        let seeds = &self.stage.layout.seeds;
-        let are_probed =
-            |stage: &Stage<'_>| seeds.iter().all(|seed| stage.peers.probed().any(|to| to == *seed));
-        self.stage.run_until(self.stage.layout.tick, are_probed);
-        let to = self.stage.peers.probed().collect();
-        self.playback.first_probes = Some(FirstProbes { at_ms: self.stage.now(), to });
-        self.stage.settle()?;
-        if is_patient && !self.stage.answers.is_empty() {
-            self.stage.repeat_answers()?;
+        let seeds = &self.peers.setup.seeds;
+        let are_probed = |peers: &LivePeers<'_>| {
+            seeds.iter().all(|seed| peers.scripted.probed().any(|to| to == *seed))
+        };
+        self.peers.run_until(self.peers.setup.tick, are_probed);
+        let to = self.peers.scripted.probed().collect();
+        self.playback.first_probes = Some(FirstProbes { at_ms: self.peers.now(), to });
+        self.peers.settle()?;
+        if is_patient && !self.peers.answers.is_empty() {
+            self.peers.repeat_answers()?;
         }
 
-        self.stage.wait_until(warm_up);
+        self.peers.wait_until(warm_up);
         self.check_writes()
     }
 
     fn is_on_time(&self) -> bool {
-        self.stage.clock().punctuality() == Punctuality::OnTime
+        self.peers.clock().punctuality() == Punctuality::OnTime
     }
 
     /// How long after its time an expectation may hold.
@@ -289,7 +291,7 @@ impl Player<'_> {
         let at = self.act(step, at)?;
         let Some(expect) = &step.expect else { return Ok(()) };
         // A node may use up its time even if it need not wait, so only the opposite can be checked.
-        if expect.unsent == Some(true) && !self.stage.clock().is_late() {
+        if expect.unsent == Some(true) && !self.peers.clock().is_late() {
             self.check_still_waiting()?;
         }
 
@@ -305,7 +307,7 @@ impl Player<'_> {
         }
         if index + 1 == vector.steps.len() {
             self.watch_dead_members(expect);
-        } else if !is_wholly_visible(expect, self.stage.layout.has_legacy_members) {
+        } else if !is_wholly_visible(expect, self.peers.setup.has_legacy_members) {
             // The later steps count from an event that may be still to come, such as the removal
             // of a DEAD member. Postponing them instead would fail a punctual node.
             self.hidden_wait += within - waited;
@@ -316,11 +318,11 @@ impl Player<'_> {
     fn check_still_waiting(&mut self) -> Result<(), CaseError> {
         let is_meant = |claim: &Claim<'_>| matches!(claim, Claim::Unsent(_));
         self.checks += 1;
-        if self.stage.is_gone() {
+        if self.peers.is_gone() {
             let expected = "a node that is still waiting for an answer after SIGTERM";
             let requirement = self.requirement_of(self.step);
             let error = CaseError::violated(requirement, expected, "it has left or exited");
-            self.note_miss(self.stage.now(), &error, is_meant);
+            self.note_miss(self.peers.now(), &error, is_meant);
             return Err(error);
         }
         self.note_held(self.step, is_meant);
@@ -330,7 +332,7 @@ impl Player<'_> {
     /// A node need not meet a precondition from a profile that it does not claim, so the player must
     /// have seen all of it hold. The runner turns a violation of such a profile into a skip.
     fn confirm_precondition(&self, expect: &Expect) -> Result<(), CaseError> {
-        if !is_wholly_visible(expect, self.stage.layout.has_legacy_members)
+        if !is_wholly_visible(expect, self.peers.setup.has_legacy_members)
             || self.confirmed < reading::expectations(expect).len()
         {
             let requirement = self.requirement_of(self.step);

@@ -27,16 +27,16 @@ impl Player<'_> {
         let stored = [(Subject::StoredEntry(last.key.clone()), json!({}))];
 
         while let [Observation::Contradicts { .. }] =
-            reading::read(&mut self.stage, &stored, Intrusion::None)?[..]
+            reading::read(&mut self.peers, &stored, Intrusion::None)?[..]
         {
-            let now = self.stage.clock().planned();
-            if self.stage.clock().is_late() {
+            let now = self.peers.clock().planned();
+            if self.peers.clock().is_late() {
                 break;
             } else if now >= WRITE_TIMEOUT {
                 let reason = "the node does not write {set} and {register} at its start";
                 return Err(CaseError::Skipped(reason.to_owned()));
             }
-            self.stage.wait_until(now + POLL_INTERVAL);
+            self.peers.wait_until(now + POLL_INTERVAL);
         }
         Ok(())
     }
@@ -46,10 +46,10 @@ impl Player<'_> {
     pub(super) fn look_ahead(&mut self, pending: &mut Pending, at: u64) -> Result<(), CaseError> {
         let step = &self.vector.steps[self.step];
         let is_about_timer = step.receive.is_none() && step.within == 0 && !step.paused;
-        let has_time = at > self.last_input.max(self.stage.clock().planned()) + SLACK;
+        let has_time = at > self.last_input.max(self.peers.clock().planned()) + SLACK;
 
         if is_about_timer && has_time && !pending.is_empty() {
-            self.stage.wait_until(at - SLACK);
+            self.peers.wait_until(at - SLACK);
             let observations = self.look(pending)?;
             keep_contradicted(pending, &observations);
         }
@@ -72,7 +72,7 @@ impl Player<'_> {
         let reply_time = if step.receive.is_some() || step.leave { self.slack_after() } else { 0 };
 
         let mut time = at;
-        while !self.stage.clock().is_late() {
+        while !self.peers.clock().is_late() {
             let observations = self.look(&mut pending)?;
             let has_happened = || has_sign && pending.is_empty() && self.is_sent(expect, time);
             let awaits_event = time < at + within && !has_happened();
@@ -97,8 +97,8 @@ impl Player<'_> {
                 }
             }
 
-            time = self.stage.clock().planned().max(time + POLL_INTERVAL);
-            self.stage.wait_until(time);
+            time = self.peers.clock().planned().max(time + POLL_INTERVAL);
+            self.peers.wait_until(time);
         }
         Ok(0)
     }
@@ -118,7 +118,7 @@ impl Player<'_> {
         }
 
         let intrusion = self.intrusion();
-        let mut observations = reading::read(&mut self.stage, pending, intrusion)?;
+        let mut observations = reading::read(&mut self.peers, pending, intrusion)?;
         self.checks += observations.iter().filter(|seen| **seen != Observation::Invisible).count();
         self.confirmed += observations.iter().filter(|seen| seen.is_settled()).count();
         for ((subject, _), seen) in pending.iter().zip(&observations) {
@@ -137,11 +137,11 @@ impl Player<'_> {
         let steps = &self.vector.steps;
         let step = &steps[self.step];
         let counts_datagrams = step.expect.as_ref().is_some_and(|expect| !expect.sent.is_empty());
-        if counts_datagrams && self.stage.clock().planned() < step.at + self.postponed {
+        if counts_datagrams && self.peers.clock().planned() < step.at + self.postponed {
             return Intrusion::None;
         }
 
-        let next_probe_at = step.at + self.stage.layout.probe_gap() + SLACK;
+        let next_probe_at = step.at + self.peers.setup.probe_gap() + SLACK;
         match steps.get(self.step + 1) {
             None if !counts_datagrams => Intrusion::Join,
             Some(next) if next.at < next_probe_at => Intrusion::None,

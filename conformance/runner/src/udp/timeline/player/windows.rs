@@ -12,8 +12,8 @@ use super::{Player, SLACK};
 use crate::checks;
 use crate::spec::fixtures::Expect;
 use crate::spec::message::without;
+use crate::udp::timeline::peers::HANDLING;
 use crate::udp::timeline::reading::{self, Subject};
-use crate::udp::timeline::stage::HANDLING;
 use crate::verdict::CaseError;
 use crate::virtual_time::{Claim, SentDatagram, Sighting, check_sent, flattened};
 
@@ -23,7 +23,7 @@ const AGE_UNIT: i64 = 100;
 /// The edge of a window.
 #[derive(Clone, Copy)]
 pub(super) struct Mark {
-    /// How many datagrams the stage had seen.
+    /// How many datagrams the player had seen.
     pub(super) place: usize,
     /// The time of the script.
     pub(super) time: u64,
@@ -36,7 +36,7 @@ pub(super) struct Mark {
 pub(super) struct Window {
     pub(super) step: usize,
     expect: Expect,
-    /// The places among the datagrams that the stage has seen.
+    /// The places among the datagrams that the player has seen.
     places: Range<usize>,
     /// The times of the script.
     pub(super) times: Range<u64>,
@@ -59,7 +59,7 @@ impl Window {
 impl Player<'_> {
     /// Returns an edge after all datagrams so far, for this time of the script.
     pub(super) fn mark(&self, time: u64) -> Mark {
-        Mark { place: self.stage.seen.len(), time, reached: self.stage.now() }
+        Mark { place: self.peers.seen.len(), time, reached: self.peers.now() }
     }
 
     pub(super) fn add_window(&mut self, expect: Expect, start: Mark, end: Mark) {
@@ -74,8 +74,8 @@ impl Player<'_> {
     /// (MGP1-LIV-012).
     pub(super) fn watch_dead_members(&mut self, expect: &Expect) {
         let is_hidden = |address| {
-            self.stage.uncertain_peers.contains(address)
-                && self.stage.peers.get(*address).is_some_and(|peer| !peer.answers)
+            self.peers.uncertain_peers.contains(address)
+                && self.peers.scripted.get(*address).is_some_and(|peer| !peer.answers)
         };
 
         let mut not_sent = Vec::new();
@@ -91,19 +91,19 @@ impl Player<'_> {
             return;
         }
 
-        let time = self.checked.time + self.stage.layout.probe_gap() + SLACK + self.slack_after();
-        self.stage.wait_until(time);
+        let time = self.checked.time + self.peers.setup.probe_gap() + SLACK + self.slack_after();
+        self.peers.wait_until(time);
         let end = self.mark(time);
         self.add_window(Expect { not_sent, ..Expect::default() }, self.checked, end);
     }
 
     /// Checks and removes the windows to which no further datagram can belong.
     pub(super) fn check_windows(&mut self) -> Result<(), CaseError> {
-        if self.stage.clock().is_late() {
+        if self.peers.clock().is_late() {
             return Ok(());
         }
 
-        let now = self.stage.clock().planned();
+        let now = self.peers.clock().planned();
         let slack = self.slack_after() + HANDLING;
         let closed =
             Vec::from_iter(self.windows.extract_if(.., |window| window.times.end + slack <= now));
@@ -153,7 +153,7 @@ impl Player<'_> {
         let possibly = times.start.saturating_sub(SLACK)..=times.end + after;
 
         let mut sightings = Vec::new();
-        for (place, seen) in self.stage.seen.iter().enumerate() {
+        for (place, seen) in self.peers.seen.iter().enumerate() {
             let datagram = &seen.datagram;
             let is_inside = places.contains(&place);
             let is_certain = is_inside && (seen.is_reaction || surely.contains(&datagram.at));
@@ -188,7 +188,7 @@ impl Player<'_> {
         let last =
             (0..places.start).rfind(|place| check(&pattern, *place..place + 1, never.clone()));
         last.map_or_else(String::new, |place| {
-            let at = self.stage.seen[place].datagram.at;
+            let at = self.peers.seen[place].datagram.at;
             format!("; the last match, at {at} ms, came before counting began")
         })
     }

@@ -1,8 +1,8 @@
 //! The peers of a timeline in real time. They reply to the node, keep what it sends, and measure
 //! how late they are.
 //!
-//! The stage sends two kinds of datagrams besides the peers' replies. An *input* comes from the
-//! script. A *question* is a probe or a SYNC request with which the stage itself reads the node's
+//! The player sends two kinds of datagrams besides the peers' replies. An *input* comes from the
+//! script. A *question* is a probe or a SYNC request with which the player itself reads the node's
 //! state. The replies to questions are kept apart, so that no expectation of the script sees them.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 use super::clock::{Clock, MAX_LATENESS};
-use super::{Layout, Link, PlayOptions, Signal};
+use super::{AttemptSetup, Link, PlayOptions, Signal};
 use crate::oracle::{self, Decoded, Extensions, frame, sealed};
 use crate::spec::message::{envelope, with};
 use crate::udp::order::{HANDLING_TIME, barrier_address};
@@ -20,13 +20,13 @@ use crate::virtual_time::{SentDatagram, TimelinePeers};
 
 /// [`HANDLING_TIME`] in milliseconds.
 pub(super) const HANDLING: u64 = HANDLING_TIME.as_millis() as u64;
-/// How long a patient stage lets the node work on its first message of each kind, in milliseconds.
+/// How long a patient peers lets the node work on its first message of each kind, in milliseconds.
 const FIRST_HANDLING: u64 = 170;
-/// How long the stage waits for the reply to one of its own questions, in milliseconds.
+/// How long the player waits for the reply to one of its own questions, in milliseconds.
 const REPLY_TIMEOUT: u64 = 5_000;
 /// After this many milliseconds, a question is sent again.
 const REPEAT_AFTER: u64 = 100;
-/// The start of the stage's own `pingId`s and prefixes. No path of a key in a timeline has it.
+/// The start of the player's own `pingId`s and prefixes. No path of a key in a timeline has it.
 const QUESTION_PREFIX: &str = "ffffffffffff";
 
 /// A datagram of the node that the timeline can have expectations about.
@@ -55,10 +55,10 @@ struct QuestionId {
 }
 
 /// The peers of one attempt. Times are milliseconds since the first step, unless they say otherwise.
-pub(super) struct Stage<'a> {
+pub(super) struct LivePeers<'a> {
     link: &'a mut dyn Link,
-    pub(super) layout: &'a Layout,
-    pub(super) peers: TimelinePeers,
+    pub(super) setup: &'a AttemptSetup,
+    pub(super) scripted: TimelinePeers,
     clock: Clock,
     /// How far the node's clock is behind the link's, according to earlier attempts.
     assumed_lag: u64,
@@ -78,13 +78,13 @@ pub(super) struct Stage<'a> {
     pub(super) without_lease: BTreeSet<String>,
     /// The sender of the input that the node is handling.
     pub(super) sender: Option<SocketAddr>,
-    /// The stage's open questions, and their replies.
+    /// The player's open questions, and their replies.
     questions: BTreeMap<QuestionId, Option<SentDatagram>>,
     /// The number in the latest result of [`Self::new_id`].
     last_id: u64,
     /// The types and the fields of the messages that the node has got.
     delivered_kinds: BTreeSet<String>,
-    /// Until when the node may be loading code for a new kind of message, if the stage is patient.
+    /// Until when the node may be loading code for a new kind of message, if the player is patient.
     warm_up_until: Option<u64>,
     /// When a peer last replied to the node.
     last_reply: Option<u64>,
@@ -105,18 +105,18 @@ pub(super) fn decode(to: SocketAddr, bytes: Vec<u8>, origin: u64) -> Option<Sent
     Some(SentDatagram { at, to, bytes, frame, message, extensions })
 }
 
-impl<'a> Stage<'a> {
+impl<'a> LivePeers<'a> {
     pub(super) fn new(
         link: &'a mut dyn Link,
-        layout: &'a Layout,
-        peers: TimelinePeers,
+        setup: &'a AttemptSetup,
+        scripted: TimelinePeers,
         clock: Clock,
         options: PlayOptions,
     ) -> Self {
         Self {
             link,
-            layout,
-            peers,
+            setup,
+            scripted,
             clock,
             state: NodeState::Running,
             seen: Vec::new(),
@@ -186,7 +186,7 @@ impl<'a> Stage<'a> {
 
     /// Waits for a time of the script, unless the attempt is late and so cannot count anymore.
     pub(super) fn wait_until(&mut self, time: u64) {
-        self.run_until(time, |stage| stage.clock.is_late());
+        self.run_until(time, |peers| peers.clock.is_late());
         self.clock.plan(time);
         self.measure_delay();
     }
@@ -203,7 +203,7 @@ impl<'a> Stage<'a> {
         if self.link.is_blocked() {
             self.clock.note_delay(u64::MAX);
         }
-        // The stage may have waited in vain for a reply of a node that was leaving.
+        // The player may have waited in vain for a reply of a node that was leaving.
         if !self.is_gone() {
             self.clock.note_delay(self.now().saturating_sub(self.clock.planned()));
         }
@@ -213,7 +213,7 @@ impl<'a> Stage<'a> {
     /// to what it caused.
     pub(super) fn settle(&mut self) -> Result<(), CaseError> {
         let asked_at = self.now();
-        let barrier = self.probe(self.layout.barrier, "PING");
+        let barrier = self.probe(self.setup.barrier, "PING");
         self.wait_for_replies(std::slice::from_ref(&barrier))?;
         if let Some(answer) = self.reply(&barrier) {
             let lag = asked_at.saturating_sub(answer.at);
@@ -245,8 +245,8 @@ impl<'a> Stage<'a> {
     /// (chapter 14), and a node that has read an answer rejects its copy (MGP1-LIV-004).
     pub(super) fn repeat_answers(&mut self) -> Result<(), CaseError> {
         for (address, answer) in &self.answers {
-            let source = self.peers.get(*address).and_then(|peer| peer.source);
-            self.link.send(source.unwrap_or(*address), &self.layout.datagram(answer));
+            let source = self.scripted.get(*address).and_then(|peer| peer.source);
+            self.link.send(source.unwrap_or(*address), &self.setup.datagram(answer));
         }
         self.settle()
     }
@@ -263,7 +263,7 @@ impl<'a> Stage<'a> {
         });
     }
 
-    /// Extends a patient stage's warm-up if this is the node's first message of its kind.
+    /// Extends a patient peers's warm-up if this is the node's first message of its kind.
     fn note_kind(&mut self, datagram: &[u8]) {
         let decoded = oracle::decode(&sealed::readable(datagram));
         let message = decoded.message().unwrap_or(&Value::Null);
@@ -323,10 +323,10 @@ impl<'a> Stage<'a> {
         // The node probes the sender of a question unless it is a live member. The script must
         // neither see nor answer that probe.
         let is_asking = self.questions.keys().any(|question| question.source == sent.to);
-        let is_observer = Some(sent.to) == self.layout.observer;
+        let is_observer = Some(sent.to) == self.setup.observer;
         let is_late_reply = is_reply && id.starts_with(QUESTION_PREFIX);
         let is_caused_by_question = is_asking && !is_observer && sent.kind() == "PING";
-        if is_late_reply || is_caused_by_question || sent.to == self.layout.barrier {
+        if is_late_reply || is_caused_by_question || sent.to == self.setup.barrier {
             return;
         }
 
@@ -335,7 +335,7 @@ impl<'a> Stage<'a> {
         // Timers send probes to peers, and they can fire just as a step begins.
         let is_first_probe = sent.kind() == "PING"
             && self.sender == Some(sent.to)
-            && self.peers.get(sent.to).is_none();
+            && self.scripted.get(sent.to).is_none();
         let is_broadcast = sent.kind() == "GOSSIP" && !sent.is_probe();
         let is_reaction =
             is_leave || (self.sender.is_some() && (is_reply || is_first_probe || is_broadcast));
@@ -347,10 +347,10 @@ impl<'a> Stage<'a> {
     /// Sends the reply of the peer that a datagram is for, if that peer has one.
     fn let_peer_reply(&mut self, sent: &SentDatagram) {
         // The node measures clock skew with the reply's timestamp, which must not include delays.
-        let Some((from, reply)) = self.peers.receive(sent, self.clock.origin() + sent.at) else {
+        let Some((from, reply)) = self.scripted.receive(sent, self.clock.origin() + sent.at) else {
             return;
         };
-        let datagram = self.layout.datagram(&reply);
+        let datagram = self.setup.datagram(&reply);
         self.link.send(from, &datagram);
         self.note_kind(&datagram);
         self.last_reply = Some(self.now());
@@ -384,10 +384,10 @@ impl<'a> Stage<'a> {
     fn ask(&mut self, source: SocketAddr, kind: &str, id: String, data: Value) -> SentQuestion {
         let message = match self.answers.get(&source) {
             Some(answer) => with(with(answer.clone(), "type", json!(kind)), "data", data),
-            None => self.layout.own_message(source, kind, self.wall(), data),
+            None => self.setup.own_message(source, kind, self.wall(), data),
         };
         let question = QuestionId { source, id };
-        let datagram = self.layout.datagram(&message);
+        let datagram = self.setup.datagram(&message);
 
         self.note_kind(&datagram);
         self.link.send(source, &datagram);
@@ -402,11 +402,11 @@ impl<'a> Stage<'a> {
     pub(super) fn wait_for_replies(&mut self, asked: &[SentQuestion]) -> Result<(), CaseError> {
         let asked_at = self.now();
         let mut is_on_time = !self.clock.is_late();
-        let is_open = |stage: &Self, question: &SentQuestion| stage.reply(question).is_none();
+        let is_open = |peers: &Self, question: &SentQuestion| peers.reply(question).is_none();
 
         loop {
             let next = self.now() + REPEAT_AFTER;
-            self.run_until(next, |stage| !asked.iter().any(|question| is_open(stage, question)));
+            self.run_until(next, |peers| !asked.iter().any(|question| is_open(peers, question)));
             if self.link.is_blocked() {
                 return Err(CaseError::disturbed("the time to finish"));
             }
@@ -461,7 +461,7 @@ impl SentQuestion {
     }
 }
 
-impl Layout {
+impl AttemptSetup {
     /// Returns the datagram of a message. With keys, it is sealed at the time in the message.
     pub(super) fn datagram(&self, message: &Value) -> Vec<u8> {
         let text = message.to_string().into_bytes();
