@@ -62,7 +62,8 @@ fn acceptance(sent: &LoggedDatagram, received: &[LoggedDatagram]) -> Option<Viol
     };
 
     let violation = Violation::proven(requirement_of(&reason)?, expected, actual);
-    Some(Violation { evidence: vec![source.clone(), sent.clone()], ..violation })
+    let evidence = vec![source.clone(), sent.clone()];
+    Some(Violation { evidence, deciding: Some(sent.clone()), ..violation })
 }
 
 /// Returns whether [`blame_acceptance`] can trace a violation back to this datagram.

@@ -261,6 +261,28 @@ impl<'a> Expectation<'a> {
         Ok(found)
     }
 
+    /// Works like [`Self::some`], but `explain` fills in what the node did instead.
+    pub fn some_or<T>(
+        self,
+        found: Option<T>,
+        explain: impl FnOnce(&mut Violation),
+    ) -> Result<T, CaseError> {
+        let mut result = self.some(found, "");
+        if let Err(CaseError::Violated(violation)) = &mut result {
+            explain(violation);
+        }
+        result
+    }
+
+    /// Works like [`Self::that`], but `explain` fills in what the node did instead.
+    pub fn that_or(
+        self,
+        holds: bool,
+        explain: impl FnOnce(&mut Violation),
+    ) -> Result<(), CaseError> {
+        self.some_or(holds.then_some(()), explain)
+    }
+
     /// Asserts that nothing was found. Otherwise `actual` describes what was found.
     pub fn none<T, S: Into<String>>(
         self,

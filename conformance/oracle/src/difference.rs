@@ -3,6 +3,13 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use serde_json::Value;
+
+use crate::pattern::describe;
+
+/// The fields whose values are never times, addresses or keys.
+const COMPARABLE: [&str; 6] = ["state", "verdict", "reason", "frame", "deleted", "registered"];
+
 /// The peer or key that a check is about. A short report keeps the steps and log lines about it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Topic {
@@ -27,6 +34,27 @@ pub enum Difference {
     TooFew(String),
     /// The node sent too many of these.
     TooMany(String),
+}
+
+impl Difference {
+    /// Returns how a field differs from its pattern, unless that takes a time, address or key to say.
+    pub fn of_field(
+        of: &'static str,
+        path: &str,
+        pattern: &Value,
+        found: Option<&Value>,
+    ) -> Option<Self> {
+        let present = || Some("present".to_owned());
+        let words =
+            |value: &Value| Some(value.as_str().map_or_else(|| describe(value), str::to_owned));
+        let (wanted, found) = match found.filter(|found| !found.is_null()) {
+            None => (present(), None),
+            Some(_) if pattern.is_null() => (None, present()),
+            Some(found) if COMPARABLE.contains(&path) => (words(pattern), words(found)),
+            Some(_) => return None,
+        };
+        Some(Self::Field { of, path: path.to_owned(), wanted, found })
+    }
 }
 
 impl fmt::Display for Difference {

@@ -25,6 +25,7 @@ pub mod json;
 mod legacy;
 mod legacy_traffic;
 mod message;
+mod message_kind;
 pub mod model;
 pub mod pattern;
 mod ping_ids;

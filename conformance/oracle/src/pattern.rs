@@ -41,7 +41,8 @@ pub struct Condition {
 }
 
 impl Condition {
-    fn field<'a>(&self, whole: Option<&'a Value>) -> Option<&'a Value> {
+    /// Returns the field of `whole` that this condition is about.
+    pub fn field<'a>(&self, whole: Option<&'a Value>) -> Option<&'a Value> {
         self.path.iter().try_fold(whole?, |value, name| value.get(name))
     }
 

@@ -8,6 +8,10 @@ use sha2::{Digest, Sha256};
 use super::canonical::{MISTAKES, RFC_8785, json_equal};
 use super::fields::{MAX_NODE_ID, integer, is_name, optional};
 
+/// How a digest is defined. No requirement says so itself, so the report of a wrong digest does.
+pub const DIGEST_RULE: &str = "SYNC compares digests: the first 16 hex digits of the SHA-256 of each \
+    entry's canonical form (chapter 8), combined with XOR below a prefix";
+
 /// Largest entry in canonical form, in bytes (MGP1-STO-004).
 pub const MAX_ENTRY_SIZE: usize = 640;
 /// Longest key, in bytes (MGP1-STO-001).

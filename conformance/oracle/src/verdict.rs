@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 pub use crate::difference::{Difference, Topic};
+pub use crate::message_kind::MessageKind;
 use crate::spec::requirements::RequirementId;
 use crate::trace::Trace;
 

@@ -2,7 +2,9 @@
 
 use serde_json::Value;
 
+use crate::oracle::pattern;
 use crate::spec::fixtures::Expect;
+use crate::verdict::{Difference, Topic};
 
 /// One part of an [`Expect`], with its pattern.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -62,6 +64,41 @@ impl<'a> Claim<'a> {
         claims.extend(sent.iter().map(Self::Sent));
         claims.extend(not_sent.iter().map(Self::NotSent));
         claims
+    }
+
+    /// Returns the peer or key that the claim is about.
+    pub fn topic(&self) -> Option<Topic> {
+        match *self {
+            Self::Member(address, _) => address.parse().ok().map(Topic::Peer),
+            Self::Entry(key, _) | Self::Read(key, _) => Some(Topic::Key(key.to_owned())),
+            Self::Sent(pattern) | Self::NotSent(pattern) => {
+                pattern["to"].as_str()?.parse().ok().map(Topic::Peer)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns how a member, entry or outcome differs from the claim about it.
+    pub fn difference(&self, actual: Option<&Value>) -> Option<Difference> {
+        let (of, wanted) = match *self {
+            Self::Outcome(wanted) => ("an outcome", wanted),
+            Self::Member(_, wanted) => ("a member", wanted),
+            Self::Entry(_, wanted) => ("a stored entry", wanted),
+            Self::Read(_, wanted) => ("an entry that readers see", wanted),
+            Self::Refused(wanted) => ("the refusal of a write", wanted),
+            _ => return None,
+        };
+        if actual.is_none_or(Value::is_null) {
+            return Difference::of_field(of, "", wanted, None);
+        }
+
+        // The verdict of an outcome decides which other fields it has.
+        let mut unmet = pattern::conditions(wanted);
+        unmet.retain(|condition| !condition.holds(actual));
+        let first = unmet.iter().min_by_key(|condition| condition.path != ["verdict"])?;
+        let field = first.path.first().map_or("", String::as_str);
+        let is_nested = first.path.len() > 1;
+        Difference::of_field(of, field, &first.pattern, first.field(actual)).filter(|_| !is_nested)
     }
 
     /// Returns whether the claim is about the time since the previous `expect`.

@@ -24,7 +24,11 @@ impl TimelineRunner<'_> {
 
         let mut held = 0;
         let result = claims.iter().try_for_each(|claim| {
-            self.check_claim(*claim, &state, &sightings)?;
+            let mut result = self.check_claim(*claim, &state, &sightings);
+            if let Err(CaseError::Violated(violation)) = &mut result {
+                violation.topic = claim.topic();
+            }
+            result?;
             held += 1;
             Ok(())
         });
@@ -77,15 +81,21 @@ impl TimelineRunner<'_> {
     ) -> Result<(), CaseError> {
         match claim {
             Claim::Outcome(wanted) => self.check_outcome(wanted),
-            Claim::Member(address, wanted) => {
-                self.holds(wanted, state["members"].get(address), &format!("the member {address}"))
-            }
-            Claim::Entry(key, wanted) => {
-                self.holds(wanted, state["entries"].get(key), &format!("the stored entry {key:?}"))
-            }
+            Claim::Member(address, wanted) => self.holds(
+                claim,
+                wanted,
+                state["members"].get(address),
+                &format!("the member {address}"),
+            ),
+            Claim::Entry(key, wanted) => self.holds(
+                claim,
+                wanted,
+                state["entries"].get(key),
+                &format!("the stored entry {key:?}"),
+            ),
             Claim::Count(table, wanted) => {
                 let size = json!(state[table].as_object().map_or(0, Map::len));
-                self.holds(wanted, Some(&size), &format!("the number of {table}"))
+                self.holds(claim, wanted, Some(&size), &format!("the number of {table}"))
             }
             Claim::Synchronized(wanted) => self.check_synchronized(wanted, state),
             Claim::Counter(reason, wanted) => self.check_counter(reason, wanted, state),
@@ -93,14 +103,17 @@ impl TimelineRunner<'_> {
                 let entry = self.ask("get", json!({"key": key}))?;
                 let subject = format!("the entry {key:?} that readers see");
                 note_missing_field(
-                    self.holds(wanted, entry.get("entry"), &subject),
+                    self.holds(claim, wanted, entry.get("entry"), &subject),
                     &entry,
                     "entry",
                 )
             }
-            Claim::Refused(wanted) => {
-                self.holds(wanted, self.refused.as_ref(), "the reason for refusing the write")
-            }
+            Claim::Refused(wanted) => self.holds(
+                claim,
+                wanted,
+                self.refused.as_ref(),
+                "the reason for refusing the write",
+            ),
             Claim::Unsent(true) => self
                 .expect("the node to keep waiting for a member before it leaves")
                 .that(self.has_unsent_entries(), "effects without `\"unsent\":true`"),
@@ -122,7 +135,12 @@ impl TimelineRunner<'_> {
     fn check_outcome(&self, wanted: &Value) -> Result<(), CaseError> {
         let wanted = with_sorted_items(wanted);
         let actual = self.outcome.as_ref().map(with_sorted_items);
-        let mut result = self.holds(&wanted, actual.as_ref(), "the outcome of the datagram");
+        let mut result = self.holds(
+            Claim::Outcome(&wanted),
+            &wanted,
+            actual.as_ref(),
+            "the outcome of the datagram",
+        );
 
         if let (Err(CaseError::Violated(violation)), Some(actual)) = (&mut result, &actual) {
             violation.requirement =
@@ -149,12 +167,18 @@ impl TimelineRunner<'_> {
         checks::expect("MGP1-ERR-003", expected)
             .that(count.as_u64() >= Some(given), count.to_string())?;
 
-        self.holds(wanted, Some(&count), &format!("the counter {reason}"))
+        self.holds(
+            Claim::Counter(reason, wanted),
+            wanted,
+            Some(&count),
+            &format!("the counter {reason}"),
+        )
     }
 
     /// Asserts that a value matches a pattern. `subject` names the value in the report.
     fn holds(
         &self,
+        claim: Claim<'_>,
         wanted: &Value,
         actual: Option<&Value>,
         subject: &str,
@@ -172,7 +196,10 @@ impl TimelineRunner<'_> {
             }
         });
 
-        let result = expect_no_mismatch(&self.requirement, mismatch);
+        let mut result = expect_no_mismatch(&self.requirement, mismatch);
+        if let Err(CaseError::Violated(violation)) = &mut result {
+            violation.difference = claim.difference(actual);
+        }
         match (actual, unmet.and_then(|unmet| unmet.path.first())) {
             (Some(actual), Some(name)) if !belongs_to_other_verdict(actual, name) => {
                 note_missing_field(result, actual, name)

@@ -363,7 +363,8 @@ impl AdapterNode {
             Some(checker) => {
                 let result = checker.sent(to, &bytes, now.mono, Some(now.wall..=now.wall));
                 let checked = checks::of_traffic(checker, result).map_err(|violation| {
-                    Violation { evidence: vec![logged(now.mono, to, &bytes)], ..violation }
+                    let sent = logged(now.mono, to, &bytes);
+                    Violation { deciding: Some(sent.clone()), evidence: vec![sent], ..violation }
                 })?;
                 (checked.frame, checked.message, checked.extensions)
             }

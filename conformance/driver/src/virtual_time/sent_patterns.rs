@@ -1,6 +1,7 @@
 //! Checks the `sent` and `notSent` patterns of a timeline step, and explains a mismatch in words.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use serde_json::{Value, json};
 
@@ -8,11 +9,11 @@ use super::SentDatagram;
 use crate::checks::{self, Evidence};
 use crate::oracle::pattern::{self, Condition};
 use crate::spec::fixtures::Expect;
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, Difference, MessageKind, Violation};
 
 /// The fields of a datagram pattern that [`describe_datagram`] puts in front.
 const HEADLINE: [&str; 2] = ["type", "to"];
-/// The number of types and destinations that [`summary`] lists.
+/// The number of kinds and destinations that [`count_messages`] lists.
 const MAX_SUMMARY_PARTS: usize = 8;
 /// The number of times that [`tally`] lists.
 const MAX_TIMES: usize = 12;
@@ -64,36 +65,75 @@ pub(super) fn check_wanted(
     let is_met = (certain.len()..=possible).any(is_right);
 
     let expected = format!("{} {}", pattern::describe(&count), describe_datagram(&conditions));
-    let expectation = checks::expect(requirement, expected);
-    if is_met {
-        return expectation.that(true, "");
-    }
-    if possible > 0 {
-        return showing_all(expectation.that(false, tally(&certain, possible)), &certain);
-    }
+    let kind = kind_of(&conditions);
+    checks::expect(requirement, expected).that_or(is_met, |violation| {
+        // A count that allows fewer datagrams than the node sent has been exceeded.
+        let is_exceeded = (0..certain.len()).any(is_right);
+        let difference = if is_exceeded { Difference::TooMany } else { Difference::TooFew };
+        violation.difference = Some(difference(kind.plural()));
 
+        if possible == 0 {
+            return explain_absence(&conditions, sightings, violation);
+        }
+        violation.actual = tally(&certain, possible);
+        violation.evidence = certain.datagrams();
+        violation.deciding = violation.evidence.last().filter(|_| is_exceeded).cloned();
+    })
+}
+
+/// Shows the datagram that comes closest to a pattern, or says what else the node sent.
+fn explain_absence(
+    conditions: &[Condition],
+    sightings: &[Sighting<'_>],
+    violation: &mut Violation,
+) {
     let sent = Vec::from_iter(sightings.iter().map(|sighting| flattened(sighting.datagram)));
-    match closest(&conditions, &sent) {
-        Some((index, actual)) => expectation.showing(sightings[index].datagram).that(false, actual),
-        None => expectation.that(false, summary(sightings)),
-    }
+    let Some((index, actual)) = closest(conditions, &sent) else {
+        violation.actual = summary(sightings);
+        return;
+    };
+
+    violation.actual = actual;
+    violation.evidence = sightings[index].datagram.datagrams();
+    violation.deciding = violation.evidence.first().cloned();
+    let unmet = unmet(conditions, &sent[index]);
+    violation.difference = unmet.first().and_then(|unmet| difference(unmet, &sent[index]));
+}
+
+/// Returns how a sent datagram misses a condition, without the key or address in the condition's path.
+fn difference(unmet: &Condition, sent: &Value) -> Option<Difference> {
+    let path = Vec::from_iter(unmet.path.iter().map(String::as_str));
+    let (of, item, field) = match path[..] {
+        ["data", "localData", _, ..] => ("a sent entry", 3, &path[3..]),
+        ["data", "heartbeats", _, ..] => ("a sent heartbeat", 3, &path[3..]),
+        ["data", "digests", _, ..] => ("a sent digest", 3, &path[3..]),
+        ["leases", _, ..] => ("a sent item of `leases`", 2, &path[2..]),
+        _ => ("a sent message", 0, &path[..]),
+    };
+
+    let item = path[..item].iter().try_fold(sent, |place, name| place.get(name));
+    let field = if item.is_some() { field.join(".") } else { String::new() };
+    Difference::of_field(of, &field, &unmet.pattern, unmet.field(Some(sent)))
+}
+
+/// Returns the narrowest kind of message that these conditions demand.
+fn kind_of(conditions: &[Condition]) -> MessageKind {
+    let has = |field: &str| {
+        let mut about = conditions.iter();
+        let condition = about.find(|it| it.path.iter().take(2).eq(["data", field]))?;
+        Some(condition.path.len() > 2 || !condition.pattern.is_null())
+    };
+    let kind = conditions.iter().find(|condition| condition.path == ["type"]);
+    // Only a response has entries or `more`.
+    let is_response = has("localData") == Some(true) || has("more") == Some(true);
+    let has_digests = has("digests").or(is_response.then_some(false));
+    MessageKind::with(kind.and_then(|kind| kind.pattern.as_str()), has("pingId"), has_digests)
 }
 
 /// Returns the last datagram that matches a `sent` pattern.
 pub(super) fn last_match<'a>(wanted: &Value, sent: &'a [SentDatagram]) -> Option<&'a SentDatagram> {
     let conditions = datagram_conditions(wanted);
     sent.iter().rfind(|datagram| unmet(&conditions, &flattened(datagram)).is_empty())
-}
-
-/// Makes all matches the evidence of a violation, so that the player can say how many it omits.
-fn showing_all(
-    mut result: Result<(), CaseError>,
-    matches: &[&SentDatagram],
-) -> Result<(), CaseError> {
-    if let Err(CaseError::Violated(violation)) = &mut result {
-        violation.evidence = matches.iter().flat_map(Evidence::datagrams).collect();
-    }
-    result
 }
 
 /// Says how many datagrams have matched, and when they were sent.
@@ -121,11 +161,16 @@ pub(super) fn check_unwanted(
     let conditions = datagram_conditions(unwanted);
     let found = Matches::find(&conditions, sightings).certain;
 
-    let details: Vec<&Condition> = details(&conditions).collect();
-    let first = found.first().map(|sent| flattened(sent));
-    let result = checks::expect(requirement, format!("no {}", describe_datagram(&conditions)))
-        .none(first, |sent| describe_sent(&sent, &details) + &hint(&sent, state));
-    showing_all(result, &found)
+    let expected = format!("no {}", describe_datagram(&conditions));
+    checks::expect(requirement, expected).that_or(found.is_empty(), |violation| {
+        let first = flattened(found[0]);
+        let details = Vec::from_iter(details(&conditions));
+        violation.actual = describe_sent(&first, &details) + &hint(&first, state);
+        violation.difference = Some(Difference::TooMany(kind_of(&conditions).plural()));
+        // The player shortens the evidence, and says how many datagrams it omits.
+        violation.evidence = found.datagrams();
+        violation.deciding = violation.evidence.first().cloned();
+    })
 }
 
 /// The datagrams that match a pattern.
@@ -225,37 +270,43 @@ fn hint(sent: &Value, state: &Value) -> String {
     }
 }
 
-/// The index and the description of the datagram of the right type and destination that differs
+/// The index and the description of the datagram of the right kind and destination that differs
 /// least from a pattern.
 fn closest(conditions: &[Condition], sent: &[Value]) -> Option<(usize, String)> {
     let candidates = sent.iter().map(|sent| unmet(conditions, sent)).enumerate().rev();
     let candidates = candidates.filter(|(_, unmet)| !unmet.iter().copied().any(is_headline));
+    let kind = kind_of(conditions);
+    let candidates = candidates.filter(|(index, _)| kind.covers(&sent[*index]));
     let (index, unmet) = candidates.min_by_key(|(_, unmet)| unmet.len())?;
     let similar = describe_sent(&sent[index], &unmet);
     Some((index, format!("none with those values; the most similar was {similar}")))
 }
 
-/// The datagrams since the last `expect`, counted by type and destination.
-fn summary(sightings: &[Sighting<'_>]) -> String {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for Sighting { datagram: sent, .. } in sightings {
-        let kind = sent.message["type"].as_str().unwrap_or("datagram");
-        *counts.entry(format!("{kind} to {}", sent.to)).or_default() += 1;
+/// Counts messages by kind and destination, as in `2 PINGs to 127.0.0.1:9001`, or says `nothing`.
+pub fn count_messages(sent: impl IntoIterator<Item = (MessageKind, SocketAddr)>) -> String {
+    let mut counts: BTreeMap<_, usize> = BTreeMap::new();
+    for kind_and_destination in sent {
+        *counts.entry(kind_and_destination).or_default() += 1;
     }
 
     let listed = counts.iter().take(MAX_SUMMARY_PARTS);
-    let mut parts = Vec::from_iter(listed.map(|(what, count)| format!("{count} {what}")));
+    let listed = listed.map(|((kind, to), count)| format!("{} to {to}", kind.counted(*count)));
+    let mut parts = Vec::from_iter(listed);
     let unlisted: usize = counts.values().skip(MAX_SUMMARY_PARTS).sum();
     if unlisted > 0 {
         parts.push(format!("and {unlisted} more"));
     }
+    if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") }
+}
+
+/// Says what the node has sent since the last `expect`.
+fn summary(sightings: &[Sighting<'_>]) -> String {
+    let sent = sightings.iter().map(|sighting| sighting.datagram);
+    let sent = count_messages(sent.map(|sent| (MessageKind::of(&sent.message), sent.to)));
     // In real time, a datagram just outside the period gets the benefit of the doubt.
     let is_exact = sightings.iter().all(|sighting| sighting.is_certain);
     let when = if is_exact { "in" } else { "in or close to" };
-    match parts.as_slice() {
-        [] => "none; in that period, the node sent nothing".to_owned(),
-        parts => format!("none; {when} that period, the node sent {}", parts.join(", ")),
-    }
+    format!("none; {when} that period, the node sent {sent}")
 }
 
 #[cfg(test)]
@@ -281,5 +332,19 @@ mod tests {
             "none with those values; the most similar was a PONG to a:1, sent at 7 ms, where \
              data.heartbeats[\"b:2\"] is 3"
         );
+    }
+
+    #[test]
+    fn a_broadcast_never_stands_in_for_a_probe() {
+        let entries = json!({"a": {"$any": true}, "b": {"$any": true}});
+        let wanted = json!({"message": {"type": "GOSSIP", "data": {"pingId": {"$any": true}, "localData": entries}}});
+        let conditions = datagram_conditions(&wanted);
+        let broadcast = json!({"type": "GOSSIP", "data": {"localData": {"a": 1, "b": 1}}});
+        let probe = json!({"type": "GOSSIP", "data": {"pingId": "q"}});
+
+        assert_eq!(closest(&conditions, &[broadcast.clone(), probe.clone()]).unwrap().0, 1);
+        assert_eq!(closest(&conditions, &[broadcast]), None);
+        let difference = difference(unmet(&conditions, &probe)[0], &probe).unwrap();
+        assert_eq!(difference.to_string(), "a sent entry is missing");
     }
 }

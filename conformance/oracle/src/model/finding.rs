@@ -60,13 +60,21 @@ pub struct Finding {
     pub expected: String,
     /// What the node did.
     pub actual: String,
+    /// How the expectation follows from the inputs and the parameters, if the check says so.
+    pub why: Option<String>,
     /// The check that failed first, if that finding was then traced to `check`.
     pub symptom: Option<Check>,
 }
 
 impl Finding {
     pub(super) fn new(name: Name, expected: impl Into<String>, actual: impl Into<String>) -> Self {
-        Self { check: Check(name), expected: expected.into(), actual: actual.into(), symptom: None }
+        Self {
+            check: Check(name),
+            expected: expected.into(),
+            actual: actual.into(),
+            why: None,
+            symptom: None,
+        }
     }
 
     /// The finding for a node that failed while it handled a request.
@@ -83,6 +91,11 @@ impl Finding {
     pub fn violation(&self) -> Violation {
         let violation = Violation::new(&self.check.requirement(), &self.expected, &self.actual);
         let symptom = self.symptom.map(Check::requirement);
-        Violation { is_unvetted: !VETTED.contains(&self.check.0), symptom, ..violation }
+        Violation {
+            is_unvetted: !VETTED.contains(&self.check.0),
+            why: self.why.clone(),
+            symptom,
+            ..violation
+        }
     }
 }

@@ -14,6 +14,11 @@ macro_rules! require {
     ($ledger:expr, $check:expr => $holds:expr, expected $expected:literal, got $actual:literal) => {
         $ledger.check($check, $holds, || (format!($expected), format!($actual)))?
     };
+    ($ledger:expr, $check:expr => $holds:expr, expected $expected:literal, got $actual:literal, because $why:literal) => {
+        $ledger.check_with_reason($check, $holds, || {
+            (format!($expected), format!($actual), format!($why))
+        })?
+    };
 }
 pub(super) use require;
 
@@ -57,6 +62,21 @@ impl Ledger {
         }
         let (expected, actual) = describe();
         self.report(Finding::new(name, expected, actual))
+    }
+
+    /// Works like [`Self::check`], and `describe` also returns why that was expected.
+    pub fn check_with_reason(
+        &self,
+        name: Name,
+        holds: bool,
+        describe: impl FnOnce() -> (String, String, String),
+    ) -> Checked {
+        self.reach(name);
+        if holds {
+            return Ok(());
+        }
+        let (expected, actual, why) = describe();
+        self.report(Finding { why: Some(why), ..Finding::new(name, expected, actual) })
     }
 
     /// Evaluates a check under one hypothesis about the exchanges. A violated SHOULD does not rule

@@ -21,6 +21,7 @@ pub fn declare(id: &str, detects: &str) -> Declaration {
         requirements: vec![own.to_owned()],
         to_check: vec![own.to_owned()],
         detects: detects.to_owned(),
+        why: None,
         description: Description::None,
         source: format!("{}:{}", caller.file(), caller.line()),
         profiles: Vec::new(),
@@ -42,6 +43,7 @@ pub struct Declaration {
     /// The requirements that the body must check before the case can pass.
     to_check: Vec<String>,
     detects: String,
+    why: Option<String>,
     description: Description,
     source: String,
     profiles: Vec<&'static str>,
@@ -59,6 +61,11 @@ impl Declaration {
     /// words. `explain` prints this text, so it names no Rust item.
     pub fn describe(self, text: impl Into<String>) -> Self {
         Self { description: Description::Prose(text.into()), ..self }
+    }
+
+    /// Sets [`Case::why`].
+    pub(crate) fn because(self, why: Option<String>) -> Self {
+        Self { why, ..self }
     }
 
     /// Describes the case by a script, which is defined in the file `source`.
@@ -151,6 +158,7 @@ impl Declaration {
             id: self.id,
             requirements: self.requirements,
             detects: self.detects,
+            why: self.why,
             description: self.description,
             source: self.source,
             profiles: self.profiles,

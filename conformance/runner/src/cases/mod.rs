@@ -61,6 +61,9 @@ pub struct Case {
     pub requirements: Vec<String>,
     /// The fault it is there to catch, in one line.
     pub detects: String,
+    /// How the expectations under the first requirement follow from the inputs. A check's own reason
+    /// takes precedence.
+    pub why: Option<String>,
     /// What the suite does and expects.
     pub description: Description,
     /// Where the case is defined, as a path from the root of the repository.

@@ -57,6 +57,15 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: O
         bare.log = None;
     }
 
+    // A violation in the traffic is a proof, and needs no derivation from the inputs.
+    if let Verdict::Fail(violation) = &mut bare.verdict
+        && violation.why.is_none()
+        && !violation.is_certain()
+        && case.requirements.first().is_some_and(|own| violation.requirement == own.as_str())
+    {
+        violation.why.clone_from(&case.why);
+    }
+
     let mut outcome = Outcome {
         implementation: implementation.name.clone(),
         invocation: Invocation::of(implementation, Task::WholeRun),

@@ -165,6 +165,11 @@ impl DatagramLog {
         }
     }
 
+    /// Returns the milliseconds since the case began.
+    pub(super) fn elapsed_ms(&self) -> u64 {
+        u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
     /// Returns the last datagrams that the case itself has sent or waited for, oldest first.
     pub fn in_focus(&self) -> Vec<LoggedDatagram> {
         lock(&self.state).focus.iter().cloned().collect()
@@ -229,7 +234,7 @@ impl DatagramLog {
                     .retain(|it| it.peer == Some(peer) || violation.requirement == "MGP1-DIS-006");
                 evidence.extend(probes);
             }
-            let violation = Violation { evidence, ..violation };
+            let violation = Violation { evidence, deciding: Some(logged.clone()), ..violation };
             let violation = blame_acceptance(violation, &lock(&self.checkers.invalid_inputs));
             self.add_violation(violation);
         }
@@ -239,6 +244,7 @@ impl DatagramLog {
             for datagram in &mut violation.evidence {
                 datagram.at_ms = (datagram.at_ms + logged.at_ms).saturating_sub(now);
             }
+            violation.deciding = Some(logged.clone());
             self.add_violation(violation);
         }
         logged
@@ -358,7 +364,7 @@ impl DatagramLog {
     }
 
     fn append(&self, direction: Direction, peer: SocketAddr, bytes: &[u8]) -> LoggedDatagram {
-        let at_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+        let at_ms = self.elapsed_ms();
         let logged = LoggedDatagram { at_ms, direction, peer: Some(peer), bytes: bytes.to_vec() };
         push(&mut lock(&self.state).datagrams, logged.clone());
         logged

@@ -1,14 +1,19 @@
 //! Chapter 1: what is due happens within its limit.
 
-use crate::model::finding::Checked;
-use crate::model::ledger::{Ledger, require};
+use crate::model::finding::{Checked, Finding};
+use crate::model::ledger::Ledger;
 use crate::model::state::deadlines::Due;
 use crate::model::state::node::Node;
 
 pub fn is_not_overdue(ledger: &Ledger, node: &Node, due: &Due) -> Checked {
-    let Due { check, what, limit, .. } = due;
+    let Due { check, what, limit, why, .. } = due;
     let waited = node.deadlines.waited(due, node.now());
-    require!(ledger, check => waited <= *limit,
-        expected "{what} within {limit} ms", got "none after {waited} ms");
-    Ok(())
+    ledger.reach(check);
+    if waited <= *limit {
+        return Ok(());
+    }
+
+    let late =
+        Finding::new(check, format!("{what} within {limit} ms"), format!("none after {waited} ms"));
+    ledger.report(Finding { why: why.map(str::to_owned), ..late })
 }

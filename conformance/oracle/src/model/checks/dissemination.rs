@@ -347,12 +347,16 @@ pub fn due(node: &Node) -> Vec<Due> {
     // The period may be 10 % longer than `gossipInterval`.
     let limit = config.gossip_interval * 11 / 10 + 1;
     let gossip = Due::within("DIS-001/late", "a GOSSIP with a pingId", limit)
-        .after(node.rates.last_gossip());
+        .after(node.rates.last_gossip())
+        .because(
+            "the node has a live member, and its period may be 10 % longer than `gossipInterval`",
+        );
 
     let last = node.gossip.last_broadcast().unwrap_or(NEVER);
     let broadcasts = node.gossip.due().map(|(key, since)| {
         Due::within("DIS-004/late", format!("a broadcast of {key:?}"), config.broadcast_interval)
             .after(COLLECT_ENTRIES.allows(since).max(last))
+            .because("the entry is new, and may wait for at most `broadcastInterval`")
     });
 
     [gossip].into_iter().chain(broadcasts).collect()

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::{dissemination, leases, networks};
 use crate::canonical;
+use crate::model::config::Config;
 use crate::model::duty::Duty;
 use crate::model::finding::{Checked, Finding, Name};
 use crate::model::freedoms::{
@@ -152,6 +153,7 @@ pub fn status_is_due(
     let me = &node.me;
     let silence = node.now() - member.heard.min;
     let was_paused = me.now() - me.last_long_pause() <= me.config().failure_timeout;
+    let Config { suspect_timeout, failure_timeout, verify_timeout, .. } = me.config();
     let early = if was_paused { "LIV-013/early" } else { "LIV-011/early" };
 
     let shown = status.name();
@@ -159,9 +161,9 @@ pub fn status_is_due(
         (Status::Dead, _) => require!(ledger, "LIV-003/stays-dead" => status == Status::Dead,
             expected "{address} to stay DEAD until it answers", got "{shown}"),
         (_, Status::Dead) => require!(ledger, early => member.may_die(me),
-            expected "{address} to stay live", got "DEAD after {silence} ms of silence"),
+            expected "{address} to stay live", got "DEAD after {silence} ms of silence", because "a member dies only after `failureTimeout` ({failure_timeout} ms) of silence or `verifyTimeout` ({verify_timeout} ms) unverified, not counting pauses of the node"),
         (Status::Alive, Status::Suspect) => require!(ledger, early => member.may_be_suspect(me),
-            expected "{address} to stay ALIVE", got "SUSPECT after {silence} ms of silence"),
+            expected "{address} to stay ALIVE", got "SUSPECT after {silence} ms of silence", because "a member is SUSPECT only after `suspectTimeout` ({suspect_timeout} ms) of silence, not counting pauses of the node"),
         (Status::Suspect, Status::Suspect) if is_settled(node, member) => {
             require!(ledger, "LIV-008/alive-again" => member.may_be_suspect(me),
                 expected "{address} to be ALIVE again",
@@ -184,6 +186,8 @@ pub fn status_is_current(
     }
 
     let config = node.config();
+    let Config { suspect_timeout, failure_timeout, verify_timeout, .. } = config;
+    let tick = config.tick();
     let silence = node.now() - member.heard.max;
     let is_on_time =
         |waited: Time, timeout: Time| waited <= timeout + LATE_STATE.allows(config.tick());
@@ -192,20 +196,20 @@ pub fn status_is_current(
     if silence > config.failure_timeout {
         require!(ledger, "LIV-009/late" =>
             status == Status::Dead || is_on_time(silence, config.failure_timeout),
-            expected "{address} to be DEAD", got "{shown} after {silence} ms of silence");
+            expected "{address} to be DEAD", got "{shown} after {silence} ms of silence", because "`failureTimeout` is {failure_timeout} ms, and a state may change {tick} ms late");
     }
 
     if silence > config.suspect_timeout && is_settled(node, member) {
         require!(ledger, "LIV-008/late" =>
             status != Status::Alive || is_on_time(silence, config.suspect_timeout),
-            expected "{address} to be SUSPECT", got "ALIVE after {silence} ms of silence");
+            expected "{address} to be SUSPECT", got "ALIVE after {silence} ms of silence", because "`suspectTimeout` is {suspect_timeout} ms, and a state may change {tick} ms late");
     }
 
     let waited = member.unverified.map_or(0, |since| node.now() - since.max);
     if waited >= config.verify_timeout {
         require!(ledger, "LIV-010/late" =>
             status == Status::Dead || is_on_time(waited, config.verify_timeout),
-            expected "{address} to be DEAD", got "{shown} after being unverified for {waited} ms");
+            expected "{address} to be DEAD", got "{shown} after being unverified for {waited} ms", because "it has not answered since then; `verifyTimeout` is {verify_timeout} ms, and a state may change {tick} ms late");
     }
     Ok(())
 }
@@ -227,7 +231,7 @@ pub fn removal(ledger: &Ledger, node: &Node, (address, member): (&str, &Member))
     let listed_for = node.now() - member.since;
     require!(ledger, "LIV-016/early" => dead_for >= retention,
         expected "{address} to stay listed for {retention} ms after it became DEAD",
-        got "its removal after the node had listed it as {status} for {listed_for} ms");
+        got "its removal after the node had listed it as {status} for {listed_for} ms", because "`deadRetention` is {retention} ms, and a live member is never removed");
     Ok(())
 }
 
@@ -328,6 +332,7 @@ pub fn due(node: &Node) -> Vec<Due> {
     let removals = node.members.dead().map(|(address, member)| {
         Due::within("LIV-016/late", format!("the removal of {address}"), tick)
             .after(member.since + config.dead_retention)
+            .because("it has been DEAD for `deadRetention`, and the removal may be a tick late")
     });
     let reports = node.reports.owed().map(|(report, address)| {
         Due::within(report.reports, format!("the report {} about {address}", report.event), tick)
@@ -359,7 +364,7 @@ fn due_probes(node: &Node) -> impl Iterator<Item = Due> {
 
     probes.map(|(name, to)| {
         Due::within(name, format!("a probe of {to}"), config.tick())
-            .after(node.last_limiting_probe(to) + config.half_interval())
+            .after(node.last_limiting_probe(to) + config.half_interval()).because("the address is due for a probe, which MGP1-DIS-005 has allowed since half a `gossipInterval` after its last probe; a timer may be a tick late")
     })
 }
 

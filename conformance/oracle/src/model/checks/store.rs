@@ -309,7 +309,7 @@ pub fn due(ledger: &Ledger, node: &Node) -> Vec<Due> {
     let expired = store.entries().values().filter(|entry| me.is_expired(entry));
     let mut due = Vec::from_iter(expired.map(|entry| {
         let what = format!("the expiry of {:?}, which holds {entry},", entry.key);
-        Due::within("STO-010/drops", what, tick)
+        Due::within("STO-010/drops", what, tick).because("its timestamp is more than `tombstoneRetention` ago, and the expiry may be a tick late")
     }));
 
     for (name, is_tombstone) in [("STO-012/limit", false), ("STO-013/limit", true)] {
@@ -342,10 +342,10 @@ fn due_registrations(node: &Node) -> Vec<Due> {
             || format!("a new write of the registration {:?} dated {}", own.key, own.timestamp);
         match node.store.get(&own.key) {
             Some(held) if held != own => {
-                due.push(Due::within("STO-016/writes-again", what(), with_tick))
+                due.push(Due::within("STO-016/writes-again", what(), with_tick).because("another entry has replaced the node's own registration"))
             }
             Some(held) if !needs_renewal(me, held, 0) => {}
-            Some(_) => due.push(Due::within("STO-017/renews", what(), interval)),
+            Some(_) => due.push(Due::within("STO-017/renews", what(), interval).because("its timestamp is more than half of `tombstoneRetention` ago, or more than `maxFutureSkew` ahead")),
             // This is a new duty, so its time counts from the step that dropped the registration.
             None => {
                 let what = format!("{}, which the node has dropped,", what());

@@ -17,11 +17,17 @@ pub struct Due {
     pub not_before: Time,
     /// Whether the deadline starts again in this step.
     pub restarts: bool,
+    /// What makes the duty due, and where its limit comes from.
+    pub why: Option<&'static str>,
 }
 
 impl Due {
     pub fn within(check: Name, what: impl Into<String>, limit: Time) -> Self {
-        Self { check, what: what.into(), limit, not_before: NEVER, restarts: false }
+        Self { check, what: what.into(), limit, not_before: NEVER, restarts: false, why: None }
+    }
+
+    pub fn because(self, why: &'static str) -> Self {
+        Self { why: Some(why), ..self }
     }
 
     pub fn after(self, not_before: Time) -> Self {

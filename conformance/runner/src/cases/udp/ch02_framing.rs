@@ -9,6 +9,7 @@ use crate::oracle::{self, Sender};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// The value of the entry "long" repeats this text, so that it compresses well.
 const PHRASE: &str = "a text that repeats ";
@@ -46,7 +47,7 @@ pub(crate) fn compresses() -> Case {
         peer.poll_for_effect(|| peer.fetch_entry("long"), Option::is_some)?;
         let response = peer.wait_for(|message| message.entry("long").is_some());
         let response = expect("MGP1-SYN-003", "the entry in the response to a SYNC request")
-            .some(response, "no entry")?;
+            .some_or(response, peer.lacks(MessageKind::SyncResponse))?;
 
         offer_too_much_text(harness, &peer)?;
 

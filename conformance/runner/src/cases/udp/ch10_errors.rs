@@ -12,6 +12,7 @@ use crate::implementation::NodeSettings;
 use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 pub(crate) const DUTIES: &str = "MGP1-DIS-001/duties";
 pub(crate) const BATCHES: &str = "MGP1-ERR-004/batches";
@@ -153,7 +154,8 @@ fn check_keeps_working(harness: &UdpHarness<'_>, node: &Node) -> Result<(), Case
     writer.send_entries(json!({&key: entry(json!(1), wall_ms(), "writer")}));
     let broadcast =
         reader.wait_since(seen, |message| message.is_broadcast() && message.entry(&key).is_some());
-    expect("MGP1-DIS-003", "a broadcast of a new entry").some(broadcast, "none")?;
+    expect("MGP1-DIS-003", "a broadcast of a new entry")
+        .some_or(broadcast, reader.lacks(MessageKind::Broadcast))?;
 
     writer.stop_answering();
     let silence = Duration::from_millis(node.timing.suspect_timeout);

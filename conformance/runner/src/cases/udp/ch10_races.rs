@@ -13,6 +13,7 @@ use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// With [`INTERVAL`], about 150 gossip rounds fall into a stream of this length.
 const STREAM_TIME: Duration = Duration::from_secs(3);
@@ -68,7 +69,7 @@ pub(crate) fn stream_of_entries() -> Case {
             member.ping_and_wait().is_ok()
         })?;
         expect("MGP1-ERR-004", "an answer to a PING within two minutes after a stream of entries")
-            .that(is_answered, "none")?;
+            .that_or(is_answered, member.lacks(MessageKind::Pong))?;
 
         // An answer shows only that the receiving thread is alive.
         let seen = member.received_count();

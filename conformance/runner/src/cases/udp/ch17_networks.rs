@@ -16,6 +16,7 @@ use crate::implementation::node::key_file::KeyFile;
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// The valid `run` of the member behind NAT.
 const RUN: &str = "run-of-the-member";
@@ -264,7 +265,8 @@ fn where_replies_go() -> Case {
             Ok(member.wait_for_sync_response(&prefix, 0, harness.timeout() / REQUESTS).is_some())
         })?;
         let expected = "the response to a SYNC request through NAT at the member's address";
-        expect("MGP1-NET-002", expected).that(has_response, "none")?;
+        expect("MGP1-NET-002", expected)
+            .that_or(has_response, member.lacks(MessageKind::SyncResponse))?;
 
         // The right `run` does not verify a member whose `updated` has changed.
         nat.configure(|behaviour| behaviour.updated += 1);
@@ -291,7 +293,7 @@ fn check_pong_destination(
     let at_address = answer_at(member);
 
     expect("MGP1-LIV-001", format!("a PONG for a {kind}"))
-        .that(at_source.is_some() || at_address.is_some(), "no answer")?;
+        .that_or(at_source.is_some() || at_address.is_some(), nat.lacks(MessageKind::Pong))?;
 
     let is_large_at_source = at_source.as_ref().is_some_and(is_large);
     expect("MGP1-NET-003", "a PONG with heartbeats to go to the member's address")

@@ -6,6 +6,7 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
+use super::absence::VainWait;
 use super::{ReceivedDatagram, UdpPeer};
 use crate::checks::Evidence;
 use crate::lock;
@@ -77,13 +78,17 @@ impl UdpPeer {
         timeout: Duration,
         mut predicate: impl FnMut(&ReceivedDatagram) -> bool,
     ) -> Option<ReceivedDatagram> {
+        let began_ms = self.shared.log.elapsed_ms();
         let mut next = seen;
         let found = self.wait_on_inbox(timeout, |inbox| {
             let unseen = &inbox[next.min(inbox.len())..];
             next = next.max(inbox.len());
             unseen.iter().find(|received| predicate(received)).cloned()
-        })?;
+        });
+        *lock(&self.vain_wait) =
+            found.is_none().then_some(VainWait { seen, until: next, began_ms });
 
+        let found = found?;
         for datagram in found.datagrams() {
             self.shared.log.focus_on(datagram);
         }

@@ -1,5 +1,6 @@
 //! A scripted peer on a UDP socket of its own. This file creates peers and sends their datagrams.
 
+mod absence;
 mod inbox;
 mod narration;
 mod queries;
@@ -16,6 +17,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use self::absence::VainWait;
 pub use self::received::ReceivedDatagram;
 pub use self::responder::Behaviour;
 use self::responder::PeerState;
@@ -64,6 +66,7 @@ pub struct UdpPeer {
     /// How many entries the peer has requested.
     requests: AtomicUsize,
     last_sent: Mutex<Option<LoggedDatagram>>,
+    vain_wait: Mutex<Option<VainWait>>,
     /// The node whose exit ends every wait.
     watched: Weak<Node>,
     /// The order that the peer's inputs keep, unless the peer sends without waiting.
@@ -134,6 +137,7 @@ impl UdpPeer {
             timeout,
             requests: AtomicUsize::new(0),
             last_sent: Mutex::default(),
+            vain_wait: Mutex::default(),
             watched: Weak::new(),
             order: None,
         })
@@ -305,5 +309,26 @@ mod tests {
         probe();
         assert!(peer.wait_since(seen, ReceivedDatagram::is_probe).is_some());
         assert_eq!(log.datagrams().len(), 3, "two probes, but only one answer");
+    }
+
+    #[test]
+    fn a_peer_that_waits_in_vain_says_what_came_instead() {
+        let node = UdpSocket::bind((LOCALHOST, 0)).unwrap();
+        let address = node.local_addr().unwrap();
+        let log = DatagramLog::new(Arc::default());
+        let peer = UdpPeer::bind("a", (LOCALHOST, 0).into(), address, Duration::from_secs(10), log)
+            .unwrap();
+        let response = message::envelope("SYNC", "n", address, 1, 1, json!({"prefix": ""}));
+        node.send_to(response.to_string().as_bytes(), peer.address()).unwrap();
+        peer.wait_for(|_| true).unwrap();
+
+        assert!(peer.wait_for_sync_response("a", 0, Duration::ZERO).is_none());
+        let mut violation = crate::verdict::Violation::new("MGP1-SYN-002", "a response", "");
+        peer.lacks(crate::verdict::MessageKind::SyncResponse)(&mut violation);
+        assert_eq!(
+            violation.actual,
+            r#"none that fits among 1 SYNC response; the last SYNC has the prefix """#
+        );
+        assert!(violation.deciding.is_some());
     }
 }

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::{ReceivedDatagram, UdpPeer};
 use crate::checks::expect;
 use crate::journal::unlisted;
-use crate::lock;
 use crate::oracle::store;
 use crate::spec::message;
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// The start of the `pingId` of every probe that [`UdpPeer::probe_and_wait`] or
 /// [`UdpPeer::send_probe`] sends.
@@ -50,19 +50,10 @@ impl UdpPeer {
         };
         let answer = self.wait_since(0, is_answer);
 
-        let other =
-            lock(&self.shared.inbox).iter().rfind(|received| received.kind() == "PONG").cloned();
-        let actual = match &other {
-            Some(other) => {
-                format!("no such answer; the last PONG has the pingId {}", other.get("data/pingId"))
-            }
-            None => "no answer".to_owned(),
-        };
         let expected = format!("a PONG with the pingId {id:?} within {:?}", self.timeout);
         expect("MGP1-LIV-001", expected)
-            .showing(&self.last_sent())
-            .showing(&other)
-            .some(answer, actual)
+            .because("every probe needs an answer at its UDP source address, whoever sends it")
+            .some_or(answer, self.lacks(MessageKind::Pong))
     }
 
     /// Sends a PING or GOSSIP and returns the answer. Datagrams can be lost, so it sends up to
@@ -159,9 +150,10 @@ impl UdpPeer {
         response: Option<ReceivedDatagram>,
     ) -> Result<ReceivedDatagram, CaseError> {
         let expected = format!("a SYNC response for {prefix:?} within {:?}", self.timeout);
-        let request = self.last_sent();
         unlisted(|| {
-            expect("MGP1-SYN-002", expected).showing(&request).some(response, "no response")
+            expect("MGP1-SYN-002", expected)
+                .because("the requester has joined, and each request of a verified member needs a response with the same prefix")
+                .some_or(response, self.lacks(MessageKind::SyncResponse))
         })
     }
 

@@ -78,6 +78,8 @@ pub(super) enum Observation {
         expected: String,
         actual: String,
         evidence: Vec<LoggedDatagram>,
+        /// What the node holds, if the reading leaves no doubt.
+        found: Option<Value>,
     },
 }
 
@@ -311,7 +313,8 @@ impl Reading {
             let actual = invalid_item(subject, &evidence)
                 .or_else(|| hidden_registration(subject, &possible, &evidence))
                 .unwrap_or_else(|| describe(subject, &possible));
-            return Observation::Contradicts { expected, actual, evidence };
+            let found = (possible.len() == 1).then(|| json!(possible[0]));
+            return Observation::Contradicts { expected, actual, evidence, found };
         }
         if possible.iter().all(is_match) {
             return Observation::Holds;

@@ -34,12 +34,17 @@ pub(crate) fn first_member() -> Case {
             runner.advance(JOIN_TIME)?;
 
             let probe = runner.sent.iter().find(|sent| sent.is_probe());
-            expect("MGP1-LIV-014", "a probe to the seed").some(probe, "none")?;
+            expect("MGP1-LIV-014", "a probe to the seed")
+                .because("a node probes its seeds from its start, until it has joined")
+                .some(probe, "none")?;
 
             let members = runner.ask("state", json!({}))?["members"].take();
             let is_member = members.get(peers[0].address.to_string()).is_some();
             let expected = "a seed that has answered a probe to be a member";
-            runner.expect(expected).that(is_member, format!("the members {members}"))
+            runner
+                .expect(expected)
+                .because("the seed has answered each probe at once, with its pingId")
+                .that(is_member, format!("the members {members}"))
         })
     })
 }

@@ -61,7 +61,7 @@ fn plain_messages() -> impl Iterator<Item = Case> {
         let fault = "rejects an ordinary message".to_owned();
         let file = file!().to_owned();
         case(
-            Vector { id, requirements: vec![rule], fault, file, data: vector },
+            Vector { id, requirements: vec![rule], fault, why: None, file, data: vector },
             check_decode_vector,
         )
     })

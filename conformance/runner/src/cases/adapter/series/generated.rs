@@ -19,6 +19,7 @@ use crate::cases::{Case, Needs, declare};
 use crate::checks::{expect, expect_no_mismatch};
 use crate::implementation::Adapter;
 use crate::oracle::pattern::{difference, short};
+use crate::oracle::store::DIGEST_RULE;
 use crate::oracle::store::{Entry, path, prefix_digest};
 use crate::oracle::{self, Sender, frame, json_equal};
 use crate::spec::fixtures::one_peer;
@@ -239,7 +240,9 @@ fn check_merged(adapter: &mut dyn Adapter, writes: Vec<(String, Value)>) -> Code
 
         let wanted = prefix_digest("", kept.iter().map(|(key, entry)| (key.as_str(), entry)));
         let Some(actual) = read_digest(runner, "")? else { return Ok(()) };
+        let forms = Vec::from_iter(kept.iter().map(|(key, entry)| entry.canonical(key)));
         expect("MGP1-SYN-003", format!("the digest {} of the merged entries", json!(wanted)))
+            .because(format!("{DIGEST_RULE}; the canonical forms are {}", forms.join(" and ")))
             .that(actual == json!(wanted), actual.to_string())
     })
 }
@@ -275,7 +278,9 @@ fn check_digests(adapter: &mut dyn Adapter, entries: BTreeMap<String, Value>) ->
             let wanted = entry.digest(key);
             let canonical = entry.canonical(key);
             let expected = format!("the digest {wanted} of the canonical form {canonical}");
-            expect("MGP1-SYN-003", expected).that(actual == wanted, actual.to_string())?;
+            expect("MGP1-SYN-003", expected)
+                .because(DIGEST_RULE)
+                .that(actual == wanted, actual.to_string())?;
         }
         Ok(())
     })

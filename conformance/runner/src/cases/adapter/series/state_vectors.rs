@@ -10,6 +10,7 @@ use crate::cases::{Case, Needs};
 use crate::implementation::Adapter;
 use crate::notation::values;
 use crate::oracle::MAX_INTEGER;
+use crate::oracle::store::{DIGEST_RULE, Entry, path};
 use crate::spec::fixtures::{Digest, Expect, Kind, Merge, Timeline, Vector, one_peer};
 use crate::spec::parameters;
 use crate::trace::{Mark, Step, Trace};
@@ -168,7 +169,10 @@ fn check_digests(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Resu
                 return Ok(());
             };
             let expected = format!("the digest of the prefix {prefix:?} to be {wanted}");
-            runner.expect(expected).that(digest == *wanted, digest.to_string())?;
+            runner.expect(expected).that_or(digest == *wanted, |violation| {
+                violation.actual = digest.to_string();
+                violation.why = Some(explain_digest(vector, prefix));
+            })?;
             runner.note_check(digest_claim(prefix, wanted));
         }
         Ok(())
@@ -178,6 +182,17 @@ fn check_digests(rule: &str, vector: &Digest, adapter: &mut dyn Adapter) -> Resu
         return Err(CaseError::Skipped("its adapter does not offer digest".to_owned()));
     }
     result
+}
+
+/// Says how the digest of a prefix is defined, and shows what is hashed if that is one entry.
+fn explain_digest(vector: &Digest, prefix: &str) -> String {
+    let below = vector.local_data.iter().filter(|(key, _)| path(key).starts_with(prefix));
+    let forms =
+        below.filter_map(|(key, entry)| Some(Entry::check(key, entry).ok()?.canonical(key)));
+    match &Vec::from_iter(forms)[..] {
+        [only] => format!("{DIGEST_RULE}; the only canonical form below this prefix is {only}"),
+        _ => DIGEST_RULE.to_owned(),
+    }
 }
 
 /// Returns the steps that fill the store. One entry at a time always fits into a datagram.

@@ -34,7 +34,7 @@ pub(crate) fn vector_case_checking<D: Kind + Send + Sync + 'static>(
     plan: Plan<D>,
     run: impl Fn(&str, &D, &mut dyn Adapter) -> Result<(), CaseError> + Send + Sync + 'static,
 ) -> Case {
-    let Vector { id, requirements, fault, file, data } = vector;
+    let Vector { id, requirements, fault, why, file, data } = vector;
     let rule = requirements[0].clone();
     let data = Arc::new(data);
     let render = {
@@ -44,6 +44,7 @@ pub(crate) fn vector_case_checking<D: Kind + Send + Sync + 'static>(
     };
 
     declare(&id, &fault)
+        .because(why)
         .with_script(file, render)
         .of_vector(requirements, to_check)
         .through_adapter(needs, move |adapter| run(&rule, &data, adapter))

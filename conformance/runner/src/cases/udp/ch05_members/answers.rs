@@ -13,6 +13,7 @@ use crate::oracle::store::{Entry, MAX_ENTRY_SIZE};
 use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// For how many `gossipInterval`s a new entry is recent (chapter 7).
 const RECENT_INTERVALS: u64 = 3;
@@ -82,7 +83,8 @@ impl RecentEntries<'_> {
 
         let answer = member.fetch_heartbeats()?;
         let probe = member.wait_for_next(|message| message.is_gossip_probe());
-        let probe = expect("MGP1-DIS-001", "a GOSSIP every gossipInterval").some(probe, "none")?;
+        let probe = expect("MGP1-DIS-001", "a GOSSIP every gossipInterval")
+            .some_or(probe, member.lacks(MessageKind::GossipProbe))?;
 
         for (requirement, message) in [("MGP1-LIV-002", &answer), ("MGP1-DIS-002", &probe)] {
             let has_entry = self.wait_for_any_entry(message, sent, &[key])?;

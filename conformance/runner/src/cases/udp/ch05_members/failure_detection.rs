@@ -17,6 +17,7 @@ use crate::udp::{
     excused_if_members_get_pings,
 };
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// By how many milliseconds a timeout may seem to expire early, because the suite and the node both
 /// round their clocks. A node that marks a leaving member DEAD at once is `verifyTimeout` early.
@@ -292,7 +293,7 @@ fn check_member_is_probed(
     let probe = present.wait_since(seen, ReceivedDatagram::is_probe);
     expect("MGP1-LIV-010", format!("a probe to a member after {event}"))
         .showing(&present)
-        .some(probe, "no probe")?;
+        .some_or(probe, present.lacks(MessageKind::GossipProbe))?;
     Ok(present)
 }
 

@@ -13,6 +13,7 @@ use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::wall_ms;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// How many new addresses a node probes at a time (MGP1-LIV-015).
 const AT_A_TIME: usize = 32;
@@ -336,7 +337,8 @@ fn candidates() -> Case {
 fn answer_once_with(member: &UdpPeer, heartbeats: Value) -> Result<(), CaseError> {
     member.configure(|behaviour| behaviour.heartbeats = heartbeats);
     let gossip = member.wait_for_next(ReceivedDatagram::is_probe);
-    expect("MGP1-DIS-001", "a GOSSIP to each member now and then").some(gossip, "no GOSSIP")?;
+    expect("MGP1-DIS-001", "a GOSSIP to each member now and then")
+        .some_or(gossip, member.lacks(MessageKind::GossipProbe))?;
     member.configure(|behaviour| behaviour.heartbeats = json!({}));
     Ok(())
 }

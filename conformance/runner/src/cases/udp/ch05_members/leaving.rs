@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 
+use crate::cases::udp::shared::signals::still_running;
 use crate::cases::udp::shared::timing::LEAVE_TIMEOUT;
 use crate::cases::{Case, declare};
 use crate::checks::expect;
@@ -67,6 +68,7 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
 
     // A node that has only just joined may wait before it leaves, even if it has written nothing.
     let deadline = Duration::from_millis(LEAVE_TIMEOUT) + harness.timeout();
+    let before_signal = alive.received_count();
     let status = harness.in_any_order(|| {
         while_pinging(&alive, || match signal {
             "SIGINT" => node.process().interrupt(deadline),
@@ -81,7 +83,7 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
     }
 
     let status = expect("MGP1-LIV-020", format!("exit status 0 after {signal}"))
-        .some(status, "it is still running")?;
+        .some_or(status, still_running(&alive, before_signal))?;
 
     let mut left_at = None;
     for (peer, state) in [(&alive, "an ALIVE"), (&suspect, "a SUSPECT")] {
@@ -96,6 +98,7 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
         let may_be_dead = left_at.is_some_and(|time| time >= earliest_death);
         let expected = format!("a MEMBERSHIP message to {state} member after {signal}");
         expect("MGP1-LIV-019", expected)
+            .because("a node that leaves tells every live member, and a SUSPECT member is live")
             .observed_if(leave.is_some())
             .that(leave.is_some() || may_be_dead, "none")?;
         left_at = leave.map(|leave| leave.sent_at());
@@ -185,13 +188,12 @@ fn before_joining() -> Case {
         let node = harness.start_node(NodeSettings { listen, seeds, set, ..Default::default() })?;
         harness.pacer(&node)?.wait(STARTUP_INTERVALS * node.timing.gossip_interval)?;
 
+        let before_signal = seed.received_count();
         let status = node.process().terminate(Duration::from_millis(EXIT_TIMEOUT));
 
-        let actual = match status {
-            Some(status) => format!("status {status}"),
-            None => "it is still running".to_owned(),
-        };
-        expect("MGP1-LIV-020", "exit status 0 after SIGTERM, even without a member")
-            .that(status == Some(0), actual)
+        let expected = "exit status 0 after SIGTERM, even without a member";
+        let status = expect("MGP1-LIV-020", expected)
+            .some_or(status, still_running(&seed, before_signal))?;
+        expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
     })
 }

@@ -10,6 +10,7 @@ use crate::checks::expect;
 use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// A heartbeat that is older than any that the node can have of an ALIVE member.
 const OLD_HEARTBEAT: u64 = 99_999;
@@ -50,7 +51,7 @@ fn answers() -> Case {
         sender.probe_and_wait("GOSSIP", json!({}))?;
         let probe = elsewhere.wait_for(ReceivedDatagram::is_probe);
         let expected = "a PING to the `address` in a message whose source is another address";
-        expect("MGP1-LIV-005", expected).some(probe, "no probe")?;
+        expect("MGP1-LIV-005", expected).some_or(probe, elsewhere.lacks(MessageKind::Ping))?;
 
         // The traffic checker reports any heartbeats in the answer to this PING.
         member.ping_and_wait()?;
@@ -155,7 +156,7 @@ fn unsolicited_answers() -> Case {
         probed.ping_and_wait()?;
         let ping = probed.wait_since(seen, ReceivedDatagram::is_probe);
         let ping = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
-            .some(ping, "no probe")?;
+            .some_or(ping, probed.lacks(MessageKind::Ping))?;
         let ping_id = ping.get("data/pingId");
         check_pong_is_rejected(&other, ping_id, "a PONG from another address than the probed one")?;
 

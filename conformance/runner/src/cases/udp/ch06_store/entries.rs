@@ -16,6 +16,7 @@ use crate::oracle::store::Entry;
 use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// The default of `tombstoneRetention`, which the shared node has.
 const TOMBSTONE_RETENTION: u64 = 24 * HOUR;
@@ -165,7 +166,8 @@ impl<'a> Writer<'a> {
         let is_broadcast =
             |message: &ReceivedDatagram| message.is_broadcast() && message.entry("plain").is_some();
         let expected = "a broadcast of the entries of the command as soon as there is a member";
-        expect("MGP1-DIS-004", expected).some(self.peer.wait_for(is_broadcast), "none")?;
+        expect("MGP1-DIS-004", expected)
+            .some_or(self.peer.wait_for(is_broadcast), self.peer.lacks(MessageKind::Broadcast))?;
 
         for (key, value) in [("plain", Self::plain_value()), ("service", json!("new"))] {
             let registered = key == "service";

@@ -127,7 +127,7 @@ impl<'a> Takeover<'a> {
             let is_written =
                 harness.wait_until(|| Ok(member.fetch_entry(key)?.as_ref().is_some_and(is_own)))?;
             expect("MGP1-STO-008", format!("the registration {key:?} of the command line"))
-                .that(is_written, "none")?;
+                .that(is_written, "no entry of this node for that key")?;
         }
 
         let [deleted, overwritten, registered] = keys;

@@ -13,11 +13,14 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::notation::values;
 use crate::oracle::REVERSED;
+use crate::oracle::store::DIGEST_RULE;
 use crate::oracle::store::{Entry, digest, path};
 use crate::spec::fixtures::{self, Digest, Vector};
 use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
+use crate::verdict::Topic;
 
 /// Further entries of a vector only test how digests are combined.
 const ENTRIES_PER_VECTOR: usize = 2;
@@ -130,7 +133,10 @@ impl DigestReader<'_> {
             "the digest {digest} of the canonical form {canonical} (vector {id}, which detects \
              a node that {fault})"
         );
-        expect("MGP1-SYN-003", expected).none(wrong_digest, |actual| actual)
+        expect("MGP1-SYN-003", expected)
+            .because(DIGEST_RULE)
+            .about(Topic::Key(key.to_owned()))
+            .none(wrong_digest, |actual| actual)
     }
 }
 
@@ -211,9 +217,13 @@ pub(crate) fn digests_in_requests() -> Case {
         };
         let request = member.poll_until(next_request, has_right_digests)?;
 
-        let digests = request.as_ref().map(|request| request.get("data/digests"));
-        let actual = digests.map_or("no valid request".to_owned(), Value::to_string);
-        expect("MGP1-SYN-001", format!("a request with the digests {wanted}"))
-            .that(digests.is_some_and(is_right), actual)
+        let expected = format!("a request with the digests {wanted}");
+        let request = expect("MGP1-SYN-001", &expected)
+            .some_or(request, member.lacks(MessageKind::SyncRequest))?;
+        let digests = request.get("data/digests");
+        expect("MGP1-SYN-001", expected)
+            .because(DIGEST_RULE)
+            .showing(&request)
+            .that(is_right(digests), digests.to_string())
     })
 }

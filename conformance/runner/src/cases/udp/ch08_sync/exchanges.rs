@@ -18,6 +18,7 @@ use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::store::{Entry, path};
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::MessageKind;
 use crate::verdict::{CaseError, LoggedDatagram};
 
 /// The `syncInterval` of [`next_requests`] in `gossipInterval`s. The next exchange must not start
@@ -520,5 +521,8 @@ fn wait_for_first_request(
 ) -> Result<ReceivedDatagram, CaseError> {
     let timeout = Duration::from_millis(timing.sync_interval) + harness.timeout();
     let expected = format!("a SYNC request every {} ms (syncInterval)", timing.sync_interval);
-    expect("MGP1-SYN-001", expected).some(member.wait_within(0, timeout, starts_exchange), "none")
+    expect("MGP1-SYN-001", expected).some_or(
+        member.wait_within(0, timeout, starts_exchange),
+        member.lacks(MessageKind::SyncRequest),
+    )
 }

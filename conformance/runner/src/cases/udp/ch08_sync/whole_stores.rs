@@ -17,6 +17,7 @@ use crate::oracle::store::Entry;
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// Enough entries for several below each first digit, and for two datagrams below some digits.
 const ENTRIES: usize = 80;
@@ -82,7 +83,8 @@ fn check_store_can_be_loaded(
         let digests = Value::Object(loaded.digests(&prefix));
         let reply = fetch_response(harness, peer, &prefix, &digests);
         let expected = format!("a response to a SYNC request for {prefix:?} with {digests}");
-        let response = expect("MGP1-SYN-002", expected).some(reply, "none for this prefix")?;
+        let response = expect("MGP1-SYN-002", expected)
+            .some_or(reply, peer.lacks(MessageKind::SyncResponse))?;
 
         let count_before = loaded.entries().len();
         for key in check_response(peer, store, &prefix, &digests, &response)? {
@@ -106,19 +108,23 @@ fn check_equal_digests_name_no_digit(
     peer: &UdpPeer,
     store: &PeerStore,
 ) -> Result<(), CaseError> {
-    let mut actual = "no response".to_owned();
+    let mut last = None;
     // A response to an earlier request can be late.
     let names_no_digit = harness.wait_until(|| {
-        let response = fetch_response(harness, peer, "", &Value::Object(store.digests("")));
-        if let Some(response) = &response {
-            actual = format!("the `more` {:?}", more_of(response));
-        }
-        Ok(response.is_some_and(|response| OwnDigits::of(peer, "").cover(more_of(&response))))
+        let Some(response) = fetch_response(harness, peer, "", &Value::Object(store.digests("")))
+        else {
+            return Ok(false);
+        };
+        Ok(OwnDigits::of(peer, "").cover(more_of(last.insert(response))))
     })?;
 
     let expected =
         "no digit in `more` in the response to a request with the digests of all entries";
-    expect("MGP1-SYN-003", expected).that(names_no_digit, actual)
+    let last = expect("MGP1-SYN-002", "a response to a SYNC request for the empty prefix")
+        .some_or(last, peer.lacks(MessageKind::SyncResponse))?;
+    expect("MGP1-SYN-003", expected)
+        .showing(&last)
+        .that(names_no_digit, format!("the `more` {:?}", more_of(&last)))
 }
 
 /// Sends a SYNC request until it gets a response, or until the usual timeout.

@@ -19,6 +19,7 @@ use crate::spec::message::wall_ms;
 use crate::spec::settings::largest_key_file;
 use crate::udp::{ReceivedDatagram, UdpHarness};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 pub(super) fn key_file() -> Case {
     let case = declare(
@@ -278,8 +279,7 @@ pub(crate) fn restored_key_file() -> Case {
         })?;
 
         let expected = "the keys of a changed file that has the same size and an earlier date";
-        expect("MGP1-SEA-013", expected)
-            .that(has_new_key, "no answer to a PING with the new key")?;
+        expect("MGP1-SEA-013", expected).that_or(has_new_key, peer.lacks(MessageKind::Pong))?;
 
         wait_for_gossip(&peer)?;
         let gap = sorted_gaps(&peer.probes_since(seen)).pop().unwrap_or_default();

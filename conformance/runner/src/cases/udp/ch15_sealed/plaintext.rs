@@ -11,6 +11,7 @@ use crate::oracle::Plain;
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, excused_if_members_get_pings};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 pub(super) fn message_types() -> Case {
     let case = declare("MGP1-SEA-003/message-types", "accepts a plain message of some type")
@@ -71,8 +72,8 @@ fn check_plain_pong_is_ignored(harness: &UdpHarness<'_>, node: &Node) -> Result<
     let newcomer = harness.silent_peer("plain-pong", node.address)?;
     newcomer.ping_and_wait()?;
     let probe = newcomer.wait_for(ReceivedDatagram::is_probe);
-    let probe =
-        expect("MGP1-LIV-005", "a PING to a new sender after its PING").some(probe, "no probe")?;
+    let probe = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
+        .some_or(probe, newcomer.lacks(MessageKind::Ping))?;
 
     let data = json!({"pingId": probe.get("data/pingId"), "metadata": {}});
     newcomer.send_raw(newcomer.build_message("PONG", data).to_string().as_bytes());

@@ -9,6 +9,7 @@ use crate::checks::expect;
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// The keys of the two entries in replayed datagrams.
 const OVERWRITTEN: &str = "replayed";
@@ -39,14 +40,14 @@ pub(super) fn reflected_datagram() -> Case {
     case.over_udp(|harness| {
         let peer = harness.join_member("mirror", &*shared_node(harness)?)?;
         let probe = peer.wait_for_next(ReceivedDatagram::is_probe);
-        let probe =
-            expect("MGP1-DIS-001", "a GOSSIP with a `pingId` to a member").some(probe, "none")?;
+        let probe = expect("MGP1-DIS-001", "a GOSSIP with a `pingId` to a member")
+            .some_or(probe, peer.lacks(MessageKind::GossipProbe))?;
         let seen = peer.received_count();
 
         peer.send_raw(&probe.bytes);
         let answer = peer.ping_and_wait().ok();
         expect("MGP1-SEA-009", "an answer to a sealed PING after the reflected datagram")
-            .some(answer, "none")?;
+            .some_or(answer, peer.lacks(MessageKind::Pong))?;
 
         let id = probe.get("data/pingId");
         let is_answer =
@@ -89,7 +90,7 @@ pub(super) fn replayed_datagrams() -> Case {
         let datagrams = sealed_messages_of_each_type(&peer, started + 1);
         datagrams.iter().for_each(|datagram| peer.send_raw(datagram));
         expect("MGP1-SEA-009", "an answer to the sealed PING when it first arrives")
-            .some(peer.wait_for_answer("replayed-ping").ok(), "none")?;
+            .some_or(peer.wait_for_answer("replayed-ping").ok(), peer.lacks(MessageKind::Pong))?;
         write_later(harness, &peer, started + 2)?;
 
         let replays = ["at once", "later"];

@@ -15,6 +15,7 @@ use crate::implementation::NodeSettings;
 use crate::spec::message::entry;
 use crate::udp::{Behaviour, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 const TWO_DAYS: u64 = 48 * HOUR;
 
@@ -166,7 +167,8 @@ fn check_stays_unsynchronized(
 
     let patience = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
     let request = seed.wait_within(seed.received_count(), patience, starts_exchange);
-    expect("MGP1-SYN-001", "a SYNC request every syncInterval").some(request, "none")?;
+    expect("MGP1-SYN-001", "a SYNC request every syncInterval")
+        .some_or(request, seed.lacks(MessageKind::SyncRequest))?;
     harness.pacer(&node)?.wait(DEADLINE_INTERVALS * node.timing.gossip_interval)?;
 
     let is_accepted = harness.wait_until(|| ask_if_accepted(&seed, &seed))?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use crate::cases::udp::shared::options::PATIENT;
+use crate::cases::udp::shared::signals::still_running;
 use crate::cases::udp::shared::timing::LEAVE_TIMEOUT;
 use crate::cases::{Case, declare};
 use crate::checks::expect;
@@ -167,10 +168,11 @@ impl LeavingNode {
         // A second signal would cut the wait short, but the process has exited by now.
         let status = if has_exited { self.node.process().terminate(Duration::ZERO) } else { None };
         let expected = "exit status 0 after SIGTERM, even if no member confirms the last write";
-        let status = expect("MGP1-LIV-020", expected).some(status, "it is still running")?;
+        let status = expect("MGP1-LIV-020", expected).because("a node may wait for an answer for at most five seconds (MGP1-REC-002), and must then leave").some_or(status, still_running(&self.member, self.seen))?;
 
         let has_left = harness.wait_briefly(|| self.left_after().is_some());
         expect("MGP1-LIV-019", "a MEMBERSHIP message, even if no member confirms the last write")
+            .showing(&self.member)
             .that(has_left, format!("an exit with status {status} without one"))?;
         expect("MGP1-LIV-020", expected).that(status == 0, format!("status {status}"))
     }

@@ -16,6 +16,7 @@ use crate::oracle::store::path;
 use crate::spec::message::{entry, registration, tombstone, wall_ms};
 use crate::udp::{Node, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 const MAX_TOMBSTONES: u8 = 2;
 
@@ -50,7 +51,8 @@ pub(super) fn dropped_at_once() -> Case {
         // A later entry shows that the node has broadcast what it considers new.
         store(&sender, "marker", &entry(json!(1), now, "member"))?;
         let broadcast = other.wait_for(|message| message.entry("marker").is_some());
-        expect("MGP1-DIS-003", "a broadcast of a new entry").some(broadcast, "none")?;
+        expect("MGP1-DIS-003", "a broadcast of a new entry")
+            .some_or(broadcast, other.lacks(MessageKind::Broadcast))?;
 
         let fetch = || Ok(sender.fetch_entry("replaced")?.filter(|held| held["deleted"] == false));
         let value = sender.poll_until(fetch, Option::is_none)?;

@@ -7,6 +7,7 @@ use crate::cases::{Case, Level, declare};
 use crate::checks::expect;
 use crate::spec::message::{entry, tombstone, wall_ms};
 use crate::udp::blockers::Scope;
+use crate::verdict::Topic;
 
 /// Each case relies on the behavior that the cases before it check.
 pub(crate) fn cases() -> Vec<Case> {
@@ -42,8 +43,11 @@ fn plain_ping() -> Case {
         let expected = format!("the answer to a PING at its UDP source address {}", peer.address());
         let actual = format!("an answer at {}, the `address` in the PING", elsewhere.address());
         expect("MGP1-LIV-001", expected)
-            .showing(&peer)
+            .because(
+                "an answer goes to the UDP source of its probe, whatever `address` the probe has",
+            )
             .showing(&misdirected)
+            .showing(&peer)
             .that(misdirected.is_none(), actual)?;
         answered.map(drop)
     })
@@ -121,8 +125,10 @@ fn plain_gossip() -> Case {
             ] {
                 let expected = format!("the entry {key:?} that a member sent, in a SYNC response");
                 expect(requirement, expected)
-                    .showing(&gossip)
+                    .because("the entry is new and from a verified member, and the request has no digests, so the response must have every entry below its prefix")
+                    .about(Topic::Key(key.to_owned()))
                     .showing(&response)
+                    .showing(&gossip)
                     .that(holds, response.get("data").to_string())?;
             }
         }

@@ -20,6 +20,7 @@ use crate::spec::message::wall_ms;
 use crate::spec::parameters;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// The `gossipInterval`s in which a new node sends its first periodic GOSSIP, or starts its first
 /// exchange (MGP1-SYN-008). Each is due within about one.
@@ -60,7 +61,8 @@ fn reconnect_interval() -> Case {
         let node = harness.start_with_default_timing(settings)?;
 
         let probe = silent.wait_for(ReceivedDatagram::is_probe);
-        expect("MGP1-LIV-014", "a probe to each seed at the start").some(probe, "none")?;
+        expect("MGP1-LIV-014", "a probe to each seed at the start")
+            .some_or(probe, silent.lacks(MessageKind::Ping))?;
 
         harness.join(&live)?;
         // Until an answer has had heartbeats, the node probes its seeds more often (MGP1-LIV-014).

@@ -27,6 +27,7 @@ fn timeline_case(vector: Vector<UdpTimeline>) -> Case {
 
     let id = vector.id.clone();
     let mut case = declare(&format!("{id}{OVER_UDP}"), &fault)
+        .because(vector.why.clone())
         .with_script(vector.file.clone(), move || plan_of(&id))
         .of_vector(vector.requirements.clone(), Vec::new())
         .at_level(Level::Timeline)

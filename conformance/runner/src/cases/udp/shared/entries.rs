@@ -7,6 +7,7 @@ use crate::checks::expect;
 use crate::oracle::store::Entry;
 use crate::spec::message::wall_ms;
 use crate::udp::UdpPeer;
+use crate::verdict::Topic;
 use crate::verdict::{CaseError, LoggedDatagram};
 
 const MAX_FUTURE_SKEW: u64 = 24 * HOUR;
@@ -38,6 +39,7 @@ pub(crate) fn send_until_stored(
     }
 
     expect("MGP1-STO-006", format!("the entry {key:?} that a member sent"))
+        .about(Topic::Key(key.to_owned()))
         .some(held, "no entry")?;
     Ok(datagram)
 }

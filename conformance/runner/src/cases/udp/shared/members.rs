@@ -6,6 +6,8 @@ use crate::checks::expect;
 use crate::spec::message::{with, without};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
+use crate::verdict::Topic;
 
 /// Sends a sign of life from each member.
 pub(crate) fn keep_alive(harness: &UdpHarness<'_>, members: &[UdpPeer]) {
@@ -31,7 +33,9 @@ pub(crate) fn is_ping_answered_with(
 
 pub(crate) fn wait_for_gossip(peer: &UdpPeer) -> Result<(), CaseError> {
     let gossip = peer.wait_for_next(|message| message.is_gossip_probe());
-    expect("MGP1-DIS-001", "a GOSSIP to the only member").some(gossip, "none").map(drop)
+    expect("MGP1-DIS-001", "a GOSSIP to the only member")
+        .some_or(gossip, peer.lacks(MessageKind::GossipProbe))
+        .map(drop)
 }
 
 /// Checks that these members are ALIVE, and that none has been DEAD since it joined. A busy machine
@@ -51,6 +55,7 @@ pub(crate) fn check_stayed_alive<'a>(
             harness.wait_until(|| Ok(member.ask_if_member()? && watcher.ask_if_alive(member)?))?;
         check_was_not_pinged(requirement, member, after)?;
         expect(requirement, format!("{} to stay ALIVE after {after}", member.address()))
+            .about(Topic::Peer(member.address()))
             .that(is_alive, "no heartbeat of it")?;
     }
     Ok(())
@@ -70,7 +75,8 @@ pub(crate) fn check_was_not_pinged(
         received.iter().find(|message| message.kind() == "PING" && message.sent_at() > joined);
 
     expect(requirement, format!("{} to stay a member after {after}", member.address()))
-        .showing(&member.last_sent())
+        .about(Topic::Peer(member.address()))
         .showing(&ping)
+        .showing(&member.last_sent())
         .that(ping.is_none(), "a PING to it at some time since it joined, as to a DEAD member")
 }

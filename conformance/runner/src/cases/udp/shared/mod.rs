@@ -7,5 +7,6 @@ pub(crate) mod leases;
 pub(crate) mod members;
 pub(crate) mod options;
 pub(crate) mod own_data;
+pub(crate) mod signals;
 pub(crate) mod sync;
 pub(crate) mod timing;

@@ -43,11 +43,11 @@ impl Player<'_> {
             if observation == Observation::Holds {
                 self.note_held(self.step, |claim| subject.is_in(claim));
             }
-            if let Observation::Contradicts { expected, actual, evidence } = observation {
+            if let Observation::Contradicts { expected, actual, evidence, found } = observation {
                 let actual = format!("{actual}, even after the node had time to catch up");
                 let violation = Violation::new(self.requirement_of(self.step), expected, actual);
-                let error = Violation { evidence, ..violation }.into();
-                self.note_miss(self.peers.now(), &error, |claim| subject.is_in(claim));
+                let violation = Violation { evidence, ..violation };
+                let error = self.contradiction(self.peers.now(), subject, violation, found);
                 return Err(Halt::DespiteDelays(error));
             }
         }

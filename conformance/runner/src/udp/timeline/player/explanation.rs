@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::Player;
 use crate::udp::timeline::reading::Subject;
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, Direction, Violation};
 use crate::virtual_time::{Claim, Miss, PlayedStep, add_triggers, with_period};
 
 impl<'a> Player<'a> {
@@ -51,6 +51,26 @@ impl<'a> Player<'a> {
             let expected = violation.expected.clone();
             self.playback.misses.push(Miss { step: self.step, claim, at_ms, expected });
         }
+    }
+
+    /// Completes and notes the violation for a reading that contradicts the current step.
+    pub(super) fn contradiction(
+        &mut self,
+        at_ms: u64,
+        subject: &Subject,
+        mut violation: Violation,
+        found: Option<Value>,
+    ) -> CaseError {
+        if let Some(claim) = self.claims(self.step).into_iter().find(|claim| subject.is_in(claim)) {
+            violation.topic = claim.topic();
+            violation.difference = found.and_then(|found| claim.difference(Some(&found)));
+        }
+        let mut readings = violation.evidence.iter();
+        violation.deciding = readings.rfind(|it| it.direction == Direction::Sent).cloned();
+
+        let error = violation.into();
+        self.note_miss(at_ms, &error, |claim| subject.is_in(claim));
+        error
     }
 
     pub(super) fn claims(&self, step: usize) -> Vec<Claim<'a>> {

@@ -82,14 +82,19 @@ impl Player<'_> {
             if !awaits_event && !awaits_reply {
                 keep_contradicted(&mut pending, &observations);
                 match observations.into_iter().find(Observation::contradicts) {
-                    Some(Observation::Contradicts { expected, actual, evidence }) if is_over => {
+                    Some(Observation::Contradicts { expected, actual, evidence, found })
+                        if is_over =>
+                    {
                         let violation =
                             Violation::new(self.requirement_of(self.step), expected, actual);
-                        let error = Violation { evidence, ..violation }.into();
-                        // Only contradicted expectations are pending now, and this one is the
-                        // first.
-                        self.note_miss(at + within, &error, |claim| pending[0].0.is_in(claim));
-                        return Err(error);
+                        // Only contradicted expectations are pending now, and this one is the first.
+                        let violation = Violation { evidence, ..violation };
+                        return Err(self.contradiction(
+                            at + within,
+                            &pending[0].0,
+                            violation,
+                            found,
+                        ));
                     }
                     // The node still has time to correct the contradiction.
                     Some(_) => {}

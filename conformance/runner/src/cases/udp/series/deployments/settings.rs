@@ -18,6 +18,7 @@ use crate::oracle::Plain;
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// A node in one deployment.
 pub(super) struct Deployed<'a> {
@@ -54,15 +55,19 @@ impl<'a> Deployed<'a> {
         let Self { harness, node, seed, .. } = self;
 
         if !node.settings().seeds.is_empty() {
-            expect("MGP1-LIV-014", "a probe to the seed at the start")
-                .some(seed.wait_for(ReceivedDatagram::is_probe), "none")?;
+            expect("MGP1-LIV-014", "a probe to the seed at the start").some_or(
+                seed.wait_for(ReceivedDatagram::is_probe),
+                seed.lacks(MessageKind::Ping),
+            )?;
         }
         harness.join(seed)?;
 
         if harness.claims("anti-entropy") {
             let timeout = Duration::from_millis(node.timing.sync_interval) + harness.timeout();
-            expect("MGP1-SYN-001", "a SYNC request to the only member")
-                .some(seed.wait_within(0, timeout, starts_exchange), "none")?;
+            expect("MGP1-SYN-001", "a SYNC request to the only member").some_or(
+                seed.wait_within(0, timeout, starts_exchange),
+                seed.lacks(MessageKind::SyncRequest),
+            )?;
         }
 
         let candidate = harness.silent_peer("candidate", node.address)?;
@@ -73,7 +78,7 @@ impl<'a> Deployed<'a> {
         seed.configure(|behaviour| behaviour.heartbeats = json!({}));
 
         expect("MGP1-LIV-015", "a probe to an address in the heartbeats of an answer")
-            .that(probe.is_some(), "none")
+            .that_or(probe.is_some(), candidate.lacks(MessageKind::Ping))
     }
 
     /// The traffic checker compares each datagram with the node's address, cluster name, metadata

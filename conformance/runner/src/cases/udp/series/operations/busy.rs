@@ -436,7 +436,7 @@ impl<'a> BusyNode<'a> {
         expect("MGP1-LIV-002", format!("a heartbeat for {}, which is ALIVE", peer.address()))
             .showing(&member.last_sent())
             .showing(&answer)
-            .that(is_listed, "none")
+            .that(is_listed, "answers without that heartbeat")
     }
 
     /// Checks the inboxes, changes one member, and empties the inboxes.
@@ -516,7 +516,7 @@ impl<'a> BusyNode<'a> {
             harness.wait_until(|| Ok(self.peers().any(|peer| has_got(peer, key, &wanted))))?;
         expect("MGP1-DIS-003", format!("a broadcast of the new entry {wanted} for {key:?}"))
             .showing(&self.run.origins.get(key))
-            .that(is_relayed, "none to any member")?;
+            .that(is_relayed, "no member has got a broadcast with exactly that entry")?;
 
         for peer in self.neighbors() {
             if harness.wait_briefly(|| has_got(peer, key, &wanted)) {
@@ -566,7 +566,7 @@ impl<'a> BusyNode<'a> {
         let delay = Duration::from_millis(timing.sync_interval + timing.suspect_timeout);
         let continues = harness.wait_longer(delay, || Ok(has_request()))?;
         expect("MGP1-SYN-001", "further exchanges after members have come and gone")
-            .that(continues, "no request")
+            .that(continues, "no request for the empty prefix")
     }
 }
 

@@ -29,6 +29,7 @@ use crate::implementation::{NodeSettings, Timing};
 use crate::oracle::store::{Entry, path};
 use crate::oracle::{LeaseItem, json_equal};
 use crate::udp::{ReceivedDatagram, UdpHarness};
+use crate::verdict::MessageKind;
 use crate::verdict::{CaseError, LoggedDatagram};
 
 pub(crate) fn cases(seed: Seed) -> Vec<Case> {
@@ -371,7 +372,7 @@ impl<'a> Run<'a> {
         });
         expect("MGP1-DIS-003", format!("a broadcast of the new entry {}", entry.canonical(key)))
             .showing(&self.origins.get(key))
-            .that(broadcast.is_some(), "none")
+            .that_or(broadcast.is_some(), self.senders.agent.lacks(MessageKind::Broadcast))
     }
 
     /// Checks that a full store has dropped no entry too many. Equal digests do not show that,

@@ -8,6 +8,7 @@ use crate::checks::expect;
 use crate::oracle::{REVERSED, frame};
 use crate::spec::message::with;
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
+use crate::verdict::MessageKind;
 use crate::verdict::{CaseError, LoggedDatagram};
 
 /// The lease that the agent announces.
@@ -93,7 +94,8 @@ impl Senders {
             self.answerer.send("GOSSIP", json!({}));
             self.answerer.wait_within(seen, timeout, ReceivedDatagram::is_probe)
         });
-        expect("MGP1-LIV-005", "a probe to a member with a new `updated`").some(probe, "none")
+        expect("MGP1-LIV-005", "a probe to a member with a new `updated`")
+            .some_or(probe, self.answerer.lacks(MessageKind::Any))
     }
 }
 

@@ -6,6 +6,7 @@ use crate::checks::{Expectation, expect};
 use crate::oracle::json_equal;
 use crate::spec::fixtures::{Decode, Vector};
 use crate::udp::UdpPeer;
+use crate::verdict::MessageKind;
 use crate::verdict::{CaseError, LoggedDatagram};
 
 /// A vector that was sent to the node.
@@ -46,7 +47,7 @@ impl<'t, D> SentVector<'t, D> {
 
     pub(super) fn check_node_answers(&self, peer: &UdpPeer, kind: &str) -> Result<(), CaseError> {
         self.expect("a node that answers the next probe after this datagram")
-            .that(peer.probe_and_wait(kind, json!({})).is_ok(), "no answer")
+            .that_or(peer.probe_and_wait(kind, json!({})).is_ok(), peer.lacks(MessageKind::Pong))
     }
 }
 

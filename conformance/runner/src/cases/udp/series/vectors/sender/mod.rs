@@ -21,6 +21,7 @@ use crate::spec::fixtures::{Decode, Vector};
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
+use crate::verdict::MessageKind;
 
 /// Address and time of the peer `p1` in all vectors.
 const P1_ADDRESS: &str = "127.0.0.1:9001";
@@ -180,7 +181,7 @@ impl<'a> VectorSender<'a> {
         Ok(Box::new(move || {
             let ping = peer.wait_for(ReceivedDatagram::is_probe);
             let ping = expect("MGP1-LIV-005", "a PING to a new sender after its PING")
-                .some(ping, "no probe")?;
+                .some_or(ping, peer.lacks(MessageKind::Ping))?;
 
             let id = ping.get("data/pingId");
             let id_field = format!("\"pingId\":{id}");
