@@ -120,7 +120,7 @@ fn summary(
     let results = Results { outcomes, seed, ..Results::default() };
 
     let mut summary = if conclusion.num_passed > 0 { retries(&results) } else { String::new() };
-    if let Some(cause) = console::cause(&results) {
+    if let Some(cause) = console::first_problem(&results) {
         summary += &format!("\n{cause}\n{PROPERTIES_ADVICE}\n");
     }
 

@@ -117,10 +117,10 @@ def check_verdicts(page, checks, label):
     checks.that("pass after a retry" in page.inner_text("#problems .index"), f"{label}: a retry is marked")
     checks.that("`" not in summary and "Java" not in summary, f"{label}: no raw backticks and no Java version")
     first = page.locator("#problems [data-outcome]").first
-    checks.that(f"start with {first.locator('.head .mono').inner_text()}" in summary, f"{label}: the failure to start with is first")
+    checks.that(">>" in first.inner_text(), f"{label}: the deciding step is marked")
     checks.that(first.bounding_box()["y"] < page.locator("#matrix").bounding_box()["y"], f"{label}: failures come before the matrix")
     checks.that("listening" not in first.inner_text(), f"{label}: the node's log is folded")
-    first.locator(".facts summary").click()
+    first.locator(".facts summary").last.click()
     checks.that("listening" in first.inner_text(), f"{label}: a failure shows the node's log")
     datagram = page.locator("#problems .datagrams pre").first.inner_text()
     checks.that('"n": 9007199254740993' in datagram, f"{label}: a datagram is shown as it was sent")

@@ -178,12 +178,12 @@ def test_only_the_rust_tests_over_udp_need_the_variable_that_names_the_binary():
     assert "CARGO_BIN_EXE_mumbai-conformance" in last_screen(output)
 
 
-def test_many_failures_end_with_their_cause(tmp_path):
+def test_many_failures_end_with_the_first_of_them(tmp_path):
     source = copy_sources(tmp_path) / "python-node/mumbai_gossip/_wire/message.py"
     source.write_text(source.read_text().replace("zlib.compress(text)", "zlib.compress(text)[2:]"))
     arguments, checkout = ["python::leases", "--", "--skip", "udp"], {"MUMBAI_CONFORMANCE_CHECKOUT": str(tmp_path)}
     output = last_screen(cargo_test(*arguments, **checkout))
-    assert re.search(r"replay .* start with .* MGP1-FRM-001, which \d+ of .* --test properties", output)
+    assert re.search(r"MGP1-FRM-001 .* replay .* --test properties", output)
     events = map(json.loads, cargo_test(*arguments, "--format", "json", **checkout).splitlines())
     assert list(events)[-1]["event"] == "failed"
 

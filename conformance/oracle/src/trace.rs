@@ -17,6 +17,10 @@ pub struct Trace {
     pub epoch: Option<u64>,
     /// The peers that the steps call by a name.
     pub names: Vec<(SocketAddr, String)>,
+    /// When 0 ms is on the clock of the case's datagrams. A timeline begins after its node's start.
+    pub origin_ms: u64,
+    /// What the node wrote between the first action and the failure, one step for each line.
+    pub log: Vec<Step>,
 }
 
 impl Trace {
@@ -83,6 +87,8 @@ pub enum Brief {
     Same,
     /// Not at all, because the step only says what is usual.
     Omitted,
+    /// Only if earlier steps are left out, because the step repeats them.
+    IfShortened,
     /// With these words.
     As(String),
 }

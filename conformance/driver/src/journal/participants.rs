@@ -1,6 +1,6 @@
 //! The nodes and peers of a case over UDP, and how the steps introduce them.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::trace::Step;
 use crate::verdict::{Topic, Violation};
@@ -133,10 +133,10 @@ impl Participants {
                 if relevant.len() > 1 { format!(", of the node at {node}") } else { String::new() };
             format!("{name} at {address} ({id}updated {updated}{node})")
         };
-        // A short report lists the names by itself.
         let are_names_enough = !is_updated_needed
             && relevant.len() <= 1
             && self.peers.iter().all(|(name, peer)| *name == peer.id)
+            && self.peers.iter().all(|(_, peer)| peer.address.ip() == Ipv4Addr::LOCALHOST)
             && self.names().count() == self.peers.len();
         for (line, peers) in self.introduced_peers().chunks(PEERS_PER_LINE).enumerate() {
             let names = Vec::from_iter(peers.iter().map(introduce)).join(", ");
@@ -149,7 +149,7 @@ impl Participants {
         }
         let conduct = "until a step changes that, a peer answers each probe with a PONG (empty \
             metadata, and empty heartbeats for a GOSSIP), and ignores SYNC requests";
-        steps.push(Step::setup(conduct).usual());
+        steps.push(Step::setup(conduct).in_brief("peers answer probes"));
         steps
     }
 }

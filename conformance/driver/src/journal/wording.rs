@@ -14,7 +14,7 @@ const WALL_DIGITS: usize = 13;
 const MIN_SECRET_DIGITS: usize = 32;
 
 /// Writes timestamps as `T+150` if `T` is given, and the rest as [`values::text`] does.
-pub(super) fn abbreviate(sentence: &str, epoch: Option<u64>) -> String {
+pub fn abbreviate(sentence: &str, epoch: Option<u64>) -> String {
     let relative = |word: &str| {
         if word.len() != WALL_DIGITS {
             return None;

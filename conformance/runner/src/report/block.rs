@@ -1,7 +1,7 @@
 //! The layout that all problems share in text reports.
 
-use super::Screen;
-use crate::notation::SENTENCE_COLUMN;
+use super::{Screen, trace};
+use crate::notation;
 
 /// Returns a heading, followed by an indented paragraph for each label and its text.
 pub(super) fn block(screen: Screen, heading: &str, facts: &[(&str, String)]) -> String {
@@ -10,7 +10,9 @@ pub(super) fn block(screen: Screen, heading: &str, facts: &[(&str, String)]) -> 
         let head = format!("  {label:<10}");
         text += &match *label {
             "replay" | "capture" => Screen::verbatim(&head, content),
-            "steps" => screen.fill_columns(&head, content, SENTENCE_COLUMN),
+            "steps" => screen.fill_columns(&head, content, notation::SENTENCE_COLUMN),
+            // The times tell what this is, and a label would take room from every line.
+            "trace" => screen.fill_columns("  ", content, trace::SENTENCE_COLUMN),
             _ => screen.fill(&head, content),
         };
     }

@@ -1,5 +1,5 @@
-//! The report in a terminal: the problems, the matrix, the verdicts, the problem to start with, and
-//! a last line of totals.
+//! The report in a terminal: most problems in brief, the matrix, the verdicts, the groups of
+//! failures, the first problem of each implementation, and a last line of totals.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -8,12 +8,12 @@ use std::fmt::Write as _;
 use console::Style;
 
 use super::block::block;
-use super::cause::{headlines, second_causes};
 use super::crash::{self, Crash};
 use super::description::{describe, describe_on, heading};
-use super::facts::{self, Depth, Fact, clip};
+use super::facts::{self, Depth, clip};
+use super::groups::{self, Group};
 use super::standing::{ProfileRow, Standing, further_not_run};
-use super::{Screen, adapter, common_causes, in_order, matrix, printable, shorten, trace};
+use super::{Screen, adapter, in_order, matrix, printable, shorten, trace};
 use crate::run::{
     Conformance, Mode, NotRun, Outcome, OutcomeStatus, Part, Results, Retry, StatusCounts,
 };
@@ -24,6 +24,10 @@ pub use super::progress::Ticker;
 /// The number of problems that a terminal or a summary describes. Hundreds of problems can have one
 /// cause, which is among the first.
 pub(super) const MAX_SHOWN: usize = 10;
+
+/// The number of problems that a terminal describes beside groups of failures. If many failures
+/// have one difference, the others often come from the same bug.
+const MAX_SHOWN_BESIDE_GROUPS: usize = 3;
 
 /// The number of test cases that a note names.
 const MAX_NAMED: usize = 2;
@@ -37,7 +41,6 @@ const SKIP_DETAIL_LINES: usize = 12;
 
 // The number of characters to which other texts are shortened.
 const MAX_KNOWN_REASON: usize = 150;
-const MAX_KEY_FACT: usize = 170;
 /// A datagram of the usual 1,400 bytes fits into a step of a pass.
 const MAX_STEP: usize = 1_500;
 const MAX_UNCONFIRMED: usize = 300;
@@ -48,10 +51,10 @@ pub fn problem(outcome: &Outcome) -> Option<String> {
     outcome.is_problem().then(|| describe(outcome, Depth::Full))
 }
 
-/// Describes the problem to start with, and then names the requirements that most failures share.
-pub fn cause(results: &Results) -> Option<String> {
+/// Describes the first problem, and then lists the groups of failures.
+pub fn first_problem(results: &Results) -> Option<String> {
     let first = describe(problems_of(results).first()?, Depth::Normal);
-    Some(first + &Screen::default().fill("", &headlines(results).join("\n")))
+    Some(first + &Screen::default().fill("", &groups::lines(results).join("\n")))
 }
 
 /// Renders the whole report for a file or a pipe, without colors.
@@ -83,6 +86,14 @@ pub struct Layout {
     pub follows_progress: bool,
 }
 
+/// The sections about the problems of a run.
+struct Descriptions {
+    /// The first problem of each implementation, at length.
+    leading: Vec<String>,
+    /// The mistakes in adapters, and the problems that are neither first nor in a group.
+    others: Vec<String>,
+}
+
 impl Layout {
     /// Renders the whole report. The last line counts the test cases, and is green only if the exit
     /// status is 0.
@@ -93,12 +104,11 @@ impl Layout {
         // Only a few lines follow the description of a sole problem among named cases.
         let is_short = self.focus == Focus::NamedCases && problems.len() == 1;
 
-        // The node's own error belongs on the last screen, so a crash is described there.
-        let mut listed = problems.clone();
-        let crash = listed.iter().position(|problem| !is_short && Crash::of(problem).is_some());
-        let crash = crash.map(|index| listed.remove(index));
+        let Descriptions { others, leading } = self.descriptions(results, &problems);
         let mut sections = self.passes(results);
-        sections.extend(self.problems(results, &listed));
+        sections.extend(others);
+        let (early, late) = if is_short { (leading, Vec::new()) } else { (Vec::new(), leading) };
+        sections.extend(early);
 
         let mut notes = remarks(results);
         match results.mode {
@@ -116,16 +126,13 @@ impl Layout {
         let verdicts = verdicts(results, screen);
         let reruns = if is_green { String::new() } else { reruns(results) };
         let ending = reruns + &self.last_line(results);
-        let start = if is_short { None } else { self.where_to_start(results, &problems) };
-        if let Some(start) = start {
-            sections.extend([verdicts, start]);
-            if let Some(crash) = crash {
-                let description = describe_on(screen, crash, Depth::Normal);
-                sections.push(description + &self.same_crash(crash, results));
-            }
-            sections.push(ending);
-        } else {
+        if late.is_empty() {
             sections.push(verdicts + &ending);
+        } else {
+            // What the reader needs first belongs on the last screen.
+            sections.extend([verdicts, self.groups(results)]);
+            sections.extend(late);
+            sections.push(ending);
         }
 
         sections.retain(|section| !section.is_empty());
@@ -134,7 +141,8 @@ impl Layout {
 
     /// Renders the problems and the notes, without verdicts and totals.
     pub(crate) fn render_problems(self, results: &Results) -> String {
-        let mut sections = self.problems(results, &problems_of(results));
+        let Descriptions { others, leading } = self.descriptions(results, &problems_of(results));
+        let mut sections = [leading, others, vec![self.groups(results)]].concat();
         sections.push(self.screen.fill("", &(remarks(results) + &skipped(results))));
         sections
             .into_iter()
@@ -163,42 +171,92 @@ impl Layout {
         results.outcomes.iter().filter(kept).map(describe).collect()
     }
 
-    /// Describes the first problems, one in each section, and counts the rest.
-    fn problems(self, results: &Results, problems: &[&Outcome]) -> Vec<String> {
-        let is_described = |outcome: &Outcome| {
-            outcome.status() != OutcomeStatus::Known || self.focus == Focus::NamedCases
+    fn descriptions(self, results: &Results, problems: &[&Outcome]) -> Descriptions {
+        let leading = self.leading(results, problems);
+        let groups = Group::all(results);
+        let is_elsewhere = |outcome: &Outcome| {
+            leading.iter().any(|first| std::ptr::eq(*first, outcome))
+                || groups.iter().any(|group| group.contains(outcome))
         };
-        let mut sections = Vec::new();
-        let mut rest = String::new();
-        // The reader starts with the first problem of each implementation.
-        let mut introduced = BTreeSet::new();
+        let others = Vec::from_iter(problems.iter().copied().filter(|it| !is_elsewhere(it)));
+        let most = if groups.is_empty() { MAX_SHOWN } else { MAX_SHOWN_BESIDE_GROUPS };
+        let room = most.saturating_sub(leading.len()).min(others.len());
+        let (shown, counted) = others.split_at(room);
 
-        for outcome in problems.iter().take(MAX_SHOWN) {
-            if !is_described(outcome) {
+        let mut sections = self.diagnoses(results, problems.len());
+        let mut rest = String::new();
+        for outcome in shown {
+            if !self.describes(outcome) {
                 let reason = outcome.known_failure.as_deref().unwrap_or_default();
                 let reason = clip(reason, 1, MAX_KNOWN_REASON);
                 rest += &block(self.screen, &heading(outcome), &[("known", reason)]);
-                continue;
+            } else if Crash::of(outcome).is_some() {
+                sections.push(self.describe(outcome, results, Depth::Normal));
+            } else {
+                sections.push(self.describe(outcome, results, Depth::Brief));
             }
-
-            let subject = outcome.cluster.is_none().then_some(&outcome.implementation);
-            let is_first = introduced.insert(subject);
-            let is_full = is_first || Crash::of(outcome).is_some();
-            let depth = if is_full { Depth::Normal } else { Depth::Brief };
-
-            let description = |depth| describe_on(self.screen, outcome, depth);
-            let was_just_shown =
-                self.follows_progress && results.announced.contains(&description(Depth::Normal));
-            let description = if was_just_shown { String::new() } else { description(depth) };
-            sections.push(description + &self.same_crash(outcome, results));
         }
 
-        rest += &self.screen.fill("", &others(problems.get(MAX_SHOWN..).unwrap_or_default()));
-        if sections.len() > 1 && !self.saves_evidence {
+        rest += &self.screen.fill("", &self::others(counted));
+        let described = problems.iter().filter(|outcome| self.describes(outcome)).count();
+        if described > 1 && !self.saves_evidence {
             rest += "For all datagrams and logs, add --html FILE or --bundle DIR.\n";
         }
         sections.push(rest);
-        [self.diagnoses(results, problems.len()), sections].concat()
+
+        let at_length = |outcome: &&Outcome| self.describe(outcome, results, Depth::Normal);
+        Descriptions { leading: leading.iter().map(at_length).collect(), others: sections }
+    }
+
+    /// Returns the first problem of each implementation, and of all clusters together. A problem
+    /// that fails the run comes before a warning.
+    fn leading<'a>(self, results: &Results, problems: &[&'a Outcome]) -> Vec<&'a Outcome> {
+        let mut leading = Vec::from_iter(problems.iter().copied().filter(|it| self.describes(it)));
+        leading
+            .sort_by_key(|it| matches!(it.status(), OutcomeStatus::Warning | OutcomeStatus::Known));
+        keep_first_of_each(&mut leading, |it| it.cluster.is_none().then_some(&it.implementation));
+
+        // A second description under the same rule would tell the reader little.
+        for first in &mut leading {
+            let is_alike = |other: &&&Outcome| {
+                other.implementation == first.implementation
+                    && other.violated().first() == first.violated().first()
+                    && self.was_described(other, results)
+            };
+            *first = problems.iter().find(is_alike).unwrap_or(first);
+        }
+        leading
+    }
+
+    /// Returns whether the progress has described a problem where the reader sees it.
+    fn was_described(self, outcome: &Outcome, results: &Results) -> bool {
+        self.follows_progress
+            && results.announced.contains(&describe_on(self.screen, outcome, Depth::Normal))
+    }
+
+    /// Returns whether a problem is described, and not only named.
+    fn describes(self, outcome: &Outcome) -> bool {
+        outcome.status() != OutcomeStatus::Known || self.focus == Focus::NamedCases
+    }
+
+    /// Describes a problem, unless the progress has done so.
+    fn describe(self, outcome: &Outcome, results: &Results, depth: Depth) -> String {
+        let is_sole = results.outcomes.iter().filter(|other| other.is_problem()).count() == 1;
+
+        let text = if !self.was_described(outcome, results) {
+            describe_on(self.screen, outcome, depth)
+        } else if is_sole && self.focus == Focus::NamedCases {
+            String::new()
+        } else {
+            // The description may have scrolled away.
+            let heading = format!("{} is described above", heading(outcome));
+            block(self.screen, &heading, &[("replay", facts::replay_command(outcome))])
+        };
+        text + &self.same_crash(outcome, results)
+    }
+
+    fn groups(self, results: &Results) -> String {
+        groups::lines(results).iter().map(|line| self.screen.fill("", line)).collect()
     }
 
     /// Describes the mistakes in adapters, unless the progress has just shown them.
@@ -231,60 +289,12 @@ impl Layout {
         }
         text
     }
-
-    /// Repeats the first problem that fails the run, because its description may have scrolled away.
-    /// For each other implementation or cluster, names only its first such problem.
-    fn where_to_start(self, results: &Results, problems: &[&Outcome]) -> Option<String> {
-        let is_harmless = |outcome: &Outcome| {
-            matches!(outcome.status(), OutcomeStatus::Warning | OutcomeStatus::Known)
-        };
-        let mut firsts =
-            Vec::from_iter(problems.iter().copied().filter(|problem| !is_harmless(problem)));
-        keep_first_of_each(&mut firsts, |problem| &problem.implementation);
-        let (first, others) = firsts.split_first()?;
-
-        let causes = common_causes(results);
-        let heading = |outcome: &Outcome| {
-            if let Some(cause) = causes.iter().find(|cause| cause.explains(outcome)) {
-                return cause.to_string();
-            }
-            let case =
-                outcome.cluster.as_ref().map_or(outcome.case.as_str(), |cluster| cluster.scenario);
-            format!("{}: start with {case}", outcome.implementation)
-        };
-
-        let others: String =
-            others.iter().map(|other| self.screen.fill("", &heading(other))).collect();
-        let next = self.screen.fill("", &second_causes(results).join("\n"));
-        if Crash::of(first).is_some() {
-            return Some(others + &self.screen.fill("", &heading(first)) + &next);
-        }
-        Some(others + &block(self.screen, &heading(first), &key_facts(first)) + &next)
-    }
 }
 
 /// Removes each item that has the same key as an earlier item.
 fn keep_first_of_each<T: Copy, K: Ord>(items: &mut Vec<T>, key: impl Fn(T) -> K) {
     let mut seen = BTreeSet::new();
     items.retain(|item| seen.insert(key(*item)));
-}
-
-/// Returns the facts that are worth repeating at the end of the report, mostly one line each.
-fn key_facts(problem: &Outcome) -> Vec<Fact> {
-    let wanted = [
-        "adapter", "rule", "problem", "missing", "error", "at fault", "expected", "actual",
-        "replay",
-    ];
-    let mut facts: Vec<Fact> = Vec::new();
-    for (label, text) in facts::of(problem, Depth::Normal) {
-        let is_repeated = facts.iter().any(|(known, _)| *known == label);
-        if !wanted.contains(&label) || is_repeated {
-            continue;
-        }
-        let stays_whole = ["rule", "replay"].contains(&label);
-        facts.push((label, if stays_whole { text } else { clip(&text, 1, MAX_KEY_FACT) }));
-    }
-    facts
 }
 
 /// Offers the commands that rerun the recorded failures.
@@ -374,6 +384,9 @@ fn verdicts(results: &Results, screen: Screen) -> String {
     for name in names {
         let Standing { summary, profiles, facts } = Standing::of(name, results);
         text += &screen.fill("", summary.unwrap_or(name));
+        let (untested, profiles): (Vec<_>, Vec<_>) = profiles
+            .into_iter()
+            .partition(|row| row.verdict == Conformance::NotTested && row.explanation.is_empty());
         for ProfileRow { profile, verdict, explanation } in profiles {
             let style = match verdict {
                 Conformance::Conformant => Style::new().green(),
@@ -383,6 +396,10 @@ fn verdicts(results: &Results, screen: Screen) -> String {
             let verdict = style.force_styling(screen.has_colors).apply_to(verdict.name());
             let row = screen.fill(&format!("  {profile:<14}{verdict:<13}"), &explanation);
             let _ = writeln!(text, "{}", row.trim_end());
+        }
+        if !untested.is_empty() {
+            let names = Vec::from_iter(untested.iter().map(|row| row.profile)).join(", ");
+            text += &screen.fill(&format!("  {:<14}", Conformance::NotTested.name()), &names);
         }
         for (label, content) in facts {
             let head = format!("  {label:<14}");

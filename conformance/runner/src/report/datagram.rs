@@ -31,13 +31,21 @@ pub(super) fn whole_line(datagram: &LoggedDatagram) -> String {
 /// Works like [`whole_line`], but cuts the line at about `width` characters. A cut line ends with
 /// the type of its message, because `type` is usually among the last fields.
 pub(super) fn line_of_width(datagram: &LoggedDatagram, width: usize) -> String {
-    let whole = whole_line(datagram);
-    let line = shorten(&whole, width);
+    with_type(&whole_line(datagram), &datagram.bytes, width)
+}
+
+/// Works like [`line_of_width`], but has only the frame, the size and the text.
+pub(super) fn content_of_width(bytes: &[u8], width: usize) -> String {
+    with_type(&content(bytes), bytes, width)
+}
+
+fn with_type(whole: &str, bytes: &[u8], width: usize) -> String {
+    let line = shorten(whole, width);
     if line == whole {
         return line;
     }
 
-    let message = text(&datagram.bytes).and_then(|text| serde_json::from_str::<Value>(&text).ok());
+    let message = text(bytes).and_then(|text| serde_json::from_str::<Value>(&text).ok());
     match message.as_ref().and_then(|message| message.get("type")) {
         Some(kind) => format!("{line} (type {})", shorten(&kind.to_string(), MAX_TYPE)),
         None => line,
@@ -52,7 +60,10 @@ pub(super) fn without_time(datagram: &LoggedDatagram) -> String {
         Direction::Received => "got from",
     };
     let peer = peer.map_or_else(|| "the suite".to_owned(), |peer| peer.to_string());
+    format!("{arrow} {peer}  {}", content(bytes))
+}
 
+fn content(bytes: &[u8]) -> String {
     let readable = sealed::readable(bytes);
     let content = match oracle::frame::text_of(&readable) {
         Ok((_, text))
@@ -68,7 +79,7 @@ pub(super) fn without_time(datagram: &LoggedDatagram) -> String {
         Reading::Rejected(reason) => format!("invalid by the spec ({reason}): "),
         Reading::Unopened(seal) => format!("{seal}: "),
     };
-    format!("{arrow} {peer}  {} {} B  {remark}{content}", form(bytes), bytes.len())
+    format!("{} {} B  {remark}{content}", form(bytes), bytes.len())
 }
 
 /// What a report can say about a datagram without knowing the settings of its receiver.

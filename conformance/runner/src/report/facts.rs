@@ -1,7 +1,8 @@
 //! What a report says about one outcome, as labeled texts. The terminal, Markdown, JUnit, HTML and
 //! bundles all show these facts, and differ only in their [`Depth`].
 
-use super::{adapter, datagram, shorten, trace};
+use super::trace::{self, ShortFailure};
+use super::{adapter, datagram, shorten};
 use crate::cases::Needs;
 use crate::implementation::cargo;
 use crate::implementation::command::excerpt::Excerpt;
@@ -10,7 +11,7 @@ use crate::interop::ClusterEvidence;
 use crate::notation;
 use crate::run::{Coverage, Outcome};
 use crate::text::counted;
-use crate::trace::Trace;
+use crate::trace::{Step, Trace};
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
 /// A label and its text, which can have several lines.
@@ -19,16 +20,15 @@ pub type Fact = (&'static str, String);
 /// The number of characters to which the summary of another attempt is shortened.
 const MAX_SUMMARY: usize = 300;
 
-/// A node keeps running after a check has failed, and test cases can share a node.
-const LOG_SCOPE: &str = "(these lines can be from after the failure, or from other checks)";
+/// The datagrams that a short report shows of one failure.
+const SHOWN_DATAGRAMS: usize = 4;
 
 /// How much room a report has for one outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
     /// About six lines: the rule, the difference and the most telling datagram.
     Brief,
-    /// About one screen, including the shortened steps, the end of the node's log and the replay
-    /// command.
+    /// At most about one screen, with the short form of the steps and the replay command.
     Normal,
     /// Everything except the whole transcript.
     Full,
@@ -61,9 +61,9 @@ pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         let height = depth.pick([2, 30, usize::MAX]);
         let widths = match *label {
             // They are already shortened, by a rule that keeps the line that failed.
-            "steps" => continue,
+            "steps" | "trace" => continue,
             // Each line is already shortened, by a rule that keeps the type of its message.
-            "datagrams" | "about" => [usize::MAX; 3],
+            "datagrams" | "about" | "setup" => [usize::MAX; 3],
             _ => [150, 600, usize::MAX],
         };
         *text = clip(text, height, depth.pick(widths));
@@ -82,6 +82,22 @@ pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         facts.push(("replay", replay_command(outcome)));
     }
 
+    facts.retain(|(_, text)| !text.is_empty());
+    facts
+}
+
+/// Returns the facts for a page, which shows the short form of a failure and folds the rest.
+pub(super) fn of_page(outcome: &Outcome) -> Vec<Fact> {
+    let full = of(outcome, Depth::Full);
+    let Verdict::Fail(violation) = &outcome.verdict else { return full };
+
+    let short = of_violation(violation, outcome, Depth::Normal).into_iter();
+    let mut facts = Vec::from_iter(adapter::suspicion(outcome).map(|text| ("adapter", text)));
+    facts.extend(short.map(|(label, text)| (if label == "trace" { "steps" } else { label }, text)));
+    facts.push(("all steps", notation::lines(&violation.trace).join("\n")));
+
+    let own = of_violation(violation, outcome, Depth::Full);
+    facts.extend(full.into_iter().filter(|fact| fact.0 != "adapter" && !own.contains(fact)));
     facts.retain(|(_, text)| !text.is_empty());
     facts
 }
@@ -111,7 +127,7 @@ fn of_other_attempts(outcome: &Outcome) -> Vec<Fact> {
     let first = outcome.first_attempt.as_deref();
     let mut facts = Vec::new();
     if let Some(first) = first
-        && !differ_only_in_numbers(&first.summary(), &outcome.summary())
+        && !is_same_failure(first, outcome)
     {
         facts.push(("first try", shorten(&first.summary(), MAX_SUMMARY)));
     }
@@ -124,9 +140,13 @@ fn of_other_attempts(outcome: &Outcome) -> Vec<Fact> {
 }
 
 /// Two attempts that fail in the same way still have other times and ports.
-fn differ_only_in_numbers(one: &str, other: &str) -> bool {
-    let words = |text: &str| text.replace(|character: char| character.is_ascii_digit(), "");
-    words(one) == words(other)
+fn is_same_failure(one: &Outcome, other: &Outcome) -> bool {
+    match (&one.verdict, &other.verdict) {
+        (Verdict::Fail(one), Verdict::Fail(other)) => {
+            (one.requirement, &one.difference) == (other.requirement, &other.difference)
+        }
+        (one, other) => one == other,
+    }
 }
 
 /// Returns what the totals do not say about the test cases of one implementation.
@@ -170,41 +190,89 @@ fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
 }
 
 fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<Fact> {
-    let transcript = until_crash(outcome, depth);
-    let Violation { requirement, expected, actual, trace: steps, evidence, .. } = violation;
-    let datagrams = match &evidence[..] {
-        // In a cluster, the last datagrams are usually idle heartbeats, and the steps explain more.
-        [] if !steps.is_empty() && outcome.needs == Needs::Cluster => &[],
-        // The steps have the input of a decoder already.
-        inputs if depth == Depth::Normal && repeats_steps(inputs, steps, outcome) => &[],
-        // The last datagrams are those of another generated sequence.
-        [] if !outcome.checked.model.findings.is_empty() => &[],
-        [] if transcript.len() == 1 => transcript,
-        [] => last(transcript, depth.pick([0, 4, 12])),
-        culprits => {
-            let count = culprits.len().min(depth.pick([1, 4, usize::MAX]));
-            &in_real_order(&culprits[..count], &outcome.datagrams)[..]
-        }
-    };
-    let about = if depth == Depth::Brief { None } else { outcome.description.clone() };
+    let requirement = violation.requirement;
+    let mut facts = vec![("rule", format!("{requirement} {}", requirement.requirement().sentence))];
+    let datagrams = shown_datagrams(violation, outcome, depth);
 
-    vec![
-        ("rule", format!("{requirement} {}", requirement.requirement().sentence)),
-        ("expected", expected.clone()),
-        ("actual", actual.clone()),
-        ("purpose", purpose(violation, outcome, depth).unwrap_or_default()),
-        ("about", about.unwrap_or_default()),
-        ("steps", shown_steps(violation, outcome, depth)),
-        ("datagrams", lines_of(datagrams, depth)),
-    ]
+    if depth == Depth::Normal {
+        // Steps cannot tell the datagrams of several nodes apart, and a crash needs exact bytes.
+        let has_own_list = violation.trace.steps.is_empty()
+            || outcome.needs == Needs::Cluster
+            || outcome.has_crashed;
+        let (among_steps, apart) =
+            if has_own_list { (&[][..], &datagrams[..]) } else { (&datagrams[..], &[][..]) };
+        let ShortFailure { expected, actual, why, setup, steps } =
+            ShortFailure::of(violation, among_steps, &outcome.datagrams);
+
+        facts.extend([("expected", expected), ("actual", actual), ("why", why)]);
+        if violation.why.is_none() {
+            facts.extend(of_case(violation, outcome, depth));
+        }
+        facts.extend([("setup", setup), ("trace", steps), ("datagrams", lines_of(apart, depth))]);
+        return facts;
+    }
+
+    facts.push(("expected", violation.expected.clone()));
+    facts.push(("actual", violation.actual.clone()));
+    facts.extend(violation.why.clone().map(|why| ("why", why)));
+    if depth == Depth::Full || violation.why.is_none() {
+        facts.extend(of_case(violation, outcome, depth));
+    }
+    if depth == Depth::Full {
+        facts.push(("steps", notation::lines(&violation.trace).join("\n")));
+    }
+    facts.push(("datagrams", lines_of(&datagrams, depth)));
+    facts
+}
+
+/// Returns the datagrams that a report shows of a violation, in the order of time.
+fn shown_datagrams(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<LoggedDatagram> {
+    let transcript = until_crash(outcome, depth);
+    let Violation { trace, evidence, deciding, .. } = violation;
+    match &evidence[..] {
+        // In a cluster, the last datagrams are usually idle heartbeats, and the steps explain more.
+        [] if !trace.is_empty() && outcome.needs == Needs::Cluster => Vec::new(),
+        // The steps have the input of a decoder already.
+        inputs if depth == Depth::Normal && repeats_steps(inputs, trace, outcome) => Vec::new(),
+        // The last datagrams are those of another generated sequence.
+        [] if !outcome.checked.model.findings.is_empty() => Vec::new(),
+        [] if transcript.len() == 1 => transcript.to_vec(),
+        [] if depth == Depth::Normal && !outcome.has_crashed => before_failure(transcript, trace),
+        [] => last(transcript, depth.pick([0, SHOWN_DATAGRAMS, 12])).to_vec(),
+        culprits => {
+            let count = depth.pick([1, SHOWN_DATAGRAMS, usize::MAX]);
+            let others = culprits.iter().filter(|culprit| Some(*culprit) != deciding.as_ref());
+            let shown = deciding.iter().chain(others).take(count).cloned();
+            in_real_order(&Vec::from_iter(shown), &outcome.datagrams)
+        }
+    }
+}
+
+/// Returns the last datagrams up to the check that has failed, with the times of the trace.
+fn before_failure(transcript: &[LoggedDatagram], trace: &Trace) -> Vec<LoggedDatagram> {
+    let end = trace.failure().and_then(Step::ms).unwrap_or(u64::MAX);
+    let on_own_clock = |datagram: &LoggedDatagram| {
+        let at_ms = datagram.at_ms.checked_sub(trace.origin_ms).filter(|at_ms| *at_ms <= end)?;
+        Some(LoggedDatagram { at_ms, ..datagram.clone() })
+    };
+    last(&Vec::from_iter(transcript.iter().filter_map(on_own_clock)), SHOWN_DATAGRAMS).to_vec()
 }
 
 /// Returns whether the evidence is only what a vector has given to the codec.
-fn repeats_steps(evidence: &[LoggedDatagram], steps: &Trace, outcome: &Outcome) -> bool {
+fn repeats_steps(evidence: &[LoggedDatagram], trace: &Trace, outcome: &Outcome) -> bool {
     outcome.needs == Needs::Codec
-        && !steps.is_empty()
+        && !trace.is_empty()
         && !evidence.is_empty()
         && evidence.iter().all(|datagram| datagram.direction == Direction::Received)
+}
+
+/// Says what the test case is for, and what it does.
+fn of_case(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+    let mut facts = Vec::from_iter(purpose(violation, outcome, depth).map(|it| ("purpose", it)));
+    if depth != Depth::Brief {
+        facts.extend(outcome.description.clone().map(|about| ("about", about)));
+    }
+    facts
 }
 
 /// Names the bug that the case was written for, unless a crash or another rule has failed the case.
@@ -212,27 +280,9 @@ fn repeats_steps(evidence: &[LoggedDatagram], steps: &Trace, outcome: &Outcome) 
 fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<String> {
     let fault = if depth == Depth::Brief { &outcome.vector_detects } else { &outcome.detects };
     let fault = fault.as_ref().filter(|fault| !fault.is_empty())?;
-    let is_own_rule = outcome.requirements.iter().any(|id| violation.requirement == id.as_str());
-    (is_own_rule && !outcome.has_crashed).then(|| match depth {
-        Depth::Brief => format!("to detect a node that {fault}"),
-        _ => format!(
-            "this case was written to detect a node that {fault}; other bugs can fail it too"
-        ),
-    })
-}
-
-fn shown_steps(violation: &Violation, outcome: &Outcome, depth: Depth) -> String {
-    match depth {
-        Depth::Brief => String::new(),
-        Depth::Normal => {
-            let whole = match outcome.vector_detects {
-                Some(_) => format!("`explain {} --no-run` shows", outcome.case),
-                None => "--bundle DIR saves".to_owned(),
-            };
-            trace::shortened(&violation.trace, violation.topic.as_ref(), &whole).join("\n")
-        }
-        Depth::Full => notation::lines(&violation.trace).join("\n"),
-    }
+    let is_own_rule = violation.symptom.is_none()
+        && outcome.requirements.iter().any(|id| violation.requirement == id.as_str());
+    (is_own_rule && !outcome.has_crashed).then(|| format!("to detect a node that {fault}"))
 }
 
 /// Returns what the verdict of generated sequences leaves out: the other findings, and why the
@@ -242,9 +292,8 @@ fn of_model(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
     for (finding, alone) in outcome.further_findings() {
         let status = alone.status().name().to_uppercase();
         let summary = format!("{status} {}: {}", finding.check, alone.summary());
-        // The last step says how to replay the sequence.
-        let steps = trace::shortened(&finding.violation.trace, None, "--json FILE has");
-        let steps = last(&steps, depth.pick([0, 1, usize::MAX]));
+        let steps = trace::shortened(&finding.violation.trace, "--json FILE has");
+        let steps = if depth == Depth::Full { &steps[..] } else { &[] };
         facts.push(("also", steps.iter().fold(summary, |text, step| text + "\n" + step)));
     }
 
@@ -291,11 +340,12 @@ fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         clip(&end, usize::MAX, depth.pick([150, 400, usize::MAX]))
     };
 
-    let mut own = outcome.log.as_deref().map(end).unwrap_or_default();
-    let has_outlived_failure = matches!(outcome.verdict, Verdict::Fail(_)) && !outcome.has_crashed;
-    if has_outlived_failure && depth == Depth::Normal && !own.is_empty() {
-        own = format!("{own}\n{LOG_SCOPE}");
-    }
+    // A node keeps running after a failure, so the short form has the lines from before it.
+    let is_among_steps = depth == Depth::Normal
+        && outcome.needs == Needs::Wire
+        && !outcome.has_crashed
+        && matches!(outcome.verdict, Verdict::Fail(_));
+    let own = outcome.log.as_deref().filter(|_| !is_among_steps).map(end).unwrap_or_default();
 
     let mut facts = vec![("node log", own)];
     if let Some(cluster) = &outcome.cluster
@@ -377,8 +427,8 @@ mod tests {
     fn the_node_log_has_the_error_above_its_last_frames() {
         let log = Some("boom\n 1\n 2\n 3\n 4\n 5\n 6\n 7".to_owned());
         let outcome = Outcome { log, ..Verdict::fail("MGP1-LIV-001", "x", "y").into() };
-        let expected = format!("boom\n 1\n…\n 4\n 5\n 6\n 7\n{LOG_SCOPE}");
-        assert_eq!(fact(&outcome, "node log").unwrap(), expected);
+        let outcome = Outcome { needs: Needs::Core, ..outcome };
+        assert_eq!(fact(&outcome, "node log").unwrap(), "boom\n 1\n…\n 4\n 5\n 6\n 7");
     }
 
     fn failure(id: &str, violation: Violation) -> Outcome {
@@ -397,7 +447,7 @@ mod tests {
             ("MGP1-JSN-004/datagrams", "MGP1-JSN-004"),
         ] {
             let text = purpose(id, rule).unwrap();
-            assert!(text.starts_with("this case was written to detect a node that "), "{text}");
+            assert!(text.starts_with("to detect a node that "), "{text}");
         }
         assert_eq!(purpose("MGP1-SYN-003/string-forms", "MGP1-LIV-001"), None);
     }

@@ -23,7 +23,7 @@ use quick_junit::{
 };
 
 use super::about::About;
-use super::{CommonCause, common_causes, console, facts, printable};
+use super::{console, facts, printable};
 use crate::run::{Conformance, Mode, NotRun, Outcome, OutcomeStatus, ProfileVerdict, Results};
 use crate::spec::groups;
 
@@ -78,9 +78,7 @@ impl Suites<'_> {
     }
 
     fn add_outcomes(&mut self, results: &Results) {
-        let causes = common_causes(results);
         for outcome in &results.outcomes {
-            let cause = causes.iter().find(|cause| cause.implementation == outcome.implementation);
             let (suite, class, name) = match &outcome.cluster {
                 Some(cluster) => {
                     let suite = format!("interop.{}", cluster.nodes.join("+"));
@@ -92,7 +90,7 @@ impl Suites<'_> {
                     (suite, class, outcome.case.as_str())
                 }
             };
-            let mut case = case(name, outcome, cause);
+            let mut case = case(name, outcome);
             case.set_classname(class);
             self.add(suite, case);
         }
@@ -236,14 +234,8 @@ fn profile(verdict: &ProfileVerdict, results: &Results) -> TestCase {
     case
 }
 
-fn case(name: &str, outcome: &Outcome, cause: Option<&CommonCause>) -> TestCase {
-    let mut text = console::problem(outcome).unwrap_or_default();
-    if let Some(cause) = cause
-        && cause.explains(outcome)
-    {
-        text = format!("{cause}\n\n{text}");
-    }
-
+fn case(name: &str, outcome: &Outcome) -> TestCase {
+    let text = console::problem(outcome).unwrap_or_default();
     let mut case = TestCase::new(name, status_of(outcome, &text));
     case.set_time(outcome.took);
 

@@ -20,7 +20,7 @@ use conformance_runner::run::{
 };
 use conformance_runner::spec::message;
 use conformance_runner::trace::{Mark, Step, Trace};
-use conformance_runner::verdict::{Direction, Gap, LoggedDatagram, Verdict, Violation};
+use conformance_runner::verdict::{Difference, Direction, Gap, LoggedDatagram, Verdict, Violation};
 use serde_json::json;
 
 const HOSTILE: &str = "</script><img src=x onerror=\"document.title='owned'\">";
@@ -333,7 +333,7 @@ fn no_text_of_a_node_controls_the_terminal_or_breaks_the_xml() {
 }
 
 #[test]
-fn the_console_begins_with_the_cause_and_shows_what_proves_each_failure() {
+fn the_console_shows_what_proves_each_failure() {
     let _snapshots = crate::use_own_snapshots();
     insta::assert_snapshot!(console::render(&results()));
 }
@@ -360,14 +360,13 @@ fn a_green_run_shows_only_the_verdicts_and_the_totals() {
 }
 
 #[test]
-fn a_red_run_ends_with_the_rule_to_start_from_and_its_replay_command() {
+fn a_red_run_ends_with_the_only_description_of_its_first_failure() {
     let text = in_terminal(&results());
-    let end = Vec::from_iter(text.lines().rev().take(8));
+    let end = Vec::from_iter(text.lines().rev().take(3));
 
     assert!(end[0].starts_with("4 passed, 3 failed, "), "{text}");
     assert!(end[2].ends_with(" run --case MGP1-STO-006/hostile --seed 1 --impl broken"), "{text}");
-    assert!(end[6].starts_with("  rule      MGP1-STO-006 A node MUST keep"), "{text}");
-    assert!(end[7].starts_with("broken: start with MGP1-STO-006/hostile: "), "{text}");
+    assert_eq!(text.matches("FAIL broken MGP1-STO-006/hostile\n").count(), 1, "{text}");
 }
 
 #[test]
@@ -376,8 +375,9 @@ fn a_run_that_fails_without_a_violation_ends_with_its_error_and_not_with_a_warni
     results
         .outcomes
         .retain(|outcome| !outcome.case.starts_with("MGP1-STO-") && outcome.needs != Needs::Wire);
-    let end = "broken: start with MGP1-LIV-008/broke\n  error     the adapter died\n  replay ";
-    assert!(in_terminal(&results).contains(end));
+    let text = in_terminal(&results);
+    let last = text.rsplit("\n\n").nth(1).unwrap();
+    assert!(last.starts_with("ERROR broken MGP1-LIV-008/broke\n"), "{text}");
 }
 
 #[test]
@@ -447,38 +447,46 @@ fn the_console_counts_failures_that_hardly_anybody_would_read() {
     assert!(text.contains("\n40 more: MGP1-STO-006 (40)\n"));
 }
 
-/// Twelve failures about the store, then 24 about answers. The second case only lists the
-/// requirement that the first case violates.
-fn failures_with_two_causes() -> Results {
-    let failure = |case: String, violated: &str| {
-        outcome(&case, Needs::Core, Verdict::fail(violated, "one thing", "another thing"))
+/// A failure without a typed difference, ten about the store, and then 24 of two rules that lack a
+/// PONG. The last of those has the shortest steps.
+fn failures_with_two_differences() -> Results {
+    let failure = |case: String, violated: &str, missing: Option<&str>, length: usize| {
+        let violation = Violation {
+            difference: missing.map(|kind| Difference::TooFew(kind.to_owned())),
+            trace: Trace::of(vec![Step::action("x".repeat(length))]),
+            ..Violation::new(violated, "one thing", "another thing")
+        };
+        outcome(&case, Needs::Core, Verdict::Fail(violation.into()))
     };
-    let mut outcomes = vec![failure("MGP1-STO-006/first".to_owned(), "MGP1-STO-006")];
-    outcomes.push(failure("MGP1-STO-006/listed".to_owned(), "MGP1-LIV-001"));
-    outcomes.extend((0..10).map(|n| failure(format!("MGP1-STO-010/{n}"), "MGP1-STO-010")));
-    outcomes.extend((0..24).map(|n| failure(format!("MGP1-DIS-003/{n}"), "MGP1-LIV-002")));
+    let store = |n| failure(format!("MGP1-STO-010/{n}"), "MGP1-STO-010", Some("SYNCs"), 1);
+    let answer = |n: usize| {
+        let rule = if n < 4 { "MGP1-LIV-001" } else { "MGP1-LIV-002" };
+        failure(format!("{rule}/{n}"), rule, Some("PONGs"), 30 - n)
+    };
+
+    let mut outcomes = vec![failure("MGP1-STO-006/alone".to_owned(), "MGP1-STO-006", None, 1)];
+    outcomes.extend((0..10).map(store).chain((0..24).map(answer)));
     Results { outcomes, ..Results::default() }
 }
 
 #[test]
-fn a_common_cause_counts_only_the_failures_that_violate_its_requirement() {
-    let causes = conformance_runner::report::common_causes(&failures_with_two_causes());
-    let counts =
-        causes.iter().map(|cause| (&*cause.requirement, cause.failures, cause.all_failures));
-    assert_eq!(Vec::from_iter(counts), [("MGP1-STO-006", 1, 36)]);
+fn failures_with_one_difference_share_a_line_and_the_largest_group_has_its_shortest_described() {
+    let text = console::render(&failures_with_two_differences());
+
+    let groups = "broken: 24 failures of MGP1-LIV-002 (20), MGP1-LIV-001 (4): too few PONGs, for \
+        example in MGP1-LIV-002/23\nbroken: 10 failures of MGP1-STO-010 (10): too few SYNCs, ";
+    assert!(text.contains(groups), "{text}");
+    let described = Vec::from_iter(text.lines().filter(|line| line.starts_with("FAIL ")));
+    assert_eq!(described, ["FAIL broken MGP1-STO-006/alone", "FAIL broken MGP1-LIV-002/23"]);
 }
 
 #[test]
-fn the_console_names_and_shows_the_most_common_cause_even_if_its_cases_come_last() {
-    let text = console::render(&failures_with_two_causes());
+fn a_failed_basic_case_is_first_however_large_a_group_is() {
+    let mut results = failures_with_two_differences();
+    results.outcomes[0].level = cases::Level::Basic;
 
-    assert!(text.contains("broken: start with MGP1-STO-006/first: it violates MGP1-STO-006\n"));
-    let most = "then read MGP1-DIS-003/0: it violates MGP1-LIV-002, which 24 of 36 failures share";
-    assert!(text.contains(most), "{text}");
-
-    let second = text.lines().filter(|line| line.starts_with("FAIL ")).nth(1);
-    assert_eq!(second, Some("FAIL broken MGP1-DIS-003/0"));
-    assert!(text.contains("\n26 more: MGP1-LIV-002 (23), MGP1-STO-010 (2), "), "{text}");
+    let first = conformance_runner::report::first_failures(&results).remove(0);
+    assert_eq!((&*first.requirement, first.failures, first.all_failures), ("MGP1-STO-006", 1, 35));
 }
 
 #[test]

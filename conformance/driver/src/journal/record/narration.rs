@@ -29,9 +29,10 @@ impl Record {
         let at_ms = concluded_at.or(miss.map_or(self.now(), |miss| miss.at_ms));
 
         let mut trace = self.trace(miss);
+        let note = |text: &String| Step::remark(format!("note: {text}"));
         let reminder = self.reminder(violation, miss);
-        let notes = reminder.iter().chain(&violation.trace.notes);
-        trace.steps.extend(notes.map(|text| Step::remark(format!("note: {text}"))));
+        trace.steps.extend(reminder.map(|text| Step { brief: Brief::IfShortened, ..note(&text) }));
+        trace.steps.extend(violation.trace.notes.iter().map(note));
 
         let text = abbreviate(&format!("expect {}", violation.expected), self.run.epoch);
         // The same words for another peer or key would seem to contradict the failure.

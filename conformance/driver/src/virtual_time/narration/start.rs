@@ -1,7 +1,7 @@
 //! The first lines of a script: the node, its settings, its peers, and what the player does
 //! by itself.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use serde_json::{Map, Value, json};
 
@@ -159,15 +159,14 @@ impl Narrator<'_> {
 
         let roster = format!("peers: {}", roster(peers));
         let whole = Step::setup(format!("{roster}; no other address answers"));
-        // A short report lists the names by itself.
-        let are_all_named = self.named_peers().len() == peers.len();
+        let are_names_enough = self.named_peers().len() == peers.len()
+            && peers.iter().all(|peer| peer.address.ip() == Ipv4Addr::LOCALHOST);
+        let names = list(&Vec::from_iter(peers.iter().map(|peer| peer.id.clone())));
+        let brief = if are_names_enough { format!("peers: {names}") } else { roster };
         let conduct = "by default, a peer answers each probe at once with PONG \
             {\"pingId\":…,\"metadata\":{}}, plus \"heartbeats\":{} for a GOSSIP, ignores SYNC \
             requests, and sends nothing else";
-        vec![
-            if are_all_named { whole.usual() } else { whole.in_brief(roster) },
-            Step::setup(conduct).usual(),
-        ]
+        vec![whole.in_brief(format!("{brief} (they answer probes)")), Step::setup(conduct).usual()]
     }
 
     /// Says how some peers differ from the defaults.

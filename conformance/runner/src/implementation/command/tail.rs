@@ -6,6 +6,7 @@
 
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Read};
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -205,6 +206,11 @@ impl Tail {
     /// Returns the first and the last lines, and the lines around a moment.
     pub(crate) fn text_around(&self, moment: Option<Instant>) -> String {
         self.kept().lines(LINES, moment).join("\n")
+    }
+
+    /// Returns the lines that were read in a period, each with its time.
+    pub(crate) fn lines_during(&self, period: &Range<Instant>) -> Vec<(Instant, String)> {
+        self.kept().all().filter(|(at, _)| period.contains(at)).cloned().collect()
     }
 
     /// Returns the first and the last lines, and forgets all lines. Returns `None` if there are

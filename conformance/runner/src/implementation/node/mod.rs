@@ -13,9 +13,11 @@ pub(crate) mod silence;
 pub(crate) mod start_limit;
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
+use std::time::Instant;
 
 use serde_json::Value;
 
@@ -380,8 +382,13 @@ pub trait NodeProcess: Send {
     }
 
     /// Works like [`log`](Self::log), but adds the lines around a moment.
-    fn log_around(&self, _moment: Option<std::time::Instant>) -> Option<String> {
+    fn log_around(&self, _moment: Option<Instant>) -> Option<String> {
         self.log()
+    }
+
+    /// Returns the lines of output that were read in a period, each with its time.
+    fn lines_during(&self, _period: &Range<Instant>) -> Vec<(Instant, String)> {
+        Vec::new()
     }
 
     /// Returns how the node's process has exited, if it has.

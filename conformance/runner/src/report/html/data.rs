@@ -10,13 +10,12 @@ use super::pack::{self, PackedDatagrams};
 use crate::cases::Case;
 use crate::implementation::command::quote;
 use crate::report::about::About;
-use crate::report::cause::headlines;
 use crate::report::datagram::shown;
-use crate::report::facts::{self, Depth};
+use crate::report::facts;
 use crate::report::json::records::{AboutRecord, ImplementationRecord, RequirementRecord};
 use crate::report::matrix::{ScenarioGrid, label};
 use crate::report::standing::{Standing, further_not_run};
-use crate::report::{adapter, console, in_order, printable};
+use crate::report::{self, adapter, console, in_order, printable};
 use crate::run::Task;
 use crate::run::{Mode, Outcome, OutcomeStatus, Results, StatusCounts};
 use crate::spec::groups;
@@ -91,7 +90,7 @@ pub(super) fn of(results: &Results, about: &About, cases: &[Case]) -> (Value, St
         "requirements": RequirementRecord::all(),
         "cases": table.rows,
         "outcomes": outcomes,
-        "commonCauses": headlines(results),
+        "failureGroups": report::groups::lines(results),
         "notRun": Vec::from_iter(further_not_run(results)),
         "stale": results.stale,
         "warnings": warnings,
@@ -137,7 +136,7 @@ fn details(outcome: &Outcome) -> Value {
     }
 
     let facts_of = |outcome: &Outcome| {
-        let mut facts = facts::of(outcome, Depth::Full);
+        let mut facts = facts::of_page(outcome);
         facts.retain(|(label, _)| !["replay", "first try"].contains(label));
         Vec::from_iter(facts.into_iter().map(|(label, text)| (label, printable(&text))))
     };

@@ -132,7 +132,7 @@
       el('p', {}, `${capitalized(counts.fail ? `other ${unit}` : unit)}: ${totals || 'none ran'}. Exit status ${data.exitStatus}.`)));
     if (!data.interop) {
       $('summary').append(el('div', { class: 'cards' }, data.implementations.map(card)));
-      for (const cause of data.commonCauses) $('summary').append(el('p', { class: 'note' }, sentence(cause)));
+      for (const group of data.failureGroups) $('summary').append(el('p', { class: 'note' }, sentence(group)));
     }
     const facts = {
       Started: about.started.replace('T', ' ').replace('Z', ' UTC'), Duration: took(data.seconds * 1000), 'Random seed': about.seed,
@@ -234,8 +234,10 @@
   /** Pairs of a label and a text. A log is folded unless the node crashed, because it is seldom the evidence. */
   function factRows(pairs, crashed) {
     const log = content => el('pre', { class: 'log', tabindex: '0' }, content);
+    const rows = (label, text) => log(text.split('\n').map(line => el('span', { class: `row of-${label}${/^(FAIL|>>)/.test(line) ? ' failed' : ''}` }, line)));
     const content = (label, text) => label === 'node log' ? el('details', { open: crashed }, el('summary', {}, data.interop ? text.split('\n')[0] : plural(text.split('\n').length, 'line')), log(text))
-      : ['steps', 'datagrams'].includes(label) ? log(text.split('\n').map(line => el('span', { class: `row of-${label}${line.startsWith('FAIL') ? ' failed' : ''}` }, line))) : sentence(text);
+      : label === 'all steps' ? el('details', {}, el('summary', {}, plural(text.split('\n').length, 'line')), rows('steps', text))
+      : ['steps', 'datagrams'].includes(label) ? rows(label, text) : sentence(text);
     return pairs.map(([label, text]) => [el('dt', {}, capitalized(label)),
       el('dd', {}, content(label, text))]);
   }

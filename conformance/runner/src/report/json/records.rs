@@ -10,7 +10,7 @@ use crate::interop::ClusterEvidence;
 use crate::report::about::About;
 use crate::report::datagram::{self, DatagramRecord};
 use crate::report::trace::lines_of_pass;
-use crate::report::{CommonCause, adapter, common_causes, console, facts};
+use crate::report::{FirstFailure, adapter, console, facts, first_failures};
 use crate::run::details::Details;
 use crate::run::{
     Coverage, NotRun, Outcome, OutcomeStatus, Part, ProfileVerdict, Results, StaleFailure,
@@ -81,7 +81,7 @@ pub(super) struct RunReport<'a> {
     coverage: Vec<CoverageRecord<'a>>,
     requirements: Vec<RequirementRecord>,
     outcomes: Vec<OutcomeRecord<'a>>,
-    common_causes: Vec<CommonCause>,
+    common_causes: Vec<FirstFailure>,
     not_run: &'a [NotRun],
     warnings: Vec<String>,
     passed_only_when_repeated: Vec<String>,
@@ -110,7 +110,7 @@ impl<'a> RunReport<'a> {
             coverage: results.coverage.iter().map(coverage).collect(),
             requirements: RequirementRecord::all(),
             outcomes: results.outcomes.iter().map(outcome).collect(),
-            common_causes: common_causes(results),
+            common_causes: first_failures(results),
             not_run: &results.not_run,
             warnings: adapter::with_warnings(results),
             passed_only_when_repeated: retried.collect(),

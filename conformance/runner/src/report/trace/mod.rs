@@ -1,23 +1,27 @@
 //! Turns a [`Trace`] into the lines of a report.
 
 mod cutting;
+mod names;
+mod observed;
+mod short;
 mod shortening;
 
 use std::fmt::Write as _;
 
+pub(super) use self::short::{SENTENCE_COLUMN, ShortFailure};
 use super::datagram;
 use crate::notation;
 use crate::oracle::model::Finding;
 use crate::run::{Outcome, Script};
 use crate::trace::{Mark, Step, StepKind, Trace};
-use crate::verdict::{Direction, KEPT, LoggedDatagram, Topic};
+use crate::verdict::{Direction, KEPT, LoggedDatagram};
 
 /// Returns the lines of a trace, with the setup whole and the other steps shortened. `whole`
 /// completes the sentence "… 9 more steps, which …".
-pub(super) fn shortened(trace: &Trace, topic: Option<&Topic>, whole: &str) -> Vec<String> {
+pub(super) fn shortened(trace: &Trace, whole: &str) -> Vec<String> {
     let setup_length = trace.steps.iter().take_while(|step| step.kind == StepKind::Setup).count();
     let (setup, rest) = trace.steps.split_at(setup_length);
-    let steps = [setup.to_vec(), shortening::shorten(rest, topic, whole)].concat();
+    let steps = [setup.to_vec(), shortening::shorten(rest, None, whole)].concat();
 
     let lines = notation::lines(&Trace { steps, ..trace.clone() });
     let cut = |line: &String| Vec::from_iter(line.split('\n').map(cutting::cut)).join("\n");
@@ -28,7 +32,7 @@ pub(super) fn shortened(trace: &Trace, topic: Option<&Topic>, whole: &str) -> Ve
 pub fn describe_sequence(finding: &Finding, steps: &[Step]) -> String {
     let Finding { check, expected, actual, .. } = finding;
     let mut text = format!("{check}: {}\n", check.requirement().requirement().sentence);
-    for line in shortened(&Trace::of(steps.to_vec()), None, "a replay shows") {
+    for line in shortened(&Trace::of(steps.to_vec()), "a replay shows") {
         let _ = writeln!(text, "  {line}");
     }
     format!("{text}  expected: {expected}\n  actual:   {actual}\n")

@@ -46,6 +46,11 @@ pub(super) fn shorten(steps: &[Step], topic: Option<&Topic>, whole: &str) -> Vec
     merged.map(|row| row.to_step(whole)).collect()
 }
 
+/// Returns whether folding similar steps is not enough for [`shorten`].
+pub(super) fn drops_unlike_steps(steps: &[Step]) -> bool {
+    steps.len() > MAX_STEPS && fold(steps).len() > MAX_STEPS
+}
+
 #[derive(Clone, Copy)]
 enum Row<'a> {
     Step(&'a Step),

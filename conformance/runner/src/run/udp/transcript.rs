@@ -5,11 +5,15 @@ use std::time::{Duration, Instant};
 
 use crate::journal::Journal;
 use crate::run::outcome::Outcome;
+use crate::trace::{Brief, Step, StepKind, Trace};
 use crate::udp::{Attempt, Node, Timeout, UdpHarness};
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
 /// How long a failed case waits for the last output of its nodes, on an idle machine.
 const LOG_DELAY: Duration = Duration::from_millis(40);
+
+/// How long after a failure a line of the log still counts as written before it.
+const READING_TIME: Duration = Duration::from_millis(5);
 
 /// Gives the violation of a Rust case the steps that led to it.
 pub(super) fn explain(violation: &mut Violation, attempt: &Attempt, journal: &Journal) {
@@ -40,11 +44,37 @@ pub(super) fn attach(
     }
 
     let nodes = harness.used_nodes();
+    if let Verdict::Fail(violation) = &mut outcome.verdict {
+        violation.trace.log = lines_before_failure(&violation.trace, &nodes, began);
+    }
     outcome.datagrams = datagrams;
     outcome.log = logs(&nodes, moment);
     if outcome.has_crashed {
         outcome.crash_message = nodes.iter().find_map(|node| node.process().crash_message());
     }
+}
+
+/// Returns what the nodes wrote between the first action of a trace and its failure.
+fn lines_before_failure(trace: &Trace, nodes: &[Arc<Node>], began: Instant) -> Vec<Step> {
+    let origin = began + Duration::from_millis(trace.origin_ms);
+    let instant = |ms| origin + Duration::from_millis(ms);
+    let is_action = |step: &&Step| step.kind != StepKind::Setup && step.brief == Brief::Same;
+    let first_ms = trace.steps.iter().find(is_action).and_then(Step::ms).unwrap_or_default();
+    let last_ms = trace.failure().and_then(Step::ms);
+    // The suite can read a line a little after the datagram that the node has sent with it.
+    let end = last_ms.map_or_else(Instant::now, |ms| instant(ms) + READING_TIME);
+
+    let period = instant(first_ms)..end;
+    let mut lines =
+        Vec::from_iter(nodes.iter().flat_map(|node| node.process().lines_during(&period)));
+    lines.sort_by_key(|(at, _)| *at);
+    lines.dedup();
+
+    let to_step = |(at, text): (Instant, String)| {
+        let ms = u64::try_from(at.duration_since(origin).as_millis()).unwrap_or(u64::MAX);
+        Step::remark(text).at_ms(ms.min(last_ms.unwrap_or(ms)))
+    };
+    lines.into_iter().map(to_step).collect()
 }
 
 /// Adds the evidence that is missing from a transcript, because a long transcript loses its middle.

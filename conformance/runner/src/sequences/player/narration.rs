@@ -3,8 +3,8 @@
 use serde_json::Value;
 
 use super::{Player, START, TOP_LEVEL};
-use crate::oracle::beginning;
 use crate::oracle::model::{Finding, Input, Response, Time};
+use crate::oracle::{self, beginning, frame};
 use crate::sequences::sequence::Action;
 use crate::trace::{Mark, Step};
 use crate::virtual_time::Effects;
@@ -45,6 +45,19 @@ pub(super) fn start(wall: Time, config: &Value) -> Vec<Step> {
     ]
 }
 
+/// Describes a datagram of the node. A short report leaves the envelope of a valid message out.
+fn sending(to: &str, bytes: &[u8]) -> Step {
+    let step = Step::action(format!("the node sends to {to}: {}", beginning(bytes)));
+    let text = frame::text_of(bytes).ok().filter(|_| oracle::decode(bytes).message().is_some());
+    match text.and_then(|(_, text)| serde_json::from_slice::<Value>(&text).ok()) {
+        Some(message) => {
+            let kind = message["type"].as_str().unwrap_or_default();
+            step.in_brief(format!("the node sends {kind} to {to}: {}", message["data"]))
+        }
+        None => step,
+    }
+}
+
 impl Player<'_, '_> {
     /// Adds a line to the steps if this much detail is wanted.
     pub(super) fn note(&mut self, detail: Detail, text: impl FnOnce(&Self) -> String) {
@@ -75,7 +88,7 @@ impl Player<'_, '_> {
             _ => {}
         }
         for (to, bytes) in response.sent.iter().take(MAX_SHOWN) {
-            self.add_step(Step::action(format!("the node sends to {to}: {}", beginning(bytes))));
+            self.add_step(sending(to, bytes));
         }
         if response.sent.len() > MAX_SHOWN {
             let rest = response.sent.len() - MAX_SHOWN;

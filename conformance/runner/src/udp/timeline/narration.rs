@@ -49,7 +49,7 @@ impl Narration {
 
     /// Returns the steps up to a violation that the player has found.
     pub(super) fn own_failure(&self, violation: &Violation) -> Trace {
-        self.narrator().failure(&self.playback, violation)
+        Trace { origin_ms: self.log_offset, ..self.narrator().failure(&self.playback, violation) }
     }
 
     /// Returns the steps up to a crash, or up to a violation in the traffic. The player does not

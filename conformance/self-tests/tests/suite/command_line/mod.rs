@@ -582,7 +582,8 @@ for line in sys.stdin:
 
     for claim in [&[][..], &["--profile", "core,membership"]] {
         let text = expect(job.suite(&["run", "--adapter", &adapter]).args(claim), EXIT_ERROR);
-        assert!(text.contains("membership    not tested"), "{text}");
+        let is_untested = |line: &str| line.contains("not tested") && line.contains("membership");
+        assert!(text.lines().any(is_untested), "{text}");
     }
 }
 

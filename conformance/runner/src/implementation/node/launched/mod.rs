@@ -20,6 +20,7 @@ mod signals;
 mod start;
 
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::process::ExitStatus;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, Once, OnceLock};
@@ -269,6 +270,10 @@ impl NodeProcess for LaunchedProcess {
 
     fn log_around(&self, moment: Option<Instant>) -> Option<String> {
         self.output.log_around(moment)
+    }
+
+    fn lines_during(&self, period: &Range<Instant>) -> Vec<(Instant, String)> {
+        self.output.lines_during(period)
     }
 
     fn exit(&mut self) -> Option<Arc<Exit>> {

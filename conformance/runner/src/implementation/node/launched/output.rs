@@ -1,5 +1,6 @@
 //! What a node's process has written, in the forms that messages and reports need.
 
+use std::ops::Range;
 use std::time::Instant;
 
 use crate::implementation::command::tail::{self, LineCounter, Tail};
@@ -45,6 +46,11 @@ impl Output {
         let streams = [&self.stdout, &self.stderr].map(|stream| stream.text_around(moment));
         let written: Vec<String> = streams.into_iter().filter(|text| !text.is_empty()).collect();
         (!written.is_empty()).then(|| written.join("\n"))
+    }
+
+    /// Returns the lines of both streams that were read in a period, each with its time.
+    pub(super) fn lines_during(&self, period: &Range<Instant>) -> Vec<(Instant, String)> {
+        [self.stdout.lines_during(period), self.stderr.lines_during(period)].concat()
     }
 
     /// Returns the recent lines under the name of each stream that has any.

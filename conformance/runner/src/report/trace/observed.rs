@@ -1,0 +1,88 @@
+//! Puts a datagram into the words of a step.
+
+use serde_json::{Map, Value};
+
+use crate::notation::values;
+use crate::oracle::{frame, sealed};
+use crate::report::datagram::{self, Reading};
+use crate::text::shorten;
+use crate::trace::Trace;
+use crate::verdict::{Direction, LoggedDatagram};
+
+/// The characters that are shown of the datagram that has decided a failure.
+const MAX_DECIDING: usize = 450;
+/// The characters that are shown of a datagram that is only context.
+const MAX_CONTEXT: usize = 200;
+/// How far a `timestamp` may be from the time of its datagram and still be the usual one. A
+/// process builds its datagram a little before the suite reads it.
+const USUAL_DELAY_MS: u64 = 250;
+/// The fields of an envelope that only say who the sender is.
+const IDENTITY: [&str; 5] = ["protocolVersion", "senderId", "address", "updated", "run"];
+
+/// The fields of a valid message of version 1, as they were sent.
+pub(super) struct Message(Map<String, Value>);
+
+impl Message {
+    pub(super) fn of(datagram: &LoggedDatagram) -> Option<Self> {
+        let Reading::Message(_) = Reading::of(&datagram.bytes) else { return None };
+        let (_, text) = frame::text_of(&sealed::readable(&datagram.bytes)).ok()?;
+        serde_json::from_slice(&text).ok().map(Self)
+    }
+
+    pub(super) fn kind(&self) -> &str {
+        self.0.get("type").and_then(Value::as_str).unwrap_or_default()
+    }
+
+    /// Returns whether this is a probe or a SYNC request.
+    pub(super) fn is_request(&self) -> bool {
+        let has = |name| self.0.get("data").is_some_and(|data| data.get(name).is_some());
+        (has("pingId") && self.kind() != "PONG") || has("digests")
+    }
+}
+
+/// Describes a datagram by its type, its data and the unusual fields of its envelope.
+pub(super) fn brief(datagram: &LoggedDatagram, trace: &Trace, is_deciding: bool) -> String {
+    let Some(message) = Message::of(datagram) else { return whole(datagram, trace) };
+    let sends = sends(datagram, message.kind(), trace);
+
+    let Message(mut envelope) = message;
+    let data = envelope.remove("data").unwrap_or_default();
+    let now = trace.epoch.map(|epoch| epoch + datagram.at_ms);
+    envelope.retain(|name, value| match name.as_str() {
+        "type" => false,
+        "timestamp" => {
+            now.zip(value.as_u64()).is_some_and(|(now, time)| now.abs_diff(time) > USUAL_DELAY_MS)
+        }
+        name => !IDENTITY.contains(&name),
+    });
+
+    let mut details = format!("{} B", datagram.bytes.len());
+    if !envelope.is_empty() {
+        details +=
+            &format!(", with {} in its envelope", values::json(&envelope.into(), trace.epoch));
+    }
+    let width = if is_deciding { MAX_DECIDING } else { MAX_CONTEXT };
+    format!("{sends} ({details}): {}", shorten(&values::json(&data, trace.epoch), width))
+}
+
+/// Describes a datagram by its frame and its whole text.
+pub(super) fn whole(datagram: &LoggedDatagram, trace: &Trace) -> String {
+    let content = datagram::content_of_width(&datagram.bytes, MAX_DECIDING);
+    format!("{}: {content}", sends(datagram, "a datagram", trace))
+}
+
+fn sends(datagram: &LoggedDatagram, what: &str, trace: &Trace) -> String {
+    let Some(address) = datagram.peer else {
+        return match datagram.direction {
+            Direction::Sent => format!("the node returns {what}"),
+            Direction::Received => format!("the node gets {what}"),
+        };
+    };
+
+    let name = trace.names.iter().find(|(named, _)| *named == address);
+    let peer = name.map_or_else(|| address.to_string(), |(_, name)| name.clone());
+    match datagram.direction {
+        Direction::Sent => format!("the node sends {what} to {peer}"),
+        Direction::Received => format!("{peer} sends {what}"),
+    }
+}

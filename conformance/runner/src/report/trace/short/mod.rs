@@ -1,0 +1,299 @@
+//! The short form of a failure: only the unusual setup, and one list of steps, datagrams and log
+//! lines in which the deciding step is marked.
+
+use std::net::SocketAddr;
+
+use super::names::{self, mentions};
+use super::observed::{self, Message};
+use super::{cutting, shortening};
+use crate::journal::wording::abbreviate;
+use crate::text::shorten;
+use crate::trace::{Brief, Mark, Step, StepKind, Trace};
+use crate::verdict::{Basis, Direction, LoggedDatagram, Topic, Violation};
+
+/// The column at which the sentence of a step begins.
+pub(in crate::report) const SENTENCE_COLUMN: usize = 14;
+
+/// The most lines of the node's log. The last ones before the failure are shown.
+const MAX_LOG_LINES: usize = 4;
+/// The characters that are shown of a log line.
+const MAX_LOG_LINE: usize = 200;
+/// Simultaneous actions share a line up to this length, which fits into 120 columns.
+const MAX_SHARED_LINE: usize = 120 - SENTENCE_COLUMN - 2;
+
+/// What a short report says about a violation.
+pub(in crate::report) struct ShortFailure {
+    pub(in crate::report) expected: String,
+    pub(in crate::report) actual: String,
+    pub(in crate::report) why: String,
+    pub(in crate::report) setup: String,
+    /// One line for each step, followed by the notes.
+    pub(in crate::report) steps: String,
+}
+
+struct Row {
+    step: Step,
+    role: Role,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    /// A step of the trace.
+    Own,
+    /// A datagram or a log line.
+    Observed,
+    /// What has decided the failure.
+    Deciding,
+}
+
+impl ShortFailure {
+    /// `datagrams` are those of the transcript that are worth showing, in the order of time.
+    pub(in crate::report) fn of(
+        violation: &Violation,
+        datagrams: &[LoggedDatagram],
+        transcript: &[LoggedDatagram],
+    ) -> Self {
+        let Violation { trace, expected, actual, why, .. } = violation;
+        let reword = |text: &String| reworded(text, trace);
+
+        let mut lines = lines(&rows(violation, datagrams, transcript));
+        lines.extend(trace.notes.iter().map(|note| cutting::cut(&reword(note))));
+        let mut short = Self {
+            expected: reword(expected),
+            actual: reword(actual),
+            why: why.as_ref().map(reword).unwrap_or_default(),
+            setup: String::new(),
+            steps: lines.join("\n"),
+        };
+        short.setup = short.setup(trace);
+        short
+    }
+
+    /// Joins the unusual setup with what the reader needs to understand the other lines.
+    fn setup(&self, trace: &Trace) -> String {
+        let steps = trace.steps.iter().filter(|step| step.kind == StepKind::Setup);
+        let mut clauses = Vec::from_iter(
+            steps
+                .filter_map(brief)
+                .map(|step| cutting::cut(&abbreviate(step.text.trim(), trace.epoch))),
+        );
+
+        let is_unexplained = |(address, _): &&(SocketAddr, String)| {
+            let texts = [&self.expected, &self.actual, &self.why, &self.steps];
+            texts.iter().any(|text| names::quotes(text, *address))
+                && !clauses.iter().any(|clause| names::has_bare(clause, *address))
+        };
+        let legend = trace.names.iter().filter(is_unexplained);
+        let legend = Vec::from_iter(legend.map(|(address, name)| format!("{name} is {address}")));
+        if !legend.is_empty() {
+            clauses.push(legend.join(", "));
+        }
+        clauses.extend(trace.epoch.map(|epoch| format!("T = {epoch}")));
+        clauses.join("; ")
+    }
+}
+
+/// Writes timestamps relative to T, and calls peers by their names.
+fn reworded(text: &str, trace: &Trace) -> String {
+    let lines = text.split('\n').map(|line| abbreviate(line, trace.epoch));
+    names::apply(&Vec::from_iter(lines).join("\n"), &trace.names)
+}
+
+/// Returns a step in the words of a short report, unless such a report leaves it out.
+fn brief(step: &Step) -> Option<Step> {
+    match &step.brief {
+        Brief::Same | Brief::IfShortened => Some(step.clone()),
+        Brief::Omitted => None,
+        Brief::As(text) => Some(Step { text: text.clone(), ..step.clone() }),
+    }
+}
+
+fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagram]) -> Vec<Row> {
+    let trace = &violation.trace;
+    let steps = own_steps(violation);
+    let mut rows = Vec::from_iter(steps.iter().cloned().map(|step| Row { step, role: Role::Own }));
+
+    for datagram in datagrams.iter().filter(|datagram| !is_among(datagram, &steps)) {
+        let is_deciding = violation.deciding.as_ref().is_some_and(|it| is_same(it, datagram));
+        // Where the bytes prove the violation, any field of the envelope can be the wrong one.
+        let text = if is_deciding && violation.basis == Basis::Proof {
+            observed::whole(datagram, trace)
+        } else {
+            observed::brief(datagram, trace, is_deciding)
+        };
+        let role = if is_deciding { Role::Deciding } else { Role::Observed };
+        let row = Row { step: Step::action(text).at_ms(datagram.at_ms), role };
+        insert(&mut rows, row, inputs_before(datagram, all, &steps));
+    }
+    for step in log_lines(violation) {
+        insert(&mut rows, Row { step, role: Role::Observed }, None);
+    }
+
+    // The check of a traced failure is not the one that `expected` describes.
+    if violation.symptom.is_none() {
+        replace_failed_check(&mut rows);
+    }
+    rows
+}
+
+/// Counts the inputs that the node has got before a datagram within the same millisecond. In
+/// virtual time, whole conversations happen at one time.
+fn inputs_before(
+    datagram: &LoggedDatagram,
+    transcript: &[LoggedDatagram],
+    steps: &[Step],
+) -> Option<usize> {
+    let place = transcript.iter().rposition(|logged| logged == datagram)?;
+    let earlier = transcript[..place].iter().rev().take_while(|it| it.at_ms == datagram.at_ms);
+    let simultaneous = || steps.iter().filter(|step| step.ms() == Some(datagram.at_ms));
+    Some(earlier.filter(|it| simultaneous().any(|step| is_input(step, it))).count())
+}
+
+/// Adds what was observed. Among the steps of its time, it follows `inputs` inputs, or else all of
+/// them, and precedes the expectations that come next, because those are about it.
+fn insert(rows: &mut Vec<Row>, mut observed: Row, inputs: Option<usize>) {
+    if rows.iter().all(|row| row.step.at.is_none()) {
+        observed.step.at = None;
+    }
+
+    let at = observed.step.ms();
+    let mut inputs_left = inputs.unwrap_or(usize::MAX);
+    let mut now = None;
+    let mut place = 0;
+    for (index, Row { step, .. }) in rows.iter().enumerate() {
+        now = step.ms().or(now);
+        let is_input = now == at && matches!(step.kind, StepKind::Input { .. });
+        if now > at || (is_input && inputs_left == 0) {
+            break;
+        }
+        inputs_left -= usize::from(is_input);
+        if now < at || is_action(step) || step.kind == StepKind::Remark {
+            place = index + 1;
+        }
+    }
+    rows.insert(place, observed);
+}
+
+fn is_action(step: &Step) -> bool {
+    matches!(step.kind, StepKind::Action | StepKind::Input { .. })
+}
+
+/// Returns the steps after the setup, shortened and reworded.
+fn own_steps(violation: &Violation) -> Vec<Step> {
+    let trace = &violation.trace;
+    let is_shown = |step: &&Step| {
+        step.kind != StepKind::Setup && !(step.is(Mark::NotJudged) && violation.why.is_some())
+    };
+    let mut steps = Vec::from_iter(trace.steps.iter().filter(is_shown).filter_map(brief));
+    if !shortening::drops_unlike_steps(&steps) {
+        steps.retain(|step| step.brief != Brief::IfShortened);
+    }
+
+    let mut steps = shortening::shorten(&steps, violation.topic.as_ref(), "--verbose shows");
+    for step in &mut steps {
+        step.text = cutting::cut(&reworded(&step.text, trace));
+    }
+    steps
+}
+
+/// Removes the check that has failed, because `expected` says the same. Unless a datagram has
+/// decided the failure, marks the action after which the check failed at once, or else says when it
+/// failed.
+fn replace_failed_check(rows: &mut Vec<Row>) {
+    let Some(index) = rows.iter().rposition(|row| row.step.is(Mark::Failed)) else { return };
+    let at = rows.remove(index).step.at;
+    if rows.iter().any(|row| row.role == Role::Deciding) {
+        return;
+    }
+
+    // In real time, the last reading can come a little after the planned time of its check.
+    let latest = rows[index..].iter().filter_map(|row| row.step.at).next_back();
+    match rows[..index].last_mut() {
+        Some(Row { step, role: role @ Role::Own })
+            if step.at == at && is_action(step) && latest.is_none() =>
+        {
+            *role = Role::Deciding;
+        }
+        _ if at.is_some() => {
+            let step = Step { at: latest.or(at), ..Step::remark("the check fails") };
+            let place = if latest.is_some() { rows.len() } else { index };
+            rows.insert(place, Row { step, role: Role::Deciding });
+        }
+        _ => {}
+    }
+}
+
+/// The same datagram can have two times, by the clock of a script and by that of its case.
+fn is_same(one: &LoggedDatagram, other: &LoggedDatagram) -> bool {
+    (one.direction, one.peer, &one.bytes) == (other.direction, other.peer, &other.bytes)
+}
+
+/// Returns whether the steps show a datagram already. They show each request of a peer, but not its
+/// automatic replies.
+fn is_among(datagram: &LoggedDatagram, steps: &[Step]) -> bool {
+    let is_request = datagram.direction == Direction::Received
+        && Message::of(datagram).is_some_and(|message| message.is_request());
+    is_request || steps.iter().any(|step| is_input(step, datagram))
+}
+
+/// Returns whether a step gives the node a datagram with this source and type.
+fn is_input(step: &Step, datagram: &LoggedDatagram) -> bool {
+    let StepKind::Input { from, message_type } = &step.kind else { return false };
+    let has_type = |kind| Message::of(datagram).is_some_and(|message| message.kind() == kind);
+    datagram.direction == Direction::Received
+        && *from == datagram.peer
+        && message_type.as_deref().is_none_or(has_type)
+}
+
+/// Returns the last log lines before the failure. If the failure is about a peer, they name it.
+fn log_lines(violation: &Violation) -> Vec<Step> {
+    let is_relevant = |line: &&Step| match violation.topic {
+        Some(Topic::Peer(peer)) => mentions(&line.text, peer),
+        _ => true,
+    };
+    let relevant = Vec::from_iter(violation.trace.log.iter().filter(is_relevant));
+    let last = &relevant[relevant.len().saturating_sub(MAX_LOG_LINES)..];
+    let show = |line: &&Step| Step {
+        text: format!("log: {}", shorten(&line.text, MAX_LOG_LINE)),
+        ..(*line).clone()
+    };
+    last.iter().map(show).collect()
+}
+
+/// Prints the rows. A time is shown only where it changes, and short actions of one time share a
+/// line.
+fn lines(rows: &[Row]) -> Vec<String> {
+    let mut lines: Vec<String> = Vec::new();
+    let mut shown_time = None;
+    // The length of the last line's sentence, if another action may join it.
+    let mut shared = None;
+    for Row { step, role } in rows {
+        let new_time = if step.at == shown_time { None } else { step.at };
+        shown_time = step.at.or(shown_time);
+        let may_share = is_action(step) && *role == Role::Own && step.at.is_some();
+        let length = step.text.chars().count();
+
+        let joined = shared.map(|used: usize| used + "; ".len() + length);
+        let joined =
+            joined.filter(|all| may_share && new_time.is_none() && *all <= MAX_SHARED_LINE);
+        if let (Some(_), Some(line)) = (joined, lines.last_mut()) {
+            *line += &format!("; {}", step.text);
+            shared = joined;
+            continue;
+        }
+
+        let mark = match step.kind {
+            _ if *role == Role::Deciding => ">>",
+            StepKind::Check(Mark::Failed) => ">>",
+            StepKind::Check(Mark::Held) => "ok",
+            _ => "",
+        };
+        let time = new_time.map(|at| at.to_string()).unwrap_or_default();
+        lines.push(format!("{mark:<2} {time:>9}  {}", step.text));
+        shared = may_share.then_some(length);
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,94 @@
+use serde_json::{Value, json};
+
+use super::*;
+use crate::spec::message::envelope;
+
+const T: u64 = 1_760_000_000_000;
+
+fn p1() -> SocketAddr {
+    ([127, 0, 0, 1], 9_001).into()
+}
+
+fn datagram(direction: Direction, at_ms: u64, kind: &str, data: Value) -> LoggedDatagram {
+    let bytes = envelope(kind, "a", p1(), T, T + at_ms, data).to_string().into_bytes();
+    LoggedDatagram { at_ms, direction, peer: Some(p1()), bytes }
+}
+
+/// A failure at 900 ms, after p1 has sent a GOSSIP at 100 ms.
+fn violation() -> Violation {
+    let input = StepKind::Input { from: Some(p1()), message_type: Some("GOSSIP".to_owned()) };
+    let steps = vec![
+        Step::setup("fanout is 1, and the rest are defaults").in_brief("fanout 1"),
+        Step::setup("peers answer").usual(),
+        Step::new(input, "p1 sends GOSSIP {}").at_ms(100),
+        Step::check(Mark::NotJudged, "expect silence").at_ms(200),
+        Step::check(Mark::Failed, "expect a PING to p1").at_ms(900),
+    ];
+    let trace = Trace { epoch: Some(T), names: vec![(p1(), "p1".to_owned())], ..Trace::of(steps) };
+    Violation { trace, ..Violation::new("MGP1-LIV-001", "a PING to 127.0.0.1:9001", "none") }
+}
+
+fn steps(violation: &Violation, datagrams: &[LoggedDatagram]) -> Vec<String> {
+    let words = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
+    ShortFailure::of(violation, datagrams, datagrams).steps.lines().map(words).collect()
+}
+
+#[test]
+fn a_failure_has_only_its_unusual_setup_and_says_when_its_check_failed() {
+    let short = ShortFailure::of(&violation(), &[], &[]);
+    assert_eq!(short.expected, "a PING to p1");
+    assert_eq!(short.setup, format!("fanout 1; T = {T}"));
+
+    let expected =
+        ["100 ms p1 sends GOSSIP {}", "200 ms expect silence", ">> 900 ms the check fails"];
+    assert_eq!(steps(&violation(), &[]), expected);
+}
+
+#[test]
+fn the_rejected_datagram_is_marked_and_an_input_is_not_repeated() {
+    let input = datagram(Direction::Received, 100, "GOSSIP", json!({}));
+    let sent =
+        datagram(Direction::Sent, 500, "GOSSIP", json!({"heartbeats": {"127.0.0.1:9001": 1}}));
+    let why = Some("p1 is silent".to_owned());
+    let violation = Violation { why, deciding: Some(sent.clone()), ..violation() };
+
+    let size = sent.bytes.len();
+    let deciding = format!(
+        r#">> 500 ms the node sends GOSSIP to p1 ({size} B): {{"heartbeats":{{"127.0.0.1:9001":1}}}}"#
+    );
+    let datagrams = [input, sent];
+    assert_eq!(steps(&violation, &datagrams), ["100 ms p1 sends GOSSIP {}", &deciding]);
+    assert!(ShortFailure::of(&violation, &datagrams, &[]).setup.contains("p1 is 127.0.0.1:9001"));
+}
+
+#[test]
+fn a_reply_follows_its_own_input_even_if_all_have_one_time() {
+    let mut violation = violation();
+    let first = violation.trace.steps[2].clone();
+    violation.trace.steps.insert(3, Step { text: "p1 sends another".to_owned(), ..first });
+    let input = datagram(Direction::Received, 100, "GOSSIP", json!({}));
+    let reply = datagram(Direction::Sent, 100, "PONG", json!({"pingId": "q"}));
+
+    let early = steps(&violation, &[input.clone(), reply.clone(), input.clone()]);
+    assert!(early[1].starts_with("the node sends PONG"), "{early:#?}");
+    let late = steps(&violation, &[input.clone(), input, reply]);
+    assert!(late[0].ends_with("another") && late[1].starts_with("the node sends"), "{late:#?}");
+}
+
+#[test]
+fn a_datagram_that_proves_the_violation_keeps_its_envelope() {
+    let sent = datagram(Direction::Sent, 500, "PING", json!({"pingId": "q"}));
+    let violation = Violation { basis: Basis::Proof, deciding: Some(sent.clone()), ..violation() };
+    assert!(steps(&violation, &[sent])[2].contains(r#""senderId":"a""#));
+}
+
+#[test]
+fn a_failure_about_a_peer_shows_only_the_log_lines_with_its_address() {
+    let mut violation = Violation { topic: Some(Topic::Peer(p1())), ..violation() };
+    let line = |text: &str| Step::remark(text).at_ms(300);
+    violation.trace.log = vec![line("127.0.0.1:9001 is SUSPECT"), line("127.0.0.1:9002 is DEAD")];
+
+    let text = steps(&violation, &[]).join("\n");
+    assert!(text.contains("300 ms log: 127.0.0.1:9001 is SUSPECT"), "{text}");
+    assert!(!text.contains("DEAD"), "{text}");
+}
