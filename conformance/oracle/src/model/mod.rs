@@ -1,4 +1,4 @@
-//! A checker for version 1.1, which watches every input and output of one node.
+//! A checker for version 1.2, which watches every input and output of one node.
 //!
 //! The model has no tick and makes no choices. It reads the node's choices from its output, keeps a
 //! range for each number that it cannot see, and keeps a set of hypotheses about the exchanges. It

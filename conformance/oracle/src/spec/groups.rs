@@ -1,7 +1,7 @@
 //! Requirement groups: the three letters in an id, and the word that people filter by.
 
 /// Code and name of each group, in the order of the chapters.
-pub const GROUPS: [(&str, &str); 14] = [
+pub const GROUPS: [(&str, &str); 15] = [
     ("FRM", "framing"),
     ("JSN", "json"),
     ("ENV", "envelope"),
@@ -16,6 +16,7 @@ pub const GROUPS: [(&str, &str); 14] = [
     ("REC", "recovery"),
     ("NET", "networks"),
     ("LEA", "leases"),
+    ("ARC", "archive"),
 ];
 
 /// The group's name in an id such as `MGP1-FRM-010/leading-newline`; `other` if it has none.
