@@ -28,7 +28,7 @@ from mumbai_gossip.parameters import ConfigError, Parameters, wire_name
 if TYPE_CHECKING:
     from mumbai_gossip._wire.sealed import Keyring
 
-PROFILES = ("core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases")
+PROFILES = ("core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases", "archive")
 
 _FIELD = {wire_name(name): name for name in Parameters._fields}
 _encode_line = json.JSONEncoder(check_circular=False, separators=(",", ":")).encode

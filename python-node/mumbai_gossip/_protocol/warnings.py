@@ -7,7 +7,7 @@ from enum import Enum
 from .._time import Mono
 
 _PAUSE_MS = 60_000
-# A full member list or store tends to stay full, so its warning is repeated less often.
+# The pause for problems that tend to last, such as a full member list or store.
 _LONG_PAUSE_MS = 600_000
 
 
@@ -35,6 +35,10 @@ class WarningKind(Enum):
         "the store is full with {limit} entries, so new keys are refused: delete some, "
         "or start all nodes with a larger --max-entries"
     )
+    KEEPS_DELETED_KEY = (
+        "{id} at {address} keeps sending the key {key}, which was deleted long ago, so its store differs from this "
+        "node's: delete the key on that node to end this, or upgrade that node to a release with the `archive` profile"
+    )
     UNACKNOWLEDGED_WRITES = "recent writes may be lost: no peer acknowledged them before shutdown"
     WRITE_AFTER_LEAVE = "a write will not be sent because this node has already left the cluster"
 
@@ -51,7 +55,7 @@ class Warnings:
         # An unreachable node cannot sync either, so these two warnings share one rate limit.
         limit = WarningKind.UNREACHABLE if kind is WarningKind.SYNC_STALLED else kind
         if mono >= self._quiet_until.get(limit, mono):
-            is_lasting = kind in (WarningKind.MEMBER_LIST_FULL, WarningKind.STORE_FULL)
+            is_lasting = kind in (WarningKind.MEMBER_LIST_FULL, WarningKind.STORE_FULL, WarningKind.KEEPS_DELETED_KEY)
             self._quiet_until[limit] = mono + (_LONG_PAUSE_MS if is_lasting else _PAUSE_MS)
             self._queue.append(kind.value.format(**details))
 

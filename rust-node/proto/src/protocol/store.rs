@@ -12,6 +12,7 @@ use core::ops::RangeInclusive;
 
 use sha2::{Digest, Sha256};
 
+use super::archive::Archive;
 use super::confirmation::{Doubt, Epoch, FirstRequests, Holders, Unconfirmed, WitnessId};
 use super::key_cache::{KeyCache, Path};
 use super::parameters::{Parameters, count};
@@ -36,6 +37,9 @@ struct Held {
     /// The epoch in which the entry arrived.
     epoch: Epoch,
     holders: Holders,
+    /// Whether the entry is a tombstone that replaced a registration. Such tombstones are not
+    /// archived, or they would crowd out the rest.
+    replaced_registration: bool,
 }
 
 /// The number and the digest of the entries whose paths have the same first byte.
@@ -74,6 +78,8 @@ pub(super) enum Merged {
     /// The entry is a tombstone that deleted its key, but the full list of tombstones dropped it at
     /// once. It is not passed on (MGP1-REC-003).
     Evicted,
+    /// An archived tombstone beats the entry, so the sender has missed a deletion (MGP1-ARC-001).
+    Outdated,
 }
 
 /// A tombstone or a registration that the store has gained or dropped.
@@ -90,6 +96,7 @@ pub struct StoreChange {
 pub(super) struct Store {
     held: BTreeMap<Path, Held>,
     cache: KeyCache,
+    pub(super) archive: Archive,
     pub(super) visible: VisibleEntries,
     /// The held entries that no staying peer is known to hold.
     pub(super) unconfirmed: BTreeMap<Path, Unconfirmed>,
@@ -116,6 +123,7 @@ impl Store {
         Self {
             held: BTreeMap::new(),
             cache: KeyCache::new(),
+            archive: Archive::default(),
             visible: VisibleEntries::new(own_id),
             unconfirmed: BTreeMap::new(),
             first_requests: FirstRequests::default(),
@@ -159,6 +167,10 @@ impl Store {
         self.held.get(path).map(|held| &held.entry)
     }
 
+    pub(super) fn archived(&self, key: &str) -> Option<&Arc<Entry>> {
+        self.archive.get(&self.path(key))
+    }
+
     /// Like [`get`](Self::get), but faster, and can miss an entry that was not stored recently.
     pub(super) fn get_recent(&self, key: &str) -> Option<&Arc<Entry>> {
         self.cache.get(key).map(|(entry, _)| entry)
@@ -179,7 +191,7 @@ impl Store {
                 && entry.timestamp > held.timestamp
                 && !self.is_future(Wall(entry.timestamp), wall)
         };
-        let held = self.get(&entry.key);
+        let held = self.get(&entry.key).or_else(|| self.archived(&entry.key));
         held.is_some_and(|held| !Arc::ptr_eq(held, entry) && !is_dropped_tombstone(held))
     }
 
@@ -214,13 +226,21 @@ impl Store {
             return Err(Reason::EntryFuture);
         }
         if self.has_expired(entry, wall) {
+            self.apply_expired(entry, events);
             return Err(Reason::EntryExpired);
         }
-        if !self.wins(entry, wall) {
+        if self.get(&entry.key).is_some_and(|held| !self.wins(entry, held, wall)) {
             return Ok(Merged::Old);
         }
 
         let path = self.path(&entry.key);
+        if let Some(archived) = self.archive.get(&path)
+            && !self.is_future(Wall(archived.timestamp), wall)
+            && beats(archived, entry)
+        {
+            return Ok(Merged::Outdated);
+        }
+
         self.insert(path, Arc::clone(entry), events);
         if entry.deleted && !self.held.contains_key(&path) {
             return Ok(Merged::Evicted);
@@ -230,22 +250,18 @@ impl Store {
         if is_kept { Ok(Merged::New) } else { Err(Reason::EntryCapacity) }
     }
 
-    /// Whether a received entry replaces the entry that is held for its key. Timestamps come from
-    /// the writers' clocks, so of two concurrent writes, the one from the faster clock has the
-    /// advantage.
-    fn wins(&self, entry: &Arc<Entry>, wall: Wall) -> bool {
-        let Some(held) = self.get(&entry.key) else {
-            return true;
-        };
-        if self.is_future(Wall(held.timestamp), wall) {
-            return true;
-        }
+    /// Whether a received entry replaces the entry that is held for its key.
+    fn wins(&self, entry: &Arc<Entry>, held: &Arc<Entry>, wall: Wall) -> bool {
+        self.is_future(Wall(held.timestamp), wall) || beats(entry, held)
+    }
 
-        match entry.timestamp.cmp(&held.timestamp) {
-            Ordering::Less => false,
-            Ordering::Greater => true,
-            // Most received entries equal the stored one, so skip the digest for them.
-            Ordering::Equal => entry != held && entry.digest() > held.digest(),
+    /// Lets an expired tombstone delete an older value (MGP1-ARC-003).
+    fn apply_expired(&mut self, expired: &Arc<Entry>, events: &mut Vec<Event>) {
+        let value = self.get(&expired.key).filter(|held| !held.deleted && !held.registered);
+        if expired.deleted && value.is_some_and(|value| beats(expired, value)) {
+            let path = self.path(&expired.key);
+            self.remove(path, events);
+            self.archive.add(path, Arc::clone(expired));
         }
     }
 
@@ -272,7 +288,7 @@ impl Store {
     }
 
     /// Stores a local write. Its timestamp is raised if necessary, so that it wins against the
-    /// stored entry.
+    /// stored entry or the archived tombstone (MGP1-ARC-004).
     pub(super) fn write(
         &mut self,
         mut entry: Entry,
@@ -280,7 +296,7 @@ impl Store {
         events: &mut Vec<Event>,
     ) -> Result<Arc<Entry>, Reason> {
         let path = self.path(&entry.key);
-        let held = self.held.get(&path).map(|held| &held.entry);
+        let held = self.at(&path).or_else(|| self.archive.get(&path));
         let is_present = held.is_some_and(|held| !held.deleted);
         if let Some(held) = held.filter(|held| !self.is_future(Wall(held.timestamp), wall)) {
             entry.timestamp = entry.timestamp.max(held.timestamp + 1);
@@ -301,6 +317,21 @@ impl Store {
     /// host's clock may be wrong.
     pub(super) fn restore(&mut self, entry: &Arc<Entry>, events: &mut Vec<Event>) {
         self.insert(self.path(&entry.key), Arc::clone(entry), events);
+    }
+
+    /// Archives the expired tombstones of a previous run, and returns its other entries.
+    pub(super) fn restore_archive(
+        &mut self,
+        entries: Vec<Arc<Entry>>,
+        wall: Wall,
+    ) -> Vec<Arc<Entry>> {
+        let (mut expired, others): (Vec<_>, Vec<_>) =
+            entries.into_iter().partition(|entry| entry.deleted && self.has_expired(entry, wall));
+        expired.sort_by_key(|tombstone| tombstone.timestamp);
+        for tombstone in expired {
+            self.archive.add(self.path(&tombstone.key), tombstone);
+        }
+        others
     }
 
     /// Marks the entry of a key as unconfirmed, unless a limit has dropped it.
@@ -352,12 +383,19 @@ impl Store {
         self.remove(self.path(key), events);
     }
 
-    /// Drops old tombstones and registrations (MGP1-STO-010).
+    /// Drops old tombstones and registrations (MGP1-STO-010), and archives the tombstones
+    /// (MGP1-ARC-001).
     pub(super) fn expire(&mut self, wall: Wall, events: &mut Vec<Event>) {
         for kind in [Expiring::Tombstone, Expiring::Registration] {
             while let Some((timestamp, path)) = self.by_age(kind).first().copied()
                 && self.is_expired(timestamp, wall)
             {
+                if let Some(held) = self.held.get(&path)
+                    && held.entry.deleted
+                    && !held.replaced_registration
+                {
+                    self.archive.add(path, Arc::clone(&held.entry));
+                }
                 self.remove(path, events);
             }
         }
@@ -412,10 +450,15 @@ impl Store {
             size: u32::try_from(size).unwrap_or(u32::MAX),
             epoch: self.first_requests.current_epoch(),
             holders: Holders::default(),
+            replaced_registration: entry.deleted
+                && self.at(&path).is_some_and(|held| held.registered),
         };
 
         let replaced = self.held.insert(path, held);
         let before = replaced.map(|replaced| self.uncount(path, replaced));
+        if before.is_none() {
+            self.archive.discard(&path);
+        }
         self.visible.replace(before.as_deref(), Some(&entry), events);
 
         if !entry.registered {
@@ -522,6 +565,17 @@ impl Store {
 
     pub(super) fn entries_below(&self, prefix: &str) -> impl Iterator<Item = Arc<Entry>> + use<'_> {
         self.below(prefix).map(|(_, held)| Arc::clone(&held.entry))
+    }
+}
+
+/// Whether an entry wins against another entry of its key (MGP1-STO-006). Timestamps come from the
+/// writers' clocks, so of two concurrent writes, the one from the faster clock has the advantage.
+fn beats(entry: &Arc<Entry>, other: &Arc<Entry>) -> bool {
+    match entry.timestamp.cmp(&other.timestamp) {
+        Ordering::Less => false,
+        Ordering::Greater => true,
+        // Most received entries equal the stored one, so skip the digest for them.
+        Ordering::Equal => entry != other && entry.digest() > other.digest(),
     }
 }
 

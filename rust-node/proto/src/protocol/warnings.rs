@@ -20,6 +20,8 @@ pub(super) enum Warning<'a> {
     MemberListFull { id: &'a str, address: SocketAddr, max: u64 },
     /// The store has no room for new keys (MGP1-STO-011).
     StoreFull { max: u64 },
+    /// A member without the archive ignores the replies of MGP1-ARC-002.
+    KeepsDeletedKey { id: &'a str, address: SocketAddr, key: &'a str },
     /// This node has left while it held writes that no peer had acknowledged.
     UnacknowledgedWrites,
     /// The application wrote an entry after this node had left.
@@ -33,6 +35,7 @@ enum Topic {
     PeerNetwork,
     MemberList,
     Store,
+    PeerStore,
     Shutdown,
     Misuse,
 }
@@ -44,6 +47,7 @@ impl Warning<'_> {
             Self::WrongSource { .. } => Topic::PeerNetwork,
             Self::MemberListFull { .. } => Topic::MemberList,
             Self::StoreFull { .. } => Topic::Store,
+            Self::KeepsDeletedKey { .. } => Topic::PeerStore,
             Self::UnacknowledgedWrites => Topic::Shutdown,
             Self::WriteAfterLeave => Topic::Misuse,
         }
@@ -51,10 +55,10 @@ impl Warning<'_> {
 }
 
 impl Topic {
-    /// The minimum time between two warnings. It is longer for limits, which tend to stay reached.
+    /// The minimum time between two warnings. It is longer for problems that tend to last.
     fn pause(self) -> Millis {
         match self {
-            Self::MemberList | Self::Store => Millis::from_secs(600),
+            Self::MemberList | Self::Store | Self::PeerStore => Millis::from_secs(600),
             _ => Millis::from_secs(60),
         }
     }
@@ -88,6 +92,12 @@ impl fmt::Display for Warning<'_> {
                 f,
                 "the store is full with {max} entries, so new keys are refused: delete some, or \
                  start all nodes with a larger `Parameters::max_entries`"
+            ),
+            Self::KeepsDeletedKey { id, address, key } => write!(
+                f,
+                "{id} at {address} keeps sending the key {key:?}, which was deleted long ago, so \
+                 its store differs from this node's: delete the key on that node to end this, or \
+                 upgrade that node to a release with the `archive` profile"
             ),
             Self::UnacknowledgedWrites => {
                 f.write_str("recent writes may be lost: no peer acknowledged them before shutdown")

@@ -33,6 +33,7 @@ final class NodeState {
     final Store store;
     final Registrations registrations = new Registrations();
     final Broadcast broadcast;
+    final Replies replies;
     final PendingWrites pendingWrites = new PendingWrites();
     final Witnesses witnesses;
 
@@ -69,6 +70,7 @@ final class NodeState {
         this.store = new Store(config, counters, visible, this::entryRemoved);
         this.witnesses = new Witnesses(store);
         this.broadcast = new Broadcast(config);
+        this.replies = new Replies(config);
         this.sync = new Sync(config, store, members, outbox, witnesses::onRequest);
 
         Mono seedsUntil = start.mono().plus(config.halfInterval());

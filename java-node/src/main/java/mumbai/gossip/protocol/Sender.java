@@ -62,6 +62,16 @@ final class Sender {
         sendFull(to, Message.Type.PONG, probe.body().heartbeats(), body);
     }
 
+    /** Sends a GOSSIP with the first of these entries, as many as fit, and returns their number. */
+    int sendFirst(String to, List<Entry> entries) {
+        DatagramFill.Result fitting = new DatagramFill().largest(entries.size(), count -> {
+            Body body = Body.gossip(null, Map.of(), entries.subList(0, count));
+            return node.outbox.encode(Message.Type.GOSSIP, body);
+        });
+        node.outbox.send(to, requireNonNull(fitting.datagram()));
+        return fitting.count();
+    }
+
     /** Sends recent entries, and the heartbeats that are missing or older in {@code received}. */
     private void sendFull(String to, Message.Type type, Map<String, Long> received, BodyFactory body) {
         Mono now = node.mono();

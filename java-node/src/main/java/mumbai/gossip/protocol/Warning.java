@@ -15,6 +15,9 @@ enum Warning {
             + "start all nodes with a larger Parameter.MAX_MEMBERS"),
     STORE_FULL("the store is full with %s entries, so new keys are refused: "
             + "delete some, or start all nodes with a larger Parameter.MAX_ENTRIES"),
+    KEEPS_DELETED_KEY("%s at %s keeps sending the key %s, which was deleted long ago, "
+            + "so its store differs from this node's: delete the key on that node to end this, "
+            + "or upgrade that node to a release with the `archive` profile"),
     UNACKNOWLEDGED_WRITES("recent writes may be lost: no peer acknowledged them before shutdown"),
     WRITE_AFTER_LEAVE("a write will not be sent because this node has already left the cluster");
 

@@ -7,7 +7,7 @@ import java.util.function.Consumer;
 /** Reports warnings at a limited rate. */
 final class Warnings {
     private static final long PAUSE_MS = 60_000;
-    /** A full member list or store tends to stay full, so its warning is repeated less often. */
+    /** The pause for problems that tend to last, such as a full member list or store. */
     private static final long LONG_PAUSE_MS = 600_000;
 
     private final Consumer<Event> events;
@@ -22,7 +22,9 @@ final class Warnings {
         // An unreachable node cannot sync either, so these two warnings share one rate limit.
         Warning limit = warning == Warning.SYNC_STALLED ? Warning.UNREACHABLE : warning;
         if (now.hasReached(quietUntil.getOrDefault(limit, now))) {
-            boolean isLasting = warning == Warning.MEMBER_LIST_FULL || warning == Warning.STORE_FULL;
+            boolean isLasting = warning == Warning.MEMBER_LIST_FULL
+                    || warning == Warning.STORE_FULL
+                    || warning == Warning.KEEPS_DELETED_KEY;
             quietUntil.put(limit, now.plus(isLasting ? LONG_PAUSE_MS : PAUSE_MS));
             events.accept(new Event.NetworkWarning(warning.text(details)));
         }

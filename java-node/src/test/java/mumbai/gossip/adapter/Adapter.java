@@ -23,8 +23,8 @@ import mumbai.gossip.wire.RefusedException;
  * from any thread, and a program with one request per line.
  */
 public final class Adapter {
-    private static final List<String> PROFILES =
-            List.of("core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases");
+    private static final List<String> PROFILES = List.of(
+            "core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases", "archive");
     private static final List<String> CAPABILITIES =
             List.of("codec", "core", "lease", "save", "parallel", "with-state");
 
