@@ -41,6 +41,9 @@ class Usage(unittest.TestCase):
             ("--failure-timeout-ms", "--suspect-timeout-ms", "9000"),
             ("HOST:PORT", "--seed", "127.0.0.1"),
             ("repeat --seed", "--seed", "127.0.0.1:1,127.0.0.1:2"),
+            ("repeat --seed", "--seed", "a,b:9100"),
+            ("one host name", "--seed", "[a b]:9100"),
+            ("never 0", "--seed", "127.0.0.1:0"),
             ("KEY=VALUE", "--set", "k"),
             ("entry.size", "--register", f"k={'x' * 700}"),
             ("loud", "--log", "loud"),
@@ -49,7 +52,7 @@ class Usage(unittest.TestCase):
             ("cluster", "--cluster", "a b"),
             ("/none", "--config", "/none"),
             ("512", "--metadata", f"k={'x' * 600}"),
-            ("reach", "--host", "0.0.0.0"),
+            ("peers cannot reach 0.0.0.0;", "--host", "0.0.0.0", "--allow-unencrypted"),
             ("node id", "--id", "a b"),
             ("raise --max-entries", "--max-entries", "1", "--set", "a=1", "--set", "b=2"),
             ("twice", "--set", 'k={"a":1,"a":2}'),
@@ -256,7 +259,8 @@ class Run(unittest.TestCase):
     def test_id_and_advertised_address_can_come_from_the_environment(self) -> None:
         names = {"MUMBAI_GOSSIP_ID": "pod-1", "MUMBAI_GOSSIP_ADVERTISE": "127.0.0.1"}
         with ProductionGossipProtocol("here", "127.0.0.1", 0) as here, mock.patch.dict(ENVIRONMENT, names):
-            process = NodeProcess("pod-1", "--host", "0.0.0.0", "--seed", here.address, id_flag=False)
+            flags = ["--host", "0.0.0.0", "--allow-unencrypted", "--seed", here.address]
+            process = NodeProcess("pod-1", *flags, id_flag=False)
             self.addCleanup(process.close)
             eventually(here.members, "it joins")
             self.assertEqual(here.members()[0][:2], ("pod-1", process.address.replace("0.0.0.0", "127.0.0.1")))
@@ -286,7 +290,8 @@ class Run(unittest.TestCase):
             file.write_text(
                 f'id = "file"\ncluster = "c"\nseed = ["{here.address}"]\ngossip_interval_ms = 100\n'
                 'legacy = true\n[metadata]\nzone = "bkc"\n[set]\nk = [1, 2]\n',
-                encoding="utf-16",
+                encoding="utf-8-sig",
+                newline="\r\n",
             )
             self.start("flag", "--config", str(file))
             self.expect_value(here, "k", [1, 2])
@@ -309,6 +314,9 @@ class Run(unittest.TestCase):
                 self.assertEqual(got.returncode, 2, got.stderr)
                 self.assertEqual(got.stderr.count("\n"), 1, got.stderr)
                 self.assertIn(said, got.stderr)
+
+            file.write_text("port = 0", encoding="utf-16")
+            self.assertIn("it is UTF-16", run("run", "--id", "a", "--config", str(file)).stderr)
 
     @unittest.skipUnless(OTHERS, "neither MUMBAI_GOSSIP_RUST nor MUMBAI_GOSSIP_JAVA names a node")
     def test_nodes_in_other_languages_take_part(self) -> None:

@@ -97,6 +97,7 @@ OPTIONS = {
     "legacy": Option(bool, "BOOL", "also accept version 0 messages"),
     "key_file": Option(str, "FILE", "file with the encryption keys (see `keygen`); reloaded when it changes"),
     "plain": Option(str, "MODE", "with --key-file, whether to send, accept or refuse plaintext [default: refuse]"),
+    "allow_unencrypted": Option(bool, "BOOL", "listen beyond loopback without --key-file, on a trusted network"),
     "state_dir": Option(str, "DIR", "directory for state that survives restarts; each node needs its own"),
     "lease_ms": Option(
         int, "N", "keep registrations visible for this long after the node is gone [default: 0]", _number
@@ -182,13 +183,13 @@ def _read_file(path: str) -> dict[str, Any]:
     import tomllib
 
     try:
-        text = text_file.decode(text_file.read(path))
+        text = text_file.read(path).decode("utf-8-sig")
         settings = tomllib.loads(text)
     except OSError as why:
         error = OSError if text_file.is_transient_error(path, why) else ValueError
         raise error(f"cannot read {path}: {why.strerror}{shell_advice(path)}") from None
     except UnicodeError:
-        raise ValueError(f"cannot read {path}: it is neither UTF-8 nor UTF-16; save it as UTF-8") from None
+        raise ValueError(f"cannot read {path}: it is UTF-16 or another encoding; save it as UTF-8") from None
     except ValueError as why:
         at = re.search(r"at line (\d+)", str(why))
         faulty = text.split("\n")[int(at[1]) - 1 if at else -1]

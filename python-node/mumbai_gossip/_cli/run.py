@@ -19,7 +19,7 @@ from .._api.node import ProductionGossipProtocol
 from .._protocol.machine import Machine
 from .._runtime.event_log import EventLog
 from .._runtime.loop import read_clocks
-from .._runtime.seeds import Seeds, resolve
+from .._runtime.seeds import Seeds
 from ..errors import Refused
 from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
@@ -45,6 +45,9 @@ class StandaloneNode(ProductionGossipProtocol):
     """The node of the command line."""
 
     _logs_flags = True
+    _encryption_advice = (
+        "create a key with `mumbai-gossip keygen` and pass it with --key-file, or pass --allow-unencrypted"
+    )
 
     def check(self) -> None:
         """Takes the steps of `start`, with their errors and warnings, but opens no port and changes no file."""
@@ -53,7 +56,7 @@ class StandaloneNode(ProductionGossipProtocol):
         key_path = anchored(self._key_file)
         state_path = anchored(self._state_dir)
         with contextlib.closing(EventLog(self.node_id, names_flags=True)) as event_log:
-            family = socket.AF_INET6 if resolve(self.host, self.port).startswith("[") else socket.AF_INET
+            family = socket.AF_INET6 if self._listen_address().startswith("[") else socket.AF_INET
             config = self._config(self.port or 1, self._open_key_file(key_path, event_log), event_log)
             retention = self.parameters.tombstone_retention
             earlier = None if state_path is None else inspect(state_path, config.cluster, retention, event_log.warn)
@@ -86,12 +89,11 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
         raise ValueError(f"--log-format takes text or json, not `{log_format}`")
 
     advertise = settings.get("advertise")
-    seeds = [str(seed) for seed in settings.get("seed", ())]
     node = StandaloneNode(
         node_id,
         settings.get("host", "127.0.0.1"),
         settings.get("port", 0),
-        [_seed(seed) for seed in seeds],
+        [_seed(str(seed)) for seed in settings.get("seed", ())],
         cluster=settings.get("cluster", ""),
         metadata=settings.get("metadata"),
         advertise=None if advertise is None else _advertised(advertise),
@@ -101,13 +103,11 @@ def prepare(options: dict[str, Any], settings: dict[str, Any]) -> StandaloneNode
         plain=settings.get("plain"),
         state_dir=settings.get("state_dir"),
         lease_ms=settings.get("lease_ms", 0),
+        allow_unencrypted=settings.get("allow_unencrypted", False),
     )
 
     _start_log(node.node_id, level, log_format)
     _report_misplaced(node.node_id, settings)
-    for seed in seeds:
-        if "," in seed:
-            _log.warning("%s: %s", node.node_id, _several_seeds(seed))
     for text in nearly_json(options):
         _log.warning("%s: %r is not JSON, so it is stored as a string", node.node_id, text)
 
@@ -260,14 +260,9 @@ def _advertised(text: str) -> tuple[str, int]:
 
 
 def _seed(text: str) -> tuple[str, int]:
-    # A list with only one port, such as `a,b:9100`, parses as HOST:PORT, so it causes only a warning.
-    if "," in text and split_address(text) is None:
-        raise ValueError(_several_seeds(text))
+    if "," in text:
+        raise ValueError(f"`{text}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed")
     return _host_and_port(text)
-
-
-def _several_seeds(text: str) -> str:
-    return f"`{text}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed"
 
 
 def _host_and_port(text: str) -> tuple[str, int]:

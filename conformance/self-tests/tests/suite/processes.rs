@@ -4,9 +4,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use conformance::implementation::{Implementation, built_in};
-use conformance::implementation::{NodeProcess, NodeSettings};
-use conformance::udp::{DatagramLog, UdpPeer};
+use conformance_runner::implementation::{Implementation, built_in};
+use conformance_runner::implementation::{NodeProcess, NodeSettings};
+use conformance_runner::udp::{DatagramLog, UdpPeer};
 use mumbai_gossip::{Config, Node as RustNode};
 use serde_json::json;
 
@@ -111,7 +111,7 @@ fn load_a_full_store(kind: &Implementation) -> Result<(), String> {
     let full = executor.block_on(async {
         let full = RustNode::start(Config::new("full", any)).await.expect("a node");
         for number in 0..KEYS {
-            full.set(format!("key-{number}"), json!(number)).await.expect("room for the key");
+            full.try_set(format!("key-{number}"), json!(number)).await.expect("room for the key");
         }
         full
     });

@@ -6,7 +6,6 @@ mod file;
 mod misplaced;
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ use super::error::CliError;
 use super::log::{Format, warn};
 use crate::client::is_https;
 use crate::http::Access;
+use crate::runtime::is_host_name;
 use crate::text::json_or_text;
 use crate::token::{READ_VARIABLE, Token, TokenFormat, VARIABLE};
 use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
@@ -71,6 +71,10 @@ pub(super) struct Settings {
     /// File with the cluster's encryption keys (see `keygen`); reloaded when it changes
     #[arg(long, value_name = "FILE")]
     pub(super) key_file: Option<String>,
+    /// Listen beyond loopback without --key-file, so that anyone who can reach the node can read and
+    /// write the store
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    allow_unencrypted: Option<bool>,
     /// Whether an encrypting node should send, accept or refuse plaintext [default: refuse]
     #[arg(long, value_name = "MODE")]
     plain: Option<String>,
@@ -226,10 +230,7 @@ impl Settings {
                 && !misplaced.disables_encryption(has_key_file)
         };
         let relevant = self.misplaced.iter().filter(is_relevant);
-        let misplaced = relevant.map(move |misplaced| misplaced.describe(has_key_file));
-
-        let lists = self.seed.iter().filter(|seed| seed.contains(','));
-        misplaced.chain(lists.map(|list| several_seeds(list)))
+        relevant.map(move |misplaced| misplaced.describe(has_key_file))
     }
 
     /// Combines the flags with the settings of a file. A flag wins.
@@ -254,6 +255,7 @@ impl Settings {
             set: join(file.set, self.set),
             register: join(file.register, self.register),
             key_file: self.key_file.or(file.key_file),
+            allow_unencrypted: self.allow_unencrypted.or(file.allow_unencrypted),
             plain: self.plain.or(file.plain),
             http: self.http.or(file.http),
             http_token_file: self.http_token_file.or(file.http_token_file),
@@ -307,6 +309,10 @@ impl Settings {
         Ok(Some((address, access)))
     }
 
+    pub(super) fn allows_unencrypted(&self) -> bool {
+        self.allow_unencrypted.unwrap_or(false)
+    }
+
     pub(super) fn http_drain(&self) -> Option<Duration> {
         self.http_drain.map(|seconds| Duration::from_secs(seconds.into()))
     }
@@ -349,7 +355,7 @@ impl Settings {
         self.check_seeds()?;
         let host = self.host.as_deref().unwrap_or("127.0.0.1");
         let host = host.trim_matches(['[', ']']);
-        let listen = resolve((host, self.port.unwrap_or(0)), host)?;
+        let listen = resolve(host, self.port.unwrap_or(0))?;
 
         let mut config = Config::new(id, listen);
         if let Some(advertise) = &self.advertise {
@@ -380,11 +386,10 @@ impl Settings {
 
     /// Fails if a seed is a list of seeds.
     fn check_seeds(&self) -> Result<(), CliError> {
-        // A list with only one port, such as `a,b:9100`, parses as HOST:PORT, so it causes only a
-        // warning.
-        let is_list = |seed: &&String| seed.contains(',') && seed.matches(':').count() != 1;
-        match self.seed.iter().find(is_list) {
-            Some(list) => Err(CliError::usage(several_seeds(list))),
+        match self.seed.iter().find(|seed| seed.contains(',')) {
+            Some(list) => Err(CliError::usage(format!(
+                "`{list}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed"
+            ))),
             None => Ok(()),
         }
     }
@@ -414,10 +419,6 @@ impl Settings {
     }
 }
 
-fn several_seeds(list: &str) -> String {
-    format!("`{list}` is not one HOST:PORT; repeat --seed, or give `seed` one string for each seed")
-}
-
 /// Parses `KEY=VALUE`.
 fn pair(text: &str) -> Result<(String, Value), String> {
     let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
@@ -436,34 +437,42 @@ fn table<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<(String, Val
 
 /// The address for a server: a port of 127.0.0.1, or HOST:PORT.
 fn listen_address(text: &str) -> Result<SocketAddr, CliError> {
-    let address = host_and_port(text).map_err(CliError::usage);
     if is_https(text) {
-        let line = format!("cannot serve `{text}`; write HOST:PORT, and leave TLS to a proxy");
-        return Err(if address.is_ok() { CliError::failure(line) } else { CliError::usage(line) });
+        return Err(CliError::usage(format!(
+            "cannot serve `{text}`; write HOST:PORT, and leave TLS to a proxy"
+        )));
     }
-    resolve(address?, text)
+    resolve_with_port(&host_and_port(text).map_err(CliError::usage)?)
 }
 
 /// An address with or without a port. Kubernetes gives a pod's address without a port.
 fn advertised(text: &str) -> Result<SocketAddr, CliError> {
     let host = text.trim_matches(['[', ']']);
-    match host.parse::<IpAddr>() {
-        Ok(ip) => Ok((ip, 0).into()),
-        Err(_) if !text.contains(':') => resolve((text, 0), text),
-        Err(_) => resolve(text, text),
-    }
+    let has_port = text.contains(':') && host.parse::<IpAddr>().is_err();
+    if has_port { resolve_with_port(text) } else { resolve(host, 0) }
+}
+
+/// The address of `HOST:PORT`.
+fn resolve_with_port(text: &str) -> Result<SocketAddr, CliError> {
+    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let invalid = || CliError::usage(format!("`{text}` is not a valid address; write HOST:PORT"));
+    let (host, port) = parts.ok_or_else(invalid)?;
+    resolve(host.trim_matches(['[', ']']), port)
 }
 
 /// The address of a name or literal, IPv4 first. A failed lookup is not a usage error, because
 /// DNS may not be available yet.
-fn resolve(address: impl ToSocketAddrs, text: &str) -> Result<SocketAddr, CliError> {
-    let found = address.to_socket_addrs().map_err(|why| match why.kind() {
-        ErrorKind::InvalidInput => {
-            CliError::usage(format!("`{text}` is not a valid address: {why}"))
-        }
-        _ => CliError::failure(format!("cannot resolve `{text}`: {why}")),
-    })?;
-    let nothing = || CliError::failure(format!("cannot resolve `{text}`"));
+fn resolve(host: &str, port: u16) -> Result<SocketAddr, CliError> {
+    // A link-local IPv6 address names its interface after `%`.
+    let literal = host.split('%').next().unwrap_or_default();
+    if literal.parse::<IpAddr>().is_err() && !is_host_name(host) {
+        return Err(CliError::usage(format!("`{host}` is not a valid host name or IP address")));
+    }
+
+    let found = (host, port).to_socket_addrs();
+    let found =
+        found.map_err(|why| CliError::failure(format!("cannot resolve `{host}`: {why}")))?;
+    let nothing = || CliError::failure(format!("cannot resolve `{host}`"));
     found.min_by_key(SocketAddr::is_ipv6).ok_or_else(nothing)
 }
 
@@ -507,11 +516,10 @@ mod tests {
 
     #[test]
     fn seeds_with_commas_get_the_advice_to_repeat_the_flag() {
-        assert!(parse("id = 'a'\nseed = ['a:1,b:1']").unwrap_err().contains("repeat --seed"));
-
-        let settings = Settings::from_toml("id = 'a'\nseed = ['a,b:1']").unwrap();
-        assert!(settings.node().is_ok());
-        assert!(settings.warnings().any(|warning| warning.contains("repeat --seed")));
+        for list in ["a:1,b:1", "a,b:1"] {
+            let error = parse(&format!("id = 'a'\nseed = ['{list}']")).unwrap_err();
+            assert!(error.contains("repeat --seed"), "{error}");
+        }
     }
 
     #[test]

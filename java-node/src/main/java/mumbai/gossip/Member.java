@@ -4,6 +4,7 @@ import java.net.InetSocketAddress;
 import java.time.Instant;
 import java.util.Map;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A snapshot of a member.
@@ -21,4 +22,4 @@ public record Member(
         NodeState state,
         Instant started,
         Instant lastSeen,
-        Map<String, Object> metadata) {}
+        Map<String, @Nullable Object> metadata) {}

@@ -19,6 +19,7 @@ import mumbai.gossip.protocol.Snapshot;
 import mumbai.gossip.protocol.Status.MemberStatus;
 import mumbai.gossip.runtime.AdvertisedName;
 import mumbai.gossip.runtime.BackgroundLogger;
+import mumbai.gossip.runtime.Hosts;
 import mumbai.gossip.runtime.KeyFile;
 import mumbai.gossip.runtime.Seeds;
 import mumbai.gossip.runtime.Standby;
@@ -26,7 +27,6 @@ import mumbai.gossip.runtime.StateFile;
 import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Entry;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -34,7 +34,6 @@ import org.jspecify.annotations.Nullable;
  * until it fails or is asked to stop, and only an active run takes writes. A run that has ended still answers reads.
  * No lock is held while a stop waits for the peers.
  */
-@NullMarked
 final class NodeLifecycle {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
     private static final long POLL_INTERVAL_MILLIS = 10;
@@ -109,6 +108,7 @@ final class NodeLifecycle {
 
     /** Must be called with the lock, after the previous run has ended. */
     private void startRun(@Nullable UdpNode previous, Standby next) throws IOException {
+        Hosts.checkExposure(listen, config.keyFile != null, config.allowUnencrypted);
         KeyFile keyFile = config.keyFile == null ? null : new KeyFile(config.keyFile, config.plain);
         StateFile stateFile = config.stateDir == null ? null : new StateFile(config.stateDir, config.cluster);
 

@@ -2,14 +2,13 @@ package mumbai.gossip.cli;
 
 import java.util.Map;
 import mumbai.gossip.config.Parameter;
-import org.jspecify.annotations.NullMarked;
 import org.jspecify.annotations.Nullable;
 
 /** Rewrites the library's messages for the command line, where options have other names. */
-@NullMarked
 final class FlagNames {
     private static final Map<String, String> FLAGS = Map.of(
             "Builder.keyFile", "--key-file",
+            "Builder.allowUnencrypted(true)", "--allow-unencrypted",
             "Builder.advertise", "--advertise",
             "Builder.cluster", "--cluster",
             "Plain.REFUSE", "--plain refuse",

@@ -38,6 +38,7 @@ final class Options {
         TABLE.put("legacy", new Option("[BOOL]", "also accept version 0 messages [false]"));
         TABLE.put("key-file", new Option("FILE", "file with the encryption keys (see keygen); reloaded on change"));
         TABLE.put("plain", new Option("MODE", "with --key-file, whether to send, accept or refuse plaintext [refuse]"));
+        TABLE.put("allow-unencrypted", new Option("[BOOL]", "listen beyond loopback without a key file [false]"));
         TABLE.put("metadata", new Option("KEY=VALUE", "metadata to publish to peers; may be repeated"));
         TABLE.put("set", new Option("KEY=VALUE", "write a JSON value or a string at startup; may be repeated"));
         TABLE.put("register", new Option("KEY=VALUE", "like --set, but visible only while this node is alive"));
@@ -73,7 +74,8 @@ final class Options {
 
     /** Returns whether an argument is a flag that takes the next argument as its value. */
     static boolean needsValue(String argument) {
-        return argument.startsWith("--") && !argument.equals("--legacy") && TABLE.containsKey(argument.substring(2));
+        String name = argument.startsWith("--") ? argument.substring(2) : "";
+        return TABLE.containsKey(name) && !takesBoolean(name);
     }
 
     /** Returns whether a file may have a setting, which is named as in the file or like its flag. */
@@ -83,6 +85,10 @@ final class Options {
 
     static boolean takesNumber(String name) {
         return TABLE.get(name).placeholder().equals("N") || name.equals("port");
+    }
+
+    static boolean takesBoolean(String name) {
+        return TABLE.get(name).placeholder().equals("[BOOL]");
     }
 
     /** Reads the settings. A flag overrides the environment, which overrides the file. */
@@ -130,7 +136,7 @@ final class Options {
             boolean isLast = i + 1 == arguments.size();
             if (equals >= 0) {
                 flags.add(name, argument.substring(equals + 1));
-            } else if (name.equals("legacy") && (isLast || arguments.get(i + 1).startsWith("--"))) {
+            } else if (takesBoolean(name) && (isLast || arguments.get(i + 1).startsWith("--"))) {
                 flags.add(name, "true");
             } else if (isLast) {
                 throw new UsageException(flag + " needs a value");
@@ -206,7 +212,7 @@ final class Options {
     boolean flag(String name) throws UsageException {
         String text = text(name, "false");
         if (!text.equals("true") && !text.equals("false")) {
-            throw new UsageException(places.getOrDefault(name, "--" + name) + " must be true or false, not " + text);
+            throw new UsageException("--" + name + " must be true or false, not " + text);
         }
         return text.equals("true");
     }

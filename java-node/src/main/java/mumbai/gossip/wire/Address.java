@@ -10,7 +10,9 @@ import java.net.UnknownHostException;
  * text (chapter 4), so the rest of the program keeps and compares them as strings.
  */
 public final class Address {
-    private static final int MAX_PORT = 65_535;
+    /** The highest UDP port. */
+    public static final int MAX_PORT = 65_535;
+
     private static final int MAX_PORT_DIGITS = 5;
 
     /** The number of bytes in an IPv4 address. */
@@ -48,8 +50,13 @@ public final class Address {
 
     /** Formats an IP address and a port. */
     public static String of(InetAddress ip, int port) {
+        return (ip instanceof Inet4Address ? format(ip) : "[" + format(ip) + "]") + ":" + port;
+    }
+
+    /** Formats an IP address, without brackets. */
+    public static String format(InetAddress ip) {
         if (ip instanceof Inet4Address) {
-            return ip.getHostAddress() + ":" + port;
+            return ip.getHostAddress();
         }
 
         byte[] bytes = ip.getAddress();
@@ -57,7 +64,7 @@ public final class Address {
         for (int i = 0; i < GROUPS; i++) {
             groups[i] = ((bytes[2 * i] & 0xFF) << 8) | (bytes[2 * i + 1] & 0xFF);
         }
-        return "[" + formatV6(groups) + "]:" + port;
+        return formatV6(groups);
     }
 
     /** Returns the host of a valid address, including the brackets of an IPv6 address. */
