@@ -1,5 +1,7 @@
 //! What a cluster guarantees, in virtual time.
 
+#[path = "cluster/archive.rs"]
+mod archive;
 #[path = "cluster/diagnostics.rs"]
 mod diagnostics;
 #[path = "cluster/leases.rs"]
