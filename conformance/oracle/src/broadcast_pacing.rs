@@ -13,8 +13,14 @@ pub(super) struct BroadcastPacing {
     interval: u64,
     /// When the node's last broadcast began.
     last_broadcast: u64,
-    /// When the node first received each entry.
-    arrivals: BTreeMap<EntryVersion, u64>,
+    arrivals: BTreeMap<EntryVersion, Arrivals>,
+}
+
+/// When the node received an entry.
+#[derive(Debug, Clone)]
+struct Arrivals {
+    first: u64,
+    last: u64,
 }
 
 /// Identifies one write of a key.
@@ -29,19 +35,24 @@ impl BroadcastPacing {
         Self { interval, last_broadcast: 0, arrivals: BTreeMap::new() }
     }
 
-    /// Notes when the entries of a received message first arrived.
+    /// Notes when the entries of a received message arrived.
     pub(super) fn note_arrivals(&mut self, message: &Value, wall: u64) {
         for entry in entries(message) {
-            self.arrivals.entry(entry).or_insert(wall);
+            self.arrivals.entry(entry).or_insert(Arrivals { first: wall, last: wall }).last = wall;
         }
     }
 
     /// Checks the pause between broadcasts. One broadcast can take several datagrams and some time,
     /// so only an entry that arrived after its first datagram shows that the next one has begun.
     pub(super) fn check(&mut self, at: u64, message: &Value) -> Result<(), Violation> {
-        let newest = entries(message).filter_map(|entry| self.arrivals.get(&entry)).max();
+        if self.may_be_reply(message) {
+            return Ok(());
+        }
+
+        let arrivals = entries(message).filter_map(|entry| self.arrivals.get(&entry));
+        let newest = arrivals.map(|arrivals| arrivals.first).max();
         // A node can read its clock just before an entry arrives.
-        if newest.is_none_or(|arrival| at.min(*arrival) <= self.last_broadcast) {
+        if newest.is_none_or(|arrival| at.min(arrival) <= self.last_broadcast) {
             self.last_broadcast = self.last_broadcast.min(at);
             return Ok(());
         }
@@ -54,6 +65,21 @@ impl BroadcastPacing {
         }
         let expected = format!("{} ms between two broadcasts", self.interval);
         Err(Violation::of_rate("MGP1-DIS-004", expected, format!("{pause} ms")))
+    }
+
+    /// Whether a message has only tombstones that beat an entry which arrived after them. It can
+    /// then be the reply of MGP1-ARC-002, which is no broadcast.
+    fn may_be_reply(&self, message: &Value) -> bool {
+        let beats_later_arrival = |tombstone: EntryVersion| {
+            let since = self.arrivals.get(&tombstone).map_or(0, |arrivals| arrivals.first);
+            let oldest = EntryVersion { key: tombstone.key.clone(), timestamp: None };
+            self.arrivals.range(oldest..tombstone).any(|(_, arrivals)| arrivals.last >= since)
+        };
+
+        let items = message["data"]["localData"].as_object();
+        let are_tombstones =
+            items.is_some_and(|items| items.values().all(|entry| entry["deleted"] == true));
+        are_tombstones && entries(message).all(beats_later_arrival)
     }
 }
 

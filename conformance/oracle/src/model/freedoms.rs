@@ -147,6 +147,15 @@ granted! {
     KEEP_LEASE = "If the id already has a running lease, the node may keep that lease, which is \
         recommended, or replace it.";
 
+    // Chapter 21.
+    ARCHIVE_WITHOUT_PROFILE = "Even without the profile `archive`, a node may do what MGP1-ARC-001 to \
+        MGP1-ARC-004 require, wholly or in part.";
+    FORGET_ARCHIVED = "Once the store has had such an entry, the node may forget the tombstone.";
+    OMIT_REGISTRATIONS = "A node need not archive a tombstone that replaced a registration in its store.";
+    LIMIT_ARCHIVE = "A node may limit its archive to 65,536 tombstones, or to any greater number.";
+    LIMIT_REPLIES = "A node may leave it out if it has sent 16 such datagrams within the last \
+        `gossipInterval`.";
+
     // Points that no requirement decides, from the Details of several chapters.
     REPLY_FIRST = "A reply may be built before or after the node applies the message that it answers.";
     ANSWER_WITHOUT_ROOM = "If the member list has no room for the sender, the node may ignore the answer \

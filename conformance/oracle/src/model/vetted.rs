@@ -9,6 +9,7 @@
 /// specification.
 #[rustfmt::skip]
 pub const VETTED: &[&str] = &[
+    "ARC-001/not-stored", "ARC-002/reply", "ARC-003/drops", "ARC-004/timestamp",
     "DIS-001/late", "DIS-002/heartbeats", "DIS-002/only-recent", "DIS-002/recent", "DIS-003/once",
     "DIS-003/targets", "DIS-004/complete", "DIS-004/early", "DIS-004/late", "DIS-005/rate",
     "DIS-006/rate", "DIS-007/live",

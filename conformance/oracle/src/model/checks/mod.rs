@@ -7,6 +7,7 @@
 //! `require!(ledger, NAME => CONDITION, expected "…", got "…")` records that the named check has
 //! applied, and reports a finding unless the condition holds.
 
+pub mod archive;
 pub mod deadlines;
 pub mod dissemination;
 pub mod envelope;

@@ -34,6 +34,10 @@ pub(super) struct Version {
     pub arrival: SeenDatagram,
     /// The distinct senders of all its copies.
     origins: Vec<Origin>,
+    /// How many copies each address has sent.
+    copies: BTreeMap<String, usize>,
+    /// How many replies with this tombstone each address has got (MGP1-ARC-002).
+    replies: BTreeMap<String, usize>,
     /// Whether it came in another message than a SYNC, so that it can have caused a broadcast.
     was_gossiped: bool,
     /// The recipients of that broadcast.
@@ -90,6 +94,11 @@ pub(super) struct Floor<'a> {
     pub entry: &'a Stored,
     pub seen: &'a SeenDatagram,
     pub basis: Basis,
+}
+
+/// Whether an entry is a tombstone that can have expired by the time of an output.
+fn may_be_archived(output: &Event<'_>, entry: &Stored) -> bool {
+    entry.deleted && output.config.is_expired(entry, output.wall() + CLOCK_ERROR)
 }
 
 #[derive(Debug, Clone, Default)]
@@ -171,8 +180,11 @@ impl Entries {
 
     /// Returns the versions, the greatest first, that only a greater version can replace.
     fn lasting<'a>(&self, output: &Event<'_>, key: &'a Key) -> impl Iterator<Item = &'a Version> {
-        let versions =
-            key.versions.values().rev().filter(|version| version.skipped(output).is_none());
+        // Even a skipped tombstone can delete a value if it has expired (MGP1-ARC-003).
+        let has_effect = |version: &&Version| {
+            version.skipped(output).is_none() || may_be_archived(output, &version.entry)
+        };
+        let versions = key.versions.values().rev().filter(has_effect);
         versions.take_while(|version| !key.is_open && !self.may_drop(output, version))
     }
 
@@ -207,6 +219,8 @@ impl Entries {
                 entry: entry.clone(),
                 arrival: input.seen.clone(),
                 origins: Vec::new(),
+                copies: BTreeMap::new(),
+                replies: BTreeMap::new(),
                 was_gossiped: false,
                 recipients: BTreeSet::new(),
                 shown: None,
@@ -214,8 +228,47 @@ impl Entries {
             });
 
             version.was_gossiped |= input.message.kind != MessageType::Response;
+            *version.copies.entry(origin.address.clone()).or_default() += 1;
             if !version.origins.contains(origin) {
                 version.origins.push(origin.clone());
+            }
+        }
+    }
+
+    /// Whether an output can be a reply with archived tombstones (MGP1-ARC-002).
+    pub fn is_reply(&self, output: &Event<'_>) -> bool {
+        let mut entries = output.message.entries.values();
+        output.message.is_broadcast() && entries.all(|entry| self.may_reply_with(output, entry))
+    }
+
+    /// Whether the recipient has sent an entry that loses against this tombstone, and has yet to get
+    /// its reply.
+    fn may_reply_with(&self, output: &Event<'_>, tombstone: &Stored) -> bool {
+        let Some(key) = self.by_path.get(&tombstone.path) else { return false };
+        if !may_be_archived(output, tombstone) {
+            return false;
+        }
+
+        let older = || key.versions.range(..tombstone.rank()).map(|(_, version)| version);
+        let outdated: usize = older().filter_map(|version| version.copies.get(&output.peer)).sum();
+        let Some(version) = key.versions.get(&tombstone.rank()) else {
+            return key.is_open && outdated > 0;
+        };
+        let replies = version.replies.get(&output.peer).copied().unwrap_or(0);
+
+        // A skipped tombstone is archived only if it deletes a value, which takes a copy of its own.
+        let needs_value = version.skipped(output).is_some() && !key.is_open;
+        let all_copies: usize = older().flat_map(|version| version.copies.values()).sum();
+        outdated > replies && (!needs_value || all_copies > replies + 1)
+    }
+
+    /// Notes an output that [`Self::is_reply`].
+    pub fn note_reply(&mut self, output: &Event<'_>) {
+        for entry in output.message.entries.values() {
+            if let Some(key) = self.by_path.get_mut(&entry.path)
+                && let Some(version) = key.versions.get_mut(&entry.rank())
+            {
+                *version.replies.entry(output.peer.clone()).or_default() += 1;
             }
         }
     }

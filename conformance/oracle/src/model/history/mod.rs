@@ -96,7 +96,13 @@ impl History {
         if message.is_probe() {
             self.clock.note_probe(message.timestamp);
         }
-        let output = Event::new(&self.config, &self.clock, to, message, seen);
+        let mut output = Event::new(&self.config, &self.clock, to, message, seen);
+
+        // A reply with archived tombstones says nothing about the store.
+        if self.entries.is_reply(&output) {
+            self.entries.note_reply(&output);
+            output.message.entries.clear();
+        }
 
         let mut results = vec![
             self.entries.check_origins(&output, &self.members),

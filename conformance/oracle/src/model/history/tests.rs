@@ -222,3 +222,40 @@ fn a_member_with_a_fresh_heartbeat_gets_a_ping_only_if_it_may_have_left() {
         assert_eq!(talk.sends(MEMBER, "PING", json!({"pingId": "q"})), wanted);
     }
 }
+
+/// A value for the key `k`, and a tombstone that beats it and has expired.
+fn deleted_long_ago() -> (Value, Value) {
+    const WEEK: u64 = 7 * 86_400_000;
+    (entry(json!(1), START - WEEK - 1, "w"), tombstone(START - WEEK, "w"))
+}
+
+#[test]
+fn an_expired_tombstone_may_delete_a_value_and_be_the_reply_to_each_further_copy() {
+    let (value, tombstone) = deleted_long_ago();
+    let mut talk = Talk::new(json!({}));
+    talk.write(&value);
+    assert_eq!(talk.read(json!({"k": value})), None);
+
+    talk.write(&tombstone);
+    assert_eq!(talk.read(json!({})), None);
+
+    talk.write(&value);
+    assert_eq!(talk.broadcasts(&tombstone), None);
+    assert_eq!(talk.broadcasts(&tombstone), Some(("STO-010/skips", Proof)));
+}
+
+#[test]
+fn an_expired_tombstone_may_not_be_relayed() {
+    let (value, tombstone) = deleted_long_ago();
+    for (recipient, copies_of_value) in [(MEMBER, 0), (MEMBER, 1), (OTHER, 2)] {
+        let mut talk = Talk::new(json!({}));
+        talk.join(OTHER);
+        for _ in 0..copies_of_value {
+            talk.write(&value);
+        }
+        talk.write(&tombstone);
+
+        let found = talk.sends(recipient, "GOSSIP", json!({"localData": {"k": tombstone}}));
+        assert_eq!(found, Some(("STO-010/skips", Proof)), "{recipient} {copies_of_value}");
+    }
+}

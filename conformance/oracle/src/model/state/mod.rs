@@ -22,6 +22,7 @@
 //! | `probes`, `rates` | `probes`; when each address was last probed |
 //! | `contacts` | `candidates`, `remembered`, `joined` |
 //! | `store`, `registrations` | `entries`; `mine` |
+//! | `archive` | `archive` |
 //! | `gossip` | `recent`, `queue` |
 //! | `exchanges` | `exchange`, `nextExchange`, `avoid`, `synchronized` |
 //! | `preferences` | `preferred`, `lastDiffered` |
@@ -30,6 +31,7 @@
 //! | `counters`, `deadlines`, `handled` | what the model has to remember in order to check a step |
 //! | `node` | all of these together |
 
+pub mod archive;
 pub mod contacts;
 pub mod counters;
 pub mod deadlines;

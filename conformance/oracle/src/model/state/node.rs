@@ -1,5 +1,6 @@
 //! The whole state of a node, with the questions and procedures that involve several of its parts.
 
+use super::archive::Archive;
 use super::contacts::{Contacts, PROBE_OF_DEAD, PROBE_OF_SENDER};
 use super::counters::Counters;
 use super::deadlines::Deadlines;
@@ -38,6 +39,7 @@ pub struct Node {
     pub contacts: Contacts,
     pub rates: Rates,
     pub store: Store,
+    pub archive: Archive,
     pub registrations: Registrations,
     pub gossip: Gossip,
     pub exchanges: Exchanges,
@@ -130,6 +132,12 @@ impl Node {
         let may_be_holder = self.members.holds_id(me).at_any_point();
         if let Some(own) = self.registrations.get(key) {
             self.add_rewrites(&mut options, own, held, may_be_holder);
+            if held.is_none() {
+                // The write can follow an archived tombstone (MGP1-ARC-004).
+                let archived = self.archive.possible(me, &self.store, key);
+                let writes = archived.map(|tombstone| me.write(key, Some(tombstone), own));
+                options.extend(writes.map(|entry| ("STO-016/writes-again", entry)));
+            }
         }
         if let Some(held) = held {
             self.add_deletions(&mut options, held, may_be_holder);
@@ -200,6 +208,7 @@ impl Node {
             contacts: Contacts::default(),
             rates: Rates::default(),
             store: Store::default(),
+            archive: Archive::default(),
             registrations: Registrations::default(),
             gossip: Gossip::default(),
             exchanges: Exchanges::new(&me),
@@ -220,6 +229,7 @@ impl Node {
         self.handled = if matches!(input, Input::Stop) { Handled::Stop } else { Handled::Other };
         self.members.begin_step();
         self.store.begin_step();
+        self.archive.begin_step(&self.me);
         self.triggers.begin_step();
         self.counters.begin_step();
         self.leases_before.clone_from(&self.leases);

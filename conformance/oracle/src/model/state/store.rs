@@ -34,6 +34,8 @@ struct Changes {
     merged: Entries,
     /// The received entries that lost against the entry that the node held.
     outvoted: Entries,
+    /// The keys of those that lost against an archived tombstone instead.
+    outdated: BTreeSet<String>,
     /// What the node wrote of its own accord.
     own: Entries,
     has_skipped_future: bool,
@@ -231,6 +233,7 @@ impl Store {
                     ("STO-010/not-stored", false)
                 }
 
+                _ if self.changes.outdated.contains(key) => ("STO-006/winner", false),
                 None => ("STO-006/new-key", true),
                 Some(held) if me.is_future(held.time()) => ("STO-018/received", true),
                 Some(held) => {
@@ -249,6 +252,17 @@ impl Store {
             }
         }
         skipped
+    }
+
+    /// Notes an entry of the input that MERGE must not store (MGP1-ARC-001).
+    pub fn note_outdated(&mut self, entry: &Stored) {
+        self.changes.outdated.insert(entry.key.to_string());
+        self.changes.outvoted.insert(entry.key.to_string(), entry.clone());
+    }
+
+    /// Drops a value that an expired tombstone has deleted (MGP1-ARC-003).
+    pub fn drop_deleted(&mut self, key: &str) {
+        self.entries.remove(key);
     }
 
     /// Stores a local write.

@@ -60,6 +60,7 @@ pub fn store(node: &mut Node, ledger: &Ledger, actual: &Entries) -> Checked {
     let expected = node.store.entries();
     node.registrations.note_losses(&node.me, &node.members, &node.handled, expected, actual);
 
+    node.archive.note_store(&node.me, &node.store, &node.registrations, actual);
     node.store.adopt(actual);
     node.repairs.note_store(&node.me, &node.store);
     Ok(())
@@ -104,6 +105,7 @@ fn missing_key(node: &mut Node, ledger: &Ledger, key: &str, actual: &Entries) ->
     for (_, entry) in &unseen {
         node.counters.allow("entry.capacity", 1);
         node.leaving.allow_write(&node.me);
+        node.archive.allow(&node.me, entry);
         node.gossip.allow_new_entry(&node.me, entry);
     }
 

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::archive;
 use crate::json_equal;
 use crate::model::checks::members::Room;
 use crate::model::checks::{errors, members, store};
@@ -36,7 +37,7 @@ pub fn apply(
                 registered: *registered,
                 ..tombstone()
             };
-            let entry = node.me.write(key, node.store.get(key), &like);
+            let entry = archive::write(node, ledger, key, &like, &state.entries)?;
             store::set(ledger, node, &entry, refused)?;
             write(node, &entry, refused);
         }
@@ -98,6 +99,7 @@ fn receive(
     let sent = node.members.verify_sender(&node.me, &message, source, from);
     match sent {
         Some(sent) => {
+            archive::receive(node, ledger, &message, &state.entries)?;
             let skipped = node.apply(&message, from, sent);
             errors::skipped(ledger, &skipped, response)?;
         }

@@ -1,6 +1,7 @@
 //! Follows the node through one request, by calling the state's procedures and the checks in turn.
 //!
-//! 1. `input` applies the request, as the pseudocode of chapter 19 does.
+//! 1. `input` applies the request, as the pseudocode of chapter 19 does. `archive` decides which
+//!    entries the node has treated as outdated, and which datagrams are its replies to them.
 //! 2. `adoption` compares the members and entries with the node's. A difference needs a rule that
 //!    permits it now, such as expiry or renewal, and the model then adopts the node's state.
 //! 3. `output` and `exchanges` check that every datagram has a reason and the right content, and
@@ -8,6 +9,7 @@
 //! 4. Last, nothing may be overdue.
 
 mod adoption;
+mod archive;
 mod exchanges;
 mod input;
 pub mod output;
@@ -91,7 +93,8 @@ impl Step<'_> {
         input::apply(node, ledger, input, response, state)?;
 
         adoption::members(node, ledger, state)?;
-        let sent = output::decode(node, ledger, response)?;
+        let all_sent = output::decode(node, ledger, response)?;
+        let sent = archive::without_replies(node, ledger, &all_sent)?;
         exchanges::advance(node, ledger, &sent, &state.entries);
         adoption::store(node, ledger, &state.entries)?;
         checks::errors::counters(ledger, node, state)?;
@@ -109,6 +112,6 @@ impl Step<'_> {
         if !node.me.is_paused() {
             timers::check_deadlines(node, ledger)?;
         }
-        Ok(sent)
+        Ok(all_sent)
     }
 }
