@@ -14,6 +14,7 @@ mod ch15_sealed;
 mod ch16_recovery;
 mod ch17_networks;
 mod ch18_leases;
+mod ch21_archive;
 mod series;
 mod shared;
 
@@ -66,6 +67,7 @@ pub(super) fn cases(seed: Seed, timeline_repetitions: usize) -> Vec<Case> {
         ],
         ch15_sealed::clusters::cases(),
         ch16_recovery::clusters::cases(),
+        ch21_archive::cases(),
         series::sequences::cases(),
     ]
     .into_iter()

@@ -191,8 +191,31 @@ impl Generator {
             }
         };
 
+        // Only a node with an archive lets an expired tombstone delete a value (MGP1-ARC-003). A
+        // registration with the same timestamp is skipped by every node.
+        let sent = match Entry::read(&sent) {
+            Some(entry) if self.depends_on_archive(&key, &entry) => {
+                registration(entry.value, entry.timestamp, &entry.source_node)
+            }
+            _ => sent,
+        };
+
         self.history.push((key.clone(), sent.clone()));
         (key, sent)
+    }
+
+    /// Whether an archive can change the result of this entry and an earlier one, in either order.
+    fn depends_on_archive(&self, key: &str, entry: &Entry) -> bool {
+        let earlier = self.history.iter().filter(|(other, _)| other == key);
+        let mut rivals = earlier.filter_map(|(_, rival)| Entry::read(rival));
+        rivals.any(|rival| self.may_delete(entry, &rival) || self.may_delete(&rival, entry))
+    }
+
+    /// Whether an entry is an expired tombstone that can win against a value.
+    fn may_delete(&self, entry: &Entry, value: &Entry) -> bool {
+        let is_expired = entry.timestamp < self.full_hour - 24 * HOUR;
+        let is_value = !value.deleted && !value.registered;
+        entry.deleted && is_expired && is_value && value.timestamp <= entry.timestamp
     }
 
     fn entry_at_any_time(&mut self, key: &str) -> Value {
