@@ -182,6 +182,12 @@ impl Cluster<'_> {
         self.exit(number)
     }
 
+    /// Empties the state directory of a node that is down.
+    pub fn wipe(&mut self, number: usize) {
+        self.log(number, "loses its saved state");
+        self.nodes[number].saved = None;
+    }
+
     /// Removes a node from the adapter, after saving its state if it has a state directory.
     fn exit(&mut self, number: usize) -> Result<(), CaseError> {
         if self.nodes[number].saves_state && self.nodes[number].machine.is_some() {

@@ -52,8 +52,17 @@ impl Support {
 
     /// Whether the adapter of the node with this id, such as `java-4`, has this capability.
     pub(super) fn node_offers(&self, id: &str, capability: &str) -> bool {
-        let index = self.names.iter().position(|name| id.split('-').next() == Some(name));
-        self.offers(index.unwrap_or(0), capability)
+        self.offers(self.index_of(id), capability)
+    }
+
+    /// Whether the implementation of the node with this id claims this profile.
+    pub(super) fn node_claims(&self, id: &str, profile: &str) -> bool {
+        let hello = self.hellos.get(self.index_of(id));
+        hello.is_some_and(|hello| strings(&hello["profiles"]).any(|name| name == profile))
+    }
+
+    fn index_of(&self, id: &str) -> usize {
+        self.names.iter().position(|name| id.split('-').next() == Some(name)).unwrap_or(0)
     }
 
     fn offers(&self, index: usize, capability: &str) -> bool {

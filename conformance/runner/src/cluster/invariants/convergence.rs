@@ -179,6 +179,10 @@ impl InvariantChecker<'_> {
             return CheckResult::Exempt(Exemption::PermanentFault);
         }
 
+        if self.is_kept_without_archive(cluster, key, stores) {
+            return CheckResult::Exempt(Exemption::KeptWithoutArchive);
+        }
+
         // A node may hold a relayed entry until its next tick applies the limit (MGP1-STO-012).
         if history.eviction(key) == Some(Exemption::StoreFull)
             && stores.iter().any(|(_, store)| store.contains_key(key) && history.is_overfull(store))

@@ -11,6 +11,9 @@ pub enum Exemption {
     /// A tombstone or registration of the key was within ten seconds of `tombstoneRetention` on
     /// some clock, or past it (MGP1-STO-010).
     Expired,
+    /// Only nodes without the profile `archive` hold the key. They can have missed a deletion of
+    /// their value, whose tombstone the other nodes have archived (chapter 21).
+    KeptWithoutArchive,
     /// A full store may drop the key (MGP1-STO-012). Applies if at least twice `maxEntries` other
     /// keys have a lesser path. For *quiet*, this holds for any written key.
     StoreFull,
@@ -61,6 +64,7 @@ impl Exemption {
             Self::Crash => "the only holder of the write crashed",
             Self::StoppedWhilePeersAway => "the only holder stopped while a peer was unavailable",
             Self::Expired => "a tombstone or registration of the key may have expired",
+            Self::KeptWithoutArchive => "a node without an archive has kept a deleted key",
             Self::StoreFull => "a full store may drop the key",
             Self::TombstonesFull => "a full tombstone list may drop the key's tombstone",
             Self::FutureDated => "clock skew made a write of the key future-dated",

@@ -64,7 +64,13 @@ impl InvariantChecker<'_> {
             let outcome = match &refusal {
                 Some(reason) => check_refusal(&key, &wanted, old, is_full, reason),
                 None if new.is_none() && wanted.deleted && may_drop_tombstone => CheckResult::Held,
-                None => self.check_stored(&key, &wanted, old, new, wall, node.updated),
+                None => {
+                    // The node's clock decides, unless an archived tombstone is dated later.
+                    let follows_archived =
+                        old.is_none() && self.may_follow_archived(cluster, &key, &wanted);
+                    let wall = if follows_archived { wall.max(wanted.timestamp) } else { wall };
+                    self.check_stored(&key, &wanted, old, new, wall, node.updated)
+                }
             };
             self.record(cluster.now(), Invariant::LocalWrite, Some(&key), outcome);
 

@@ -22,6 +22,7 @@
 //! | detour | link |
 //! | spread, quiet | schedule |
 
+mod archive;
 mod convergence;
 mod coverage;
 mod exemption;
@@ -315,7 +316,7 @@ impl<'s> InvariantChecker<'s> {
         cluster: &mut Cluster<'_>,
         has_lost_seeds: bool,
     ) -> Result<(Vec<FailedCheck>, Coverage), CaseError> {
-        let has_converged = cluster.all_alive() && cluster.all_equal()?;
+        let has_converged = self.has_converged(cluster)?;
         if has_converged {
             self.check_quiet(cluster)?;
         }

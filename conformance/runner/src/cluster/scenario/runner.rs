@@ -255,7 +255,7 @@ impl<'s> ScenarioPlayer<'s> {
         cluster: &mut Cluster<'_>,
     ) -> Result<Option<Micros>, CaseError> {
         for second in 0..CONVERGE_WITHIN {
-            if cluster.all_alive() && cluster.all_equal()? {
+            if self.checker.has_converged(cluster)? {
                 return Ok(Some(Micros::seconds(second)));
             }
             self.advance(cluster, Micros::seconds(1))?;

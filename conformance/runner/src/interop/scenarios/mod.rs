@@ -2,6 +2,7 @@
 //!
 //! Where the two sides of a scenario do different things, every node takes each role in turn.
 
+mod archive;
 mod encryption;
 mod entries;
 mod membership;
@@ -35,7 +36,7 @@ enum Need {
 }
 
 /// All scenarios, in the order of the reports.
-pub static SCENARIOS: [InteropScenario; 16] = [
+pub static SCENARIOS: [InteropScenario; 17] = [
     InteropScenario {
         name: "join",
         passes_when: "each node lists the others, whichever node is the seed",
@@ -107,6 +108,12 @@ pub static SCENARIOS: [InteropScenario; 16] = [
         passes_when: "writes and deletions on both sides of a partition survive",
         needs: &[Placeholder("advertise"), Profile("membership"), Profile("anti-entropy")],
         procedure: network::partition,
+    },
+    InteropScenario {
+        name: "old-deletion",
+        passes_when: "a key whose tombstone has expired disappears from every node with an archive",
+        needs: &[ProfileInOneNode("archive")],
+        procedure: archive::old_deletion,
     },
     InteropScenario {
         name: "nat",
