@@ -9,10 +9,13 @@ use simulation::time::Micros;
 
 use super::implementations::named;
 use super::own_nodes::{self, OwnNodes};
-use super::{BROKEN, print, times};
+use super::{give_up, print, times};
 use crate::cluster::{Datagrams, Scenario, ScenarioEvent, Write};
+use crate::exit_status::Conclusion;
 use crate::implementation::command::CommandLine;
+use crate::notation;
 use crate::report::printable;
+use crate::trace::Trace;
 use crate::verdict::{CaseError, Violation};
 
 #[derive(Debug, Subcommand)]
@@ -25,7 +28,7 @@ pub(super) enum Simulate {
         file: PathBuf,
         /// Run the nodes through the adapter that this command starts; if the file's `mix` names
         /// `adapter`, only those nodes
-        #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse)]
+        #[arg(long, value_name = "COMMAND", value_parser = CommandLine::parse_without_placeholders)]
         adapter: Option<CommandLine>,
         /// Like --adapter, but with the adapter of an implementation file
         #[arg(long = "impl", value_name = "FILE", conflicts_with = "adapter")]
@@ -98,8 +101,7 @@ impl ClusterOptions {
     }
 }
 
-/// The exit status is 1 if the nodes violated a requirement, and 3 if an adapter failed.
-pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
+pub(super) fn main(simulate: &Simulate) -> Result<Conclusion, String> {
     let (mut scenario, own, has_steps) = match simulate {
         Simulate::Cluster(options) => {
             Scenario::check_size(options.nodes, options.writes)?;
@@ -108,7 +110,7 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
         Simulate::Replay { file, adapter, implementation, steps } => {
             let scenario = Scenario::read(file)?;
             let own = match implementation {
-                Some(wanted) => Some(OwnNodes::build(named(wanted)?)?),
+                Some(wanted) => Some(OwnNodes::of(named(wanted)?)?),
                 None => adapter.as_ref().map(OwnNodes::of_command),
             };
             (scenario, own, *steps)
@@ -124,35 +126,42 @@ pub(super) fn main(simulate: &Simulate) -> Result<u8, String> {
         scenario.mix = vec![own_nodes::NAME.to_owned()];
     }
 
-    let mut adapter = own_nodes::start(&scenario.mix, own.as_ref())?;
+    own_nodes::check_mix(&scenario.mix, own.as_ref())?;
+    let prepared = own.as_ref().map_or(Ok(()), OwnNodes::prepare);
+    let mut adapter = match prepared.and_then(|()| own_nodes::start(&scenario.mix, own.as_ref())) {
+        Ok(adapter) => adapter,
+        Err(why) => return Ok(give_up(&why)),
+    };
     let began = Instant::now();
-    let mut steps = Vec::new();
+    let mut steps = Trace::default();
     let result =
         scenario.run_with(&mut adapter, Datagrams::Checked, has_steps.then_some(&mut steps));
     if !steps.is_empty() {
-        print(&printable(&format!("{}\n", steps.join("\n"))));
+        print(&printable(&format!("{}\n", notation::lines(&steps).join("\n"))));
     }
 
     match result {
         Ok(result) => {
             print(&printable(&result.to_string()));
             if !has_steps && let Some(violation) = result.violation() {
-                let steps = printable(&violation.steps.join("\n"));
+                let steps = printable(&notation::lines(&violation.trace).join("\n"));
                 print(&format!("\nSteps before the first violation:\n{steps}\n"));
             }
             note(&format!("took {:.1} s", began.elapsed().as_secs_f64()));
-            Ok(if result.holds() { 0 } else { 1 })
+            if !result.holds() {
+                return Ok(Conclusion::FAILED);
+            }
+            Ok(match own_nodes::without_node(&scenario.mix, scenario.nodes) {
+                Some(name) => give_up(&format!("the cluster had no node of {name}; add nodes")),
+                None => Conclusion::PASSED,
+            })
         }
         Err(CaseError::Violated(violation)) => {
             print(&describe(&violation));
-            Ok(1)
-        }
-        Err(CaseError::Adapter(error)) => {
-            note(&format!("mumbai-conformance: {error}"));
-            Ok(BROKEN)
+            Ok(Conclusion::FAILED)
         }
         Err(CaseError::Invalid(error)) => Err(error),
-        Err(error) => Err(error.to_string()),
+        Err(error) => Ok(give_up(&error.to_string())),
     }
 }
 

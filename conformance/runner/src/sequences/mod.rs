@@ -31,7 +31,7 @@ pub use self::selection::fixed_small_sequences;
 pub(crate) use self::selection::{Batch, fresh_sequence};
 pub use self::sequence::Sequence;
 pub(crate) use self::shrinking::MAX_ATTEMPTS;
-pub use self::tally::{Counterexample, Tally, describe};
+pub use self::tally::{Counterexample, Tally};
 use self::transcript::Transcript;
 use crate::implementation::Adapter;
 use crate::implementation::adapter::TimeLimit;
@@ -87,6 +87,11 @@ impl<'a> Subject<'a> {
 
         let candidates = candidate_profiles(&profiles);
         Ok(Self { adapter, profiles, candidates, can_lease })
+    }
+
+    /// Returns the profiles that the adapter claims.
+    pub fn profiles(&self) -> &[String] {
+        &self.profiles
     }
 
     /// Plays a sequence on a new node.

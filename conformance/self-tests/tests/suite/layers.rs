@@ -9,11 +9,13 @@ use crate::assert_none;
 /// The top-level modules of both crates, lowest first. A module may import only from the modules
 /// before it.
 const LAYERS: &[&str] = &[
+    "exit_status",
     "files",
     "text",
     "warnings",
     "retry_policy",
     "spec",
+    "trace",
     "verdict",
     "notation",
     "journal",

@@ -4,14 +4,12 @@ pub(super) mod attempt;
 pub(crate) mod cluster_evidence;
 pub mod details;
 mod findings;
-pub(super) mod script;
 pub(super) mod status;
 
 use std::time::Duration;
 
 use self::attempt::{RecordedAttempt, Retry};
 use self::cluster_evidence::ClusterEvidence;
-use self::script::Script;
 use self::status::OutcomeStatus;
 use crate::cases::{Level, Needs};
 use crate::checks::{CheckedRequirements, Shortfall};
@@ -19,6 +17,7 @@ use crate::implementation::adapter::diagnosis::AdapterFindings;
 use crate::implementation::command::quote;
 use crate::spec::groups;
 use crate::text::shorten;
+use crate::trace::Trace;
 use crate::verdict::{LoggedDatagram, Verdict, Violation};
 
 /// The start of the id of every interop scenario.
@@ -96,6 +95,13 @@ pub struct Outcome {
     pub arguments: String,
 }
 
+/// The steps of a test case that has passed, and the datagrams that belong to them.
+#[derive(Debug, Clone, Default)]
+pub struct Script {
+    pub trace: Trace,
+    pub datagrams: Vec<LoggedDatagram>,
+}
+
 /// Why a test case was skipped although the node and the system support it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Omission {
@@ -107,6 +113,8 @@ pub enum Omission {
     OutOfTime,
     /// No attempt at the timeline gave a reliable result.
     Unmeasured,
+    /// The timeline's node did not start with settings that it must accept.
+    NoStart,
     /// The node has refused an extreme setting, as it may.
     RefusedSetting,
 }
@@ -115,6 +123,12 @@ impl Omission {
     /// Returns whether another run of the same node could give the case a result.
     pub(crate) fn is_miss(self) -> bool {
         !matches!(self, Self::Unclaimed | Self::RefusedSetting)
+    }
+
+    /// Returns whether the run is incomplete without the case. A timeline cannot be slowed down, so
+    /// a busy machine can keep it from being measured, and no verdict depends on it.
+    pub(super) fn fails_run(self) -> bool {
+        self.is_miss() && self != Self::Unmeasured
     }
 }
 
@@ -200,7 +214,7 @@ impl Outcome {
     }
 
     /// Skips a test case because other cases have failed.
-    pub(super) fn blocked(reason: String) -> Self {
+    pub(crate) fn blocked(reason: String) -> Self {
         Self::omitted(Omission::Blocked, reason)
     }
 
@@ -351,7 +365,8 @@ impl Outcome {
         let limit_violation = |violation: &mut Violation| {
             limit(&mut violation.expected);
             limit(&mut violation.actual);
-            violation.steps.iter_mut().for_each(limit);
+            violation.trace.steps.iter_mut().for_each(|step| limit(&mut step.text));
+            violation.trace.notes.iter_mut().for_each(limit);
         };
 
         let model = &mut self.checked.model;
