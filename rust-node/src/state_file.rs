@@ -234,12 +234,12 @@ impl StateFile {
     pub(crate) fn check_age(&self, snapshot: &Snapshot, retention: Duration) {
         // An error means that the clock was corrected.
         let away = self.last_run.and_then(|time| time.elapsed().ok()).unwrap_or_default();
-        if away > retention && !snapshot.entries.is_empty() {
+        if away > retention && snapshot.entries.iter().any(|entry| !entry.deleted) {
             tracing::warn!(
-                "this node was down for {} hours, so it may bring back keys that were deleted in \
-                 the meantime; delete them again, and empty {} after a long downtime",
-                away.as_secs() / 3600,
-                self.path.with_file_name("").display()
+                "this node was down for {} hours, so it may serve keys that were deleted in the \
+                 meantime until a peer has synced with it; if no peer remembers a deletion, delete \
+                 that key again",
+                away.as_secs() / 3600
             );
         }
     }

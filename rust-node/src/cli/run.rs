@@ -92,7 +92,12 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
         Some(server) => stop_agent(&node, server, settings.http_drain()).await,
         None => node.stop().await,
     };
-    stopped.map_err(CliError::failure)
+    match stopped {
+        // MGP1-LIV-020 requires status 0, unless the disk has failed.
+        Err(loss @ StopError::Unconfirmed { .. }) => warn(&loss.to_string()),
+        stopped => stopped.map_err(CliError::failure)?,
+    }
+    Ok(())
 }
 
 /// Stops a node and its HTTP server. `http_drain` is the value of `--http-drain`.
@@ -274,8 +279,11 @@ pub(super) fn write_error(error: WriteError) -> CliError {
     }
 
     match error.kind {
-        // A later start can succeed if keys are deleted in the meantime.
-        NodeError::Stopped | NodeError::Refused(Reason::EntryCapacity) => CliError::failure(line),
+        // A later start can succeed if keys are deleted, or the clock is set, in the meantime.
+        NodeError::Stopped
+        | NodeError::Refused(Reason::EntryCapacity | Reason::EntryFuture | Reason::EntryExpired) => {
+            CliError::failure(line)
+        }
         NodeError::Refused(_) => CliError::usage(line),
     }
 }

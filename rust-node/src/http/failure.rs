@@ -4,6 +4,7 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 
+use crate::runtime::explain_refusal;
 use mumbai_gossip::NodeError;
 use mumbai_gossip::wire::Reason;
 
@@ -48,6 +49,8 @@ impl From<NodeError> for Failure {
             Reason::EntryKey | Reason::EntryShape => StatusCode::BAD_REQUEST,
             Reason::EntrySize => StatusCode::PAYLOAD_TOO_LARGE,
             Reason::EntryCapacity => StatusCode::INSUFFICIENT_STORAGE,
+            // A node with a correct clock can take the write.
+            Reason::EntryFuture | Reason::EntryExpired => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::CONFLICT,
         };
         Self { reason: Some(reason), ..Self::new(status, refusal(reason)) }
@@ -67,6 +70,7 @@ fn refusal(reason: Reason) -> &'static str {
         Reason::EntryCapacity => {
             "the store is full; delete keys, or raise --max-entries on all nodes"
         }
+        Reason::EntryFuture | Reason::EntryExpired => explain_refusal(reason),
         _ => "the node refused the entry",
     }
 }

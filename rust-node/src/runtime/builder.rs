@@ -129,8 +129,8 @@ impl NodeBuilder {
     /// Only the node's user can read the files. If the saved state is damaged, the node starts only
     /// if it has a seed node other than itself, and is then not ready until it has synced with a peer.
     ///
-    /// A node that was down for longer than `tombstoneRetention` can bring back keys that were
-    /// deleted in the meantime. It logs a warning in that case.
+    /// A node that was down for longer than `tombstoneRetention` can serve keys that were deleted
+    /// in the meantime, until a peer has synced with it. It logs a warning in that case.
     ///
     /// If the disk is full, or if the directory has a state but is not writable, the node starts
     /// with a warning and keeps trying to save. [`Node::diagnostics`] counts the failures.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use thiserror::Error;
 
+use crate::protocol::WrongClock;
 use crate::state_file::StateError;
 use crate::wire::{CanonicalJson, Reason, changed_integer};
 
@@ -21,13 +22,14 @@ pub enum NodeError {
     /// The node has stopped, or is too far into its stop to hand off another write.
     #[error("the node has stopped")]
     Stopped,
-    /// The write was refused: the entry is invalid, the store is full, or the key to delete does
-    /// not exist.
+    /// The write was refused: the entry is invalid, the store is full, the key to delete does not
+    /// exist, or this node's clock is more than a day ahead of ([`Reason::EntryFuture`]) or behind
+    /// ([`Reason::EntryExpired`]) the clocks of most nodes.
     #[error("refused: {}; {}", .0, explain(*.0))]
     Refused(#[from] Reason),
 }
 
-fn explain(reason: Reason) -> &'static str {
+pub(crate) fn explain(reason: Reason) -> &'static str {
     match reason {
         Reason::EntryKey => "a key must be 1 to 256 bytes long",
         Reason::EntryShape => {
@@ -40,6 +42,14 @@ fn explain(reason: Reason) -> &'static str {
         }
         Reason::EntryCapacity => {
             "the store is full; delete keys, or raise `Parameters::max_entries` on all nodes"
+        }
+        Reason::EntryFuture => {
+            "this node's clock is far ahead of the clocks of most nodes, so the write would be \
+             lost; synchronize the clocks"
+        }
+        Reason::EntryExpired => {
+            "this node's clock is far behind the clocks of most nodes, so the write would be lost; \
+             synchronize the clocks"
         }
         Reason::EntryUnknown => "the key does not exist",
         _ => "peers would skip the entry",
@@ -55,9 +65,35 @@ pub enum StopError {
     #[error(
         "recent writes are lost: no peer confirmed them, and the state could not be saved: {}; \
          free space or fix the directory, and write them again",
-        .0.cause()
+        why.cause()
     )]
-    NotSaved(Arc<StateError>),
+    NotSaved {
+        /// Why the save failed.
+        why: Arc<StateError>,
+        /// See [`keys`](Self::keys). It can be empty.
+        keys: Vec<String>,
+    },
+    /// No peer ever confirmed some of this node's own writes, and it has no state directory.
+    #[error(
+        "writes may be lost: no peer confirmed {} of this node's writes before it stopped, such as \
+         {}; check that a peer is running and reachable, with the same cluster name and encryption \
+         key, and then write them again",
+        keys.len(),
+        Value::from(keys.first().cloned())
+    )]
+    Unconfirmed {
+        /// See [`keys`](Self::keys).
+        keys: Vec<String>,
+    },
+}
+
+impl StopError {
+    /// Returns the sorted keys that this node wrote or deleted, and that no peer ever confirmed.
+    pub fn keys(&self) -> &[String] {
+        match self {
+            Self::NotSaved { keys, .. } | Self::Unconfirmed { keys } => keys,
+        }
+    }
 }
 
 /// A failed write, with a message that names the key and the exact problem.
@@ -71,6 +107,12 @@ pub struct WriteError {
     /// The kind of failure, for programs to match on.
     pub kind: NodeError,
     problem: String,
+}
+
+impl WriteError {
+    pub(super) fn wrong_clock(key: String, clock: WrongClock) -> Self {
+        Self { key, kind: NodeError::Refused(clock.into()), problem: clock.to_string() }
+    }
 }
 
 impl From<WriteError> for NodeError {

@@ -17,7 +17,7 @@ mod traffic;
 mod workers;
 
 #[cfg(feature = "cli")]
-pub(crate) use error::Attempt;
+pub(crate) use error::{Attempt, explain as explain_refusal};
 pub(crate) use rate_limit::Interval;
 #[cfg(feature = "cli")]
 pub(crate) use seeds::{check_seed_names, is_host_name};

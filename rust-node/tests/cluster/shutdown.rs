@@ -24,8 +24,9 @@ fn must_wait(net: &mut Network, node: usize) -> bool {
     net.machine(host(node)).has_unsent_entries()
 }
 
+/// Begins a stop that gets no extra time, so that a test can make it lose writes.
 fn begin_stop(net: &mut Network, node: usize) {
-    net.call(host(node), |machine, now| machine.stop(now, Duration::MAX));
+    net.call(host(node), |machine, now| machine.stop(now, Duration::from_secs(5)));
 }
 
 /// Waits for a stopping node to leave, and returns whether it warned about lost writes.
@@ -551,7 +552,7 @@ fn the_answer_of_a_peer_that_skips_a_deletion_as_expired_does_not_confirm_it() {
     net.call(host(0), |machine, now| machine.delete(now, "k")).unwrap();
 
     assert!(warns_at_shutdown(&mut net, 0));
-    assert!(net.machine(host(1)).get("k").is_some());
+    assert_eq!(net.machine(host(1)).stored_entry("k"), None, "it has no tombstone to pass on");
 }
 
 #[test]
@@ -779,6 +780,18 @@ fn a_stop_has_time_to_repeat_lost_writes_at_either_pace() {
 }
 
 #[test]
+fn a_default_stop_sends_its_whole_queue_even_if_no_confirmation_extends_it() {
+    let mut net = Network::cluster(2, 1, encrypted);
+    net.run(4_000);
+    net.cut = |_, to| to == host(0);
+    write(&mut net, "k", 3_000, 500);
+
+    net.call(host(0), |machine, now| machine.stop(now, Duration::MAX));
+    assert!(warns_when_leaving(&mut net, 0));
+    assert_eq!(lost(&mut net), 0);
+}
+
+#[test]
 fn a_fast_stop_repeats_its_entries_at_the_slow_pace() {
     let mut net = Network::cluster(2, 1, encrypted);
     net.run(4_000);
@@ -844,6 +857,14 @@ fn a_long_stop_waits_while_confirmations_arrive() {
     assert!(seconds > 6, "{seconds} s");
     assert!(is_confirmed, "{seconds} s");
     assert_eq!(lost(&mut net), 0, "{seconds} s");
+}
+
+#[test]
+fn a_default_stop_takes_at_most_twenty_seconds_while_confirmations_arrive() {
+    let mut net = slowly_confirming();
+    write(&mut net, "more", 300, 500);
+    net.call(host(0), |machine, now| machine.stop(now, Duration::MAX));
+    assert_eq!(net.until(30_000, |net| net.machine(host(0)).has_left()), 20_000);
 }
 
 #[test]

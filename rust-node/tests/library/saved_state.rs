@@ -8,7 +8,7 @@ use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::{Node, NodeBuilder, StartError, StateError, StopError};
 use serde_json::json;
 
-use crate::{config, soon, start};
+use crate::{DEADLINE, config, soon, start, until};
 
 fn builder(directory: &Path) -> NodeBuilder {
     Node::builder(config("b")).state_dir(directory)
@@ -99,7 +99,7 @@ async fn a_stop_that_neither_saves_nor_delivers_fails_once_after_releasing_every
     node.try_set("k", json!(1)).await.unwrap();
 
     let error = soon(node.stop()).await.unwrap_err();
-    assert!(matches!(error, StopError::NotSaved(_)), "{error}");
+    assert!(matches!(error, StopError::NotSaved { .. }), "{error}");
     assert!(error.to_string().contains("state.json"), "{error}");
 
     builder(directory.path()).listen(node.local_addr()).start().await.unwrap().kill().await;
@@ -117,4 +117,34 @@ async fn a_failed_save_does_not_fail_a_stop_that_peers_have_confirmed() {
     node.try_set("k", json!(1)).await.unwrap();
     soon(node.stop()).await.unwrap();
     assert_eq!(peer.get("k").await, Ok(Some(json!(1))));
+}
+
+/// A state with one entry for the key `k`, which is decades old.
+fn write_old_state(directory: &Path, fields: &str) {
+    let entries = format!(r#""k":{{"sourceNode":"a",{fields}}}"#);
+    let state =
+        format!(r#"{{"cluster":"","entries":{{{entries}}},"members":[],"updated":5,"version":1}}"#);
+    fs::write(directory.join("state.json"), state).unwrap();
+}
+
+#[tokio::test]
+async fn an_archived_tombstone_survives_restarts_and_deletes_the_key_of_a_returning_node() {
+    let [stayed, returned] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    write_old_state(stayed.path(), r#""deleted":true,"timestamp":9,"value":null"#);
+    write_old_state(returned.path(), r#""timestamp":8,"value":1"#);
+    for _ in 0..2 {
+        let node = builder(stayed.path()).start().await.unwrap();
+        assert_eq!(node.tombstone_usage().await.unwrap().held, 0);
+        assert!(node.stop_confirmed(DEADLINE).await, "the archive needs no confirmation");
+    }
+
+    let mut syncs_often = config("a");
+    syncs_often.parameters.sync_interval = 100;
+    let peer = Node::builder(syncs_often).state_dir(stayed.path()).start().await.unwrap();
+    let node = builder(returned.path()).seed(peer.local_addr().to_string()).start().await.unwrap();
+
+    let state = || fs::read_to_string(returned.path().join("state.json")).unwrap();
+    until(async || state().contains("deleted")).await;
+    assert_eq!(node.get("k").await, Ok(None));
+    assert_eq!(peer.get("k").await, Ok(None));
 }

@@ -1,9 +1,10 @@
 //! Calls that overlap with `stop`.
 
+use std::net::UdpSocket;
 use std::pin::pin;
 use std::time::Duration;
 
-use mumbai_gossip::{Node, NodeError};
+use mumbai_gossip::{Node, NodeBuilder, NodeError};
 use serde_json::json;
 
 use crate::{config, soon, start, start_with_silent_seed, until};
@@ -93,7 +94,7 @@ async fn calls_work_during_stop_and_the_shortest_timeout_applies() {
     let (_, read) = soon(async { tokio::join!(biased; impatient, node.get("k")) }).await;
     assert_eq!(read, Err(NodeError::Stopped));
 
-    soon(patient).await.unwrap();
+    assert_eq!(soon(patient).await.unwrap_err().keys(), ["k", "unsent"]);
     assert!(!soon(node.stop_confirmed(Duration::MAX)).await);
 }
 
@@ -127,4 +128,51 @@ async fn a_stop_refuses_writes_that_come_too_late_while_reads_keep_working() {
         value = write => assert_eq!(value, Ok(Some(json!(1)))),
     }
     node.kill().await;
+}
+
+#[tokio::test]
+async fn a_stop_names_the_writes_that_no_peer_confirmed_unless_they_are_saved() {
+    let seed = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    let builder = Node::builder(config("a")).seed(seed.local_addr().unwrap().to_string());
+    let write_and_stop = async |builder: NodeBuilder| {
+        let node = builder.start().await.unwrap();
+        node.try_set("b", json!(1)).await.unwrap();
+        node.try_set("a", json!(1)).await.unwrap();
+        node.delete("a").await.unwrap();
+        node.try_register("service", json!(1)).await.unwrap();
+        soon(node.stop()).await
+    };
+
+    let saving = builder.clone().state_dir(directory.path());
+    let (lost, saved) = tokio::join!(write_and_stop(builder), write_and_stop(saving));
+    saved.unwrap();
+    let error = lost.unwrap_err();
+    assert_eq!(error.keys(), ["a", "b"]);
+    assert!(
+        error.to_string().contains(r#"2 of this node's writes before it stopped, such as "a""#)
+    );
+}
+
+#[tokio::test]
+async fn a_job_does_not_rely_on_another_job_while_an_older_member_may_be_cut_off() {
+    let builder = |id| {
+        let mut config = config(id);
+        config.parameters.sync_interval = 100;
+        Node::builder(config)
+    };
+    let agent = builder("agent").start().await.unwrap();
+    // This is the agent's head start, which must exceed the time that the jobs run.
+    tokio::time::sleep(Duration::from_secs(8)).await;
+
+    let seed = agent.local_addr().to_string();
+    let job = builder("job").seed(&seed).start().await.unwrap();
+    let other = builder("other").seed(&seed).start().await.unwrap();
+    until(async || job.statistics().await.unwrap().alive == 2).await;
+    agent.kill().await;
+
+    job.try_set("k", json!(1)).await.unwrap();
+    assert_eq!(soon(job.stop()).await.unwrap_err().keys(), ["k"]);
+    assert_eq!(other.get("k").await, Ok(Some(json!(1))));
+    other.kill().await;
 }

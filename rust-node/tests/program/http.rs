@@ -104,6 +104,22 @@ fn the_metrics_show_how_close_the_tombstones_are_to_their_limit() {
     assert!(metrics.contains("\nmumbai_gossip_free_tombstones 4\n"), "{metrics}");
 }
 
+#[test]
+fn an_agent_with_a_wrong_clock_sends_writers_to_another_agent() {
+    let peers = ["b", "c"].map(crate::losses::SlowPeer::start);
+    let [b, c] = peers.each_ref().map(|peer| format!("--seed={}", peer.address));
+    let agent = Node::start("a", &[&b, &c, "--register=earlier=1"]);
+    until("a write is refused", || agent.request("PUT /keys/k", &[], "1").status == 503);
+
+    for request in ["PUT /keys/k", "DELETE /keys/k"] {
+        let response = agent.request(request, &[], "1");
+        assert_eq!(response.status, 503);
+        assert!(response.body.contains(r#""reason":"entry.future""#), "{}", response.body);
+    }
+    agent.put("/keys/service?register", "1");
+    assert_eq!(agent.request("DELETE /keys/earlier", &[], "").status, 204);
+}
+
 /// Every response of the description, and a request that causes it.
 #[test]
 fn the_description_is_complete() {

@@ -14,6 +14,7 @@ mod isolation;
 mod key_file;
 #[cfg(target_os = "linux")]
 mod limits;
+mod losses;
 mod operation;
 mod process;
 #[cfg(unix)]

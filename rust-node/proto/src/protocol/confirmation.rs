@@ -8,6 +8,27 @@ use super::time::Mono;
 /// The number that stands for one run of a peer.
 pub(super) type WitnessId = core::num::NonZeroU32;
 
+/// Whether a peer can confirm this node's own writes (`members/seniority.rs`).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Rank {
+    Senior,
+    /// The peer and this node may be short jobs that are both about to leave.
+    Junior,
+}
+
+/// A peer that shows entries.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Confirmer {
+    pub(super) id: WitnessId,
+    pub(super) rank: Rank,
+}
+
+impl Confirmer {
+    pub(super) fn can_confirm(self, entry: &Unconfirmed) -> bool {
+        self.rank == Rank::Senior || entry.doubt != Doubt::Written
+    }
+}
+
 /// The last few peers that have shown an entry. With several, a departure rarely leaves none.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Holders([Option<WitnessId>; 4]);
@@ -83,6 +104,24 @@ pub(super) enum Doubt {
 pub(super) struct Unconfirmed {
     pub(super) doubt: Doubt,
     pub(super) since: Mono,
+    /// Set if the entry is a write or deletion of the application that no peer has ever confirmed.
+    /// The result of a stop reports these. Registrations and their deletions do not count.
+    pub(super) own: Option<OwnWrite>,
+}
+
+impl Unconfirmed {
+    pub(super) fn new(doubt: Doubt, since: Mono) -> Self {
+        Self { doubt, since, own: None }
+    }
+}
+
+/// How far a write of the application has got without a confirmation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum OwnWrite {
+    Unshared,
+    /// A SYNC response has carried it. A peer does not relay such an entry, so it can leave without
+    /// ever showing it.
+    Served,
 }
 
 #[cfg(test)]

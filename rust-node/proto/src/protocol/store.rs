@@ -13,7 +13,9 @@ use core::ops::RangeInclusive;
 use sha2::{Digest, Sha256};
 
 use super::archive::Archive;
-use super::confirmation::{Doubt, Epoch, FirstRequests, Holders, Unconfirmed, WitnessId};
+use super::confirmation::{
+    Confirmer, Doubt, Epoch, FirstRequests, Holders, OwnWrite, Unconfirmed, WitnessId,
+};
 use super::key_cache::{KeyCache, Path};
 use super::parameters::{Parameters, count};
 use super::time::{Millis, Mono, Wall};
@@ -336,23 +338,54 @@ impl Store {
 
     /// Marks the entry of a key as unconfirmed, unless a limit has dropped it.
     pub(super) fn doubt(&mut self, key: &str, doubt: Doubt, since: Mono) {
+        self.mark(key, Unconfirmed::new(doubt, since));
+    }
+
+    /// Like [`doubt`](Self::doubt), for a write of the application whose loss a stop reports.
+    pub(super) fn doubt_own(&mut self, key: &str, since: Mono) {
+        self.mark(key, Unconfirmed { doubt: Doubt::Written, since, own: Some(OwnWrite::Unshared) });
+    }
+
+    fn mark(&mut self, key: &str, unconfirmed: Unconfirmed) {
         if self.get(key).is_some() {
-            self.unconfirmed.insert(self.path(key), Unconfirmed { doubt, since });
+            self.unconfirmed.insert(self.path(key), unconfirmed);
         }
+    }
+
+    /// Records that a SYNC response has carried the entry of a key.
+    pub(super) fn served(&mut self, key: &str) {
+        let path = self.path(key);
+        if let Some(own) = self.unconfirmed.get_mut(&path).and_then(|entry| entry.own.as_mut()) {
+            *own = OwnWrite::Served;
+        }
+    }
+
+    /// Whether a key is among the [`own_writes`](Self::own_writes).
+    pub(super) fn is_own_write(&self, key: &str) -> bool {
+        self.unconfirmed.get(&self.path(key)).is_some_and(|entry| entry.own.is_some())
+    }
+
+    /// The keys of the application's writes that no peer has ever confirmed.
+    pub(super) fn own_writes(&self) -> impl Iterator<Item = (&str, OwnWrite)> {
+        let unconfirmed = self.unconfirmed.iter();
+        unconfirmed.filter_map(|(path, entry)| Some((self.at(path)?.key.as_str(), entry.own?)))
     }
 
     /// Marks the entries as unconfirmed whose witnesses are all gone.
     pub(super) fn find_orphans(&mut self, stays: impl Fn(WitnessId) -> bool, since: Mono) {
         for (path, _) in self.held.iter().filter(|(_, held)| held.holders.are_gone(&stays)) {
-            self.unconfirmed.entry(*path).or_insert(Unconfirmed { doubt: Doubt::Orphaned, since });
+            self.unconfirmed.entry(*path).or_insert(Unconfirmed::new(Doubt::Orphaned, since));
         }
     }
 
     /// Records a witness of an entry, if the store holds that version.
-    pub(super) fn confirm(&mut self, entry: &Arc<Entry>, witness: WitnessId) {
+    pub(super) fn confirm(&mut self, entry: &Arc<Entry>, witness: Confirmer) {
         let path = self.path(&entry.key);
+        if self.unconfirmed.get(&path).is_some_and(|entry| !witness.can_confirm(entry)) {
+            return;
+        }
         if let Some(held) = self.held.get_mut(&path).filter(|held| held.entry == *entry) {
-            held.holders.add(witness);
+            held.holders.add(witness.id);
             self.unconfirmed.remove(&path);
         }
     }
@@ -361,13 +394,14 @@ impl Store {
     pub(super) fn confirm_below(
         &mut self,
         paths: RangeInclusive<Path>,
-        witness: WitnessId,
+        witness: Confirmer,
         epoch: Epoch,
     ) {
         let is_covered = |path: &Path| self.held.get(path).is_some_and(|held| held.epoch <= epoch);
-        let unconfirmed = self.unconfirmed.range(paths).map(|(path, _)| *path);
-        for path in Vec::from_iter(unconfirmed.filter(is_covered)) {
-            self.held.entry(path).and_modify(|held| held.holders.add(witness));
+        let unconfirmed =
+            self.unconfirmed.range(paths).filter(|(_, entry)| witness.can_confirm(entry));
+        for path in Vec::from_iter(unconfirmed.map(|(path, _)| *path).filter(is_covered)) {
+            self.held.entry(path).and_modify(|held| held.holders.add(witness.id));
             self.unconfirmed.remove(&path);
         }
     }

@@ -25,6 +25,10 @@ impl Millis {
     pub(super) const fn from_secs(seconds: u64) -> Self {
         Self(seconds * 1_000)
     }
+
+    pub(super) fn saturating_from(duration: Duration) -> Self {
+        Self(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
+    }
 }
 
 impl From<Millis> for Duration {

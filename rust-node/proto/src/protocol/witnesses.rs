@@ -14,6 +14,9 @@
 //! that an address leads to the peer that advertises it, and that the peer's clock is not set back
 //! while the response is in flight.
 //!
+//! A node that has only just started beside much older members accepts only their proof of its own
+//! writes (`members/seniority.rs`).
+//!
 //! A node that gets no proof in time warns at its stop, even if its peers have every entry. For
 //! that it is enough to stop right after restoring 2,000 values of 500 bytes. Half a minute later,
 //! the peers' regular SYNC requests have usually confirmed them, unless the peers lack the
@@ -24,7 +27,7 @@ use alloc::sync::Arc;
 use core::net::SocketAddr;
 use core::ops::RangeInclusive;
 
-use super::confirmation::{Doubt, Epoch, WitnessId};
+use super::confirmation::{Confirmer, Doubt, Epoch, Rank, WitnessId};
 use super::key_cache::Path;
 use super::members::Members;
 use super::store::{Store, paths_below};
@@ -39,6 +42,8 @@ const SAMPLE: usize = 32;
 #[derive(Debug)]
 struct Witness {
     id: WitnessId,
+    /// The peer's rank when it last showed anything.
+    rank: Rank,
     /// The digests of the peer's last request for the empty prefix.
     digests: Option<Box<Digests>>,
     /// The latest `timestamp` with which the peer has shown anything.
@@ -79,10 +84,17 @@ impl Witnesses {
         let peer = self.peers.entry(run).or_insert_with(|| {
             self.issued_ids = self.issued_ids.wrapping_add(1);
             let id = WitnessId::MIN.saturating_add(self.issued_ids);
-            Witness { id, digests: None, latest: Wall::MIN, shown: Vec::new() }
+            Witness { id, rank: Rank::Senior, digests: None, latest: Wall::MIN, shown: Vec::new() }
         });
         peer.latest = peer.latest.max(Wall(message.timestamp));
         peer
+    }
+
+    /// Like [`sender`](Self::sender), for a message that shows entries.
+    fn confirmer(&mut self, message: &Message, rank: Rank) -> Confirmer {
+        let peer = self.sender(message);
+        peer.rank = rank;
+        peer.confirmer()
     }
 
     /// Forgets the peers that have left, died or restarted, and finds the entries that this orphans.
@@ -98,7 +110,7 @@ impl Witnesses {
 
         for peer in self.peers.values() {
             if let Some(digests) = &peer.digests {
-                confirm_equal(store, "", digests, peer.id);
+                confirm_equal(store, "", digests, peer.confirmer());
             }
         }
     }
@@ -106,19 +118,21 @@ impl Witnesses {
     /// Confirms what a verified sender shows in a message whose entries have been merged. A
     /// message is not complete if the decoder has skipped an item, whose digit would seem to be
     /// left out.
-    pub(super) fn on_message(&mut self, store: &mut Store, message: &Message, is_complete: bool) {
-        if message.data.local_data.is_none() && message.data.prefix.is_none() {
-            return;
-        }
-
-        let id = self.sender(message).id;
+    pub(super) fn on_message(
+        &mut self,
+        store: &mut Store,
+        message: &Message,
+        rank: Rank,
+        is_complete: bool,
+    ) {
+        let peer = self.confirmer(message, rank);
         for entry in message.data.local_data.iter().flatten() {
-            store.confirm(entry, id);
+            store.confirm(entry, peer);
         }
 
         match (message.data.prefix.as_deref(), &message.data.digests) {
             (Some(prefix), Some(digests)) => {
-                confirm_equal(store, prefix, digests, id);
+                confirm_equal(store, prefix, digests, peer);
                 if prefix.is_empty() {
                     self.sender(message).digests = Some(Box::new(*digests));
                 }
@@ -136,11 +150,23 @@ impl Witnesses {
     }
 
     /// Confirms the entries of the probe that a peer has answered with `heartbeats`.
-    pub(super) fn on_answer(&mut self, store: &mut Store, answer: &Message) {
+    ///
+    /// A peer whose clock is far ahead of `wall` may have kept a value that this node skips as
+    /// future-dated, so its answer confirms nothing.
+    pub(super) fn on_answer(
+        &mut self,
+        store: &mut Store,
+        answer: &Message,
+        rank: Rank,
+        wall: Wall,
+    ) {
+        let answered = Wall(answer.timestamp);
+        let is_ahead = store.is_future(answered, wall);
+
         let carried = answer.data.ping_id.as_ref().and_then(|id| self.carried.remove(id));
         for entry in carried.unwrap_or_default() {
-            if store.is_acceptable(&entry, Wall(answer.timestamp)) {
-                store.confirm(&entry, self.sender(answer).id);
+            if !is_ahead && store.is_acceptable(&entry, answered) {
+                store.confirm(&entry, self.confirmer(answer, rank));
             } else if store.holds(&entry) {
                 let path = store.path(&entry.key);
                 store.unconfirmed.entry(path).and_modify(|entry| entry.doubt = Doubt::Skipped);
@@ -158,6 +184,10 @@ impl Witnesses {
 }
 
 impl Witness {
+    fn confirmer(&self) -> Confirmer {
+        Confirmer { id: self.id, rank: self.rank }
+    }
+
     /// Confirms the covered entries below each digit that a response leaves out.
     ///
     /// A peer leaves a digit out if it has the same entries there, but also if it has none. So the
@@ -183,7 +213,7 @@ impl Witness {
                 && let Some(covered) = covered
                 && shown.has_entry_in(below.clone(), store, written)
             {
-                store.confirm_below(below, self.id, covered);
+                store.confirm_below(below, self.confirmer(), covered);
             }
         }
     }
@@ -199,7 +229,7 @@ fn mark_missing(store: &mut Store, paths: RangeInclusive<Path>) {
 }
 
 /// Confirms the entries below each digit for which a peer has this node's digest.
-fn confirm_equal(store: &mut Store, prefix: &str, theirs: &Digests, peer: WitnessId) {
+fn confirm_equal(store: &mut Store, prefix: &str, theirs: &Digests, peer: Confirmer) {
     if store.unconfirmed.is_empty() {
         return;
     }
@@ -271,7 +301,7 @@ mod tests {
 
         fn receive(mut self, message: Message) -> Self {
             let is_complete = true;
-            self.witnesses.on_message(&mut self.store, &message, is_complete);
+            self.witnesses.on_message(&mut self.store, &message, Rank::Senior, is_complete);
             self
         }
 
@@ -335,7 +365,7 @@ mod tests {
     fn a_response_with_a_skipped_item_confirms_no_digit() {
         let mut node = Node::comparing();
         let is_complete = false;
-        node.witnesses.on_message(&mut node.store, &peer(30, empty()), is_complete);
+        node.witnesses.on_message(&mut node.store, &peer(30, empty()), Rank::Senior, is_complete);
         assert_eq!(node.unconfirmed(), ["b", "a"]);
     }
 

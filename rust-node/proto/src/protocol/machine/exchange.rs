@@ -49,13 +49,21 @@ impl Machine {
             }
         }
 
+        // The last attempt to encode the response is the one that is sent.
+        let mut served = Vec::new();
         let encode = |data: Data| {
+            if !self.store.unconfirmed.is_empty() {
+                served = data.local_data.clone().unwrap_or_default();
+            }
             let leases = self.lease_fields(data.local_data.as_deref().unwrap_or_default());
             self.outbox.response(&self.config, self.now.wall, data, leases)
         };
         let max_text = outbox::max_text(&self.config);
         if let Some(datagram) = sync::response(&self.store, prefix, theirs, max_text, encode) {
             self.outbox.push(from, datagram);
+            for entry in served {
+                self.store.served(&entry.key);
+            }
         }
     }
 
@@ -104,8 +112,14 @@ impl Machine {
             match repair {
                 Repair::Rewrite(entry) => {
                     let kind = if entry.deleted { EntryKind::Deleted } else { EntryKind::Plain };
+                    let was_own_write = self.store.is_own_write(&entry.key);
                     // The entry stays as it is if the store is full, or if our id makes it too big.
-                    let _ = self.write_at(self.now.wall, &entry.key, entry.value.clone(), kind);
+                    let written =
+                        self.write_at(self.now.wall, &entry.key, entry.value.clone(), kind);
+                    if written.is_ok() && !was_own_write {
+                        // The application did not write it, so its loss must not fail a stop.
+                        self.store.doubt(&entry.key, Doubt::Written, self.now.mono);
+                    }
                 }
                 Repair::Forget(entry) => self.store.forget(&entry.key, &mut self.events),
             }

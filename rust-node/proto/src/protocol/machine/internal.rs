@@ -9,7 +9,6 @@ use super::Machine;
 use crate::prelude::*;
 use crate::protocol::Now;
 use crate::protocol::broadcast::Source;
-use crate::protocol::confirmation::Doubt;
 use crate::protocol::store::StoreChange;
 use crate::wire::{CanonicalJson, Entry, Reason};
 
@@ -23,7 +22,7 @@ impl Machine {
 
         self.step(now, |machine| {
             let tombstone = machine.write_and_delete(key)?;
-            machine.store.doubt(key, Doubt::Written, machine.now.mono);
+            machine.store.doubt_own(key, machine.now.mono);
             machine.add_to_handoff(tombstone);
             Ok(())
         })

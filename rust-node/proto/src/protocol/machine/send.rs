@@ -86,6 +86,16 @@ impl Machine {
         }
     }
 
+    /// The receivers of a broadcast. During the handoff, one of them can confirm this node's writes.
+    pub(super) fn broadcast_targets(&mut self) -> Vec<SocketAddr> {
+        let mut seniors = Vec::new();
+        if self.shutdown.handoff().is_some() && !self.store.unconfirmed.is_empty() {
+            seniors = self.members.seniors(self.run.started, self.now.mono);
+            seniors.retain(|senior| self.members.is_live(*senior));
+        }
+        self.members.broadcast_targets_with_one_of(&seniors, &mut self.random)
+    }
+
     /// Makes a new entry recent, and queues it for broadcast unless it came by SYNC.
     pub(super) fn spread(&mut self, entry: Arc<Entry>, source: Source) {
         self.broadcasts.add_recent(Arc::clone(&entry), source, self.now.mono);

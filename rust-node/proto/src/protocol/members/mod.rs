@@ -16,10 +16,12 @@
 //! A member is *live* if it is not DEAD and uses version 1. A version 0 member cannot answer, so
 //! each of its messages lists it again.
 
+mod clocks;
 mod reports;
+mod seniority;
 mod targets;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use core::fmt;
 use core::net::{IpAddr, SocketAddr};
 use core::time::Duration;
@@ -27,6 +29,7 @@ use core::time::Duration;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, IteratorRandom};
 
+pub use self::clocks::WrongClock;
 use self::reports::Reports;
 use self::targets::Targets;
 use super::parameters::{Parameters, count};
@@ -151,6 +154,9 @@ struct Member {
     verification: Verification,
     /// The member has sent a leave message since its last answer.
     has_departed: bool,
+    /// The `updated` of the member's last leave message. It survives answers, because a leave
+    /// message can overtake one.
+    left_run: Option<Wall>,
     /// When the member became DEAD. It has no meaning in other states.
     died: Mono,
     /// The member uses version 0, so it is never probed or named to peers (MGP1-LEG-006).
@@ -168,6 +174,7 @@ impl Member {
             heard: now,
             verification: Verification::Verified,
             has_departed: false,
+            left_run: None,
             died: Mono::default(),
             legacy: false,
             entries_after_answer: Throttle::default(),
@@ -180,6 +187,11 @@ impl Member {
 
     fn is_verified(&self) -> bool {
         self.verification == Verification::Verified
+    }
+
+    /// Whether the member's latest known run has sent a leave message.
+    fn has_left(&self) -> bool {
+        self.left_run.is_some_and(|run| run >= self.identity.updated)
     }
 
     /// How long the member has been running. This is exact even if its clock is wrong.
@@ -210,6 +222,13 @@ impl Member {
     }
 }
 
+/// What is left of a removed member.
+#[derive(Debug, Clone, Copy)]
+struct Remembered {
+    since: Mono,
+    has_left: bool,
+}
+
 /// A node's members. The node itself is not among them.
 #[derive(Debug)]
 pub(super) struct Members {
@@ -220,8 +239,9 @@ pub(super) struct Members {
     /// The version 1 members that are not DEAD.
     live: Vec<SocketAddr>,
     targets: Targets,
-    /// The addresses of removed members, and when each was removed.
-    remembered: BTreeMap<SocketAddr, Mono>,
+    remembered: BTreeMap<SocketAddr, Remembered>,
+    /// The members whose clocks differed by more than `maxFutureSkew` at their last answers.
+    with_other_clock: BTreeSet<SocketAddr>,
     reports: Reports,
 }
 
@@ -235,6 +255,7 @@ impl Members {
             live: Vec::new(),
             targets: Targets::default(),
             remembered: BTreeMap::new(),
+            with_other_clock: BTreeSet::new(),
             reports: Reports::default(),
         }
     }
@@ -318,6 +339,12 @@ impl Members {
     /// may only be partitioned.
     pub(super) fn may_hear_from_any(&self) -> bool {
         self.members.values().any(|member| !member.legacy && !member.has_departed)
+    }
+
+    /// Whether any member or removed member may still be running.
+    pub(super) fn may_have_peers(&self) -> bool {
+        self.members.values().any(|member| !member.legacy && !member.has_left())
+            || self.remembered.values().any(|member| !member.has_left)
     }
 
     /// Whether this node has members, and all of them have announced their departure.
@@ -423,6 +450,7 @@ impl Members {
 
         let is_listed = self.list(address, Member::new(identity, now.mono), now.mono, events);
         if is_listed {
+            self.compare_clock(address, Wall(message.timestamp), now.wall);
             self.report_problems(message, sent, now, events);
         }
         is_listed
@@ -474,6 +502,7 @@ impl Members {
         report_listing(address, old.as_ref(), &member, events);
         if let Some(old) = old {
             member.entries_after_answer = old.entries_after_answer;
+            member.left_run = old.left_run;
         }
         self.remembered.remove(&address);
         self.members.insert(address, member);
@@ -522,6 +551,7 @@ impl Members {
             && member.identity.updated.0 <= message.updated
         {
             member.has_departed = true;
+            member.left_run = Some(Wall(message.updated));
         }
     }
 
@@ -574,7 +604,7 @@ impl Members {
         }
 
         let retention = self.parameters.remembered_retention();
-        self.remembered.retain(|_, since| now.since(*since) < retention);
+        self.remembered.retain(|_, member| now.since(member.since) < retention);
         self.reports.expire(now);
         to_probe
     }
@@ -631,7 +661,8 @@ impl Members {
     /// Remembers the members of a previous run as if they had just been removed.
     pub(super) fn remember(&mut self, addresses: &[SocketAddr], now: Mono) {
         let addresses = addresses.iter().take(count(self.parameters.max_members));
-        self.remembered.extend(addresses.map(|address| (*address, now)));
+        let member = Remembered { since: now, has_left: false };
+        self.remembered.extend(addresses.map(|address| (*address, member)));
     }
 
     /// The heartbeats of the ALIVE members, except those that are at least as fresh in `theirs`.
@@ -662,16 +693,18 @@ impl Members {
             return;
         };
         events.push(Event::member(&member.identity.id, address, Some(member.state), None));
+        self.with_other_clock.remove(&address);
         if member.legacy {
             return;
         }
 
         if self.remembered.len() >= count(self.parameters.max_members)
-            && let Some((&oldest, _)) = self.remembered.iter().min_by_key(|(_, since)| **since)
+            && let Some((&oldest, _)) =
+                self.remembered.iter().min_by_key(|(_, member)| member.since)
         {
             self.remembered.remove(&oldest);
         }
-        self.remembered.insert(address, now);
+        self.remembered.insert(address, Remembered { since: now, has_left: member.has_left() });
     }
 
     fn is_full(&self) -> bool {

@@ -8,7 +8,7 @@ use core::cmp::Ordering;
 use core::net::SocketAddr;
 
 use rand::rngs::StdRng;
-use rand::seq::{SliceRandom, index};
+use rand::seq::{IndexedRandom, SliceRandom, index};
 
 use super::{Member, Members};
 use crate::prelude::*;
@@ -74,6 +74,25 @@ impl Members {
             neighbors.into_iter().chain(others).collect()
         };
         steps.into_iter().map(|step| self.live[(successor + step) % ring_size]).collect()
+    }
+
+    /// Like [`broadcast_targets`](Self::broadcast_targets), but if no target is among the live
+    /// members `wanted`, one of those replaces the last random target.
+    pub(in crate::protocol) fn broadcast_targets_with_one_of(
+        &mut self,
+        wanted: &[SocketAddr],
+        random: &mut StdRng,
+    ) -> Vec<SocketAddr> {
+        let mut targets = self.broadcast_targets(random);
+        if !targets.iter().any(|target| wanted.contains(target))
+            && let Some(member) = wanted.choose(random)
+        {
+            if targets.len() > NEIGHBORS {
+                targets.pop();
+            }
+            targets.push(*member);
+        }
+        targets
     }
 
     fn sort_live(&mut self) {
