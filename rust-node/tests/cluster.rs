@@ -6,6 +6,8 @@ mod archive;
 mod diagnostics;
 #[path = "cluster/leases.rs"]
 mod leases;
+#[path = "cluster/losses/mod.rs"]
+mod losses;
 #[path = "cluster/network.rs"]
 mod network;
 #[path = "cluster/readiness.rs"]

@@ -9,6 +9,7 @@ use std::ops::RangeInclusive;
 
 use mumbai_gossip::protocol::{Config, Event, Machine, Now, Snapshot, State};
 use mumbai_gossip::wire::{self, Data, DecodeOptions, Message, SizeLimits, Type};
+use mumbai_gossip_proto::internal::mentions_ping_id;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::Value;
@@ -22,6 +23,10 @@ const LATENCY: RangeInclusive<u64> = 2..=10;
 const STRAGGLER_LATENCY: RangeInclusive<u64> = 2..=3_000;
 /// The IPv4 and UDP headers, in bytes.
 const HEADERS: u64 = 28;
+/// The bytes of a datagram that takes a slow node its whole cost.
+const FULL_DATAGRAM: u64 = 1_300;
+/// How long a datagram can wait for a slow node.
+const INBOX_EXPIRY: u64 = 10_000;
 
 struct Node {
     machine: Machine,
@@ -29,6 +34,9 @@ struct Node {
     clock: i64,
     /// Until this time, the node does nothing, and datagrams wait in its socket.
     paused_until: u64,
+    /// The milliseconds that the node needs for a full datagram, and when it is done with its backlog.
+    cost: u64,
+    busy_until: u64,
     /// The time of the node's next tick.
     wake: u64,
     events: Vec<Event>,
@@ -129,7 +137,15 @@ impl Network {
 
         let wake = machine.wake();
         self.wakes.insert((wake, address));
-        let node = Node { machine, clock, paused_until: 0, wake, events: Vec::new() };
+        let node = Node {
+            machine,
+            clock,
+            paused_until: 0,
+            cost: 0,
+            busy_until: 0,
+            wake,
+            events: Vec::new(),
+        };
         self.nodes.insert(address, node);
 
         // An empty call carries out the effects of the start.
@@ -195,7 +211,23 @@ impl Network {
     ) {
         let departure = self.queue_for_link(bytes.len());
         let arrival = departure + self.random.random_range(latency);
-        self.schedule(arrival, Datagram { from, to, bytes });
+        if let Some(handled) = self.queue_at_receiver(to, arrival, &bytes) {
+            self.schedule(handled, Datagram { from, to, bytes });
+        }
+    }
+
+    /// Returns when a node handles a datagram. Like a real node that is behind, a slow node handles
+    /// probes first, and drops what has waited too long.
+    fn queue_at_receiver(&mut self, to: SocketAddr, arrival: u64, bytes: &[u8]) -> Option<u64> {
+        let slow = self.nodes.get_mut(&to).filter(|node| node.cost > 0 && !mentions_ping_id(bytes));
+        let Some(node) = slow else { return Some(arrival) };
+        if node.busy_until > arrival + INBOX_EXPIRY {
+            return None;
+        }
+
+        let work = node.cost * (FULL_DATAGRAM / 10 + bytes.len() as u64);
+        node.busy_until = node.busy_until.max(arrival) + work.div_ceil(FULL_DATAGRAM);
+        Some(node.busy_until)
     }
 
     /// Queues a datagram for the link, and returns when the link has carried it.
@@ -259,6 +291,16 @@ impl Network {
         self.nodes.get_mut(&address).unwrap().paused_until = self.now + time;
         // An empty call postpones the node's next tick.
         self.call(address, |_, _| ());
+    }
+
+    /// Makes a node take `cost` milliseconds for each full datagram.
+    pub fn slow_down(&mut self, address: SocketAddr, cost: u64) {
+        self.nodes.get_mut(&address).unwrap().cost = cost;
+    }
+
+    /// Makes a node's wall clock jump, so that it is `clock` milliseconds ahead.
+    pub fn jump_clock(&mut self, address: SocketAddr, clock: i64) {
+        self.nodes.get_mut(&address).unwrap().clock = clock;
     }
 
     /// Removes a node without a leave message, as in a crash.

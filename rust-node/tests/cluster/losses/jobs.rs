@@ -1,0 +1,112 @@
+//! Short jobs that run beside long-running agents, and could confirm each other's writes.
+
+use std::ops::Range;
+
+use rand::seq::IteratorRandom;
+
+use super::world::{JOB, Stops, World};
+use super::{assert_harmless, assert_reported, play};
+use crate::network::host;
+
+/// Starts agents, and some minutes later this many jobs. Returns the agents and the jobs.
+fn start(world: &mut World, count: usize) -> (Range<usize>, Range<usize>) {
+    let agents = world.cluster(&[1, 2, 3]);
+    world.wait_one_of(&[2 * 60_000, 25 * 60_000]);
+
+    let jobs = JOB..JOB + count;
+    for job in jobs.clone() {
+        world.join(job, agents.clone());
+    }
+    world.wait_one_of(&[0, 1_000]);
+    (agents, jobs)
+}
+
+/// Two of the jobs write `count` values of this length each, and then all of them stop.
+fn write_and_stop(world: &mut World, jobs: Range<usize>, count: usize, length: usize) -> Stops {
+    let writers = jobs.clone().sample(&mut world.net.random, 2);
+    for writer in &writers {
+        world.burst(*writer, count, length);
+    }
+    let spread = world.pick(&[0, 0, 300]);
+    world.stop(jobs, spread);
+    world.check(writers)
+}
+
+#[test]
+fn jobs_deliver_their_writes_to_the_agents() {
+    for jobs in [2, 12] {
+        for loss in [0.0, 0.2] {
+            for (count, length) in [(20, 8), (300, 500)] {
+                assert_harmless(&format!("{jobs} jobs, {count} writes, loss {loss}"), |world| {
+                    let (_, jobs) = start(world, jobs);
+                    world.net.loss = loss;
+                    write_and_stop(world, jobs, count, length)
+                });
+            }
+        }
+    }
+}
+
+#[test]
+fn jobs_that_are_cut_off_from_the_agents_do_not_confirm_each_other() {
+    for jobs in [2, 12] {
+        assert_reported(&format!("{jobs} jobs, cut off"), |world| {
+            let (_, jobs) = start(world, jobs);
+            world.cut_off_jobs();
+            world.wait_one_of(&[0, 0, 8_000]);
+            let count = world.pick(&[1, 20]);
+            write_and_stop(world, jobs, count, 8)
+        });
+    }
+}
+
+#[test]
+fn jobs_become_a_cluster_of_their_own_once_they_have_removed_the_agents() {
+    let stops = play("2 jobs, cut off for 70 s", |world| {
+        let (_, jobs) = start(world, 2);
+        world.cut_off_jobs();
+        world.wait(70_000);
+        write_and_stop(world, jobs, 1, 8)
+    });
+    // This loss has no cure: the survivors of a crash look the same, and their stops must not fail.
+    assert!(stops.unreported > 0, "{stops:?}");
+}
+
+#[test]
+fn jobs_lose_nothing_silently_beside_slow_agents() {
+    for count in [300, 2_000] {
+        let stops = play(&format!("2 jobs, {count} writes, slow agents"), |world| {
+            let (agents, jobs) = start(world, 2);
+            for agent in agents {
+                world.net.slow_down(host(agent), 30);
+            }
+            write_and_stop(world, jobs, count, 500)
+        });
+        assert_eq!(stops.unreported, 0, "{stops:?}");
+    }
+}
+
+/// The agents end, and one of two newcomers writes and stops.
+fn newcomer_stops(world: &mut World, end: fn(&mut World, usize)) -> Stops {
+    for agent in start(world, 2).0 {
+        end(world, agent);
+    }
+    world.burst(JOB, 20, 8);
+    world.stop([JOB], 0);
+    world.check([JOB])
+}
+
+#[test]
+fn a_newcomer_can_confirm_writes_once_the_old_nodes_have_left() {
+    assert_harmless("a newcomer stops after the old nodes leave", |world| {
+        newcomer_stops(world, |world, agent| world.stop([agent], 0))
+    });
+}
+
+#[test]
+fn a_newcomer_cannot_tell_a_crash_of_the_old_nodes_from_a_partition() {
+    let stops = play("a newcomer stops after the old nodes crash", |world| {
+        newcomer_stops(world, |world, agent| world.net.kill(host(agent)))
+    });
+    assert_eq!((stops.lost, stops.false_alarms), (0, stops.count));
+}
