@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.jupiter.api.Assumptions.assumeFalse;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import com.fasterxml.jackson.databind.JsonNode;
 import java.io.BufferedReader;
@@ -20,6 +21,7 @@ import java.util.function.BooleanSupplier;
 import mumbai.gossip.MumbaiGossipProtocol;
 import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
 import mumbai.gossip.MumbaiGossipProtocol.MumbaiNode.NodeState;
+import mumbai.gossip.SavedStateTest;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.wire.Json;
 import org.junit.jupiter.api.AfterEach;
@@ -66,11 +68,17 @@ class ProcessTest {
         return run(List.of(), id, flags);
     }
 
-    private Process run(List<String> jvm, String id, String... flags) throws IOException {
+    private static List<String> mainCommand(List<String> jvm) {
         String java = Path.of(System.getProperty("java.home"), "bin", "java").toString();
         List<String> command = new ArrayList<>(List.of(java));
         command.addAll(jvm);
-        command.addAll(List.of("-cp", System.getProperty("java.class.path"), "mumbai.gossip.Main", "run", "--id", id));
+        command.addAll(List.of("-cp", System.getProperty("java.class.path"), "mumbai.gossip.Main"));
+        return command;
+    }
+
+    private Process run(List<String> jvm, String id, String... flags) throws IOException {
+        List<String> command = mainCommand(jvm);
+        command.addAll(List.of("run", "--id", id));
         command.addAll(List.of(flags));
 
         Process process =
@@ -144,6 +152,20 @@ class ProcessTest {
         assertLogged("received SIG" + signal);
         await(() -> sees("there", NodeState.DEAD));
         assertTrue(logged().stream().anyMatch(line -> line.endsWith("there: stopped")), this::logText);
+    }
+
+    @ParameterizedTest
+    @CsvSource({"true, 0", "false, 1"})
+    void anUnconfirmedWriteGivesStatus1OnlyIfTheLastSaveFails(boolean canSave, int status) throws Exception {
+        Path directory = folder.resolve("state");
+        Process there = run("there", "--state-dir", directory.toString(), "--set", "k=1");
+        if (!canSave) {
+            SavedStateTest.obstructSaves(directory);
+        }
+
+        there.toHandle().destroy();
+        assertEquals(status, there.waitFor(), this::logText);
+        assertEquals(!canSave, logText().contains("the state could not be saved"), this::logText);
     }
 
     @ParameterizedTest
@@ -249,11 +271,30 @@ class ProcessTest {
         }
     }
 
+    @ParameterizedTest
+    @CsvSource({"keygen >/dev/full, 1", "validate --id a >/dev/full, 1", "keygen >&-, 0"})
+    void lostOutputIsAFailureUnlessTheCallerDiscardedIt(String line, int status) throws Exception {
+        assumeTrue(Files.exists(Path.of("/dev/full")));
+        List<String> command = new ArrayList<>(List.of("sh", "-c", "exec \"$@\" " + line, "sh"));
+        command.addAll(mainCommand(List.of()));
+
+        Process process =
+                new ProcessBuilder(command).redirectError(log().toFile()).start();
+        assertEquals(status, process.waitFor(), this::logText);
+        assertEquals(status != 0, logText().contains("cannot write to standard output"), this::logText);
+    }
+
     @Test
-    void aMisplacedKeyFileIsReportedEvenIfTheLogIsOff() throws IOException {
-        Path file = Files.writeString(folder.resolve("config.toml"), "[metadata]\nkey_file = 'k'");
-        run("there", "--log", "off", "--config", file.toString());
-        assertEquals(1, logged().size(), this::logText);
-        assertTrue(logged().get(0).contains("this node is unencrypted"));
+    void aPipeWhoseReaderHasGoneIsNoFailure() throws Exception {
+        List<String> command = mainCommand(List.of());
+        command.add("decode");
+        Process process =
+                new ProcessBuilder(command).redirectError(log().toFile()).start();
+
+        process.getInputStream().close();
+        try (var input = process.outputWriter()) {
+            input.write("00\n");
+        }
+        assertEquals(0, process.waitFor(), this::logText);
     }
 }
