@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import json
+from collections.abc import Sequence
+
 _ADVICE = {
     "entry.key": "a key must be a string of 1 to 256 bytes",
     "entry.size": "the key, value and node id must fit into 585 bytes, or 567 in a registration; "
@@ -29,12 +32,14 @@ class Refused(GossipError):
 
     Attributes:
         reason: `entry.key`, `entry.shape` (not JSON), `entry.size`, `entry.capacity` (the store is
-            full) or `entry.unknown` (there is no key to delete).
+            full), `entry.unknown` (there is no key to delete), or `entry.future` or `entry.expired`
+            (this node's clock is more than a day ahead of or behind the clocks of most nodes).
         advice: What is wrong and what to do, for people.
         key: The key of the write or deletion.
     """
 
     key: str | None = None
+    _action = "store"
 
     def __init__(self, reason: str, advice: str = "") -> None:
         super().__init__(*filter(None, (reason, advice)))
@@ -44,8 +49,7 @@ class Refused(GossipError):
     def __str__(self) -> str:
         if self.key is None:
             return f"{self.reason}: {self.advice}" if self.advice else self.reason
-        action = "delete" if self.reason == "entry.unknown" else "store"
-        return f"cannot {action} {self.key[:_MAX_KEY_SHOWN]!r}: {self.advice or self.reason}"
+        return f"cannot {self._action} {self.key[:_MAX_KEY_SHOWN]!r}: {self.advice or self.reason}"
 
 
 class StartError(GossipError):
@@ -60,7 +64,41 @@ class StartError(GossipError):
 
 
 class StopError(GossipError):
-    """Writes were lost in a stop. The node has stopped, and has released its port and its state directory."""
+    """Writes may be lost, because no peer confirmed them and no state directory holds them.
+
+    The node has stopped, and has released its port and its state directory. The node object still has
+    the writes, so you can call `start` and then `stop` to try again.
+
+    Attributes:
+        keys: The sorted keys of this node's writes and deletions that no peer ever confirmed.
+        has_save_failed: Whether the node has a state directory, and could not save its state there.
+            Other entries than `keys`, which can be empty, may then be lost too.
+    """
+
+    keys: Sequence[str] = ()
+    has_save_failed = False
+
+    @classmethod
+    def unconfirmed(cls, keys: Sequence[str], *, retry: str) -> StopError:
+        """Returns the error of a node without a state directory. `retry` says how to try again."""
+        error = cls(
+            f"writes may be lost: no peer confirmed {len(keys)} of this node's writes before it stopped, "
+            f"such as {json.dumps(keys[0], ensure_ascii=False)}; check that a peer is running and reachable, "
+            f"with the same cluster name and encryption key, and then {retry}"
+        )
+        error.keys = keys
+        return error
+
+    @classmethod
+    def after_failed_save(cls, keys: Sequence[str], cause: Exception) -> StopError:
+        """Returns the error of a node whose last save has failed."""
+        error = cls(
+            "recent writes are lost: no peer confirmed them, and the state could not be saved: "
+            f"{str(cause) or type(cause).__name__}; free space or fix the directory, and write them again"
+        )
+        error.keys = keys
+        error.has_save_failed = True
+        return error
 
 
 class NodeStopped(GossipError, RuntimeError):

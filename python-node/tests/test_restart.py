@@ -93,6 +93,7 @@ class Restarts(unittest.TestCase):
                     b.set_local_data("x0", time.monotonic())
                 process.end(signal.SIGKILL)
                 interrupted += incomplete.exists()
+                b.kill()
             json.loads(complete.read_text("utf-8"))
         self.assertGreater(interrupted, 0, "it was writing")
 

@@ -18,7 +18,7 @@ import pytest
 from process import NodeProcess, run
 from support import eventually
 
-from mumbai_gossip import ConfigError, ProductionGossipProtocol, StartError, StopError
+from mumbai_gossip import ConfigError, Parameters, ProductionGossipProtocol, StartError, StopError
 from mumbai_gossip._runtime.state_file import StateFile
 from mumbai_gossip.aio import AsyncNode
 
@@ -286,3 +286,29 @@ def test_the_command_exits_with_1_after_losing_writes(tmp_path: Path) -> None:
     status, log = process.end(signal.SIGTERM)
     assert status == 1
     assert log.splitlines()[-1].startswith(f"mumbai-gossip: {LOST}")
+
+
+def test_the_archive_survives_restarts_and_needs_no_confirmation(tmp_path: Path) -> None:
+    tombstone = '"gone":{"deleted":true,"sourceNode":"a","timestamp":5,"value":null}'
+    path = tmp_path / "state.json"
+    path.write_text(f'{{"cluster":"","entries":{{{tombstone}}},"members":[],"updated":5,"version":1}}')
+
+    for _ in range(2):
+        with new_node(tmp_path) as node:
+            assert node.entries() == {}
+        assert tombstone in path.read_text()
+        assert node.is_stop_confirmed
+
+
+def test_a_running_node_saves_the_tombstones_that_it_archives(tmp_path: Path) -> None:
+    short = Parameters(gossip_interval=50, tombstone_retention=1_000)
+    with ProductionGossipProtocol("a", "127.0.0.1", 0, state_dir=tmp_path, parameters=short) as node:
+        node.set_local_data("gone", 1)
+        node.delete_local_data("gone")
+        assert node._runtime is not None
+        archive = node._runtime.machine.store.archive
+        eventually(lambda: archive.get("gone"), "the tombstone expires")
+
+        node.set_local_data("later", 1)
+        eventually(lambda: "later" in (tmp_path / "state.json").read_text(), "the node saves")
+        assert '"gone":{"deleted":true' in (tmp_path / "state.json").read_text()

@@ -51,8 +51,12 @@ class QueuedWrites:
 
 def apply_write(machine: Machine, entry: Entry) -> None:
     """Writes an entry's value now. Raises Refused, which names the key."""
+    now = read_clocks()
     try:
-        machine.write(read_clocks(), entry.key, entry.value, registered=entry.registered)
+        # A registration is renewed once the clock is right, so it is not lost.
+        if not entry.registered:
+            machine.check_clock(now)
+        machine.write(now, entry.key, entry.value, registered=entry.registered)
     except Refused as why:
         why.key = entry.key
         raise

@@ -110,6 +110,8 @@ class Startup:
 
         # The system's random source, because an attacker must not be able to predict a `pingId`.
         machine = Machine(config, read_clocks(), random.SystemRandom(), earlier)
+        if self._runtime is not None:
+            machine.inherit_writes(self._runtime.machine)
         if state_file is not None:
             state_file.write_first(machine.snapshot())
         self._apply_queued_writes(machine)

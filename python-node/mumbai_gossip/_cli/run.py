@@ -21,7 +21,7 @@ from .._protocol.machine import Machine
 from .._runtime.event_log import EventLog
 from .._runtime.loop import read_clocks
 from .._runtime.seeds import Seeds
-from ..errors import Refused
+from ..errors import Refused, StopError
 from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
 from .output import write_line
@@ -171,7 +171,16 @@ def run(options: dict[str, Any]) -> None:
     node.log(f"received {received.name}; leaving the cluster")
     signal.set_wakeup_fd(-1)
     notify("STOPPING=1")
-    node.stop()
+    _stop(node)
+
+
+def _stop(node: StandaloneNode) -> None:
+    try:
+        node.stop()
+    except StopError as loss:
+        # The node has logged the loss, and missing peers must not change the exit status (MGP1-LIV-020).
+        if loss.has_save_failed:
+            raise
 
 
 def _catch_stop_signals() -> None:

@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from random import Random
 from typing import NamedTuple
 
-from .._time import ClockOffset, Clocks, Millis, Mono, Wall
+from .._time import NEVER, ClockOffset, Clocks, Millis, Mono, Wall
 from .._wire.identifiers import host_of
 from .._wire.json_text import Object
 from .._wire.message import Message
@@ -33,6 +33,10 @@ ALIVE, SUSPECT, DEAD = "ALIVE", "SUSPECT", "DEAD"
 _REPORT_PAUSE_MS = 60_000
 # In a smaller cluster, each answer refreshes all heartbeats anyway.
 _EARLY_PROBE_MEMBERS = 64
+# A node that has run for this long is not taken for a short job.
+_SENIOR_AGE_MS = 600_000
+# Nodes that start within this many `syncInterval`s of the oldest member belong to the cluster's own start.
+_SENIOR_LEAD_INTERVALS = 3
 
 
 class Member:
@@ -53,11 +57,18 @@ class Member:
         self.unverified_since: Mono | None = None
         # Whether the member has sent a leave message since its last answer.
         self.has_departed = False
+        # The `updated` of its last leave message, which can overtake an answer.
+        self.left_run: Wall | None = None
         self.clock = ClockOffset(Mono(0), Wall(0))
         # A version 0 member is sent nothing but answers (MGP1-LEG-006).
         self.is_legacy = False
         # When recent entries may next follow an answer to the member.
         self.next_entries = Mono(0)
+
+    @property
+    def has_left(self) -> bool:
+        """Whether the member's latest known run has announced its departure."""
+        return self.left_run is not None and self.left_run >= self.updated
 
     @property
     def started(self) -> Mono:
@@ -84,6 +95,12 @@ class Members:
         self._members: dict[str, Member] = {}
         # The addresses of removed members, with the time of their removal.
         self._lost: dict[str, Mono] = {}
+        # Those of them that had announced their departure.
+        self._departed: set[str] = set()
+        # The members whose clocks were too far from this node's for a write, at their last answer.
+        self._skewed: set[str] = set()
+        # When the oldest member that has not left started, or None if that has to be found again.
+        self._oldest_start: Mono | None = None
         # The members that have not had their turn in this cycle of gossip rounds.
         self._unvisited: list[str] = []
         self._index: _Index | None = None
@@ -128,6 +145,10 @@ class Members:
         if member.id == self._me.node_id:
             self._report_rarely(member, IdConflict(member.address), now.mono)
 
+        self._oldest_start = None
+        self._skewed.discard(member.address)
+        if abs(answer.timestamp - now.wall) > self._skew_limit:
+            self._skewed.add(member.address)
         self._check_clock(member, answer, probe_sent, now)
 
     def _check_clock(self, member: Member, answer: Message, probe_sent: Mono, now: Clocks) -> None:
@@ -164,6 +185,8 @@ class Members:
         member = self._members.get(message.address)
         if member is not None and not member.is_legacy and member.updated <= message.updated:
             member.has_departed = True
+            member.left_run = message.updated
+            self._oldest_start = None
 
     def has_run(self, address: str, run: str | None) -> bool:
         """Returns whether the live member at an address sent this `run` in its last answer."""
@@ -272,10 +295,15 @@ class Members:
         self._set_state(member, None, mono)
         del self._members[member.address]
         self._leases.member_removed(member.address)
+        self._skewed.discard(member.address)
+        self._oldest_start = None
         if not member.is_legacy:
             if len(self._lost) >= self._me.parameters.max_members:
                 del self._lost[next(iter(self._lost))]
             self._lost[member.address] = mono
+            self._departed = (self._departed & self._lost.keys()) - {member.address}
+            if member.has_left:
+                self._departed.add(member.address)
 
     def _set_state(self, member: Member, state: str | None, mono: Mono) -> None:
         if member.state != state:
@@ -320,6 +348,27 @@ class Members:
     def head_start(self, address: str, own_start: Mono) -> Millis:
         """Returns how long before this node a member started, or 0 if there is no such member."""
         return own_start - self._members[address].started if address in self._members else 0
+
+    def latest_senior_start(self, own_start: Mono, mono: Mono) -> Mono | None:
+        """Returns by when a member must have started to be *senior*, or None if this node is not *junior*.
+
+        In its first ten minutes, a node is junior if the oldest member has run for over twice as long, and for
+        three `syncInterval`s longer. Two juniors may be jobs that are both about to leave. A DEAD member counts,
+        because it may only be cut off.
+        """
+        if self._oldest_start is None:
+            starts = (member.started for member in self if not (member.is_legacy or member.has_left))
+            self._oldest_start = min(starts, default=NEVER)
+
+        oldest = self._oldest_start
+        lead = max((mono - oldest) // 2, _SENIOR_LEAD_INTERVALS * self._me.parameters.sync_interval)
+        latest = max(oldest + lead, mono - _SENIOR_AGE_MS)
+        return latest if own_start > latest else None
+
+    def is_senior(self, address: str, latest_start: Mono) -> bool:
+        """Returns whether the member at an address started by `latest_start`, and has not left."""
+        member = self._members.get(address)
+        return member is not None and not member.has_left and member.started <= latest_start
 
     def has_restarted(self, answer: Message) -> bool:
         """Returns whether an answer is from another run of a member than its last answer."""
@@ -391,6 +440,16 @@ class Members:
         """Returns whether any member may answer again. A DEAD member may only be partitioned."""
         return any(not member.is_legacy and not member.has_departed for member in self)
 
+    def may_have_peers(self) -> bool:
+        """Returns whether a member or a remembered address may still be running."""
+        is_listed = any(not (member.is_legacy or member.has_left) for member in self)
+        return is_listed or not self._lost.keys() <= self._departed
+
+    def inherit_departures(self, previous: Members) -> None:
+        """Takes over which of the remembered addresses had left in the previous run."""
+        removed = previous._departed & previous._lost.keys()
+        self._departed = removed | {member.address for member in previous if member.has_left}
+
     def have_all_departed(self) -> bool:
         """Returns whether there are members, and all of them have announced their departure."""
         return not self.may_hear_from_any() and any(member.has_departed for member in self)
@@ -398,6 +457,29 @@ class Members:
     def latest_clock(self, mono: Mono) -> Wall:
         """Returns the latest time that a live member's wall clock shows."""
         return max((self._members[address].clock.to_wall(mono) for address in self.live()), default=Wall(0))
+
+    @property
+    def _skew_limit(self) -> Millis:
+        """The clock difference at which writes are lost. A tiny `maxFutureSkew` must not make a delay look like one."""
+        return max(self._me.parameters.max_future_skew, self._me.parameters.clock_warning)
+
+    def clock_error(self, now: Clocks) -> Millis:
+        """Returns how far this node's clock is ahead of most clocks, if that is too far for a write, or else 0.
+
+        Most means more than half of the live members and this node, so one wrong member never stops another.
+        A member counts only if it differed at its last answer and still does, because either clock may have jumped.
+        """
+        if not self._skewed:
+            return 0
+
+        skewed = (self._members[address] for address in self._skewed if self.is_live(address))
+        errors = [now.wall - member.clock.to_wall(now.mono) for member in skewed]
+        ahead = [error for error in errors if error > self._skew_limit]
+        behind = [error for error in errors if error < -self._skew_limit]
+        for same_side in (ahead, behind):
+            if 2 * len(same_side) > self.count_live() + 1:
+                return min(same_side, key=abs)
+        return 0
 
     def has_address(self, address: str) -> bool:
         """Returns whether an address belongs to a member of any state and version."""

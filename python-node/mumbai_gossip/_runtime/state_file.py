@@ -206,11 +206,11 @@ def _check_recovery(path: str, cause: str, has_other_seed: Callable[[], bool]) -
         )
 
 
-def _check_age(directory: str, away: float, snapshot: Snapshot, retention: int, warn: Callable[[str], None]) -> None:
-    if snapshot.entries and 1000 * away > retention:
+def _check_age(away: float, snapshot: Snapshot, retention: int, warn: Callable[[str], None]) -> None:
+    if 1000 * away > retention and not all(entry.deleted for entry in snapshot.entries):
         warn(
-            f"this node was down for {away / 3600:.0f} hours, so it may bring back keys that were deleted in "
-            f"the meantime; delete them again, and empty {directory} after a long downtime"
+            f"this node was down for {away / 3600:.0f} hours, so it may serve keys that were deleted in the meantime "
+            "until a peer has synced with it; if no peer remembers a deletion, delete that key again"
         )
 
 
@@ -257,7 +257,7 @@ def inspect(
         return None
     try:
         snapshot, damage = _snapshot(_checked_fields(path, data, cluster))
-        _check_age(directory, StateLock(directory).downtime(), snapshot, retention, warn)
+        _check_age(StateLock(directory).downtime(), snapshot, retention, warn)
     except _Damaged as cause:
         _check_recovery(path, str(cause), has_other_seed)
         snapshot, damage = None, f"is damaged, so the node would recover from its peers: {cause}"
@@ -353,8 +353,8 @@ class StateFile:
         self._warn(f"{self._path} {skipped}; saved a copy of the file as {copy}")
 
     def check_age(self, snapshot: Snapshot, retention: int) -> None:
-        """Warns if the entries are older than `retention`, in milliseconds: other nodes have forgotten deletions."""
-        _check_age(os.path.dirname(self._path), self._downtime, snapshot, retention, self._warn)
+        """Warns if the node was down for longer than `retention`, in milliseconds, and may have deleted keys."""
+        _check_age(self._downtime, snapshot, retention, self._warn)
 
     def write_first(self, snapshot: Snapshot) -> None:
         """Like `write`, but only warns if the node can usefully run without saving."""

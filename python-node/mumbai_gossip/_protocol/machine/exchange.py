@@ -108,8 +108,17 @@ def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, s
         if node.handoff is not None:
             node.handoff.rounds_needed = 0
 
-    datagram = fill_response(node.store, prefix, digests, node.outbox.max_text, partial(_encode_response, node, prefix))
+    # `fill_response` returns one of its attempts.
+    attempts: dict[bytes | None, list[Entry]] = {}
+
+    def encode(entries: list[Entry], more: str) -> bytes | None:
+        attempt = _encode_response(node, prefix, entries, more)
+        attempts[attempt] = entries
+        return attempt
+
+    datagram = fill_response(node.store, prefix, digests, node.outbox.max_text, encode)
     if datagram is not None:
+        node.witnesses.on_served(attempts[datagram])
         send.push(node, sender, datagram)
 
 
@@ -154,7 +163,10 @@ def _repair_future_entries(node: State) -> None:
         if repair is Repair.FORGET:
             node.store.drop(entry)
         else:
+            was_unshared = entry.key in node.witnesses.unshared
             # The entry stays as it is if this node's id is too long to fit into it.
             with suppress(Refused):
                 write.write_at(node, node.now.wall, entry.key, entry.value, deleted=entry.deleted)
+            if was_unshared:
+                node.witnesses.track(entry.key)
     node.store.find_latest()

@@ -25,6 +25,18 @@ def probe_all(node: State, addresses: Iterable[str]) -> None:
         probe(node, address)
 
 
+def broadcast_targets(node: State) -> list[str]:
+    """Returns the members that get a broadcast. A handoff includes a member that can confirm this node's writes."""
+    targets = node.members.broadcast_targets()
+    if node.handoff is None or any(map(node.can_confirm_writes, targets)):
+        return targets
+
+    # Such a member is outside the targets only if there are more than the neighbors, so the last target is random.
+    if seniors := list(filter(node.can_confirm_writes, node.members.live())):
+        targets[-1] = node.random.choice(seniors)
+    return targets
+
+
 def probe_candidates(node: State) -> None:
     """Probes the candidates whose turn it is (MGP1-LIV-015)."""
     node.candidates.probe(partial(probe, node), node.now.mono)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..._time import Wall
+from ..._time import Clocks, Wall
 from ..._wire.entry import local_entry
 from ...errors import Refused
 from ..broadcast import Source
@@ -15,19 +15,59 @@ from ..warnings import WarningKind
 from ..witnesses import Doubt
 from .state import State
 
+_SECOND_MS = 1_000
+_HOUR_MS = 3_600_000
+
 
 def write(node: State, key: str, value: Any, *, registered: bool) -> None:
     """Writes a value for the application. Raises Refused, and changes nothing in that case."""
     if not node.store.has_room(key):
         raise Refused("entry.capacity")
     write_at(node, node.now.wall, key, value, registered=registered)
+    if not registered:
+        node.witnesses.track(key)
 
 
 def delete(node: State, key: str) -> None:
     """Deletes a key for the application. Raises Refused if readers do not see the key."""
     if node.read(key) is None:
         raise Refused("entry.unknown")
+    ends_registration = is_own_registration(node, key)
     write_at(node, node.now.wall, key, None, deleted=True)
+    if not ends_registration:
+        node.witnesses.track(key)
+
+
+def is_own_registration(node: State, key: str) -> bool:
+    """Returns whether a key is a registration of this node. Its deletion cannot be lost, because it ends anyway."""
+    held = node.store.get(key)
+    return held is not None and held.registered and held.source_node == node.config.node_id
+
+
+def check_clock(node: State, now: Clocks) -> None:
+    """Raises Refused if most peers would skip a write, or keep an older value instead."""
+    error = node.members.clock_error(now)
+    if error == 0:
+        return
+
+    size = abs(error)
+    amount = f"{size // _HOUR_MS} hours" if size >= 2 * _HOUR_MS else f"{size // _SECOND_MS} seconds"
+    reason, side = ("entry.future", "ahead of") if error > 0 else ("entry.expired", "behind")
+    raise Refused(
+        reason,
+        f"this node's clock is {amount} {side} the clocks of most nodes, so the write would be lost; "
+        "synchronize the clocks",
+    )
+
+
+def inherit(node: State, keys: set[str]) -> None:
+    """Delivers the restored entries of these keys like new writes, but with their old timestamps."""
+    for key in sorted(keys):
+        if (entry := node.store.get(key)) is not None:
+            node.witnesses.doubt(entry, Doubt.WRITTEN)
+            node.witnesses.track(key)
+            node.broadcast.add(entry, node.now.mono, Source.GOSSIP)
+            node.pending_writes.record(entry, node.now.mono)
 
 
 def write_at(

@@ -27,6 +27,7 @@ from mumbai_gossip import (
     ProductionGossipProtocol,
     Refused,
     StartError,
+    StopError,
     Subscription,
 )
 from mumbai_gossip.aio import AsyncNode
@@ -105,7 +106,12 @@ class Application(logging.Handler):
         self.has_started = True
 
     def stop(self, timeout_ms: int) -> None:
-        self.node.stop(timeout_ms / 1000)
+        try:
+            self.node.stop(timeout_ms / 1000)
+        except StopError as loss:
+            # The timeout is short and the peers may be down, so writes can remain unconfirmed.
+            if loss.has_save_failed:
+                raise
 
     def kill(self) -> None:
         self.node.kill()

@@ -1,0 +1,26 @@
+"""Keeps a StopError from replacing another exception. The node has logged the loss in any case."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+
+from ..errors import StopError
+
+
+class ExceptionGuard:
+    """Finds out whether the caller of `stop` has an exception in flight."""
+
+    def __init__(self) -> None:
+        self._handled_at_start: BaseException | None = None
+
+    def on_start(self) -> None:
+        """Notes the exception that the caller is handling. A whole run inside its handler, as in a retry, may fail."""
+        self._handled_at_start = sys.exc_info()[1]
+
+    def around_stop(self) -> contextlib.AbstractContextManager[None]:
+        """Suppresses a StopError in a `finally` or `except` block that an exception has reached."""
+        in_flight = sys.exc_info()[1]
+        if in_flight is None or in_flight is self._handled_at_start:
+            return contextlib.nullcontext()
+        return contextlib.suppress(StopError)
