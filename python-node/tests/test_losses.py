@@ -6,6 +6,7 @@ The verdicts read the nodes' stores, not their bookkeeping.
 
 from __future__ import annotations
 
+import base64
 import os
 from collections.abc import Iterable
 
@@ -213,6 +214,18 @@ def test_a_default_stop_waits_while_a_peer_slowly_confirms_a_backlog(world: Worl
     keys = world.burst(1, 60, size=250)
     assert world.stop(1) > 5 * SECOND
     assert world.missing(keys) == world.reported() == []
+
+
+def test_a_default_stop_sends_a_backlog_in_five_seconds_if_it_hears_no_confirmation() -> None:
+    world = World(seed=0)
+    world.start(2)
+    world.is_cut = lambda source, _to: source == address(0)
+    # Only two of these values fit into a datagram.
+    keys = [str(number) for number in range(4_500)]
+    for key in keys:
+        world.set(1, key, base64.b85encode(world.random.randbytes(440)).decode())
+    assert world.stop(1) <= 5 * SECOND
+    assert world.missing(keys) == []
 
 
 def test_the_next_run_delivers_the_lost_writes_with_their_timestamps(world: World) -> None:

@@ -30,7 +30,7 @@ HOUR_MS = 3_600_000
 @pytest.fixture
 def seed() -> Iterator[str]:
     """An address at which no node answers. Stops give up on it quickly."""
-    with socket.socket(type=socket.SOCK_DGRAM) as silent, mock.patch.object(stop_policy, "_OVERTIME_AFTER_MS", 100):
+    with socket.socket(type=socket.SOCK_DGRAM) as silent, mock.patch.object(stop_policy, "OVERTIME_AFTER_MS", 100):
         silent.bind(("127.0.0.1", 0))
         yield f"127.0.0.1:{silent.getsockname()[1]}"
 
