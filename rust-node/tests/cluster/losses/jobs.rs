@@ -88,7 +88,9 @@ fn jobs_lose_nothing_silently_beside_slow_agents() {
 
 /// The agents end, and one of two newcomers writes and stops.
 fn newcomer_stops(world: &mut World, end: fn(&mut World, usize)) -> Stops {
-    for agent in start(world, 2).0 {
+    let (agents, _) = start(world, 2);
+    world.net.until(10_000, |net| net.all_alive());
+    for agent in agents {
         end(world, agent);
     }
     world.burst(JOB, 20, 8);
