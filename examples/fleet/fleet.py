@@ -34,6 +34,8 @@ ROUTER = PROGRAMS / "fleet-router"
 AGENT = PROGRAMS / "mumbai-gossip"
 LOGS = REPOSITORY / "target/fleet"
 MODELS = ("llama", "mistral", "qwen", "gemma")
+# A node's stop can take 20 seconds, and an agent drains its HTTP requests first.
+STOP_SECONDS = 25
 
 
 class Part:
@@ -156,7 +158,7 @@ class Fleet:
         for part in self.parts:
             part.end(signal.SIGTERM)
         for part in self.parts:
-            part.wait(5)
+            part.wait(STOP_SECONDS)
 
     def _note(self, text: str) -> None:
         with self._lock:
