@@ -6,6 +6,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import java.util.concurrent.locks.LockSupport;
 import mumbai.gossip.protocol.StopEvents;
 import mumbai.gossip.runtime.BackgroundLogger;
+import mumbai.gossip.runtime.StopWait;
 import mumbai.gossip.runtime.UdpNode;
 
 /**
@@ -17,7 +18,10 @@ import mumbai.gossip.runtime.UdpNode;
  */
 final class ExitHook {
     private static final System.Logger LOGGER = new BackgroundLogger(MumbaiGossipProtocol.class);
-    private static final long TIMEOUT_NANOS = UdpNode.STOP_TIMEOUT.toNanos();
+    /** As long as a stop waits without any confirmation. */
+    private static final long TIMEOUT_NANOS = TimeUnit.SECONDS.toNanos(5);
+    /** How long an exit waits for a stop that another thread has begun. */
+    private static final long STOP_TIMEOUT_NANOS = StopWait.DEFAULT.timeout().toNanos();
     /** The ordinary broadcast usually suffices in this time, or the application's hook begins a stop. */
     private static final long GRACE_NANOS = TimeUnit.MILLISECONDS.toNanos(100);
     /** Short, because each late write waits at least this long. */
@@ -106,7 +110,7 @@ final class ExitHook {
         long begin = System.nanoTime();
         while (run.isRunning() && (run.isStopping() || !isDelivered())) {
             long waited = System.nanoTime() - begin;
-            if (waited >= timeoutNanos) {
+            if (waited >= (run.isStopping() ? STOP_TIMEOUT_NANOS : timeoutNanos)) {
                 return false;
             }
 

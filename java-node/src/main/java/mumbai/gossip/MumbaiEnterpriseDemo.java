@@ -52,7 +52,16 @@ final class MumbaiEnterpriseDemo {
         } finally {
             out.println();
             out.println("Shutting down.");
-            nodes.forEach(MumbaiGossipProtocol::stop);
+            nodes.forEach(this::stop);
+        }
+    }
+
+    /** A lost write must neither keep the other nodes running, nor replace the error that ended the demo. */
+    private void stop(MumbaiGossipProtocol node) {
+        try {
+            node.stop();
+        } catch (StopException e) {
+            out.println("  " + e.getMessage());
         }
     }
 

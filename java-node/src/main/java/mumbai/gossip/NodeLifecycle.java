@@ -24,6 +24,7 @@ import mumbai.gossip.runtime.KeyFile;
 import mumbai.gossip.runtime.Seeds;
 import mumbai.gossip.runtime.Standby;
 import mumbai.gossip.runtime.StateFile;
+import mumbai.gossip.runtime.StopWait;
 import mumbai.gossip.runtime.UdpNode;
 import mumbai.gossip.wire.Address;
 import mumbai.gossip.wire.Entry;
@@ -122,7 +123,7 @@ final class NodeLifecycle {
         try {
             StartingPoint from = new StartingPoint(earlierSnapshot(previous, stateFile), previous, queued);
             RunObserver observer = new RunObserver(nodeId, subscriptions, carryover, next, from.events());
-            started = launch(from, observer, keyFile, stateFile);
+            started = launch(from, previous, observer, keyFile, stateFile);
 
             node = started;
             standby = next;
@@ -154,7 +155,11 @@ final class NodeLifecycle {
     }
 
     private UdpNode launch(
-            StartingPoint from, RunObserver observer, @Nullable KeyFile keyFile, @Nullable StateFile stateFile)
+            StartingPoint from,
+            @Nullable UdpNode previous,
+            RunObserver observer,
+            @Nullable KeyFile keyFile,
+            @Nullable StateFile stateFile)
             throws IOException {
         boolean isDaemon = config.daemon == null ? Thread.currentThread().isDaemon() : config.daemon;
         return new UdpNode(
@@ -162,6 +167,9 @@ final class NodeLifecycle {
                 (port, now) -> {
                     Machine machine = new Machine(machineConfig(port, keyFile), now, from.snapshot(), from.seen());
                     machine.inheritRegistrations(config.leaseMs);
+                    if (previous != null) {
+                        machine.inheritWrites(previous.call((ended, then) -> ended));
+                    }
                     queued.applyTo(machine, now);
                     return machine;
                 },
@@ -181,17 +189,17 @@ final class NodeLifecycle {
         return config.toMachineConfig(nodeId, address, seedAddresses, keyFile == null ? null : keyFile.keyring());
     }
 
-    /** Waits up to {@code timeout} for acknowledgments, and then leaves the cluster. */
-    void stop(Duration timeout) {
-        endRun(/* leave= */ true, timeout);
+    /** Waits for confirmations, and then leaves the cluster. */
+    void stop(StopWait wait) {
+        endRun(/* leave= */ true, wait);
     }
 
     /** Stops the node without a leave message. */
     void kill() {
-        endRun(/* leave= */ false, UdpNode.STOP_TIMEOUT);
+        endRun(/* leave= */ false, StopWait.DEFAULT);
     }
 
-    private void endRun(boolean leave, Duration timeout) {
+    private void endRun(boolean leave, StopWait wait) {
         long begin = System.nanoTime();
         UdpNode current;
         Standby ending;
@@ -207,7 +215,7 @@ final class NodeLifecycle {
             hook = requireNonNull(exitHook);
             wasActive = isActive(current);
             isFirstRequest = !current.isStopping();
-            current.requestStop(leave, timeout);
+            current.requestStop(leave, wait);
         }
 
         try {
@@ -221,7 +229,7 @@ final class NodeLifecycle {
             ending.release();
         }
 
-        long remaining = TimeUnit.NANOSECONDS.convert(timeout) - (System.nanoTime() - begin);
+        long remaining = TimeUnit.NANOSECONDS.convert(wait.timeout()) - (System.nanoTime() - begin);
         subscriptions.awaitIdle(Math.min(remaining, LISTENER_GRACE_NANOS));
         BackgroundLogger.flush();
 
@@ -230,10 +238,14 @@ final class NodeLifecycle {
         }
     }
 
-    private static void reportLoss(UdpNode stopped) {
+    private void reportLoss(UdpNode stopped) {
+        List<String> lost = stopped.call((machine, now) -> machine.lostWrites());
         Throwable saveFailure = stopped.lastSaveFailure();
         if (saveFailure != null && !stopped.call((machine, now) -> machine.areEntriesConfirmed())) {
-            throw StopException.unsaved(saveFailure);
+            throw StopException.unsaved(lost, saveFailure);
+        }
+        if (config.stateDir == null && !lost.isEmpty()) {
+            throw StopException.unconfirmed(lost);
         }
     }
 

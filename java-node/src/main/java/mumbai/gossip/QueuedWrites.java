@@ -86,6 +86,9 @@ final class QueuedWrites {
     /** Writes an entry's value now, with a new timestamp. */
     static void write(Machine machine, Now now, Entry entry) {
         try {
+            if (!entry.registered()) {
+                machine.checkClock(now);
+            }
             machine.write(now, entry.key(), entry.value(), entry.registered());
         } catch (RefusedException e) {
             throw new RefusedWriteException(entry.key(), e);
@@ -94,11 +97,18 @@ final class QueuedWrites {
 
     /** Deletes a key now, and returns whether it existed. */
     static boolean delete(Machine machine, Now now, String key) {
+        if (!machine.visibleEntries().containsKey(key)) {
+            return false;
+        }
+
         try {
+            if (!machine.isOwnRegistration(key)) {
+                machine.checkClock(now);
+            }
             machine.delete(now, key);
             return true;
         } catch (RefusedException e) {
-            return false;
+            throw new RefusedWriteException(key, e);
         }
     }
 }

@@ -2,6 +2,7 @@ package mumbai.gossip;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -23,6 +24,7 @@ import org.junit.jupiter.api.io.TempDir;
 @Timeout(value = 120, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
 public class SavedStateTest {
     private static final Duration PATIENCE = Duration.ofMinutes(1);
+    private static final Duration RETENTION = Duration.ofSeconds(1);
 
     private final List<MumbaiGossipProtocol> nodes = new ArrayList<>();
 
@@ -147,5 +149,35 @@ public class SavedStateTest {
         node.stop(PATIENCE);
         assertTrue(node.failedSaves() > 0);
         assertEquals(1, peer.getClusterData("k"));
+    }
+
+    @Test
+    void aTombstoneThatExpiresIsSavedAndKeepsItsKeyDeletedAfterTwoRestarts() throws Exception {
+        // This node is away while the key is deleted.
+        MumbaiGossipProtocol absent = node(0, GossipConfig.builder());
+        absent.setLocalData("deleted", 1);
+        absent.setLocalData("live", 1);
+        absent.start();
+        absent.kill();
+
+        GossipConfig.Builder forgetful = saving().set(Parameter.TOMBSTONE_RETENTION, RETENTION);
+        MumbaiGossipProtocol node = node(0, forgetful);
+        node.start();
+        node.setLocalData("deleted", 2);
+        node.deleteLocalData("deleted");
+        Thread.sleep(RETENTION.toMillis() + 1);
+
+        for (int restart = 0; restart < 2; restart++) {
+            node.stop();
+            node = node(0, forgetful);
+            node.start();
+        }
+
+        absent.addNode("seed", "127.0.0.1", node.getLocalAddress().getPort());
+        absent.start();
+        while (absent.getClusterData("deleted") != null || node.getClusterData("live") == null) {
+            assertNull(node.getClusterData("deleted"));
+            Thread.sleep(5);
+        }
     }
 }

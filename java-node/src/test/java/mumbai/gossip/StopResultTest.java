@@ -2,15 +2,22 @@ package mumbai.gossip;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.net.DatagramSocket;
+import java.net.InetAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.LockSupport;
 import java.util.logging.Level;
 import java.util.logging.Logger;
+import mumbai.gossip.MumbaiGossipProtocol.GossipConfig;
+import mumbai.gossip.config.Parameter;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -39,6 +46,50 @@ class StopResultTest {
             // The last node takes the entry with it.
             peer.stop();
             assertFalse(peer.isStopConfirmed());
+        }
+    }
+
+    @Test
+    void aStopThatLosesWritesFailsOnceAndTheNextRunDeliversThem() throws Exception {
+        try (var silent = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"));
+                var peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0);
+                var node = new MumbaiGossipProtocol("node", "127.0.0.1", 0)) {
+            node.addNode("silent", "127.0.0.1", silent.getLocalPort());
+            node.start();
+            node.setLocalData("order", "paid");
+            node.register("service", 1);
+
+            StopException loss = assertThrows(StopException.class, () -> node.stop(Duration.ZERO));
+            assertEquals(List.of("order"), loss.keys());
+            assertFalse(loss.hasSaveFailed());
+            assertTrue(loss.getMessage().endsWith("start and stop this node again"), loss::getMessage);
+            assertFalse(node.isRunning());
+            node.stop();
+
+            peer.start();
+            node.addNode("peer", "127.0.0.1", peer.getLocalAddress().getPort());
+            node.start();
+            node.stop(PATIENCE);
+            assertEquals("paid", peer.getClusterData("order"));
+        }
+    }
+
+    @Test
+    void theErrorOfAStopDoesNotReplaceTheExceptionOfATryBlock() throws Exception {
+        try (var silent = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"))) {
+            GossipConfig config = GossipConfig.builder()
+                    .seed("127.0.0.1", silent.getLocalPort())
+                    .set(Parameter.GOSSIP_INTERVAL, 20)
+                    .build();
+
+            ArithmeticException thrown = assertThrows(ArithmeticException.class, () -> {
+                try (var node = new MumbaiGossipProtocol("node", "127.0.0.1", 0, config)) {
+                    node.start();
+                    node.setLocalData("order", "paid");
+                    throw new ArithmeticException();
+                }
+            });
+            assertInstanceOf(StopException.class, thrown.getSuppressed()[0]);
         }
     }
 
@@ -94,7 +145,7 @@ class StopResultTest {
                 while (Logger.getLogger("").getHandlers().length > 0 || LIBRARY.getLevel() != null) {
                     LockSupport.parkNanos(1_000_000);
                 }
-                node.stop(Duration.ZERO);
+                assertThrows(StopException.class, () -> node.stop(Duration.ZERO));
                 System.out.println("confirmed: " + node.isStopConfirmed());
             }));
             System.exit(0);

@@ -63,9 +63,9 @@ final class VirtualThreadsProgram {
 
     private static Map<String, Use> lifecycle() {
         Map<String, Use> uses = new LinkedHashMap<>();
-        uses.put("stop(Duration)", node -> node.stop(Duration.ZERO));
-        uses.put("stop()", MumbaiGossipProtocol::stop);
-        uses.put("close()", MumbaiGossipProtocol::close);
+        uses.put("stop(Duration)", ignoringLoss(node -> node.stop(Duration.ZERO)));
+        uses.put("stop()", ignoringLoss(MumbaiGossipProtocol::stop));
+        uses.put("close()", ignoringLoss(MumbaiGossipProtocol::close));
         uses.put("kill()", MumbaiGossipProtocol::kill);
         uses.put("start()", MumbaiGossipProtocol::start);
         return uses;
@@ -111,6 +111,16 @@ final class VirtualThreadsProgram {
         uses.put("keyChanges(String)", node -> node.keyChanges("").subscribe(new FirstChange(() -> null)));
         uses.put("memberChanges()", node -> node.memberChanges().subscribe(new FirstChange(() -> null)));
         return uses;
+    }
+
+    private static Use ignoringLoss(Use stop) {
+        return node -> {
+            try {
+                stop.on(node);
+            } catch (StopException lost) {
+                // A stop with a timeout of zero leaves before the peer can confirm the last writes.
+            }
+        };
     }
 
     private static Use unlessStopped(Use use) {

@@ -32,12 +32,17 @@ final class CleanStop {
     }
 
     /** Makes the node leave by itself within {@code timeout} milliseconds. */
-    void leaveWithin(long timeout) {
+    void leaveWithin(long timeout, boolean needsProgress) {
         if (stop == null) {
             stop = new Stop(node.mono());
-            beginFirstRound(timeout);
+            // Without any confirmation, such a stop ends at overtime, and the queue must have been sent by then.
+            beginFirstRound(needsProgress ? Math.min(timeout, Stop.OVERTIME_AFTER) : timeout);
         }
+
         stop.limit(node.mono().plus(timeout));
+        if (needsProgress) {
+            stop.requireProgress();
+        }
     }
 
     /** Queues a round now, and chooses a pace at which its entries are sent within {@code timeout} milliseconds. */
@@ -151,7 +156,7 @@ final class CleanStop {
         if (state.handoff().isBroadcasting()) {
             state.handoff().endRound(node.mono());
             List<Entry> sample = node.witnesses.sample();
-            node.members.broadcastTargets().forEach(member -> node.sender.probeWith(member, sample));
+            node.members.handoffTargets(node.mono()).forEach(member -> node.sender.probeWith(member, sample));
         }
     }
 
@@ -164,7 +169,7 @@ final class CleanStop {
      */
     void onAnswer(Message answer, Mono probeSent) {
         node.pendingWrites.acknowledge(probeSent);
-        node.witnesses.onAnswer(answer);
+        node.witnesses.onAnswer(answer, node.horizon());
         if (!(node.shutdown instanceof Shutdown.HandingOff state)) {
             return;
         }
@@ -210,6 +215,17 @@ final class CleanStop {
         Doubt[] doubts =
                 node.members.hasStayingLiveMember() ? Doubt.values() : new Doubt[] {Doubt.WRITTEN, Doubt.SKIPPED};
         return node.witnesses.unconfirmed(doubts).findAny().isPresent();
+    }
+
+    /**
+     * Returns the keys of the application's writes that no peer ever confirmed. A node without seeds whose members have
+     * all left is a cluster of its own, and has nobody to deliver to.
+     */
+    List<String> lostWrites() {
+        if (node.members.mayHavePeers()) {
+            return node.witnesses.unshared().keys();
+        }
+        return node.hasSeeds ? node.witnesses.unshared().unservedKeys() : List.of();
     }
 
     /** Sends the leave message to all live members (MGP1-LIV-019), and warns if writes may be lost. */

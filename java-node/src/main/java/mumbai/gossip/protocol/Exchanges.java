@@ -110,7 +110,9 @@ final class Exchanges {
             }
         }
 
-        node.outbox.send(sender, responder.respond(request));
+        SyncResponder.Response response = responder.respond(request);
+        response.entries().forEach(entry -> node.witnesses.unshared().markServed(entry.key()));
+        node.outbox.send(sender, response.datagram());
     }
 
     private void onExchangeDone(Message response, Progress.Done done) {

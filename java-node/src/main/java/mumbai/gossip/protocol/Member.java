@@ -36,9 +36,13 @@ final class Member {
     private @Nullable Mono unverifiedSince;
     /** Whether the member has sent a leave message since its last answer. */
     private boolean hasDeparted;
+    /** The {@code updated} of the member's last leave message, which can overtake an answer. */
+    private @Nullable Wall leftRun;
 
     private Mono deadSince = Mono.NEVER;
     private ClockOffset clock = new ClockOffset(new Mono(0), Wall.EPOCH);
+    /** How far the member's clock was ahead of this node's when its last answer arrived. */
+    private long ahead;
     /** When recent entries may next follow an answer to the member. */
     private Mono nextEntries = Mono.ALWAYS;
 
@@ -55,15 +59,16 @@ final class Member {
     }
 
     /** Applies an answer, which also verifies the member. */
-    void answered(Message answer, Mono probeSent, Mono now) {
+    void answered(Message answer, Mono probeSent, Clocks now) {
         identify(answer);
         run = answer.run();
         metadata = answer.body().metadata();
         state = State.ALIVE;
-        heard = now;
+        heard = now.mono();
         unverifiedSince = null;
         hasDeparted = false;
         clock = new ClockOffset(probeSent, Wall.timestamp(answer));
+        ahead = Wall.timestamp(answer).since(now.wall());
     }
 
     /** Treats a version 0 message as a sign of life, because its sender never answers. */
@@ -118,6 +123,19 @@ final class Member {
         return clock.toWall(now);
     }
 
+    /**
+     * Returns how far this node's clock is ahead of the member's. It is 0 unless they differed by more than {@code limit}
+     * at the last answer and still do, because either clock may have jumped since.
+     */
+    long clockError(Clocks now, long limit) {
+        if (Math.abs(ahead) <= limit) {
+            return 0;
+        }
+
+        long error = now.wall().since(wall(now.mono()));
+        return Math.abs(error) > limit ? error : 0;
+    }
+
     /** Records a sign of life. */
     void heard(Mono time) {
         heard = heard.max(time);
@@ -135,11 +153,17 @@ final class Member {
         boolean isFromPreviousRun = updated.isAfter(Wall.updated(leave));
         if (!legacy && !isFromPreviousRun) {
             hasDeparted = true;
+            leftRun = Wall.updated(leave);
         }
     }
 
     boolean hasDeparted() {
         return hasDeparted;
+    }
+
+    /** Returns whether the member's latest run has sent a leave message, even before its last answer arrived. */
+    boolean hasLeft() {
+        return hasDeparted || updated.equals(leftRun);
     }
 
     /** Returns whether it is too early for recent entries to follow another answer to this member. */

@@ -68,7 +68,7 @@ final class NodeState {
 
         this.visible = new VisibleEntries(leases.visibleFrom(), events::add, seen);
         this.store = new Store(config, counters, visible, this::entryRemoved);
-        this.witnesses = new Witnesses(store);
+        this.witnesses = new Witnesses(store, () -> members.seniors(mono()));
         this.broadcast = new Broadcast(config);
         this.replies = new Replies(config);
         this.sync = new Sync(config, store, members, outbox, witnesses::onRequest);

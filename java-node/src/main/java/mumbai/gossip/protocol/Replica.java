@@ -1,6 +1,8 @@
 package mumbai.gossip.protocol;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Duration;
+import java.util.List;
 import mumbai.gossip.config.Parameter;
 import mumbai.gossip.protocol.Broadcast.Source;
 import mumbai.gossip.wire.Entry;
@@ -17,27 +19,64 @@ final class Replica {
 
     void write(String key, JsonNode value, boolean registered) throws RefusedException {
         Wall earliest = registered ? node.leases.registrationTime(node.wall()) : node.wall();
-        written(node.store.write(key, value, registered, node.wall(), earliest));
+        written(node.store.write(key, value, registered, node.wall(), earliest), /* isLossReported= */ !registered);
     }
 
     void delete(String key) throws RefusedException {
         if (!node.visible.byKey().containsKey(key)) {
             throw new RefusedException(Reason.ENTRY_UNKNOWN);
         }
-        written(node.store.delete(key, node.wall()));
+
+        boolean isLossReported = !isOwnRegistration(key);
+        written(node.store.delete(key, node.wall()), isLossReported);
+    }
+
+    boolean isOwnRegistration(String key) {
+        Entry held = node.store.get(key);
+        return held != null && held.registered() && held.sourceNode().equals(node.config.nodeId());
+    }
+
+    /** Refuses if most peers would skip a write, or keep an older value instead. */
+    void checkClock() throws RefusedException {
+        long error = node.members.clockError(node.now());
+        if (error == 0) {
+            return;
+        }
+
+        Duration size = Duration.ofMillis(error).abs();
+        String amount = size.toHours() < 2 ? size.toSeconds() + " seconds" : size.toHours() + " hours";
+        throw new RefusedException(
+                error > 0 ? Reason.ENTRY_FUTURE : Reason.ENTRY_EXPIRED,
+                "this node's clock is " + amount + (error > 0 ? " ahead of" : " behind")
+                        + " the clocks of most nodes, so the write would be lost; synchronize the clocks");
+    }
+
+    /** Delivers the restored entries of these keys like new writes, but with their old timestamps. */
+    void inherit(List<String> keys) {
+        for (String key : keys) {
+            Entry entry = node.store.get(key);
+            if (entry != null) {
+                written(entry, /* isLossReported= */ true);
+            }
+        }
     }
 
     /** Writes a future-dated entry again, dated now. It stays as it is if this node's id does not fit. */
     void rewrite(Entry entry) {
+        boolean isLossReported = node.witnesses.unshared().contains(entry.key());
         try {
-            written(node.store.writeAgain(entry, node.wall()));
+            written(node.store.writeAgain(entry, node.wall()), isLossReported);
         } catch (RefusedException e) {
             // The counters are only for received datagrams and their items (MGP1-ERR-003).
         }
     }
 
-    private void written(Entry entry) {
-        node.witnesses.doubt(entry, Witnesses.Doubt.WRITTEN);
+    private void written(Entry entry, boolean isLossReported) {
+        if (isLossReported) {
+            node.witnesses.doubtOwn(entry);
+        } else {
+            node.witnesses.doubt(entry, Witnesses.Doubt.WRITTEN);
+        }
         spread(entry);
     }
 

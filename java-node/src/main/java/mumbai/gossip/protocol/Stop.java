@@ -6,13 +6,14 @@ package mumbai.gossip.protocol;
  * refuses them during a stop.
  *
  * <p>A stop that lasts longer than five seconds is in <em>overtime</em>. The node then waits for confirmations only
- * while they keep arriving, and <em>gives up</em> otherwise. It never waits beyond its deadline.
+ * while they keep arriving, and <em>gives up</em> otherwise. It never waits beyond its deadline. A stop that
+ * <em>needs progress</em> ends as soon as the node gives up, even if the handoff is unfinished.
  */
 final class Stop {
     /** The wait for confirmations that are still in flight when the handoff ends in overtime, in milliseconds. */
     private static final long GRACE = 250;
     /** The five seconds of MGP1-REC-002. After that time, a longer stop is in overtime. */
-    private static final long OVERTIME_AFTER = 5_000;
+    static final long OVERTIME_AFTER = 5_000;
     /** How long the node waits after a confirmation for the next. A busy peer can be ten seconds behind. */
     private static final long PATIENCE = 15_000;
 
@@ -24,6 +25,8 @@ final class Stop {
     private int unconfirmed;
     /** Whether an entry without a witness has arrived in overtime. */
     private boolean hasSteadyWriter;
+    /** Whether only confirmations keep the node in overtime. */
+    private boolean needsProgress;
     /** The node leaves by then, whatever it is waiting for. */
     private Mono deadline = Mono.NEVER;
     /** When the {@link #GRACE} ends, once it has begun. */
@@ -67,9 +70,13 @@ final class Stop {
         deadline = deadline.min(latest);
     }
 
+    void requireProgress() {
+        needsProgress = true;
+    }
+
     /** Decides whether the node leaves now. */
     boolean isOver(Mono now, Awaiting awaiting) {
-        if (now.hasReached(deadline)) {
+        if (now.hasReached(deadline) || (needsProgress && hasGivenUp(now))) {
             return true;
         }
 

@@ -1,9 +1,22 @@
 package mumbai.gossip.protocol;
 
-/** The events of a stop that a runtime also reports when its process exits without one. */
+import com.fasterxml.jackson.databind.node.TextNode;
+import java.util.List;
+import mumbai.gossip.wire.CanonicalJson;
+
+/** How the library and the command report the result of a stop, or of an exit without one. */
 public final class StopEvents {
     /** Reported if the node leaves although its peers may lack a write. */
     public static final Event UNCONFIRMED = new Event.NetworkWarning(Warning.UNACKNOWLEDGED_WRITES.text());
 
     private StopEvents() {}
+
+    /** Describes {@link Machine#lostWrites}. {@code retry} says how to deliver them once a peer is reachable. */
+    public static String describeLostWrites(List<String> keys, String retry) {
+        return "writes may be lost: no peer confirmed " + keys.size()
+                + " of this node's writes before it stopped, such as "
+                + CanonicalJson.printable(TextNode.valueOf(keys.get(0)))
+                + "; check that a peer is running and reachable, with the same cluster name and encryption key, and then "
+                + retry;
+    }
 }

@@ -22,25 +22,42 @@ final class SyncResponder {
     /** The entries below one differing digit. A response has all of them or none. */
     private record Group(String digit, Store.Below below) {}
 
+    /** A datagram, and the entries that it carries. */
+    @SuppressWarnings("ArrayRecordComponent") // Responses are never compared.
+    record Response(byte[] datagram, List<Entry> entries) {}
+
     SyncResponder(Store store, Outbox outbox) {
         this.store = store;
         this.outbox = outbox;
     }
 
-    /** Returns the datagram that responds to a request (MGP1-SYN-003, MGP1-SYN-004). */
-    byte[] respond(Body request) {
+    /** Returns the response to a request (MGP1-SYN-003, MGP1-SYN-004). */
+    Response respond(Body request) {
         String prefix = request.prefix();
         List<Group> differing = differingGroups(request);
 
         DatagramFill.Result smallestGroups =
                 fit.largest(differing.size(), count -> encode(prefix, differing, differing.subList(0, count)));
-        byte[] response = smallestGroups.datagram();
+        if (smallestGroups.datagram() != null) {
+            return new Response(
+                    smallestGroups.datagram(), entriesOf(prefix, differing.subList(0, smallestGroups.count())));
+        }
 
         // More entries can need fewer bytes, so each of the digits may be the one that fits.
-        for (int i = 1; i < differing.size() && response == null; i++) {
-            response = encode(prefix, differing, differing.subList(i, i + 1));
+        for (int i = 1; i < differing.size(); i++) {
+            List<Group> single = differing.subList(i, i + 1);
+            byte[] datagram = encode(prefix, differing, single);
+            if (datagram != null) {
+                return new Response(datagram, entriesOf(prefix, single));
+            }
         }
-        return response == null ? requireNonNull(encode(prefix, differing, List.of())) : response;
+        return new Response(requireNonNull(encode(prefix, differing, List.of())), List.of());
+    }
+
+    private List<Entry> entriesOf(String prefix, List<Group> groups) {
+        List<Entry> entries = new ArrayList<>();
+        groups.forEach(group -> entries.addAll(store.entriesBelow(prefix + group.digit())));
+        return entries;
     }
 
     /** Returns the groups for which the request has another digest or none, with the smallest first. */
@@ -65,12 +82,10 @@ final class SyncResponder {
             return null;
         }
 
-        List<Entry> entries = new ArrayList<>();
-        whole.forEach(group -> entries.addAll(store.entriesBelow(prefix + group.digit())));
         String more = differing.stream()
                 .filter(group -> !whole.contains(group))
                 .map(Group::digit)
                 .collect(Collectors.joining());
-        return outbox.response(Body.syncResponse(prefix, entries, more));
+        return outbox.response(Body.syncResponse(prefix, entriesOf(prefix, whole), more));
     }
 }

@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 import java.util.stream.Stream;
 import mumbai.gossip.wire.Entry;
 import mumbai.gossip.wire.Message;
@@ -29,6 +30,8 @@ import mumbai.gossip.wire.Sha256;
  *   <li>leaving its digit out of a SYNC response, although the peer has entries there.
  * </ul>
  *
+ * <p>While this node is {@linkplain Members#seniors junior}, only seniors are witnesses of its own writes.
+ *
  * <p>A response does not name its request, and can be late or a duplicate. So it confirms only entries that
  * every request has covered, which are those that this node held at its first request to that address. To tell
  * which those are, each first request to an address ends an <em>epoch</em>, and each entry keeps its arrival's epoch.
@@ -42,6 +45,8 @@ final class Witnesses {
     private static final int MAX_FIRST_REQUESTS = 4_096;
 
     private final Store store;
+    private final Supplier<Set<String>> seniors;
+    private final UnsharedWrites unshared = new UnsharedWrites();
     private final Map<Peer, Witness> peers = new LinkedHashMap<>();
     /** The epoch that the first request to each address ended. It outlasts the member, as a delayed request can. */
     private final Map<String, Integer> firstRequests = new HashMap<>();
@@ -83,6 +88,8 @@ final class Witnesses {
         /** The digests of the peer's last request for the empty prefix. */
         Map<String, String> digests = Map.of();
 
+        /** Whether the peer could not confirm local writes when it last showed anything. */
+        boolean isJunior;
         /** The latest timestamp with which the peer has shown anything. */
         long latest;
         /** What the peer had shown at its last two answers, the newer first. */
@@ -109,8 +116,22 @@ final class Witnesses {
         }
     }
 
-    Witnesses(Store store) {
+    /** {@code seniors} returns the addresses that alone can confirm local writes, or none if any member can. */
+    Witnesses(Store store, Supplier<Set<String>> seniors) {
         this.store = store;
+        this.seniors = seniors;
+    }
+
+    UnsharedWrites unshared() {
+        return unshared;
+    }
+
+    /** Marks a write or deletion of the application, whose loss a stop reports. */
+    void doubtOwn(Entry entry) {
+        doubt(entry, Doubt.WRITTEN);
+        if (isHeld(entry)) {
+            unshared.add(entry.key());
+        }
     }
 
     /** Marks an entry as unconfirmed, unless the store has dropped it. */
@@ -125,6 +146,7 @@ final class Witnesses {
     /** Forgets an entry that the store has replaced or dropped. */
     void forget(String key) {
         trackedByKey.remove(key);
+        unshared.remove(key);
         unconfirmed.remove(key);
     }
 
@@ -225,9 +247,10 @@ final class Witnesses {
         }
 
         if (body.digests() != null) {
-            confirmEqual(body.prefix(), body.digests(), sender(message));
+            Witness peer = sender(message);
+            confirmEqual(body.prefix(), body.digests(), peer);
             if (body.prefix().isEmpty()) {
-                sender(message).digests = body.digests();
+                peer.digests = body.digests();
             }
         } else if (message.type() == Message.Type.SYNC && isComplete) {
             onResponse(message, sender(message));
@@ -238,11 +261,21 @@ final class Witnesses {
         carried.put(pingId, entries);
     }
 
-    /** Confirms the entries of the probe that a peer has answered with heartbeats. */
-    void onAnswer(Message answer) {
-        for (Entry entry : carried.getOrDefault(answer.body().pingId(), List.of())) {
-            if (store.isAcceptable(entry, Wall.timestamp(answer))) {
-                confirm(entry, sender(answer));
+    /**
+     * Confirms the entries of the probe that a peer has answered with heartbeats. A peer whose clock is beyond this
+     * node's {@code horizon} confirms none, because it may have kept a value that this node skips.
+     */
+    void onAnswer(Message answer, Wall horizon) {
+        List<Entry> entries = carried.getOrDefault(answer.body().pingId(), List.of());
+        if (entries.isEmpty()) {
+            return;
+        }
+
+        Witness peer = sender(answer);
+        Wall peerClock = Wall.timestamp(answer);
+        for (Entry entry : entries) {
+            if (!peerClock.isAfter(horizon) && store.isAcceptable(entry, peerClock)) {
+                confirm(entry, peer);
             } else if (isUnconfirmed(entry)) {
                 doubt(entry, Doubt.SKIPPED);
             }
@@ -389,6 +422,10 @@ final class Witnesses {
     }
 
     private void addHolder(String key, Witness peer) {
+        if (peer.isJunior && isAwaitedWrite(key)) {
+            return;
+        }
+
         Tracked tracked = track(key);
         if (!tracked.has(peer)) {
             // The new witness goes first, and displaces the oldest.
@@ -396,6 +433,12 @@ final class Witnesses {
             tracked.holders()[0] = peer;
         }
         unconfirmed.remove(key);
+        unshared.remove(key);
+    }
+
+    private boolean isAwaitedWrite(String key) {
+        Unconfirmed pending = unconfirmed.get(key);
+        return pending != null && pending.doubt() == Doubt.WRITTEN;
     }
 
     /** Returns what is known about the entry of a key. The first call dates its arrival. */
@@ -403,10 +446,13 @@ final class Witnesses {
         return trackedByKey.computeIfAbsent(key, absent -> new Tracked(firstRequests.size(), new Witness[MAX_HOLDERS]));
     }
 
-    /** Returns the sender of a message, and records the message's timestamp. */
+    /** Returns the sender of a message, and records the message's timestamp and whether the sender is junior. */
     private Witness sender(Message message) {
         Witness peer = peers.computeIfAbsent(new Peer(message.address(), message.updated()), run -> new Witness());
         peer.latest = Math.max(peer.latest, message.timestamp());
+
+        Set<String> confirming = unconfirmed.isEmpty() ? Set.of() : seniors.get();
+        peer.isJunior = !confirming.isEmpty() && !confirming.contains(message.address());
         return peer;
     }
 

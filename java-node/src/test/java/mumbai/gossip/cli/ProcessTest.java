@@ -10,6 +10,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.net.DatagramSocket;
+import java.net.InetAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -166,6 +167,16 @@ class ProcessTest {
         there.toHandle().destroy();
         assertEquals(status, there.waitFor(), this::logText);
         assertEquals(!canSave, logText().contains("the state could not be saved"), this::logText);
+    }
+
+    @Test
+    void aLostWriteWithoutAStateDirectoryIsLoggedAndGivesStatus0() throws Exception {
+        try (DatagramSocket silent = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"))) {
+            Process there = run("there", "--seed", "127.0.0.1:" + silent.getLocalPort(), "--set", "k=1");
+            there.toHandle().destroy();
+            assertEquals(0, there.waitFor(), this::logText);
+            assertLogged("no peer confirmed 1 of this node's writes before it stopped, such as \"k\"");
+        }
     }
 
     @ParameterizedTest

@@ -69,7 +69,8 @@ class ArchiveTest {
     @Test
     void aMemberThatKeepsADeletedKeyIsNamedOnce() throws RefusedException {
         Node second = missDeletion();
-        network.omits = message -> message.type() == Message.Type.GOSSIP && message.body().pingId() == null;
+        network.omits = message ->
+                message.type() == Message.Type.GOSSIP && message.body().pingId() == null;
         network.run(120_000);
 
         assertEquals(1, first.warnings().size());

@@ -452,7 +452,7 @@ class CleanStopTest {
         network.run(100);
         node.delete("k");
         assertWarnsAtStop(node);
-        assertEquals(1, fast.read("k"));
+        assertEquals(List.of(), fast.machine.allEntries(), "it has no tombstone to pass on");
     }
 
     @Test

@@ -43,7 +43,7 @@ final class Simulation {
 
     final Map<String, Node> nodes = new LinkedHashMap<>();
     final Map<Parameter, Long> parameters = new EnumMap<>(Parameter.class);
-    final SplittableRandom random = new SplittableRandom(1);
+    final SplittableRandom random;
     /** Makes the keys of the next node; null for a node without keys. */
     Supplier<Keyring> keyring = () -> null;
 
@@ -76,15 +76,24 @@ final class Simulation {
     /** {@code number} keeps actions with the same time in the order in which they were scheduled. */
     private record Action(long at, long number, Runnable run) {}
 
+    Simulation() {
+        this(1);
+    }
+
+    Simulation(long randomSeed) {
+        random = new SplittableRandom(randomSeed);
+    }
+
     /** A machine with its clock. */
     final class Node {
         final String address;
         final Machine machine;
         final List<Event> events = new ArrayList<>();
 
-        private final long start = now;
         /** How far this node's wall clock is ahead. */
-        private final long clock;
+        long clock;
+
+        private final long start = now;
 
         private boolean up = true;
         private long pausedUntil;
@@ -170,7 +179,7 @@ final class Simulation {
             up = false;
         }
 
-        /** Stops as the runtime does, and returns how long the node waited. */
+        /** Stops with a timeout of five seconds, and returns how long the node waited. */
         long stop() {
             return stop(5_000);
         }
@@ -186,6 +195,20 @@ final class Simulation {
         void beginStop(long timeout) {
             machine.stop(time(), timeout);
             finish();
+        }
+
+        void beginDefaultStop() {
+            machine.stop(time(), Machine.MAX_DEFAULT_WAIT, /* needsProgress= */ true);
+            finish();
+        }
+
+        boolean isRefusedForItsClock() {
+            try {
+                machine.checkClock(time());
+                return false;
+            } catch (RefusedException e) {
+                return true;
+            }
         }
 
         void leave() {
@@ -305,6 +328,14 @@ final class Simulation {
     Node restart(String id, String address, Snapshot earlier) {
         Node node = new Node(id, address, 0, earlier);
         nodes.put(address, node);
+        return node;
+    }
+
+    /** Starts the next run of a stopped node, as the library does for the same object. */
+    Node resume(Node stopped, String id, String... seeds) {
+        Node node = new Node(id, stopped.address, 0, stopped.machine.snapshot(), seeds);
+        node.machine.inheritWrites(stopped.machine);
+        nodes.put(node.address, node);
         return node;
     }
 

@@ -140,7 +140,7 @@ class WitnessesTest {
     private void peerShowsW7At(long time) throws RefusedException {
         String pingId = "1";
         witnesses.probed(pingId, List.of(node.store.get("w7")));
-        witnesses.onAnswer(answer(pingId, time));
+        witnesses.onAnswer(answer(pingId, time), new Wall(Long.MAX_VALUE));
     }
 
     /** The peer answers another probe, after which its responses can confirm entries. */
