@@ -1,7 +1,9 @@
 //! What a cluster guarantees, in virtual time.
 
+mod archive;
 mod diagnostics;
 mod leases;
+mod losses;
 mod network;
 mod readiness;
 mod shutdown;

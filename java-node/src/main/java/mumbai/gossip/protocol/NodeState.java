@@ -33,6 +33,7 @@ final class NodeState {
     final Store store;
     final Registrations registrations = new Registrations();
     final Broadcast broadcast;
+    final Replies replies;
     final PendingWrites pendingWrites = new PendingWrites();
     final Witnesses witnesses;
 
@@ -67,8 +68,9 @@ final class NodeState {
 
         this.visible = new VisibleEntries(leases.visibleFrom(), events::add, seen);
         this.store = new Store(config, counters, visible, this::entryRemoved);
-        this.witnesses = new Witnesses(store);
+        this.witnesses = new Witnesses(store, () -> members.seniors(mono()));
         this.broadcast = new Broadcast(config);
+        this.replies = new Replies(config);
         this.sync = new Sync(config, store, members, outbox, witnesses::onRequest);
 
         Mono seedsUntil = start.mono().plus(config.halfInterval());
