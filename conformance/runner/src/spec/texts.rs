@@ -335,6 +335,28 @@ mod tests {
     }
 
     #[test]
+    fn an_export_replaces_another_export_but_writes_nothing_if_a_file_is_the_users() {
+        let folder = tempfile::tempdir().unwrap();
+        let [first, second] = ["first", "second"].map(|name| folder.path().join(name));
+        let write = |text: &str| {
+            write_export(folder.path(), &[&first, &second].map(|file| (file.clone(), text.into())))
+        };
+
+        std::fs::write(&second, "my notes").unwrap();
+        assert!(write("one\n").unwrap_err().contains("second"));
+        assert!(!first.exists());
+
+        std::fs::remove_file(&second).unwrap();
+        write("one\n").unwrap();
+        std::fs::write(&first, "one\r\n").unwrap();
+        write("two\n").unwrap();
+
+        std::fs::write(&second, "two, with my notes").unwrap();
+        assert!(write("three\n").is_err());
+        assert_eq!(std::fs::read_to_string(&first).unwrap(), "two\n");
+    }
+
+    #[test]
     fn the_export_has_the_files_that_a_go_adapter_copies() {
         let folder = tempfile::tempdir().unwrap();
         export(folder.path()).unwrap();

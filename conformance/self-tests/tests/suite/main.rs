@@ -13,6 +13,7 @@ mod installed;
 mod invariants;
 mod layers;
 mod limits;
+mod lost_output;
 mod model_structure;
 #[path = "../support/node_socket.rs"]
 mod node_socket;
