@@ -104,23 +104,41 @@ pub struct Violation {
     pub deciding: Option<LoggedDatagram>,
     /// The datagrams that show the violation, the most telling first. Empty if the case names none.
     pub evidence: Vec<LoggedDatagram>,
-    /// Whether the real cause may be a violation of another requirement that the test case relies
-    /// on. If so, the runner runs that requirement's control cases before it assigns the blame.
-    pub may_be_symptom: bool,
-    /// Whether the test case could not set a parameter, so the failure may only mean that the
-    /// node's default differs from the specification's. Such a violation is only a warning.
-    pub is_about_default: bool,
-    /// Whether the model found the violation with a check that is not in
-    /// [`VETTED`](crate::model::VETTED). Such a check has not been tried on enough correct nodes to
-    /// rule out false alarms, so its violation is only a warning.
-    pub is_unvetted: bool,
-    /// Whether a node with invalid settings answered and then aborted. The suite cannot tell such a
-    /// crash from a late refusal of those settings, so the violation is only a warning.
-    pub may_be_refusal: bool,
-    /// The requirement whose check failed first, if that failure was then traced to `requirement`.
-    pub symptom: Option<RequirementId>,
+    /// Why the violation is only a warning, even if its requirement is a MUST.
+    pub only_warns: Option<WarningReason>,
+    /// Whether the bug may belong to another requirement than the failed check.
+    pub origin: Origin,
     /// The index in [`CHECKS`](crate::model::history::CHECKS), if the history found the violation.
     pub history_check: Option<u8>,
+}
+
+/// Why the violation of a MUST is only a warning.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WarningReason {
+    /// The test case could not set a parameter, so the failure may only mean that the node's
+    /// default differs from the specification's.
+    OtherDefault,
+    /// The model's check is not in [`VETTED`](crate::model::VETTED), so it has not been tried on
+    /// enough correct nodes to rule out false alarms.
+    UnvettedCheck,
+    /// A node with invalid settings answered and then aborted. The suite cannot tell such a crash
+    /// from a late refusal of those settings.
+    MayBeRefusal,
+}
+
+/// How a violation relates to the check that failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// The check is about the violated requirement.
+    Own,
+    /// The real cause may be a violation of another requirement that the test case relies on. The
+    /// runner runs that requirement's control cases before it assigns the blame.
+    MayBeSymptom,
+    /// The check of another requirement failed first, and that failure was traced to this one.
+    Traced {
+        /// The requirement whose check failed first.
+        symptom: RequirementId,
+    },
 }
 
 impl Violation {
@@ -141,11 +159,8 @@ impl Violation {
             trace: Trace::default(),
             deciding: None,
             evidence: Vec::new(),
-            may_be_symptom: false,
-            is_about_default: false,
-            is_unvetted: false,
-            may_be_refusal: false,
-            symptom: None,
+            only_warns: None,
+            origin: Origin::Own,
             history_check: None,
         }
     }
@@ -175,12 +190,17 @@ impl Violation {
         }
     }
 
+    /// Returns the requirement whose check failed first, if the failure was traced to another one.
+    pub fn symptom(&self) -> Option<RequirementId> {
+        match self.origin {
+            Origin::Traced { symptom } => Some(symptom),
+            Origin::Own | Origin::MayBeSymptom => None,
+        }
+    }
+
     /// Whether the node can be conformant in spite of the violation.
     pub fn is_warning(&self) -> bool {
-        self.is_about_default
-            || self.is_unvetted
-            || self.may_be_refusal
-            || !self.requirement.requirement().keyword.is_absolute()
+        self.only_warns.is_some() || !self.requirement.requirement().keyword.is_absolute()
     }
 
     /// Whether the violation rests on [`Basis::Proof`].

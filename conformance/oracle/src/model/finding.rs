@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::vetted::VETTED;
 use crate::spec::requirements::RequirementId;
-use crate::verdict::Violation;
+use crate::verdict::{Origin, Violation, WarningReason};
 
 /// The result of a part of a step.
 pub(super) type Checked<T = ()> = Result<T, Finding>;
@@ -90,11 +90,11 @@ impl Finding {
     /// The finding as the violation of a requirement.
     pub fn violation(&self) -> Violation {
         let violation = Violation::new(&self.check.requirement(), &self.expected, &self.actual);
-        let symptom = self.symptom.map(Check::requirement);
+        let traced = |symptom: Check| Origin::Traced { symptom: symptom.requirement() };
         Violation {
-            is_unvetted: !VETTED.contains(&self.check.0),
+            only_warns: (!VETTED.contains(&self.check.0)).then_some(WarningReason::UnvettedCheck),
             why: self.why.clone(),
-            symptom,
+            origin: self.symptom.map_or(Origin::Own, traced),
             ..violation
         }
     }

@@ -125,7 +125,7 @@ impl LastFailures {
                 repeats,
                 selection: extent.selection.clone(),
                 needs_graceful_stop: is_graceful
-                    && (outcome.has_crashed || outcome.violated().contains(&"MGP1-LIV-020")),
+                    && (outcome.has_crashed() || outcome.violated().contains(&"MGP1-LIV-020")),
             };
             self.failures.insert(outcome.case.clone(), failure);
         }

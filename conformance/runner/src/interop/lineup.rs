@@ -10,7 +10,8 @@ use super::{ClusterEvidence, ID_PREFIX, InteropScenario, Participant, evidence};
 use crate::cases::{Level, Needs};
 use crate::implementation::RunOptions;
 use crate::run::{
-    Circumstances, Outcome, OutcomeStatus, Phase, RetryPolicy, apply_known_failures, describe_speed,
+    Circumstances, Crash, Outcome, OutcomeStatus, Phase, RetryPolicy, apply_known_failures,
+    describe_speed,
 };
 use crate::run::{Invocation, Task};
 use crate::udp::{Timeout, slowdown};
@@ -128,7 +129,7 @@ impl<'a> Lineup<'a> {
             cluster.findings = vec![finding];
             let mut hung = Outcome {
                 verdict,
-                has_crashed: true,
+                crash: Some(Crash::default()),
                 cluster: Some(cluster),
                 further_proofs: Vec::new(),
                 took: outcome.took,
@@ -175,7 +176,7 @@ impl<'a> Lineup<'a> {
             further_proofs: if has_crashed { Vec::new() } else { proofs.collect() },
             case: self.id(scenario),
             level: if is_basic { Level::Basic } else { Level::Behaviour },
-            has_crashed,
+            crash: has_crashed.then(Crash::default),
             cluster: Some(Box::new(evidence)),
             invocation: self.invocation(),
             ..Outcome::empty(&self.name(), Needs::Wire, verdict, began.elapsed())

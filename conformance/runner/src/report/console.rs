@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use console::Style;
 
 use super::block::block;
-use super::crash::{self, Crash};
+use super::crash::{self, CrashKind};
 use super::description::{describe, describe_on, heading};
 use super::facts::{self, Depth, clip};
 use super::groups::{self, Group};
@@ -190,7 +190,7 @@ impl Layout {
                 let reason = outcome.known_failure.as_deref().unwrap_or_default();
                 let reason = clip(reason, 1, MAX_KNOWN_REASON);
                 rest += &block(self.screen, &heading(outcome), &[("known", reason)]);
-            } else if Crash::of(outcome).is_some() {
+            } else if CrashKind::of(outcome).is_some() {
                 sections.push(self.describe(outcome, results, Depth::Normal));
             } else {
                 sections.push(self.describe(outcome, results, Depth::Brief));
@@ -308,7 +308,7 @@ fn problems_of(results: &Results) -> Vec<&Outcome> {
     let mut crashes = BTreeSet::new();
     let mut problems = Vec::new();
     for outcome in in_order(results).into_iter().filter(|outcome| outcome.is_problem()) {
-        let is_new = Crash::of(outcome).is_none_or(|crash| crashes.insert(crash));
+        let is_new = CrashKind::of(outcome).is_none_or(|crash| crashes.insert(crash));
         if is_new {
             problems.push(outcome);
         }

@@ -5,15 +5,15 @@ use crate::run::{Outcome, OutcomeStatus};
 /// The implementation and the way it exited, which the outcomes of one crash have in common. The
 /// logs cannot tell crashes apart, because they differ in times and addresses.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Crash {
+pub(super) struct CrashKind {
     implementation: String,
     summary: String,
 }
 
-impl Crash {
+impl CrashKind {
     /// Returns `None` unless a crash is all that fails the test case.
     pub(super) fn of(outcome: &Outcome) -> Option<Self> {
-        let is_crash = outcome.has_crashed
+        let is_crash = outcome.has_crashed()
             && outcome.status() == OutcomeStatus::Fail
             && outcome.cluster.is_none()
             && outcome.further_findings().next().is_none();
@@ -26,7 +26,7 @@ impl Crash {
 
 /// Returns the ids of the other test cases that ended with the same crash.
 pub(super) fn other_cases<'a>(outcome: &Outcome, all: &'a [Outcome]) -> Vec<&'a str> {
-    let Some(crash) = Crash::of(outcome) else { return Vec::new() };
-    let same = all.iter().filter(|other| Crash::of(other).as_ref() == Some(&crash));
+    let Some(crash) = CrashKind::of(outcome) else { return Vec::new() };
+    let same = all.iter().filter(|other| CrashKind::of(other).as_ref() == Some(&crash));
     same.map(|other| other.case.as_str()).filter(|case| *case != outcome.case).collect()
 }

@@ -9,7 +9,7 @@ use crate::implementation::command::excerpt::Excerpt;
 use crate::implementation::command::quote;
 use crate::interop::ClusterEvidence;
 use crate::notation;
-use crate::run::{Coverage, Outcome};
+use crate::run::{Coverage, Crash, Outcome};
 use crate::text::counted;
 use crate::trace::{Step, Trace};
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
@@ -176,7 +176,7 @@ pub(super) fn of_coverage(coverage: &Coverage) -> Vec<Fact> {
 /// Returns the transcript, without the suite's futile attempts to reach a node that has crashed.
 fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
     let all = &outcome.datagrams[..];
-    if !outcome.has_crashed {
+    if !outcome.has_crashed() {
         return all;
     }
 
@@ -198,7 +198,7 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
         // Steps cannot tell the datagrams of several nodes apart, and a crash needs exact bytes.
         let has_own_list = violation.trace.steps.is_empty()
             || outcome.needs == Needs::Cluster
-            || outcome.has_crashed;
+            || outcome.has_crashed();
         let (among_steps, apart) =
             if has_own_list { (&[][..], &datagrams[..]) } else { (&datagrams[..], &[][..]) };
         let ShortFailure { expected, actual, why, setup, steps } =
@@ -237,7 +237,7 @@ fn shown_datagrams(violation: &Violation, outcome: &Outcome, depth: Depth) -> Ve
         // The last datagrams are those of another generated sequence.
         [] if !outcome.checked.model.findings.is_empty() => Vec::new(),
         [] if transcript.len() == 1 => transcript.to_vec(),
-        [] if depth == Depth::Normal && !outcome.has_crashed => before_failure(transcript, trace),
+        [] if depth == Depth::Normal && !outcome.has_crashed() => before_failure(transcript, trace),
         [] => last(transcript, depth.pick([0, SHOWN_DATAGRAMS, 12])).to_vec(),
         culprits => {
             let count = depth.pick([1, SHOWN_DATAGRAMS, usize::MAX]);
@@ -280,9 +280,9 @@ fn of_case(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<Fact> 
 fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<String> {
     let fault = if depth == Depth::Brief { &outcome.vector_detects } else { &outcome.detects };
     let fault = fault.as_ref().filter(|fault| !fault.is_empty())?;
-    let is_own_rule = violation.symptom.is_none()
+    let is_own_rule = violation.symptom().is_none()
         && outcome.requirements.iter().any(|id| violation.requirement == id.as_str());
-    (is_own_rule && !outcome.has_crashed).then(|| format!("to detect a node that {fault}"))
+    (is_own_rule && !outcome.has_crashed()).then(|| format!("to detect a node that {fault}"))
 }
 
 /// Returns what the verdict of generated sequences leaves out: the other findings, and why the
@@ -327,14 +327,14 @@ fn of_cluster(cluster: &ClusterEvidence, verdict: &Verdict, depth: Depth) -> Vec
 /// Returns the end of each node's output. After a crash, the last lines usually name the cause.
 /// Otherwise many lines come from other test cases that share the node.
 fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
-    if let Some(message) = &outcome.crash_message
+    if let Some(Crash { message: Some(message) }) = &outcome.crash
         && depth != Depth::Full
     {
         return vec![("node log", message.clone())];
     }
 
     let count =
-        depth.pick(if outcome.has_crashed { [3, 10, usize::MAX] } else { [0, 4, usize::MAX] });
+        depth.pick(if outcome.has_crashed() { [3, 10, usize::MAX] } else { [0, 4, usize::MAX] });
     let end = |log: &str| {
         let end = Excerpt::of(log.lines()).with_last(count).lines().join("\n");
         clip(&end, usize::MAX, depth.pick([150, 400, usize::MAX]))
@@ -343,7 +343,7 @@ fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
     // A node keeps running after a failure, so the short form has the lines from before it.
     let is_among_steps = depth == Depth::Normal
         && outcome.needs == Needs::Wire
-        && !outcome.has_crashed
+        && !outcome.has_crashed()
         && matches!(outcome.verdict, Verdict::Fail(_));
     let own = outcome.log.as_deref().filter(|_| !is_among_steps).map(end).unwrap_or_default();
 

@@ -101,7 +101,7 @@ pub(super) fn lines(results: &Results) -> Vec<String> {
 fn violation_of(outcome: &Outcome) -> Option<&Violation> {
     let counts = matches!(outcome.status(), OutcomeStatus::Fail | OutcomeStatus::Warning);
     match &outcome.verdict {
-        Verdict::Fail(violation) if counts && !outcome.has_crashed => Some(violation),
+        Verdict::Fail(violation) if counts && !outcome.has_crashed() => Some(violation),
         _ => None,
     }
 }
@@ -118,7 +118,7 @@ pub fn in_order(results: &Results) -> Vec<&Outcome> {
     let groups = Group::all(results);
     // A case that only shared the crashed node has a note, and its datagrams explain nothing.
     let is_bystander = |outcome: &Outcome| {
-        outcome.has_crashed
+        outcome.has_crashed()
             && (outcome.notes().is_some()
                 || !matches!(outcome.depends_on, DependsOn::None | DependsOn::Alone))
     };
@@ -146,7 +146,7 @@ enum Closeness {
 fn distance(outcome: &Outcome) -> (Closeness, Level) {
     let level = outcome.level;
     let Verdict::Fail(failure) = &outcome.verdict else { return (Closeness::Direct, level) };
-    if outcome.has_crashed {
+    if outcome.has_crashed() {
         return (Closeness::Direct, Level::Basic);
     }
 
@@ -154,7 +154,7 @@ fn distance(outcome: &Outcome) -> (Closeness, Level) {
     let is_about_format = ["FRM", "JSN", "ENV", "MSG"].contains(&id.requirement().group.as_str())
         || ("MGP1-STO-001"..="MGP1-STO-005").contains(&id.as_str());
     let is_of_model = !outcome.checked.model.findings.is_empty();
-    if failure.symptom.is_some() || is_of_model {
+    if failure.symptom().is_some() || is_of_model {
         (Closeness::Indirect, level)
     } else if outcome.requirements.contains(&id.to_string()) {
         (Closeness::Direct, level)

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use super::crash::Crash;
+use super::crash::CrashKind;
 use super::description::{describe_on, heading};
 use super::facts::Depth;
 use super::{Screen, adapter};
@@ -31,7 +31,7 @@ pub struct Ticker {
     /// The description of each implementation's first failure.
     announced: Mutex<BTreeMap<String, String>>,
     /// The crashes that have been named.
-    crashes: Mutex<BTreeSet<Crash>>,
+    crashes: Mutex<BTreeSet<CrashKind>>,
 }
 
 /// How far each implementation has got with all of its cases, including the groups yet to start.
@@ -78,7 +78,7 @@ impl Ticker {
 
     /// Returns the lines to print about an outcome.
     fn announce(&self, outcome: &Outcome) -> String {
-        if let Some(crash) = Crash::of(outcome) {
+        if let Some(crash) = CrashKind::of(outcome) {
             let is_new = lock(&self.crashes).insert(crash);
             if !is_new {
                 return String::new();

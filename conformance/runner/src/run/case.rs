@@ -129,6 +129,7 @@ mod tests {
     use super::*;
     use crate::cases::Needs;
     use crate::implementation::KnownFailure;
+    use crate::run::outcome::Crash;
     use crate::run::outcome::status::OutcomeStatus;
 
     fn entry() -> KnownFailure {
@@ -168,7 +169,7 @@ mod tests {
 
     #[test]
     fn a_known_failure_covers_a_crash_only_if_it_says_so() {
-        let crash = || Outcome { has_crashed: true, ..failure().into() };
+        let crash = || Outcome { crash: Some(Crash::default()), ..failure().into() };
         let changed = outcome(entry(), crash());
         assert_eq!(changed.status(), OutcomeStatus::Fail);
         assert!(changed.note.unwrap().contains("crashes = true"));

@@ -288,7 +288,7 @@ mod tests {
             }
         });
         assert_eq!(violation.requirement, "MGP1-LIV-010");
-        assert_eq!(violation.symptom.unwrap(), "MGP1-NET-002");
+        assert_eq!(violation.symptom().unwrap(), "MGP1-NET-002");
     }
 
     fn overlooks_the_run_of_a_leave_message(request: &mut Value) {

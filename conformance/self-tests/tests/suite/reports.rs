@@ -16,7 +16,7 @@ use conformance_runner::report::bundle::{self, Bundle};
 use conformance_runner::report::console::Layout;
 use conformance_runner::report::{Screen, console, html, json, junit, summary};
 use conformance_runner::run::{
-    Conformance, Coverage, Mode, NotRun, Outcome, Part, ProfileVerdict, Results, Retry,
+    Conformance, Coverage, Crash, Mode, NotRun, Outcome, Part, ProfileVerdict, Results, Retry,
 };
 use conformance_runner::spec::message;
 use conformance_runner::trace::{Mark, Step, Trace};
@@ -516,7 +516,7 @@ fn a_crash_shows_the_first_datagrams_that_the_node_did_not_answer() {
     let futile = LoggedDatagram { at_ms: 9_999, ..crash.datagrams[1].clone() };
     crash.datagrams.extend(vec![futile; 50]);
 
-    let outcomes = vec![Outcome { has_crashed: true, ..crash }];
+    let outcomes = vec![Outcome { crash: Some(Crash::default()), ..crash }];
     let text = console::render(&Results { outcomes, ..Results::default() });
     assert!(text.contains(" 5 ms  got from"), "{text}");
 }
@@ -526,7 +526,7 @@ fn a_crash_in_many_cases_is_one_message_on_the_last_screen() {
     let crash = |number| {
         let verdict = Verdict::fail("MGP1-ERR-004", "a running node", "status 255");
         let failure = outcome(&format!("MGP1-LIV-008/{number}"), Needs::Wire, verdict);
-        Outcome { has_crashed: true, crash_message: Some("no such method".to_owned()), ..failure }
+        Outcome { crash: Some(Crash { message: Some("no such method".to_owned()) }), ..failure }
     };
 
     let mut results = results();

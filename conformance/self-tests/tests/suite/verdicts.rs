@@ -14,7 +14,7 @@ use conformance_runner::run::{
     self, Claim, Conformance, Coverage, NotRun, Outcome, Part, Results, Retry,
 };
 use conformance_runner::spec::requirements;
-use conformance_runner::verdict::{Verdict, Violation};
+use conformance_runner::verdict::{Verdict, Violation, WarningReason};
 
 use Conformance::{Conformant, Failed, NotTested, Partial};
 
@@ -169,7 +169,10 @@ fn a_requirement_about_a_feature_that_is_not_claimed_does_not_apply() {
 
 #[test]
 fn a_default_that_differs_or_cannot_be_measured_does_not_prevent_conformance() {
-    let differs = Violation { is_about_default: true, ..Violation::new("MGP1-LIV-009", "x", "y") };
+    let differs = Violation {
+        only_warns: Some(WarningReason::OtherDefault),
+        ..Violation::new("MGP1-LIV-009", "x", "y")
+    };
     for verdict in [Verdict::Fail(Box::new(differs)), Verdict::Skipped("x".to_owned())] {
         let results = assessed(results(&["core"], |case| {
             Some(if case.is_optional { verdict.clone() } else { Verdict::Pass })

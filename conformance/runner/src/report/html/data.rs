@@ -145,7 +145,7 @@ fn details(outcome: &Outcome) -> Value {
         "firstAttempt": outcome.first_attempt.as_deref().map(facts_of),
         "violated": outcome.violated().first(),
         "retry": outcome.retry.is_some(),
-        "crashed": outcome.has_crashed,
+        "crashed": outcome.has_crashed(),
         "replay": facts::replay_command(outcome),
     })
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::implementation::adapter::TimeLimit;
 use crate::implementation::{Adapter, AdapterError, CaseLimit};
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{Omission, Outcome};
+use crate::run::outcome::{Crash, Omission, Outcome};
 use crate::spec::settings::permitted_refusal;
 use crate::verdict::Verdict;
 
@@ -78,7 +78,7 @@ impl<'a> Monitored<'a> {
                 _ => verdict,
             },
         };
-        Outcome { has_crashed, ..verdict.into() }
+        Outcome { crash: has_crashed.then(Crash::default), ..verdict.into() }
     }
 
     /// Turns an outcome that would not fail the run into an error, if the adapter has hung or exited.

@@ -11,7 +11,7 @@ impl Outcome {
     pub(crate) fn findings(&self) -> impl Iterator<Item = (&ModelFinding, Outcome)> {
         self.checked.model.findings.iter().map(|finding| {
             let alone = Outcome {
-                has_crashed: finding.is_crash,
+                crash: finding.is_crash.then(|| self.crash.clone().unwrap_or_default()),
                 known_failure: finding.known_failure.clone(),
                 ..self.with_only(&finding.violation)
             };
@@ -86,7 +86,7 @@ impl Outcome {
                 }
                 self.verdict = worst.verdict;
                 self.known_failure = worst.known_failure;
-                self.has_crashed = worst.has_crashed;
+                self.crash = worst.crash;
             }
         }
     }
@@ -94,7 +94,8 @@ impl Outcome {
     /// Lets `apply` mark each finding as known, and returns the outcome of each finding alone.
     fn apply_to_each_finding(&mut self, apply: &mut impl FnMut(&mut Outcome)) -> Vec<Outcome> {
         for finding in &mut self.checked.model.findings {
-            finding.is_crash |= self.has_crashed && finding.violation.requirement == "MGP1-ERR-004";
+            finding.is_crash |=
+                self.crash.is_some() && finding.violation.requirement == "MGP1-ERR-004";
         }
 
         let mut outcomes = Vec::from_iter(self.findings().map(|(_, alone)| alone));

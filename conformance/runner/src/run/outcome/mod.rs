@@ -64,12 +64,10 @@ pub struct Outcome {
     pub datagrams: Vec<LoggedDatagram>,
     /// The output of the nodes, if the test case did not pass and they wrote anything.
     pub log: Option<String>,
-    /// Whether a node exited on its own or hung, or its adapter reported an internal error.
-    pub has_crashed: bool,
-    /// Why this case reports the crash, if another case may have caused it.
-    pub crash_note: Option<&'static str>,
-    /// The few lines in which a node that has exited most likely says why.
-    pub crash_message: Option<String>,
+    /// Present if a node exited on its own or hung, or its adapter reported an internal error.
+    pub crash: Option<Crash>,
+    /// Why this case reports a crash, a hang or a failed stop that another case may have caused.
+    pub attribution: Option<&'static str>,
     /// Why the test case was skipped, unless the node or the system lacks something that it needs.
     pub omission: Option<Omission>,
     /// How the test case passed, if it passed only after a retry.
@@ -102,6 +100,13 @@ pub struct Outcome {
 pub struct Script {
     pub trace: Trace,
     pub datagrams: Vec<LoggedDatagram>,
+}
+
+/// What is known about a node's crash or hang.
+#[derive(Debug, Clone, Default)]
+pub struct Crash {
+    /// The few lines in which a node that has exited most likely says why.
+    pub message: Option<String>,
 }
 
 /// Why a test case was skipped although the node and the system support it.
@@ -192,9 +197,8 @@ impl Outcome {
             took,
             datagrams: Vec::new(),
             log: None,
-            has_crashed: false,
-            crash_note: None,
-            crash_message: None,
+            crash: None,
+            attribution: None,
             omission: None,
             retry: None,
             first_attempt: None,
@@ -226,9 +230,8 @@ impl Outcome {
         Self {
             verdict: other.verdict,
             omission: other.omission,
-            has_crashed: other.has_crashed,
-            crash_message: other.crash_message,
-            crash_note: other.crash_note,
+            crash: other.crash,
+            attribution: other.attribution,
             known_failure: other.known_failure,
             note: other.note,
             log,
@@ -236,9 +239,14 @@ impl Outcome {
         }
     }
 
+    /// Returns whether the outcome has a [`Crash`].
+    pub fn has_crashed(&self) -> bool {
+        self.crash.is_some()
+    }
+
     /// Returns what else the reader must know about the failure.
     pub(crate) fn notes(&self) -> Option<String> {
-        let notes = Vec::from_iter(self.crash_note.into_iter().chain(self.note.as_deref()));
+        let notes = Vec::from_iter(self.attribution.into_iter().chain(self.note.as_deref()));
         if notes.is_empty() { None } else { Some(notes.join("; ")) }
     }
 
@@ -311,7 +319,7 @@ impl Outcome {
     /// Returns the requirement whose check failed first, if the failure was traced to another one.
     pub(crate) fn symptom(&self) -> Option<&'static str> {
         let Verdict::Fail(violation) = &self.verdict else { return None };
-        violation.symptom.map(|id| id.as_str())
+        violation.symptom().map(|id| id.as_str())
     }
 
     /// Returns the requirement group under which a matrix counts the outcome. A failure belongs to

@@ -19,7 +19,7 @@ use crate::run::outcome::{Omission, Outcome};
 use crate::sequences;
 use crate::spec::requirements::{self, Requirement};
 use crate::text::clauses;
-use crate::verdict::Verdict;
+use crate::verdict::{Verdict, WarningReason};
 
 /// The number of requirements that a verdict names. The JSON report lists all of them.
 const MAX_NAMED: usize = 3;
@@ -267,13 +267,15 @@ fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
     Some(match &outcome.verdict {
         Verdict::Pass => Completion::Passed,
         Verdict::Fail(violation)
-            if violation.symptom.is_some() && outcome.checked.model.findings.is_empty() =>
+            if violation.symptom().is_some() && outcome.checked.model.findings.is_empty() =>
         {
             undecided(&format!("relies on {}, which the node violates", violation.requirement))
         }
         Verdict::Fail(violation) if !violation.is_warning() => undecided("failed"),
         // The case reports this warning only after its own checks have held.
-        Verdict::Fail(violation) if violation.may_be_refusal => Completion::Passed,
+        Verdict::Fail(violation) if violation.only_warns == Some(WarningReason::MayBeRefusal) => {
+            Completion::Passed
+        }
         // A case about a MUST that stops at a violated SHOULD has not finished its own check.
         Verdict::Fail(_) if is_about_a_must(case) => undecided("stopped at a warning"),
         Verdict::Fail(_) => Completion::Warned,

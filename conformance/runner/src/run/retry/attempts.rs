@@ -136,7 +136,7 @@ impl Attempts {
         outcome.excused =
             self.list.iter().flat_map(|attempt| attempt.outcome.excused.clone()).collect();
         // Thousands of attempts can be late, and no report shows their datagrams.
-        for attempt in self.list.iter_mut().filter(|attempt| !attempt.outcome.has_crashed) {
+        for attempt in self.list.iter_mut().filter(|attempt| !attempt.outcome.has_crashed()) {
             attempt.outcome.datagrams = Vec::new();
         }
         Outcome { attempts: std::mem::take(&mut self.list), ..outcome }

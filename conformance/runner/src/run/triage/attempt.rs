@@ -5,12 +5,12 @@ use std::time::Duration;
 use crate::cases::Level;
 use crate::implementation::node::ready::swallowed_sigterm;
 use crate::implementation::shortage::Shortage;
-use crate::run::outcome::Outcome;
 use crate::run::outcome::attempt::{AttemptResult, VoidReason};
 use crate::run::outcome::status::OutcomeStatus;
+use crate::run::outcome::{Crash, Outcome};
 use crate::trace::Trace;
 use crate::udp::{Attempt, Obstacle};
-use crate::verdict::{Basis, CaseError, Verdict, Violation, verdict_of};
+use crate::verdict::{Basis, CaseError, Origin, Verdict, Violation, WarningReason, verdict_of};
 
 /// Requirements about answers. A test case explains a wrong answer better than the traffic checker.
 const ANSWER_RULES: [&str; 5] =
@@ -44,7 +44,7 @@ pub(in crate::run) fn judge(attempt: &Attempt) -> Outcome {
         (None, _) => verdict_of(attempt.result.clone()),
     };
     let outcome = Outcome {
-        has_crashed: attempt.ended.is_some(),
+        crash: attempt.ended.is_some().then(Crash::default),
         further_proofs: further_proofs(attempt, &verdict),
         ..verdict.into()
     };
@@ -120,9 +120,9 @@ fn own_violation(attempt: &Attempt) -> Option<Violation> {
         // may report the datagram itself, so this case fails only if it misses the reply again.
         Some(invalid) if !own.is_warning() => {
             let note = format!("peers discard this datagram; the case expected {}", own.expected);
-            let symptom = Some(own.requirement);
+            let origin = Origin::Traced { symptom: own.requirement };
             let trace = Trace { notes: vec![note], ..Trace::default() };
-            Some(Violation { trace, symptom, basis: own.basis, ..invalid })
+            Some(Violation { trace, origin, basis: own.basis, ..invalid })
         }
         _ => Some((**own).clone()),
     }
@@ -139,7 +139,7 @@ fn choose(mut own: Violation, external: Violation) -> Violation {
         return own;
     }
     // Both have found the same bug, and the case also knows its effect.
-    if own.symptom.is_some() && own.requirement == external.requirement {
+    if own.symptom().is_some() && own.requirement == external.requirement {
         return Violation { basis: external.basis, ..own };
     }
 
@@ -244,7 +244,9 @@ impl AttemptResult {
             _ => None,
         };
         // Longer timers do not reach a node that uses its defaults.
-        if violation.is_some_and(|violation| violation.is_about_default) {
+        if violation
+            .is_some_and(|violation| violation.only_warns == Some(WarningReason::OtherDefault))
+        {
             return Self::Expected;
         }
 

@@ -23,7 +23,7 @@ use crate::oracle::model::Finding;
 use crate::run::outcome::part::Part;
 use crate::sequences::{CASE_PREFIX, ModelOpinion, replay_under_model};
 use crate::spec::requirements::RequirementId;
-use crate::verdict::{CaseError, Verdict, Violation};
+use crate::verdict::{CaseError, Origin, Verdict, Violation};
 
 /// A requirement that the cases of other requirements rely on.
 struct Precondition {
@@ -99,7 +99,7 @@ pub(in crate::run) fn blame_precondition(
     adapter: &mut dyn Adapter,
 ) -> Verdict {
     let Verdict::Fail(symptom) = &verdict else { return verdict };
-    if symptom.may_be_symptom {
+    if symptom.origin == Origin::MayBeSymptom {
         return blame_dependent(verdict, case, |control| run(control, adapter));
     }
 
@@ -124,7 +124,7 @@ pub(in crate::run) fn blame_precondition(
                 "the case relies on this rule, so its check of {} failed too: expected {}, got {}",
                 symptom.requirement, symptom.expected, symptom.actual
             ));
-            cause.symptom = Some(symptom.requirement);
+            cause.origin = Origin::Traced { symptom: symptom.requirement };
             Verdict::Fail(Box::new(Violation { evidence: symptom.evidence.clone(), ..cause }))
         }
     }
@@ -137,7 +137,7 @@ pub(in crate::run) fn blame_dependent(
     mut run: impl FnMut(&Case) -> Verdict,
 ) -> Verdict {
     let Verdict::Fail(symptom) = verdict else { return verdict };
-    if !symptom.may_be_symptom {
+    if symptom.origin != Origin::MayBeSymptom {
         return Verdict::Fail(symptom);
     }
 
@@ -159,7 +159,7 @@ pub(in crate::run) fn blame_dependent(
                         .trace
                         .notes
                         .push(format!("this is the failure of {id}, on which the case relies"));
-                    Violation { symptom: Some(symptom.requirement), ..*cause }
+                    Violation { origin: Origin::Traced { symptom: symptom.requirement }, ..*cause }
                 }
                 // For example, the adapter lacks `stop`, so its nodes cannot hand off their writes.
                 Verdict::Skipped(reason) if symptom.is_warning() => {
@@ -303,7 +303,7 @@ mod tests {
     fn blamed(verdicts: &[Verdict]) -> BTreeSet<(&'static str, Option<&'static str>)> {
         let names = |verdict: &Verdict| match verdict {
             Verdict::Fail(violation) => {
-                Some((violation.requirement.as_str(), violation.symptom.map(|id| id.as_str())))
+                Some((violation.requirement.as_str(), violation.symptom().map(|id| id.as_str())))
             }
             _ => None,
         };
@@ -362,8 +362,10 @@ mod tests {
         let case =
             cases::quick(1).into_iter().find(|case| case.id == "MGP1-JSN-014/datagrams").unwrap();
         let blame = |control: Verdict| {
-            let failure =
-                Violation { may_be_symptom: true, ..Violation::new("MGP1-JSN-014", "x", "y") };
+            let failure = Violation {
+                origin: Origin::MayBeSymptom,
+                ..Violation::new("MGP1-JSN-014", "x", "y")
+            };
             blamed(&[blame_dependent(Verdict::Fail(Box::new(failure)), &case, |_| control.clone())])
         };
 

@@ -34,7 +34,7 @@ pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes)
     let mut outcome = runner.run(case);
     runner.silent_nodes.report_hangs(implementation, &[case], std::slice::from_mut(&mut outcome));
     // No other outcome is at hand that could explain the crash of a shared node.
-    if !outcome.has_crashed
+    if !outcome.has_crashed()
         && let Some(crashed) = seen_crash(&outcome).cloned()
     {
         charge(&mut outcome, crashed);

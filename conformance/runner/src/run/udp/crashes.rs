@@ -9,7 +9,7 @@ use crate::implementation::Implementation;
 use crate::implementation::node::Exit;
 use crate::run::case::complete;
 use crate::run::outcome::status::OutcomeStatus;
-use crate::run::outcome::{DependsOn, MAX_TEXT, Outcome};
+use crate::run::outcome::{Crash, DependsOn, MAX_TEXT, Outcome};
 use crate::run::triage::attempt::{crash, wrong_exit_status};
 use crate::spec::requirements;
 use crate::text::shorten;
@@ -40,11 +40,10 @@ pub(super) fn report_crash(
         datagrams: witness.datagrams.clone(),
         took: outcome.took,
         log: exit.log.clone(),
-        has_crashed: true,
-        crash_note: Some(
+        crash: Some(Crash { message: exit.message.clone() }),
+        attribution: Some(
             "no case reproduced the crash of this shared node, so another case may be the cause",
         ),
-        crash_message: exit.message.clone(),
         ..Verdict::Fail(Box::new(crash(exit.to_string()))).into()
     };
     charge(outcome, complete(implementation, case, crashed));
@@ -75,7 +74,7 @@ pub(super) fn report_failed_shutdown(
     let failed = Outcome {
         took: outcome.took,
         log: exit.log.clone(),
-        crash_note: Some("--graceful-stop sent the signal after the case had ended"),
+        attribution: Some("--graceful-stop sent the signal after the case had ended"),
         ..Verdict::Fail(Box::new(violation)).into()
     };
     charge(outcome, complete(implementation, case, failed));
@@ -84,7 +83,7 @@ pub(super) fn report_failed_shutdown(
 /// Returns whether an outcome reports this crash already.
 fn shows(outcome: &Outcome, exit: &Exit, users: &[String]) -> bool {
     let Verdict::Fail(violation) = &outcome.verdict else { return false };
-    if !outcome.has_crashed {
+    if !outcome.has_crashed() {
         return false;
     }
 
@@ -124,7 +123,7 @@ fn suitability(outcome: &Outcome, users: &[String]) -> Suitability {
 
 /// Returns the attempt in which a case saw a shared node crash.
 pub(super) fn seen_crash(outcome: &Outcome) -> Option<&Outcome> {
-    outcome.attempts.iter().map(|attempt| &attempt.outcome).find(|outcome| outcome.has_crashed)
+    outcome.attempts.iter().map(|attempt| &attempt.outcome).find(|outcome| outcome.has_crashed())
 }
 
 /// Fails a case for a crash, and keeps the case's attempts.

@@ -8,7 +8,7 @@ use crate::implementation::Implementation;
 use crate::implementation::node::silence::Hang;
 use crate::lock;
 use crate::run::case::complete;
-use crate::run::outcome::Outcome;
+use crate::run::outcome::{Crash, Outcome};
 use crate::spec::requirements;
 use crate::udp::Node;
 use crate::verdict::Verdict;
@@ -82,7 +82,7 @@ fn report_hang(
 ) {
     let position = |outcome: &Outcome| witnesses.iter().position(|id| *id == outcome.case);
     let candidates = Vec::from_iter(outcomes.iter_mut().filter(|it| position(it).is_some()));
-    if candidates.iter().any(|outcome| outcome.has_crashed) {
+    if candidates.iter().any(|outcome| outcome.has_crashed()) {
         return;
     }
 
@@ -101,8 +101,8 @@ fn report_hang(
         datagrams: witness.datagrams.clone(),
         took: outcome.took,
         log: hang.log.clone(),
-        has_crashed: true,
-        crash_note: (witnesses.len() > 1)
+        crash: Some(Crash::default()),
+        attribution: (witnesses.len() > 1)
             .then_some("several cases shared the node that hung, so another may be the cause"),
         ..Verdict::Fail(Box::new(violation)).into()
     };

@@ -38,7 +38,7 @@ use crate::text::counted;
 use crate::udp::Nodes;
 use crate::udp::blockers::{Blockers, Scope};
 use crate::udp::timeline::PlayOptions;
-use crate::verdict::Verdict;
+use crate::verdict::{Verdict, WarningReason};
 
 /// After this many failures the remaining cases are cancelled, so that a broken node takes seconds.
 const MAX_FAILURES: usize = 20;
@@ -218,7 +218,8 @@ impl<'a> UdpSession<'a> {
 
     /// Notes what an outcome means for the other cases.
     fn note(&self, case: &Case, outcome: &Outcome) {
-        if matches!(&outcome.verdict, Verdict::Fail(violation) if violation.is_about_default) {
+        if matches!(&outcome.verdict, Verdict::Fail(violation) if violation.only_warns == Some(WarningReason::OtherDefault))
+        {
             let lacks_one = !missing_timing_placeholders(self.implementation).is_empty();
             self.has_other_default.store(lacks_one, Ordering::Relaxed);
         }
@@ -227,9 +228,9 @@ impl<'a> UdpSession<'a> {
         // A datagram that violates an unrelated requirement does not affect the other cases.
         let is_own = |id: &&str| case.requirements.iter().any(|own| own == id);
         let violates_own = || outcome.violated().iter().chain(&outcome.symptom()).any(is_own);
-        if case.level == Level::Basic && (outcome.has_crashed || violates_own()) {
+        if case.level == Level::Basic && (outcome.has_crashed() || violates_own()) {
             self.failed_basic.get_or_init(|| (case.id.clone(), status));
-            let scope = if outcome.has_crashed { Scope::All } else { case.holds_back };
+            let scope = if outcome.has_crashed() { Scope::All } else { case.holds_back };
             self.blockers.add(scope, format!("{} must pass first", case.id));
         }
     }

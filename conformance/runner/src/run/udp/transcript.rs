@@ -49,8 +49,8 @@ pub(super) fn attach(
     }
     outcome.datagrams = datagrams;
     outcome.log = logs(&nodes, moment);
-    if outcome.has_crashed {
-        outcome.crash_message = nodes.iter().find_map(|node| node.process().crash_message());
+    if let Some(crash) = &mut outcome.crash {
+        crash.message = nodes.iter().find_map(|node| node.process().crash_message());
     }
 }
 

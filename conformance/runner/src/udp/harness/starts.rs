@@ -16,7 +16,7 @@ use crate::implementation::{NodeSettings, NotLaunched};
 use crate::lock;
 use crate::udp::nodes::free_address;
 use crate::udp::{Node, Timeout};
-use crate::verdict::{CaseError, Violation};
+use crate::verdict::{CaseError, Violation, WarningReason};
 use crate::warnings::warn;
 
 /// How long the peers get to read the last datagrams of a process that has exited.
@@ -136,7 +136,7 @@ impl UdpHarness<'_> {
         let last_lines = exit.message.as_deref().unwrap_or("it wrote nothing");
         let actual = format!("a crash or a late refusal: {exit}\n{last_lines}");
         let violation = Violation::proven("MGP1-ERR-004", expected, actual);
-        Err(Violation { may_be_refusal: true, ..violation }.into())
+        Err(Violation { only_warns: Some(WarningReason::MayBeRefusal), ..violation }.into())
     }
 
     /// Starts a node without the timing placeholders. Skips the case if the node needs them.

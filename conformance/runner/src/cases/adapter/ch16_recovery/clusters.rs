@@ -8,7 +8,7 @@ use crate::checks::expect;
 use crate::cluster::{Cluster, Invariant, Scenario, Setup};
 use crate::implementation::Adapter;
 use crate::spec::requirements::RequirementId;
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, Origin};
 
 const TWO_DAYS: i64 = 2 * 86_400_000;
 /// The node that writes the key in `MGP1-REC-012/values`.
@@ -177,7 +177,7 @@ fn replay(
         let tests_a_must = tested.requirement().keyword.is_absolute();
         if is_lost_at_stop && !tests_a_must {
             violation.requirement = tested;
-            violation.may_be_symptom = true;
+            violation.origin = Origin::MayBeSymptom;
         }
         return Err(violation.into());
     }

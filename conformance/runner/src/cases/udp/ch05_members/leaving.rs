@@ -14,7 +14,7 @@ use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::spec::message::wall_ms;
 use crate::spec::requirements::RequirementId;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
-use crate::verdict::{CaseError, Violation};
+use crate::verdict::{CaseError, Origin, Violation};
 
 /// How many `gossipInterval`s a node runs before its signal, because a program may install its
 /// signal handlers only after it has opened its socket.
@@ -163,7 +163,11 @@ fn check_signal_was_handled(signal: &str, status: i32) -> Result<(), CaseError> 
 
     let expected = format!("a node that handles {signal}, leaves and exits with status 0");
     let killed = Violation::new("MGP1-LIV-020", expected, format!("{signal} killed the process"));
-    Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-019")), ..killed }.into())
+    Err(Violation {
+        origin: Origin::Traced { symptom: RequirementId::new("MGP1-LIV-019") },
+        ..killed
+    }
+    .into())
 }
 
 fn before_joining() -> Case {

@@ -19,8 +19,8 @@ use crate::implementation::NodeSettings;
 use crate::spec::message::wall_ms;
 use crate::spec::parameters;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
-use crate::verdict::CaseError;
 use crate::verdict::MessageKind;
+use crate::verdict::{CaseError, WarningReason};
 
 /// The `gossipInterval`s in which a new node sends its first periodic GOSSIP, or starts its first
 /// exchange (MGP1-SYN-008). Each is due within about one.
@@ -188,7 +188,7 @@ fn only_warning(
     move |harness| {
         let mut result = body(harness);
         if let Err(CaseError::Violated(violation)) = &mut result {
-            violation.is_about_default = true;
+            violation.only_warns = Some(WarningReason::OtherDefault);
         }
         result
     }

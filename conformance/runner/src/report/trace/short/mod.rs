@@ -130,7 +130,7 @@ fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagr
     }
 
     // The check of a traced failure is not the one that `expected` describes.
-    if violation.symptom.is_none() {
+    if violation.symptom().is_none() {
         replace_failed_check(&mut rows);
     }
     rows

@@ -61,7 +61,7 @@ fn covering_entry<'a>(entries: &[&'a KnownFailure], failure: &Outcome) -> Option
     let findings = failure.cluster.iter().flat_map(|cluster| &cluster.findings);
     let mut unproven = findings.filter(|blame| !blame.is_proven);
     let is_listed = |id| entries.iter().any(|entry| entry.lists(&failure.case, id));
-    if !failure.has_crashed && !unproven.all(|blame| is_listed(blame.requirement)) {
+    if !failure.has_crashed() && !unproven.all(|blame| is_listed(blame.requirement)) {
         return None;
     }
 
@@ -132,7 +132,7 @@ impl KnownFailure {
             return false;
         }
         // The case stopped early, so it may not have reached the entry's requirement.
-        if failure.has_crashed {
+        if failure.has_crashed() {
             return self.crashes;
         }
 
@@ -148,7 +148,7 @@ impl KnownFailure {
     fn covers_history(&self, failure: &Outcome) -> bool {
         let Verdict::Fail(violation) = &failure.verdict else { return false };
         violation.history_check.is_some()
-            && !failure.has_crashed
+            && !failure.has_crashed()
             && violation.requirement == self.own_requirement()
     }
 
@@ -173,7 +173,7 @@ impl KnownFailure {
         if !self.names(&failure.case) {
             return None;
         }
-        let why = if failure.has_crashed {
+        let why = if failure.has_crashed() {
             "does not cover a crash or a hang, unless it has `crashes = true`".to_owned()
         } else {
             let requirement = self.requirement.as_deref().unwrap_or(requirement_of(&failure.case));

@@ -94,7 +94,7 @@ fn new_entries(problems: &[&Outcome], existing: &[KnownFailure]) -> Vec<KnownFai
         case: outcome.case.clone(),
         reason: outcome.summary(),
         requirement: outcome.violated().first().map(|id| (*id).to_owned()),
-        crashes: outcome.has_crashed,
+        crashes: outcome.has_crashed(),
         place: String::new(),
     };
     let is_new = |outcome: &&Outcome| {
@@ -107,7 +107,7 @@ fn new_entries(problems: &[&Outcome], existing: &[KnownFailure]) -> Vec<KnownFai
         entries.extend([outcome].into_iter().chain(&further).filter(is_new).map(entry));
 
         let findings = outcome.cluster.iter().flat_map(|cluster| &cluster.findings);
-        if is_new(&outcome) && !outcome.has_crashed {
+        if is_new(&outcome) && !outcome.has_crashed() {
             entries.extend(findings.filter(|blame| !blame.is_proven).map(|blame| KnownFailure {
                 requirement: Some(blame.requirement.to_owned()),
                 ..entry(outcome)

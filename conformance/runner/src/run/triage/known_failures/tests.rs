@@ -6,6 +6,7 @@ use crate::cases::Needs;
 use crate::run::outcome::cluster_evidence::{Blame, ClusterEvidence};
 use crate::run::outcome::status::OutcomeStatus;
 use crate::spec::requirements::RequirementId;
+use crate::verdict::Origin;
 
 pub(super) fn outcome(case: &str, verdict: Verdict) -> Outcome {
     Outcome { case: case.to_owned(), ..Outcome::empty("n", Needs::Wire, verdict, Duration::ZERO) }
@@ -104,8 +105,8 @@ fn an_entry_with_a_requirement_covers_no_inconclusive_result() {
 
 #[test]
 fn an_entry_for_a_symptom_does_not_cover_its_cause() {
-    let symptom = Some(RequirementId::new("MGP1-NET-004"));
-    let traced = Violation { symptom, ..Violation::new("MGP1-LIV-009", "x", "y") };
+    let origin = Origin::Traced { symptom: RequirementId::new("MGP1-NET-004") };
+    let traced = Violation { origin, ..Violation::new("MGP1-LIV-009", "x", "y") };
     let traced = outcome(IDS[0], Verdict::Fail(Box::new(traced)));
 
     assert!(is_known(&entry_with(IDS[0], "MGP1-LIV-009"), traced.clone()));

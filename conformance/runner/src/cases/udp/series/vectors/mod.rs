@@ -29,7 +29,7 @@ use crate::oracle::sealed::OVERHEAD;
 use crate::spec::fixtures::{self, Decode, Merge, Vector};
 use crate::spec::requirements::{self, Requirement, RequirementId};
 use crate::udp::{Node, UdpHarness, UdpPeer};
-use crate::verdict::{CaseError, Violation};
+use crate::verdict::{CaseError, Origin, Violation};
 
 /// The longest datagram of UDP over IPv4, in bytes.
 const MAX_UDP_PAYLOAD: usize = 65_507;
@@ -187,9 +187,11 @@ fn check_rejected(peer: &UdpPeer, vector: &Vector<Decode>) -> Result<(), CaseErr
     peer.wait_until_handled();
 
     match sent.check_effect("PONG", has_answered_vector(peer, seen)) {
-        Err(CaseError::Violated(cause)) => {
-            Err(Violation { symptom: Some(RequirementId::new("MGP1-LIV-001")), ..*cause }.into())
+        Err(CaseError::Violated(cause)) => Err(Violation {
+            origin: Origin::Traced { symptom: RequirementId::new("MGP1-LIV-001") },
+            ..*cause
         }
+        .into()),
         result => result,
     }
 }

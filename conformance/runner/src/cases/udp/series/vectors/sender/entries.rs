@@ -10,7 +10,7 @@ use crate::oracle::{self, Decoded, json_equal, sealed};
 use crate::spec::fixtures::{Decode, Merge, Vector};
 use crate::spec::message::wall_ms;
 use crate::udp::ReceivedDatagram;
-use crate::verdict::{CaseError, LoggedDatagram, Violation};
+use crate::verdict::{CaseError, LoggedDatagram, Origin, Violation};
 
 /// The longest valid key (MGP1-STO-001). No SYNC response can show a longer one.
 const MAX_KEY_BYTES: usize = 256;
@@ -47,7 +47,7 @@ impl VectorSender<'_> {
             match sent.check_entry(key, held, wanted) {
                 Err(CaseError::Violated(symptom)) if before.is_some() => {
                     // The vectors share their keys, so a newer entry has to replace an older one.
-                    return Err(Violation { may_be_symptom: true, ..*symptom }.into());
+                    return Err(Violation { origin: Origin::MayBeSymptom, ..*symptom }.into());
                 }
                 result => result?,
             }
