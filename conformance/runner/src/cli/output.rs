@@ -244,6 +244,9 @@ impl Output {
                 )
             }));
         }
+        if let Some(advice) = bundle::sequence_advice(bundles, results) {
+            announce(Ok(advice));
+        }
         if self.write_known_failures.is_some() && results.is_interrupted {
             announce(Ok("recorded no known failures, because the run was interrupted".to_owned()));
         } else if let (Some(file), [implementation]) = (&self.write_known_failures, implementations)

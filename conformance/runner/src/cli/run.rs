@@ -307,7 +307,7 @@ impl Selection {
         save_interrupted: impl FnOnce(Results) + Send + 'static,
     ) -> Results {
         let jobs = self.tests.jobs;
-        let plan = self.plan(suite);
+        let plan = self.plan(implementations, suite);
         let unselected = plan.iter().filter(|case| !self.selects(case)).map(|case| case.id.clone());
         let partial = PartialResults::describing().with_unselected(unselected.collect());
         let partial = Arc::new(partial);
@@ -340,12 +340,14 @@ impl Selection {
 
     /// Returns the test cases to run. The basic UDP cases come first even if they are not selected,
     /// because the other UDP cases would wait in vain for a node that fails them.
-    fn plan<'a>(&self, suite: &'a [Case]) -> Vec<&'a Case> {
+    fn plan<'a>(&self, implementations: &[Implementation], suite: &'a [Case]) -> Vec<&'a Case> {
         let is_basic = |case: &&Case| case.needs == Needs::Wire && case.level == Level::Basic;
         let selected = || suite.iter().filter(|case| self.selects(case));
+        let has_node = implementations.iter().any(|node| node.offers(Needs::Wire));
         let has_udp = selected().any(|case| case.needs == Needs::Wire);
+        let is_needed = |case: &Case| has_node && has_udp && !self.cases.skips(&case.id);
         let basic =
-            suite.iter().filter(is_basic).filter(|case| has_udp && !self.cases.skips(&case.id));
+            suite.iter().filter(is_basic).filter(|case| self.selects(case) || is_needed(case));
         if basic.clone().any(|case| !self.selects(case)) {
             eprintln!(
                 "running the basic cases first, because most other cases need them; they count only if they are selected or fail"

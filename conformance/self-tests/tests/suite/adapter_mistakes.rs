@@ -80,6 +80,19 @@ fn a_python_adapter_can_add_fields_and_report_any_wake_after_leave() {
     assert!(suite(change, &cases, 0).contains("2 passed"));
 }
 
+#[test]
+fn a_run_with_only_a_python_adapter_does_not_announce_the_basic_cases() {
+    let adapter = python(&format!("'{}'", in_checkout("python-node/adapter.py")));
+    let directory = tempfile::tempdir().unwrap();
+    let output = Command::new(suite_binary())
+        .args(["run", "--case", "MGP1-LIV-003/dead", "--adapter", &adapter])
+        .env("XDG_CACHE_HOME", directory.path())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{output:?}");
+    assert!(!String::from_utf8_lossy(&output.stderr).contains("basic cases"), "{output:?}");
+}
+
 /// Runs two cases with huge limits and one with a small limit. The adapter responds to `create` with
 /// this error code if `maxEntries` meets the condition.
 fn with_refused_limit(condition: &str, code: &str, status: i32) -> Value {

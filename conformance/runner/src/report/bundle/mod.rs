@@ -28,8 +28,9 @@ use crate::oracle::sealed::{OWN_KEYS, key_line};
 use crate::report::about::About;
 use crate::report::console;
 use crate::report::datagram::DatagramRecord;
+use crate::report::facts;
 use crate::run::details::Details;
-use crate::run::{Outcome, OutcomeStatus, Results};
+use crate::run::{Outcome, OutcomeStatus, Results, Task};
 use crate::spec::requirements;
 
 /// The version of the format of `bundle.json`.
@@ -213,6 +214,30 @@ pub fn write_all(
     Ok(written)
 }
 
+/// Says how to see every datagram of the first generated sequence that has a problem, if one has.
+/// `directory` is where the bundles of these results are, if they were written.
+pub fn sequence_advice(directory: Option<&Path>, results: &Results) -> Option<String> {
+    let places = places(directory.unwrap_or(Path::new("")), &results.outcomes);
+    let mut problems = results.outcomes.iter().zip(places).filter(|(it, _)| it.is_problem());
+    let replay = problems.find_map(|(outcome, place)| {
+        let (name, _) = sequences(outcome).next()?;
+        Some(outcome.invocation.with_task(Task::Sequence(place.join(name))))
+    })?;
+
+    Some(match directory {
+        Some(_) => format!("to replay the first sequence: {} {replay}", facts::program()),
+        None => "to save the sequences for `sequences --replay`, add `--bundle DIR`".to_owned(),
+    })
+}
+
+/// Returns the name in the bundle and the contents of each sequence file of an outcome.
+fn sequences(outcome: &Outcome) -> impl Iterator<Item = (String, &String)> {
+    let model = &outcome.checked.model;
+    let findings = model.findings.iter().map(|it| (test_name(&it.check.to_string()), &it.file));
+    let error = model.error_file.iter().map(|file| ("error".to_owned(), file));
+    findings.chain(error).map(|(name, file)| (format!("{SEQUENCES}/{name}.json"), file))
+}
+
 /// Removes a bundle, and its directory unless that has other files.
 fn remove(place: &Path) {
     if !place.is_dir() {
@@ -242,12 +267,8 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
         write("node.log", format!("{log}\n").as_bytes())?;
     }
 
-    for finding in &outcome.checked.model.findings {
-        let name = test_name(&finding.check.to_string());
-        write(&format!("{SEQUENCES}/{name}.json"), finding.file.as_bytes())?;
-    }
-    if let Some(file) = &outcome.checked.model.error_file {
-        write(&format!("{SEQUENCES}/error.json"), file.as_bytes())?;
+    for (name, contents) in sequences(outcome) {
+        write(&name, contents.as_bytes())?;
     }
 
     if let Some(cluster) = &outcome.cluster {

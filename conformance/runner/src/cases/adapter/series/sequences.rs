@@ -12,9 +12,6 @@ use crate::verdict::CaseError;
 /// The attempts to shrink each finding but the first, because one bug can have many symptoms.
 const FURTHER_ATTEMPTS: usize = 50;
 
-const REPLAY_HINT: &str = "for every datagram, add `--bundle DIR`, and give the bundle's file in \
-    `sequences/` to `sequences --replay`";
-
 /// The cases ignore the run's random seed, so that a verdict never depends on luck.
 pub(crate) fn cases() -> Vec<Case> {
     Batch::all().map(case).collect()
@@ -160,7 +157,6 @@ fn model_finding(
         };
         violation.trace.notes.push(note);
     }
-    violation.trace.notes.push(REPLAY_HINT.to_owned());
 
     let file = found.sequence.text();
     let is_crash = check.is_about_exit();
@@ -168,7 +164,7 @@ fn model_finding(
 }
 
 fn record_error(report: &mut ModelReport, sequence: &Sequence, why: &str) {
-    report.shortfall = Some(Shortfall::Error(format!("{why}\n{REPLAY_HINT}")));
+    report.shortfall = Some(Shortfall::Error(why.to_owned()));
     report.error_file = Some(sequence.text());
 }
 
