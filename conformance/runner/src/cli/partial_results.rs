@@ -65,7 +65,7 @@ impl PartialResults {
         }
     }
 
-    /// Creates a recorder that describes the first failure at once.
+    /// Creates empty results whose progress describes the first failure at once.
     pub(super) fn describing() -> Self {
         Self { ticker: Ticker::describing(), ..Self::new() }
     }

@@ -7,8 +7,8 @@
 //! |---|---|
 //! | How long a node may take to handle a datagram | `udp/order.rs` |
 //! | How late a timeline may be | `udp/timeline/clock.rs`, `udp/timeline/player/` |
-//! | Which stall of the suite discards an attempt | `run/retry/judgment.rs` |
-//! | How many attempts a case gets | `run/retry/decision.rs`, `run/udp/timelines.rs` |
+//! | Which stall of the suite discards an attempt | `run/triage/attempt.rs` |
+//! | How many attempts a case gets | `run/triage/retry.rs`, `run/udp/timelines.rs` |
 //! | Which exit is a crash | `implementation/node/exit.rs` |
 
 pub(crate) mod blockers;

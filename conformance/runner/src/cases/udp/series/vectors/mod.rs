@@ -1,7 +1,7 @@
 //! The golden vectors, sent to a node: all that decode datagrams, and those that merge entries.
 //!
 //! This file selects the vectors of each case from `fixtures/`, and sends them in batches.
-//! `sender.rs` says what the node must do with each kind of vector, and `script.rs` puts that
+//! `sender` says what the node must do with each kind of vector, and `script` puts that
 //! into words.
 //!
 //! Most vectors are probes, so an answer shows whether the node accepted them. Many vectors have
