@@ -62,17 +62,39 @@ class LostWritesTest {
         world.run(3_000);
         world.cut = (from, to) -> to.equals(job.address);
 
-        // Random text does not compress, so few entries fit into a datagram.
         int writes = 3_000;
-        byte[] noise = new byte[375];
-        for (int i = 0; i < writes; i++) {
-            world.random.nextBytes(noise);
-            job.write("key/" + i, Base64.getEncoder().encodeToString(noise));
-        }
+        writeLargeValues(job, writes);
 
         job.beginDefaultStop();
         world.until(job.machine::hasLeft, Machine.MAX_DEFAULT_WAIT);
         assertEquals(writes, nodes.get(0).machine.visibleEntries().size());
+    }
+
+    @Test
+    void aDefaultStopThatHasGotConfirmationsOutlastsAnOutage() throws Exception {
+        Node job = world.cluster(2).get(1);
+        world.run(3_000);
+        writeLargeValues(job, 1_000);
+
+        job.beginDefaultStop();
+        world.run(200);
+        world.loss = 1;
+        world.run(Stop.OVERTIME_AFTER);
+        assertFalse(job.machine.hasLeft());
+
+        world.loss = 0;
+        world.run(Machine.MAX_DEFAULT_WAIT - Stop.OVERTIME_AFTER);
+        assertTrue(job.machine.hasLeft());
+        assertEquals(List.of(), job.machine.lostWrites());
+    }
+
+    /** Writes random text, which does not compress, so that few entries fit into a datagram. */
+    private void writeLargeValues(Node node, int count) throws Exception {
+        byte[] noise = new byte[375];
+        for (int i = 0; i < count; i++) {
+            world.random.nextBytes(noise);
+            node.write("key/" + i, Base64.getEncoder().encodeToString(noise));
+        }
     }
 
     @Test
