@@ -1,11 +1,12 @@
 //! Selects the sequences that every `run` plays, and those that a search plays.
 
-use super::generator::{boundaries, generate, large};
+use super::generator::{archive, boundaries, generate, large};
 use super::{CASE_PREFIX, Sequence};
 
 const SMALL_BATCHES: u64 = 4;
 const LARGE_BATCHES: u64 = 4;
 const SEEDS_PER_SMALL_BATCH: u64 = 30;
+const ARCHIVE_SEEDS: u64 = 4;
 
 /// The random seeds of the small sequences that a `run` leaves out, to have time for the large
 /// sequences. No row of the audit's detection table depends on them, and they reach no check
@@ -17,13 +18,15 @@ const REDUNDANT_SEEDS: &[u64] = &[
 ];
 
 /// A search repeats the kinds of its sequences with this period. Of each 20 sequences, two are
-/// large, two try a boundary, and the rest are small.
+/// large, two try a boundary, one is about the archive, and the rest are small.
 const PERIOD: u64 = 20;
 
 /// The sequences of one test case, by their number from 0. Each case has its own time limit.
 #[derive(Clone, Copy)]
 pub(crate) enum Batch {
     Small(u64),
+    /// Small sequences about archived tombstones.
+    Archive,
     Large(u64),
     /// The boundaries of the fields of messages.
     Fields,
@@ -37,7 +40,7 @@ impl Batch {
     pub fn all() -> impl Iterator<Item = Self> {
         let small = (0..SMALL_BATCHES).map(Self::Small);
         small
-            .chain([Self::Fields, Self::Limits, Self::Settings])
+            .chain([Self::Archive, Self::Fields, Self::Limits, Self::Settings])
             .chain((0..LARGE_BATCHES).map(Self::Large))
     }
 
@@ -45,6 +48,7 @@ impl Batch {
         match self {
             Self::Small(number) => format!("{CASE_PREFIX}{}", number + 1),
             Self::Large(number) => format!("{CASE_PREFIX}large-{}", number + 1),
+            Self::Archive => format!("{CASE_PREFIX}archive"),
             Self::Fields => format!("{CASE_PREFIX}fields"),
             Self::Limits => format!("{CASE_PREFIX}limits"),
             Self::Settings => format!("{CASE_PREFIX}settings"),
@@ -61,6 +65,7 @@ impl Batch {
                 let seeds = (0..large::FIXED_SEEDS).filter(|seed| seed % LARGE_BATCHES == number);
                 seeds.map(large::generate).collect()
             }
+            Self::Archive => (0..ARCHIVE_SEEDS).map(archive::generate).collect(),
             Self::Fields => boundaries::fields::sequences(),
             Self::Settings => boundaries::local::optional_sequences(),
             Self::Limits => {
@@ -72,13 +77,14 @@ impl Batch {
 
 /// The small sequences of every `run`.
 pub fn fixed_small_sequences() -> impl Iterator<Item = Sequence> {
-    (0..SMALL_BATCHES).map(Batch::Small).flat_map(Batch::sequences)
+    (0..SMALL_BATCHES).map(Batch::Small).chain([Batch::Archive]).flat_map(Batch::sequences)
 }
 
 /// The sequence at this place of a search, given the sequence's own random seed.
 pub(crate) fn fresh_sequence(number: u64, seed: u64) -> Sequence {
     match number % PERIOD {
         9 | 19 => large::generate(seed),
+        5 => archive::generate(seed),
         6 | 7 => boundaries::fields::generate(seed),
         _ => generate(seed),
     }

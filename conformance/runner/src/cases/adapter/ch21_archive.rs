@@ -22,7 +22,6 @@ fn returning_member() -> Case {
         "MGP1-ARC-002/returning-member",
         "lets a member keep or spread a key that was deleted while the member was away",
     )
-    .also(&["MGP1-ARC-001", "MGP1-ARC-003"])
     .describe(describe("is partitioned", "The partition then heals."));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::joined(adapter, setup())?;
@@ -37,7 +36,6 @@ fn returning_member() -> Case {
 
 fn saved_archive() -> Case {
     let case = declare("MGP1-ARC-001/saved", "forgets its archive when it restarts")
-        .also(&["MGP1-ARC-002"])
         .describe(describe(
             "is killed",
             "The other two nodes then restart twice, and node 2 starts again, each with its saved \

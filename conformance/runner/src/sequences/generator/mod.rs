@@ -42,6 +42,7 @@ macro_rules! pick {
 }
 
 // Declared here because they use the macro.
+pub(super) mod archive;
 pub(super) mod boundaries;
 mod contents;
 pub(super) mod large;
