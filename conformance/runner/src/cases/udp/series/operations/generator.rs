@@ -1,5 +1,7 @@
 //! Draws the messages of the generated cases over UDP.
 
+use std::collections::BTreeMap;
+
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 use rand::RngExt;
@@ -86,6 +88,8 @@ pub(super) struct Generator {
     full_hour: u64,
     /// All entries so far, the latest last.
     history: Vec<(String, Value)>,
+    /// The valid entries so far by key, including the rivals in bursts.
+    valid_entries: BTreeMap<String, Vec<Entry>>,
 }
 
 impl Generator {
@@ -95,6 +99,7 @@ impl Generator {
             runner: TestRunner::new(seeded(seed.number(name))),
             full_hour: wall_ms() / HOUR * HOUR,
             history: Vec::new(),
+            valid_entries: BTreeMap::new(),
         }
     }
 
@@ -147,7 +152,8 @@ impl Generator {
             for (key, sent) in &burst[0].entries {
                 let timestamp = sent["timestamp"].as_u64().unwrap_or(self.full_hour);
                 let timestamp = timestamp.saturating_add_signed(self.pick(&[-1, -1, 0, 1]));
-                rivals.insert(key.clone(), self.new_entry(key, timestamp));
+                let rival = self.new_entry(key, timestamp);
+                rivals.insert(key.clone(), self.independent_of_archive(key, rival));
             }
             let carrier = self.pick(&[Broadcast, Broadcast, Probe, SyncResponse]);
             burst.push(self.operation(carrier, rivals));
@@ -191,24 +197,23 @@ impl Generator {
             }
         };
 
-        // Only a node with an archive lets an expired tombstone delete a value (MGP1-ARC-003). A
-        // registration with the same timestamp is skipped by every node.
-        let sent = match Entry::read(&sent) {
-            Some(entry) if self.depends_on_archive(&key, &entry) => {
-                registration(entry.value, entry.timestamp, &entry.source_node)
-            }
-            _ => sent,
-        };
-
+        let sent = self.independent_of_archive(&key, sent);
         self.history.push((key.clone(), sent.clone()));
         (key, sent)
     }
 
-    /// Whether an archive can change the result of this entry and an earlier one, in either order.
-    fn depends_on_archive(&self, key: &str, entry: &Entry) -> bool {
-        let earlier = self.history.iter().filter(|(other, _)| other == key);
-        let mut rivals = earlier.filter_map(|(_, rival)| Entry::read(rival));
-        rivals.any(|rival| self.may_delete(entry, &rival) || self.may_delete(&rival, entry))
+    /// Replaces an entry if it and an earlier entry are an expired tombstone and an older value. Only
+    /// a node with an archive deletes that value (MGP1-ARC-003), but every node skips a registration
+    /// of that age.
+    fn independent_of_archive(&mut self, key: &str, sent: Value) -> Value {
+        let Ok(entry) = Entry::check(key, &sent) else { return sent };
+        let mut rivals = self.valid_entries.get(key).into_iter().flatten();
+        if rivals.any(|rival| self.may_delete(&entry, rival) || self.may_delete(rival, &entry)) {
+            return registration(entry.value, entry.timestamp, &entry.source_node);
+        }
+
+        self.valid_entries.entry(key.to_owned()).or_default().push(entry);
+        sent
     }
 
     /// Whether an entry is an expired tombstone that can win against a value.
