@@ -26,8 +26,9 @@ def test_no_pod_waits_for_another_pod_to_be_created():
 
 
 def test_the_memory_limit_exceeds_the_manuals_figure_for_the_size_limits():
-    [needed] = re.findall(r"^\| Rust \| (\d+) MiB \|$", (ROOT / "docs/guarantees.md").read_text("utf-8"), re.MULTILINE)
+    page = (ROOT / "docs/guarantees.md").read_text("utf-8")
+    [(store, archive)] = re.findall(r"^\| Rust \| (\d+) MiB \| (\d+) MiB \|$", page, re.MULTILINE)
     [container] = stateful_set()["template"]["spec"]["containers"]
     limit = container["resources"]["limits"]["memory"]
 
-    assert int(limit[:-2]) * MEBIBYTES[limit[-2:]] > int(needed)
+    assert int(limit[:-2]) * MEBIBYTES[limit[-2:]] > int(store) + int(archive)

@@ -9,7 +9,7 @@ from support import ROOT
 
 
 def strict_validator(name: str) -> Draft202012Validator:
-    """Returns a validator for a schema in `conformance/`, which also rejects each field that the schema does not describe.
+    """Returns a validator for a schema in `conformance/`, which also rejects each undescribed field.
 
     The published schemas allow such fields, so that a reader keeps working when a release adds one.
     """
