@@ -10,7 +10,9 @@ use minijinja::machinery::{
     Instruction, Instructions, Vm, get_compiled_template, make_string_output,
 };
 use minijinja::value::{Rest, ValueKind};
-use minijinja::{AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, Value};
+use minijinja::{
+    AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, Value, context,
+};
 
 use super::variables::Reader;
 
@@ -18,6 +20,8 @@ use super::variables::Reader;
 const NAME: &str = "template";
 /// The filter that takes the place of the operator `~`.
 const CONCATENATE: &str = "~";
+/// The filter that takes the place of a slice, which MiniJinja would print as `[]` for a gap.
+const SLICE: &str = "[:]";
 /// The filters after which text from the cluster may have any character.
 const TRUSTED_FILTERS: [&str; 2] = ["raw", "tojson"];
 /// The built-in filters that would turn a gap into something printable.
@@ -66,6 +70,7 @@ impl Program {
         environment.add_filter(CONCATENATE, |left: Value, right: Value| {
             unless_gap([&left, &right], || Ok(format!("{left}{right}").into()))
         });
+        environment.add_filter(SLICE, slice);
         environment.add_filter("slug", |value: Value| {
             unless_gap([&value], || Ok(slug(&value.to_string()).into()))
         });
@@ -111,10 +116,15 @@ impl Program {
 
     /// Renders the template, and adds what its expressions print to the reader's trace.
     pub(super) fn run(&self, variables: Value, reader: Reader) -> Result<String, Error> {
+        let template = self.0.get_template(NAME)?;
+        let compiled = get_compiled_template(&template);
+        let instructions = rewritten(&compiled.instructions, &reader);
+
         let mut environment = self.0.clone();
         environment.set_formatter(move |output, _: &State, value| {
             if has_gap(value) {
-                let advice = "cannot print an undefined value or none; add `default` or `if`";
+                let advice = "cannot print an undefined value or none; test it with `if`, or add \
+                              `default(VALUE)`, which needs a second argument `true` for none";
                 return Err(Error::new(ErrorKind::UndefinedError, advice));
             }
             let text = value.to_string();
@@ -122,9 +132,6 @@ impl Program {
             Ok(output.write_str(&text)?)
         });
 
-        let template = environment.get_template(NAME)?;
-        let compiled = get_compiled_template(&template);
-        let instructions = with_concatenation_filter(&compiled.instructions);
         let mut text = String::new();
         let output = &mut make_string_output(&mut text);
         Vm::new(&environment).eval(
@@ -138,14 +145,23 @@ impl Program {
     }
 }
 
-/// MiniJinja lets a program replace filters, but not operators.
-fn with_concatenation_filter<'a>(original: &Instructions<'a>) -> Instructions<'a> {
+/// Turns operators into filters, because MiniJinja lets a program replace only filters, and passes
+/// the literals of comparisons through the `reader`.
+fn rewritten<'a>(original: &Instructions<'a>, reader: &Reader) -> Instructions<'a> {
     /// Makes MiniJinja look the filter up by its name.
     const UNCACHED: u8 = u8::MAX;
 
     let mut copy = Instructions::new(original.name(), original.source());
     for (at, instruction) in (0..).map_while(|at| Some((at, original.get(at)?))) {
+        let is_compared = matches!(
+            original.get(at + 1),
+            Some(Instruction::Eq | Instruction::Ne | Instruction::In)
+        );
         let instruction = match instruction {
+            Instruction::LoadConst(literal) if is_compared => {
+                Instruction::LoadConst(reader.literal(literal))
+            }
+            Instruction::Slice => Instruction::ApplyFilter(SLICE, Some(4), UNCACHED),
             Instruction::StringConcat => Instruction::ApplyFilter(CONCATENATE, Some(2), UNCACHED),
             other => other.clone(),
         };
@@ -153,6 +169,14 @@ fn with_concatenation_filter<'a>(original: &Instructions<'a>) -> Instructions<'a
         copy.add_with_line(instruction, line.unwrap_or(0));
     }
     copy
+}
+
+fn slice(value: Value, start: Value, stop: Value, step: Value) -> Result<Value, Error> {
+    if value.is_undefined() || value.is_none() {
+        return Ok(Value::UNDEFINED);
+    }
+    let expression = STRICT.compile_expression("value[start:stop:step]")?;
+    expression.eval(context! { value, start, stop, step })
 }
 
 fn unless_gap<'a>(

@@ -181,10 +181,10 @@ impl Template {
         }
     }
 
-    /// Finds a special character that expressions print less often if the cluster's text is masked.
+    /// Finds a special character that expressions print only if the cluster's text is not masked.
     fn leaked_character(&self, input: Input<'_>, trace: &Trace) -> Option<char> {
         let checker = self.checker.as_ref()?;
-        let suspects = trace.read.shared_with(&trace.printed);
+        let suspects = trace.read.shared_with(&trace.printed.specials);
         let first_suspect = *suspects.first()?;
 
         let real = self.evaluate(checker, input);
@@ -192,7 +192,7 @@ impl Template {
             return Some(first_suspect);
         }
         let masked = self.evaluate(checker, Input { masks_text: true, ..input });
-        suspects.into_iter().find(|c| real.trace.printed.count(*c) > masked.trace.printed.count(*c))
+        real.trace.printed.leak(&masked.trace.printed, &suspects)
     }
 
     fn evaluate(&self, program: &Program, input: Input<'_>) -> Evaluation {
@@ -304,9 +304,13 @@ mod tests {
             "{% if entry.value.zone == 'us east' %}{{ entry.value.x }}{% endif %}",
             "{% macro line(x) %}{{ x }};{% endmacro %}{{ line(entry.value.x) }}",
             "{{ entry.value.x | tojson }}{{ entry.value.zone | raw }}{{ entry.value.x }}",
+            "{{ entry.value.x }}{{ ';' if entry.value.zone != 'us east' }}",
+            "{{ entry.value.zone }}{{ ' backup' if ' ' not in entry.value.zone }}",
+            "{{ entry.value.zone if entry.value.zone == 'us east' }}",
         ] {
             let error = setting(body, value.clone()).unwrap_err();
             assert!(error.contains(r#"at the key "api/s": text from the cluster"#), "{error}");
+            assert_eq!(crate::secrets::hide(&error), error);
         }
     }
 
@@ -325,6 +329,8 @@ mod tests {
             ("{{ entry.value | raw }}", "[a b;\n]"),
             ("{{ entry.value | trim | replace(' ', '_') | replace(';', '') }}", "[a_b]"),
             ("{% if 'a b' in entry.value %}x y;{% endif %}", "[x y;]"),
+            (r"{{ ' backup' if entry.value == 'a b;\n' }}", "[ backup]"),
+            (r"{{ ' backup' if entry.value in ['a b;\n', 'c'] }}", "[ backup]"),
             ("{{ [entry.value | length, 1] | join('; ') }}", "[5; 1]"),
         ] {
             assert_eq!(setting(body, json!("a b;\n")).as_deref(), Ok(expected), "{body}");
@@ -346,6 +352,7 @@ mod tests {
             "{{ entry.value.zone | lower }}",
             "{{ entry.value.zone | slug }}",
             "{{ entry.value.zone | raw }}",
+            "{{ entry.value.zone[:2] }}",
             "{{ '' ~ entry.value.zone }}",
             "{{ '' + entry.value.zone }}",
             "{{ '%s' | format(entry.value.zone) }}",
@@ -373,6 +380,7 @@ mod tests {
             "{{ 'x' if entry.value.zone | upper in ['X'] }}",
             "{{ 'x' if entry.address is not none }}",
             "{% for c in entry.value.zone %}{{ c }}{% endfor %}",
+            "{% for c in entry.value.zone[:2] %}{{ c }}{% endfor %}",
         ] {
             assert_eq!(render(body, "b", json!("maintenance")), ("[x][]".into(), 0), "{body}");
         }

@@ -5,10 +5,10 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use minijinja::Value;
-use minijinja::value::{Enumerator, Object, ObjectRepr};
+use minijinja::value::{Enumerator, Object, ObjectRepr, ValueKind};
 use serde_json::Value as Json;
 
-use super::injection::{Specials, is_harmless, mask};
+use super::injection::{Printed, Specials, is_harmless, mask};
 use super::item::Item;
 
 /// The attributes of an element of `entries`.
@@ -23,8 +23,7 @@ pub(super) struct Trace {
     pub(super) fields: BTreeSet<String>,
     /// The special characters in the text that was read from the cluster.
     pub(super) read: Specials,
-    /// The special characters that expressions have printed.
-    pub(super) printed: Specials,
+    pub(super) printed: Printed,
 }
 
 /// Passes the cluster's data to one run of a template. All clones share their trace.
@@ -46,6 +45,19 @@ impl Reader {
     /// The attribute `name` is the key without its first `prefix_length` bytes.
     pub(super) fn entry(&self, item: &Arc<Item>, prefix_length: usize) -> Value {
         Value::from_object(Entry { item: Arc::clone(item), prefix_length, reader: self.clone() })
+    }
+
+    /// A literal that the template compares with the cluster's text, in the same form as that text.
+    /// Otherwise `zone == "us east"` would hold only in the run without masks.
+    pub(super) fn literal(&self, literal: &Value) -> Value {
+        match (literal.as_str(), literal.try_iter()) {
+            _ if !self.masks_text => literal.clone(),
+            (Some(text), _) if !is_harmless(text) => mask(text).into(),
+            (None, Ok(items)) if literal.kind() == ValueKind::Seq => {
+                items.map(|item| self.literal(&item)).collect()
+            }
+            _ => literal.clone(),
+        }
     }
 
     fn text(&self, text: &str) -> String {
