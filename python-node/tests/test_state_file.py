@@ -196,6 +196,21 @@ def test_a_damaged_state_stays_until_a_seed_resolves(tmp_path: Path) -> None:
         new_node(tmp_path).start()
 
 
+def test_a_node_with_a_damaged_state_is_not_ready_if_its_seed_comes_to_name_only_itself(
+    tmp_path: Path, silent_seed: str
+) -> None:
+    (tmp_path / "state.json").write_text("{")
+    node = new_node(tmp_path, "gossip:9100")
+
+    def find_addresses(host: str, port: int, family: int = 0) -> list[str]:
+        if host != "gossip":
+            return [f"{host}:{port}"]
+        return [node.address if node.running else silent_seed]
+
+    with mock.patch("mumbai_gossip._runtime.seeds.find_addresses", find_addresses), node:
+        assert not node.wait_until_loaded(0.5)
+
+
 def test_a_node_with_a_damaged_state_keeps_every_copy_and_waits_for_its_peers(tmp_path: Path, silent_seed: str) -> None:
     for text in ("first", "second", None):
         if text is not None:

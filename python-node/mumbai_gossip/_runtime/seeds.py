@@ -11,19 +11,25 @@ from .._wire.identifiers import address_of
 class Seeds:
     """Host names or IP literals with ports, and their last known addresses."""
 
-    def __init__(self, hosts: Iterable[tuple[str, int]], family: int, warn: Callable[[str], None]) -> None:
-        """`family` is that of the socket of this node. `warn` gets one line for each failure."""
+    def __init__(
+        self, hosts: Iterable[tuple[str, int]], family: int, warn: Callable[[str], None], *, needs_peer: bool = False
+    ) -> None:
+        """`family` is that of the socket of this node. `warn` gets one line for each failure.
+
+        A node that `needs_peer` must not start a cluster of its own, even if its seeds come to stand only for itself.
+        """
         # The addresses of each seed, or None until a lookup has succeeded.
         self._found: dict[tuple[str, int], list[str] | None] = dict.fromkeys(hosts)
         self._family = family
         self._warn = warn
+        self._needs_peer = needs_peer
 
     def add(self, host: str, port: int) -> None:
         """Adds a host, which the next `look_up` includes."""
         self._found.setdefault((host, port))
 
     def look_up(self) -> Iterator[tuple[list[str], bool]]:
-        """Resolves one host after another. After each, yields all known addresses, and whether every host has some.
+        """Resolves one host after another. After each, yields all known addresses, and whether they are complete.
 
         Can block for many seconds. A host that does not resolve now keeps its previous addresses.
         """
@@ -38,7 +44,7 @@ class Seeds:
 
             known = [found for found in list(self._found.values()) if found is not None]
             addresses = dict.fromkeys(address for found in known for address in found)
-            yield list(addresses), len(known) == len(self._found)
+            yield list(addresses), len(known) == len(self._found) and not self._needs_peer
 
 
 def _is_name(host: str) -> bool:

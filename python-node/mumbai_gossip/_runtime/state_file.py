@@ -283,6 +283,8 @@ class StateFile:
         self._warn = warn
         self._written: Snapshot | None = None
         self.failed_saves = 0
+        # Whether `read` has renamed a damaged file, so that the node must sync with a peer.
+        self.was_damaged = False
         self._lock = StateLock(directory)
 
         _warn_if_unexpanded(directory, warn)
@@ -325,6 +327,7 @@ class StateFile:
         except _Damaged as cause:
             _check_recovery(self._path, str(cause), has_other_seed)
             self._set_aside(str(cause))
+            self.was_damaged = True
             return None
 
         if skipped:

@@ -122,6 +122,7 @@ final class NodeLifecycle {
         UdpNode started = null;
         try {
             StartingPoint from = new StartingPoint(earlierSnapshot(previous, stateFile), previous, queued);
+            seeds.setNeedsPeer(stateFile != null && stateFile.wasDamaged());
             RunObserver observer = new RunObserver(nodeId, subscriptions, carryover, next, from.events());
             started = launch(from, previous, observer, keyFile, stateFile);
 

@@ -22,6 +22,8 @@ public final class Seeds {
     /** Each seed as given, with its addresses when its name was last resolved. */
     private final Map<InetSocketAddress, List<String>> addresses = new ConcurrentHashMap<>();
 
+    private volatile boolean needsPeer;
+
     /** A name service. */
     @FunctionalInterface
     public interface Resolver {
@@ -32,7 +34,7 @@ public final class Seeds {
     /** Gets the addresses of the seeds. */
     @FunctionalInterface
     interface User {
-        /** Uses all known addresses; {@code isComplete} tells whether each seed has one. */
+        /** Uses all known addresses; {@code isComplete} is false while the node must wait for further addresses. */
         void use(List<String> addresses, boolean isComplete);
     }
 
@@ -45,6 +47,11 @@ public final class Seeds {
     /** Adds a seed that is not resolved yet. */
     public void add(InetSocketAddress seed) {
         addresses.putIfAbsent(seed, List.of());
+    }
+
+    /** Sets whether the node must not start a cluster of its own, even if its seeds come to stand only for itself. */
+    public void setNeedsPeer(boolean needsPeer) {
+        this.needsPeer = needsPeer;
     }
 
     /** Whether there is no seed. */
@@ -67,7 +74,7 @@ public final class Seeds {
                     .flatMap(Collection::stream)
                     .distinct()
                     .toList();
-            boolean isComplete = addresses.values().stream().noneMatch(List::isEmpty);
+            boolean isComplete = !needsPeer && addresses.values().stream().noneMatch(List::isEmpty);
             user.use(known, isComplete);
         }
     }
@@ -78,15 +85,27 @@ public final class Seeds {
     }
 
     /**
-     * Looks up each seed once, and returns whether one is another node than this. A name that does not resolve does not
-     * count, because it may turn out to be this node's.
+     * Looks up each seed once, and returns whether one is another node than this.
+     *
+     * @throws UnknownHostException if the answer depends on a name that does not resolve
      */
-    public boolean hasOtherNode(InetSocketAddress listen, InetSocketAddress advertised) {
+    public boolean hasOtherNode(InetSocketAddress listen, InetSocketAddress advertised) throws UnknownHostException {
         check();
-        return addresses.values().stream()
+        boolean hasOther = addresses.values().stream()
                 .flatMap(Collection::stream)
                 .map(Address::socket)
                 .anyMatch(seed -> !seed.equals(advertised) && !isListening(listen, seed));
+        if (hasOther) {
+            return true;
+        }
+
+        for (Map.Entry<InetSocketAddress, List<String>> seed : addresses.entrySet()) {
+            if (seed.getValue().isEmpty()) {
+                throw new UnknownHostException(
+                        "cannot resolve `" + seed.getKey().getHostString() + "`");
+            }
+        }
+        return false;
     }
 
     private static boolean isListening(InetSocketAddress listen, InetSocketAddress at) {

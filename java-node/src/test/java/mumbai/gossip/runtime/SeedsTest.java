@@ -2,6 +2,7 @@ package mumbai.gossip.runtime;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.net.InetAddress;
@@ -75,6 +76,30 @@ class SeedsTest {
         Seeds own = new Seeds(InetAddress.getByName(local), this::lookUp);
         own.add(InetSocketAddress.createUnresolved("gossip.example", 9100));
         return resolve(own);
+    }
+
+    @Test
+    void anUnknownNameLeavesOpenWhetherThereIsAnotherNode() throws UnknownHostException {
+        InetSocketAddress own = new InetSocketAddress("127.0.0.1", 9100);
+        assertThrows(UnknownHostException.class, () -> seeds.hasOtherNode(own, own));
+
+        names.put("gossip.example", List.of("127.0.0.1"));
+        assertFalse(seeds.hasOtherNode(own, own));
+
+        names.put("gossip.example", List.of("127.0.0.1", "127.0.0.2"));
+        seeds.add(InetSocketAddress.createUnresolved("other.example", 9100));
+        assertTrue(seeds.hasOtherNode(own, own));
+    }
+
+    @Test
+    void aNodeThatNeedsAPeerKeepsWaitingForFurtherAddresses() {
+        names.put("gossip.example", List.of("127.0.0.1"));
+        seeds.setNeedsPeer(true);
+
+        List<Boolean> reported = new ArrayList<>();
+        seeds.resolve((addresses, isComplete) -> reported.add(isComplete));
+
+        assertEquals(List.of(false), reported);
     }
 
     @Test
