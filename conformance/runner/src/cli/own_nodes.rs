@@ -6,6 +6,7 @@ use std::path::Path;
 use super::implementations::default_limits;
 use crate::cluster::Mixed;
 use crate::implementation::adapter::mixed::{adapters_with, check_names};
+use crate::implementation::adapter::preflight;
 use crate::implementation::command::{CommandLine, show};
 use crate::implementation::{Implementation, Needs, RunOptions, Source};
 use crate::run::{Invocation, Task};
@@ -39,9 +40,20 @@ impl OwnNodes {
         Ok(Self(implementation))
     }
 
-    /// Builds the implementation.
+    /// Builds the implementation, and checks that its adapter has the profiles of its file.
     pub(super) fn prepare(&self) -> Result<(), String> {
-        self.0.prepare().map_err(|why| format!("{}: {why}", self.arguments()))
+        let prepared = self.0.prepare().and_then(|()| self.check_claims());
+        prepared.map_err(|why| format!("{}: {why}", self.arguments()))
+    }
+
+    /// A cluster is held only to its adapters' profiles, so another profile would go unchecked.
+    fn check_claims(&self) -> Result<(), String> {
+        if !self.0.has_given_profiles {
+            return Ok(());
+        }
+        let info = preflight::check(self.0.adapter()?.as_mut())
+            .map_err(|why| format!("the adapter does not work: {why}"))?;
+        self.0.check_claims(&info.profiles)
     }
 
     /// Returns the option that selects these nodes again, quoted for a shell.

@@ -60,6 +60,21 @@ fn search_and_its_replay_take_a_python_adapter_from_an_implementation_file() {
 }
 
 #[test]
+fn search_is_incomplete_if_a_python_adapter_has_other_profiles_than_its_file() {
+    let directory = tempdir().unwrap();
+    let file = format!(
+        "name = 'mine'\nprofiles = ['core']\ndirectory = {:?}\nadapter = {:?}\n",
+        in_checkout("python-node"),
+        python("-B adapter.py")
+    );
+    std::fs::write(directory.path().join("mine.toml"), file).unwrap();
+
+    let search = "search --impl mine.toml --schedules 1";
+    let text = text_of(suite(directory.path(), search).output().unwrap(), 3);
+    assert!(text.contains("make the two lists equal"), "{text}");
+}
+
+#[test]
 fn search_refuses_a_mix_without_the_selected_implementation() {
     let directory = tempdir().unwrap();
     let output = suite(directory.path(), "search --impl rust --mix java").output().unwrap();
