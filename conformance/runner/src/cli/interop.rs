@@ -189,6 +189,10 @@ impl Interop {
         self.run_scenarios(&lineups, progress, &mut results);
         self.review_known_failures(&participants, &mut results);
         results.not_run.extend(named.gaps(&results, |_, _| None));
+        for node in participants.iter().filter(|node| node.launcher.has_overdue_shutdown()) {
+            let overdue = NotRun::overdue_shutdown(&node.implementation, &results.outcomes);
+            results.not_run.extend(overdue);
+        }
         results
     }
 

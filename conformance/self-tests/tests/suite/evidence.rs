@@ -235,6 +235,14 @@ fn a_python_node_that_claims_membership_must_stop_cleanly_in_a_graceful_stop() {
     assert_eq!(interop["cells"][0]["findings"][0]["requirement"], "MGP1-LIV-020");
 }
 
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn a_run_is_incomplete_if_a_graceful_stop_has_to_kill_a_python_node() {
+    let arguments = format!("run --graceful-stop --profile core,membership --case {PING}");
+    let report = report("atexit.register(time.sleep, 3_600)", "", &arguments, 3);
+    assert!(report["notRun"].to_string().contains("after SIGTERM"), "{report}");
+}
+
 /// Returns a bug that blocks one process for this many seconds, at the first datagram with `mark`.
 fn blocks_once(mark: &str, seconds: u32) -> String {
     format!("def got(it): b'{mark}' in it and once() and time.sleep({seconds}); return it")

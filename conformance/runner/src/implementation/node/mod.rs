@@ -61,6 +61,11 @@ pub trait Launcher: Send + Sync {
         None
     }
 
+    /// Returns whether a graceful stop has had to kill a node that did not exit in time.
+    fn has_overdue_shutdown(&self) -> bool {
+        false
+    }
+
     /// Returns every crash of this launcher's nodes so far, oldest first.
     fn crashes(&self) -> Vec<Arc<Exit>> {
         Vec::new()

@@ -1,6 +1,7 @@
 //! Starts node processes on UDP ports of the loopback interface.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::exit::Exit;
@@ -123,6 +124,10 @@ impl Launcher for ProcessLauncher {
 
     fn failed_shutdown(&self) -> Option<Arc<Exit>> {
         self.state.first_failed_shutdown.get().cloned()
+    }
+
+    fn has_overdue_shutdown(&self) -> bool {
+        self.state.has_overdue_shutdown.load(Ordering::Relaxed)
     }
 
     fn crashes(&self) -> Vec<Arc<Exit>> {

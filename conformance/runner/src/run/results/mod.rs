@@ -19,7 +19,9 @@ use super::outcome::part::Part;
 use super::outcome::{Omission, Outcome};
 use super::triage::known_failures::stale::StaleFailure;
 use crate::exit_status::{Conclusion, FAILED, INCONCLUSIVE, PASSED};
-use crate::implementation::SetupTime;
+use crate::implementation::command::reach::LEAVE_TIMEOUT;
+use crate::implementation::{Implementation, SetupTime};
+use crate::spec::requirements;
 use crate::text::counted;
 
 /// Test cases that did not run on an implementation.
@@ -62,6 +64,28 @@ impl NotRun {
     pub fn out_of_time(implementation: &str, what: Part, left: usize) -> Self {
         let why = format!("{left} cases did not run within the time limit; raise --run-timeout");
         Self::failed(implementation, what, why)
+    }
+
+    /// Records that `--graceful-stop` has had to kill a node, unless the node need not exit on
+    /// SIGTERM, or an outcome shows that it does not. A busy machine can delay an exit, so the kill
+    /// proves no violation.
+    pub(crate) fn overdue_shutdown(node: &Implementation, outcomes: &[Outcome]) -> Option<Self> {
+        const EXIT_ON_SIGNAL: &str = "MGP1-LIV-020";
+        let is_shown = |outcome: &Outcome| {
+            outcome.involves(&node.name) && outcome.violated().contains(&EXIT_ON_SIGNAL)
+        };
+        if requirements::reason_not_to_judge(EXIT_ON_SIGNAL, &node.profiles).is_some()
+            || outcomes.iter().any(is_shown)
+        {
+            return None;
+        }
+
+        let why = format!(
+            "--graceful-stop killed a node that was still running {} s after SIGTERM; make the \
+             node exit on that signal ({EXIT_ON_SIGNAL})",
+            LEAVE_TIMEOUT.as_secs()
+        );
+        Some(Self::failed(&node.name, Part::Udp, why))
     }
 }
 

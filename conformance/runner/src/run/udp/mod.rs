@@ -58,6 +58,8 @@ pub(super) struct UdpSession<'a> {
     start_error: Option<NotRun>,
     /// The number of Rust cases that had not started at the deadline.
     missed: usize,
+    /// Whether a graceful stop has had to kill a node.
+    has_overdue_shutdown: bool,
     /// Whether the node has a default that differs from chapter 11, and that its command cannot set.
     has_other_default: AtomicBool,
     failures: AtomicUsize,
@@ -82,6 +84,7 @@ impl<'a> UdpSession<'a> {
             outcomes: Vec::new(),
             start_error: None,
             missed: 0,
+            has_overdue_shutdown: false,
             has_other_default: AtomicBool::new(false),
             failures: AtomicUsize::new(0),
             blockers: Arc::default(),
@@ -122,6 +125,7 @@ impl<'a> UdpSession<'a> {
             Ok(nodes) => {
                 let outcomes = self.run_on(&nodes, cases, work);
                 self.missed += cases.len() - outcomes.len();
+                self.has_overdue_shutdown |= nodes.launcher().has_overdue_shutdown();
                 self.outcomes.extend(outcomes);
             }
             Err(not_run) => {
@@ -260,6 +264,9 @@ impl<'a> UdpSession<'a> {
     /// Adds all batches to the results, and returns the time that they took.
     pub(super) fn finish(self, results: &mut Results) -> Duration {
         results.not_run.extend(self.not_run());
+        if self.has_overdue_shutdown {
+            results.not_run.extend(NotRun::overdue_shutdown(self.implementation, &self.outcomes));
+        }
         results.outcomes.extend(self.outcomes);
         self.took
     }

@@ -22,7 +22,7 @@ mod start;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::process::ExitStatus;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -62,6 +62,8 @@ pub(super) struct LauncherState {
     /// Warns about the first node that does not shut down gracefully.
     unclean_exit: Arc<Once>,
     pub(super) first_failed_shutdown: Arc<OnceLock<Arc<Exit>>>,
+    /// Whether a graceful stop has had to kill a node.
+    pub(super) has_overdue_shutdown: Arc<AtomicBool>,
     pub(super) exits: Arc<ExitList>,
 }
 
@@ -72,6 +74,7 @@ impl LauncherState {
             shutdown: Shutdown::Kill,
             unclean_exit: Arc::new(Once::new()),
             first_failed_shutdown: Arc::default(),
+            has_overdue_shutdown: Arc::default(),
             exits: Arc::default(),
         }
     }

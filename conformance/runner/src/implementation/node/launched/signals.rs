@@ -1,6 +1,7 @@
 //! Pauses and stops a node's process with Unix signals.
 
 use std::os::unix::process::ExitStatusExt;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -86,6 +87,8 @@ impl LaunchedProcess {
             self.child.end(LEAVE_TIMEOUT);
             if has_answered && began.elapsed() < LEAVE_TIMEOUT {
                 self.note_failed_shutdown(is_node_itself);
+            } else if has_answered && self.was_killed() {
+                self.shared.has_overdue_shutdown.store(true, Ordering::Relaxed);
             }
         }
 
@@ -100,6 +103,12 @@ impl LaunchedProcess {
             _ => format!("was killed {} s later", LEAVE_TIMEOUT.as_secs()),
         };
         self.shared.unclean_exit.call_once(|| self.warn_about_unclean_exit(&problem));
+    }
+
+    /// Returns whether the process did not exit by itself after SIGTERM.
+    fn was_killed(&mut self) -> bool {
+        let status = self.child.try_wait().ok().flatten();
+        status.is_none_or(|status| status.signal() == Some(Signal::KILL.as_raw()))
     }
 
     /// Records an exit with another status than 0, unless that status may be a wrapper's. SIGTERM
