@@ -95,7 +95,9 @@ def test_a_stored_sequence_replays(suite):
 @pytest.mark.parametrize(
     ("capture", "options", "status"),
     [
-        ("plain.pcap", [], 0),
+        # The second half of this capture is encrypted, so it cannot be checked without the key.
+        ("plain.pcap", ["--key-file", DATA / "cluster.key"], 0),
+        ("plain.pcap", [], 3),
         ("sealed.pcap", ["--key-file", DATA / "cluster.key", "--max-packet-size", 1400], 0),
         ("bundle/datagrams.pcap", [], 1),
     ],
