@@ -19,9 +19,9 @@ pub(crate) enum Reach {
     Relayed,
 }
 
-/// How long a node may take to exit after SIGTERM. It can wait five seconds for its peers
-/// (MGP1-REC-002), and a client needs time to relay the signal and to remove its container.
-pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a node may take to exit after SIGTERM. It can wait 20 seconds for its peers
+/// (chapter 21), and a client needs time to relay the signal and to remove its container.
+pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// How long a command gets after SIGTERM if it may be a client, but is not known to be one.
 pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(1);
