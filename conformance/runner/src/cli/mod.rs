@@ -286,6 +286,7 @@ mod tests {
             (Task::Smoke, 2),
             (Task::Sequence("a.json".into()), 2),
             (scenario, 1),
+            (Task::AllScenarios, 1),
             (Task::Schedule("a.toml".into()), 0),
         ] {
             let command = invocation(&arguments, task);

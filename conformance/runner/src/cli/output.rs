@@ -7,12 +7,11 @@ use super::print;
 use crate::cases::Case;
 use crate::exit_status::Conclusion;
 use crate::files;
-use crate::implementation::Implementation;
-use crate::implementation::command::quote;
+use crate::implementation::{Implementation, RunOptions, Source};
 use crate::report::about::{About, suite_and_specification};
 use crate::report::console::{Focus, Layout};
 use crate::report::{Screen, bundle, html, json, junit, summary, timings};
-use crate::run::{Mode, Results, check_known_failures, write_known_failures};
+use crate::run::{Invocation, Mode, Results, Task, check_known_failures, write_known_failures};
 
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Reports")]
@@ -251,10 +250,17 @@ impl Output {
             announce(Ok("recorded no known failures, because the run was interrupted".to_owned()));
         } else if let (Some(file), [implementation]) = (&self.write_known_failures, implementations)
         {
-            let command = if results.mode == Mode::Interop { "interop" } else { "run" };
-            let shown = quote(&file.display().to_string());
+            let next = Invocation {
+                task: if results.mode == Mode::Interop {
+                    Task::AllScenarios
+                } else {
+                    Task::WholeRun
+                },
+                sources: vec![Source::File(file.clone())],
+                options: RunOptions { seed: results.seed, ..implementation.options },
+            };
             announce(write_known_failures(file, implementation, &results.outcomes).map(|count| {
-                format!("added {count} known failures; next: mumbai-conformance {command} --impl {shown}")
+                format!("added {count} known failures; next: mumbai-conformance {next}")
             }));
         }
         is_written

@@ -60,7 +60,13 @@ pub fn choose_checkout(root: &Path) {
     CHOSEN_CHECKOUT.get_or_init(|| root.to_owned());
 }
 
-/// Returns the repository that [`choose_checkout`] or `MUMBAI_CONFORMANCE_CHECKOUT` names.
+/// Returns the directory that [`choose_checkout`] has named, if it exists. A replay command from a
+/// CI job names a directory of that job's machine, and must work in the user's checkout too.
+pub fn chosen_checkout() -> Option<&'static Path> {
+    CHOSEN_CHECKOUT.get().map(PathBuf::as_path).filter(|root| root.exists())
+}
+
+/// Returns the repository that [`chosen_checkout`] or `MUMBAI_CONFORMANCE_CHECKOUT` names.
 /// Otherwise returns the repository in which Cargo has started this process, or else whose build
 /// holds this binary.
 ///
@@ -68,7 +74,7 @@ pub fn choose_checkout(root: &Path) {
 /// [`BuildError::NoCheckout`] for an installed suite.
 pub fn checkout() -> Result<PathBuf, BuildError> {
     let variable = std::env::var_os(CHECKOUT_VARIABLE).filter(|root| !root.is_empty());
-    let root = match CHOSEN_CHECKOUT.get().cloned().or(variable.map(PathBuf::from)) {
+    let root = match chosen_checkout().map(Path::to_owned).or(variable.map(PathBuf::from)) {
         Some(root) => root,
         None => cargo::workspace().ok_or(BuildError::NoCheckout)?,
     };

@@ -2,9 +2,10 @@
 //! tests the node in the same way.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use crate::implementation::build::chosen_checkout;
 use crate::implementation::command::show;
 use crate::implementation::{Implementation, Limits, NodeSource, RunOptions, Shutdown, Source};
 
@@ -28,6 +29,8 @@ pub enum Task {
         /// The implementation of each node in the cluster.
         nodes: Vec<String>,
     },
+    /// Play all scenarios of `interop`.
+    AllScenarios,
     /// Play the generated sequence in this file.
     Sequence(PathBuf),
     /// Play the schedule in this scenario file in virtual time.
@@ -97,18 +100,17 @@ impl Invocation {
             Task::Failed => words.add(&["run", "--failed"]),
             Task::Smoke => words.add(&["smoke"]),
             Task::Scenario { name, .. } => words.add(&["interop", "--scenario", name]),
+            Task::AllScenarios => words.add(&["interop"]),
             Task::Sequence(file) => words.add(&["sequences", "--replay", &file.to_string_lossy()]),
             Task::Schedule(file) => {
                 words.add(&["simulate", "replay", "--steps", &file.to_string_lossy()]);
             }
         }
 
-        if matches!(
-            self.task,
-            Task::Cases(_) | Task::CasesInOrder(_) | Task::WholeRun | Task::Scenario { .. }
-        ) {
-            words.option("--seed", Some(self.options.seed));
-        }
+        let is_interop = matches!(self.task, Task::Scenario { .. } | Task::AllScenarios);
+        let is_run = matches!(self.task, Task::Cases(_) | Task::CasesInOrder(_) | Task::WholeRun);
+        words.option("--seed", (is_interop || is_run).then_some(self.options.seed));
+        words.option("--checkout", chosen_checkout().filter(|_| is_interop).map(Path::display));
     }
 
     /// Adds the options that differ from their defaults, as far as the task's command has them.
@@ -137,6 +139,7 @@ impl Invocation {
                 words.option("--nodes", Some(nodes.join(",")));
                 (false, false)
             }
+            Task::AllScenarios => (false, false),
             Task::Smoke | Task::Sequence(_) => (true, false),
             Task::Cases(_) | Task::CasesInOrder(_) | Task::WholeRun | Task::Failed => (true, true),
         };
