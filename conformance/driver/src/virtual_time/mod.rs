@@ -23,7 +23,7 @@ pub use node::{AdapterNode, Effects, Now, SentDatagram};
 pub use peers::TimelinePeers;
 pub use playback::{FirstProbes, Miss, Playback, PlayedStep};
 pub use script::{crash_as_violation, run_script};
-pub use sent_patterns::{Sighting, check_sent, count_messages, flattened};
+pub use sent_patterns::{Sighting, check_sent, count_messages, flattened, sent_instead};
 pub use timeline::{TimelineRunner, claims, config, run_timeline};
 
 /// The wall clock, in milliseconds, at which the virtual-time cases create their nodes.

@@ -299,6 +299,18 @@ pub fn count_messages(sent: impl IntoIterator<Item = (MessageKind, SocketAddr)>)
     if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") }
 }
 
+/// Returns the explanation for `Expectation::some_or` if none of these datagrams is the wanted one.
+pub fn sent_instead(sent: &[SentDatagram]) -> impl FnOnce(&mut Violation) {
+    move |violation| {
+        let kinds =
+            count_messages(sent.iter().map(|sent| (MessageKind::of(&sent.message), sent.to)));
+        violation.actual = match sent.first() {
+            Some(first) => format!("none; from {} ms on, the node sent {kinds}", first.at),
+            None => "none, and no other datagram either".to_owned(),
+        };
+    }
+}
+
 /// Says what the node has sent since the last `expect`.
 fn summary(sightings: &[Sighting<'_>]) -> String {
     let sent = sightings.iter().map(|sighting| sighting.datagram);

@@ -57,10 +57,13 @@ pub(super) fn complete(implementation: &Implementation, case: &Case, mut bare: O
         bare.log = None;
     }
 
-    // A violation in the traffic is a proof, and needs no derivation from the inputs.
+    // The case's reason explains only its own checks. It does not explain a proof in the traffic or
+    // in the history, or the violation to which a failed check was traced.
     if let Verdict::Fail(violation) = &mut bare.verdict
         && violation.why.is_none()
         && !violation.is_certain()
+        && violation.history_check.is_none()
+        && violation.symptom().is_none()
         && case.requirements.first().is_some_and(|own| violation.requirement == own.as_str())
     {
         violation.why.clone_from(&case.why);

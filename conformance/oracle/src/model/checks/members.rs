@@ -364,7 +364,12 @@ fn due_probes(node: &Node) -> impl Iterator<Item = Due> {
 
     probes.map(|(name, to)| {
         Due::within(name, format!("a probe of {to}"), config.tick())
-            .after(node.last_limiting_probe(to) + config.half_interval()).because("the address is due for a probe, which MGP1-DIS-005 has allowed since half a `gossipInterval` after its last probe; a timer may be a tick late")
+            .after(node.last_limiting_probe(to) + config.half_interval())
+            .because(
+                "the address is due for a probe, which MGP1-DIS-005 has allowed \
+                since half a `gossipInterval` after its last probe; a timer may be \
+                a tick late",
+            )
     })
 }
 
@@ -375,10 +380,14 @@ fn due_reconnections(node: &Node, name: Name, period: Time) -> Vec<Due> {
     // earlier. The node then skips a period, and the deadline counts from that earlier probe.
     let limit = period + config.half_interval() + config.tick();
 
+    let why = "such a probe is due every `reconnectInterval`, or every `gossipInterval` \
+        without live members; MGP1-DIS-005 can delay it by half a \
+        `gossipInterval`, and a timer may be a tick late";
     let seeds = config.other_seeds().filter(|seed| !node.members.is_live(seed));
     let mut due = Vec::from_iter(seeds.map(|seed| {
         Due::within(name, format!("a probe of the seed {seed}"), limit)
             .after(node.last_limiting_probe(seed))
+            .because(why)
     }));
 
     if node.contacts.remembers_any(&node.me) || node.members.dead().next().is_some() {
@@ -389,7 +398,7 @@ fn due_reconnections(node: &Node, name: Name, period: Time) -> Vec<Due> {
         let last =
             ANY_LOST_ADDRESS.allows(lost).map(|address| node.last_limiting_probe(address)).max();
         let what = "a probe of a DEAD or remembered address";
-        due.push(Due::within(name, what, limit).after(last.unwrap_or(NEVER)));
+        due.push(Due::within(name, what, limit).after(last.unwrap_or(NEVER)).because(why));
     }
     due
 }

@@ -309,7 +309,10 @@ pub fn due(ledger: &Ledger, node: &Node) -> Vec<Due> {
     let expired = store.entries().values().filter(|entry| me.is_expired(entry));
     let mut due = Vec::from_iter(expired.map(|entry| {
         let what = format!("the expiry of {:?}, which holds {entry},", entry.key);
-        Due::within("STO-010/drops", what, tick).because("its timestamp is more than `tombstoneRetention` ago, and the expiry may be a tick late")
+        Due::within("STO-010/drops", what, tick).because(
+            "its timestamp is more than `tombstoneRetention` ago, and the \
+                    expiry may be a tick late",
+        )
     }));
 
     for (name, is_tombstone) in [("STO-012/limit", false), ("STO-013/limit", true)] {
@@ -318,7 +321,10 @@ pub fn due(ledger: &Ledger, node: &Node) -> Vec<Due> {
             // A tick may evict entries and then write, so every change restarts the deadline.
             due.push(Due {
                 restarts: store.has_changed(),
-                ..Due::within(name, "an eviction", tick)
+                ..Due::within(name, "an eviction", tick).because(
+                    "the store is over its limit, which a node applies in its \
+                        next tick at the latest",
+                )
             });
         }
     }
@@ -342,10 +348,16 @@ fn due_registrations(node: &Node) -> Vec<Due> {
             || format!("a new write of the registration {:?} dated {}", own.key, own.timestamp);
         match node.store.get(&own.key) {
             Some(held) if held != own => {
-                due.push(Due::within("STO-016/writes-again", what(), with_tick).because("another entry has replaced the node's own registration"))
+                due.push(Due::within("STO-016/writes-again", what(), with_tick).because(
+                    "an entry of the node's id from an earlier start has replaced \
+                    the registration",
+                ))
             }
             Some(held) if !needs_renewal(me, held, 0) => {}
-            Some(_) => due.push(Due::within("STO-017/renews", what(), interval).because("its timestamp is more than half of `tombstoneRetention` ago, or more than `maxFutureSkew` ahead")),
+            Some(_) => due.push(Due::within("STO-017/renews", what(), interval).because(
+                "its timestamp is more than half of `tombstoneRetention` ago, \
+                    or more than `maxFutureSkew` ahead",
+            )),
             // This is a new duty, so its time counts from the step that dropped the registration.
             None => {
                 let what = format!("{}, which the node has dropped,", what());
@@ -380,7 +392,11 @@ fn due_deletions(ledger: &Ledger, node: &Node) -> Vec<Due> {
             if has_namesake {
                 due.push(Due::within(HOLDER, &what, with_tick));
             }
-            due.push(Due::within("STO-015/deletes", what, with_tick));
+            due.push(Due::within("STO-015/deletes", what, with_tick).because(
+                "the node holds its id, and has not written this registration \
+                    since its start; it has a `gossipInterval`, and a timer may be \
+                    a tick late",
+            ));
         }
     }
     due

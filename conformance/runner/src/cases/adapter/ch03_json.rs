@@ -153,7 +153,7 @@ pub(crate) fn invalid_metadata() -> Case {
         const RULE: &str = "MGP1-JSN-009";
         // A refusal says something only if the node starts with valid metadata.
         let sent = ping_node(adapter, json!({"m": []}))?;
-        expect(RULE, "an answer to a PING").that(!sent.is_empty(), "none")?;
+        expect(RULE, "an answer to a PING").that(!sent.is_empty(), "no datagram at all")?;
 
         let is_deep = |metadata: &Value| awkward::depth(metadata) > VALUE_DEPTH.size();
         for metadata in awkward::metadata().into_iter().filter(is_deep) {

@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, Setup};
 use crate::spec::fixtures::one_peer;
 use crate::spec::{message, parameters};
 use crate::verdict::CaseError;
-use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline};
+use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, run_timeline, sent_instead};
 
 pub(crate) fn newcomer() -> Case {
     /// More entries than a few datagrams can carry, so that the exchange needs many requests.
@@ -80,6 +80,7 @@ fn wait_for_exchange(runner: &mut TimelineRunner<'_>) -> Result<(), CaseError> {
     let within = parameters::default("gossipInterval") + runner.tolerance();
     let expected = format!("a SYNC request for the empty prefix within {within} ms");
     runner.wait_for(within, |runner| {
-        runner.expect(&expected).that(runner.sent.iter().any(SentDatagram::starts_exchange), "none")
+        let has_started = runner.sent.iter().any(SentDatagram::starts_exchange);
+        runner.expect(&expected).that_or(has_started, sent_instead(&runner.sent))
     })
 }

@@ -114,8 +114,11 @@ fn random_runs(seed: Seed) -> Case {
             run_timeline(adapter, RULE, &settings, WALL, &one_peer(), |runner| {
                 runner.advance(FIRST_MESSAGE_TIME)?;
 
-                let run = runner.sent.first().and_then(|sent| sent.extensions.run.clone());
-                let run = runner.expect("a first message with a valid `run`").some(run, "none")?;
+                let first = runner.sent.first();
+                let run = first.and_then(|sent| sent.extensions.run.clone());
+                let actual = if first.is_some() { "a message without one" } else { "no message" };
+                let expected = "a first message with a valid `run`";
+                let run = runner.expect(expected).showing(&first).some(run, actual)?;
                 let is_new = runs.insert(run.clone());
                 runner.expect("a new `run` at each start").that(is_new, format!("{run:?} twice"))
             })?;

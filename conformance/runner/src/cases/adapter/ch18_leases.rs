@@ -11,7 +11,7 @@ use crate::oracle::{LeaseItem, MAX_INTEGER, sealed};
 use crate::spec::fixtures::numbered_peers;
 use crate::spec::message::registration;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline};
+use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline, sent_instead};
 
 const RULE: &str = "MGP1-LEA-004";
 const LEASE: u64 = 5_000;
@@ -105,20 +105,21 @@ fn check_leases(
 fn check_items(runner: &mut TimelineRunner<'_>, what: &str) -> Result<(), CaseError> {
     let wanted = LeaseItem { time: LEASE, cutoff: WALL };
     let mut has_registrations = false;
-    for sent in std::mem::take(&mut runner.sent) {
+    let datagrams = std::mem::take(&mut runner.sent);
+    for sent in &datagrams {
         let entries = sent.message["data"]["localData"].as_object().into_iter().flatten();
         for writer in entries.filter_map(|(_, entry)| entry["sourceNode"].as_str()) {
             has_registrations = true;
             let item = sent.extensions.leases.get(writer);
             let expected = format!("the item {wanted} for {writer} in the `leases` of {what}");
             let actual = item.map_or("no valid item".to_owned(), LeaseItem::to_string);
-            runner.expect(expected).showing(&sent).that(item == Some(&wanted), actual)?;
+            runner.expect(expected).showing(sent).that(item == Some(&wanted), actual)?;
         }
     }
 
     runner
         .expect(format!("{what} that has a registration and `leases`"))
-        .that(has_registrations, "none")
+        .that_or(has_registrations, sent_instead(&datagrams))
 }
 
 fn single_entry(seed: Seed) -> Case {

@@ -12,7 +12,7 @@ use crate::notation::values;
 use crate::oracle::{Decoded, decode_legacy};
 use crate::spec::fixtures::{self, Legacy, Vector};
 use crate::udp::{UdpHarness, UdpPeer};
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, MessageKind};
 
 pub(crate) fn cases() -> Vec<Case> {
     vec![datagrams(), no_member_from_invalid_messages()]
@@ -137,7 +137,7 @@ impl SentVector<'_> {
         let is_ping = decoded.message().is_some_and(|message| message["type"] == "PING");
         if is_ping {
             self.expect("MGP1-LEG-005", "an answer to a PING of version 0")
-                .some(self.old.wait_for(|_| true), "no answer")?;
+                .some_or(self.old.wait_for(|_| true), self.old.lacks(MessageKind::Pong))?;
             let is_version_0 = self.old.all_received()[0].get("protocolVersion") != 1;
             self.expect("MGP1-LEG-001", "a PING of version 0 to be treated as such")
                 .that(is_version_0, "a message of version 1 in return")?;

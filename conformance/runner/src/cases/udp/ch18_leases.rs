@@ -138,12 +138,22 @@ fn countdown() -> Case {
             Ok(remaining + until_removed <= HOUR)
         })?;
         let expected = "the remaining time of a running lease in `leases`";
+        let why = format!(
+            "the member has left and has not answered, so it is DEAD after \
+            `verifyTimeout`, and its lease of {HOUR} ms counts down from then"
+        );
         expect("MGP1-LEA-004", expected)
+            .because(why)
             .that(has_counted_down, describe_item(fetch_item(&reader, &long)?))?;
 
         let has_expired = harness.wait_until(|| Ok(fetch_item(&reader, &short)?.is_none()))?;
         let expected = format!("a lease of {short_lease} ms to expire");
+        let why = format!(
+            "the member has left and has not answered, so it is DEAD after \
+            `verifyTimeout`, and its lease has run out {short_lease} ms later"
+        );
         expect("MGP1-LEA-001", expected)
+            .because(why)
             .that(has_expired, describe_item(fetch_item(&reader, &short)?))?;
 
         if timing.dead_retention > timing.failure_timeout {
@@ -170,7 +180,11 @@ fn check_still_running(reader: &UdpPeer, agent: &Agent, left: u64) -> Result<u64
 
     let running = item.filter(|item| item.time + elapsed + CLOCK_TOLERANCE >= HOUR);
     let expected = format!("a lease of {HOUR} ms to keep running after its member left");
-    let running = expect("MGP1-LEA-001", expected).some(
+    let why = format!(
+        "the lease starts only when the member is DEAD, and outlasts its removal, \
+        so at most {elapsed} ms of it have passed"
+    );
+    let running = expect("MGP1-LEA-001", expected).because(why).some(
         running,
         format!("{}, {elapsed} ms after the member began to leave", describe_item(item)),
     )?;

@@ -151,18 +151,25 @@ impl UdpHarness<'_> {
 
         // These checks run from the most specific reason for a failure to the most general.
         let no_heartbeats = "an answer without `heartbeats`";
+        let why = "the node sends this peer GOSSIPs, so the peer is a member, and has \
+            answered";
         expect("MGP1-LIV-002", "`heartbeats` in the answer to a GOSSIP of a member")
-            .because("the node sends this peer GOSSIPs, so the peer is a member, and has answered")
+            .because(why)
             .about(Topic::Peer(peer.address()))
             .that(is_member || !gets_gossip, no_heartbeats)?;
-        expect("MGP1-LIV-005", "a PING to a new sender after its GOSSIP")
-            .because("the sender is not a member, and only an answer to a probe can make it one")
-            .that_or(
-                is_member || received.iter().any(ReceivedDatagram::is_probe),
-                peer.lacks(MessageKind::Ping),
-            )?;
+        let why = "the sender is not a member, and only an answer to a probe can make it \
+            one";
+        expect("MGP1-LIV-005", "a PING to a new sender after its GOSSIP").because(why).that_or(
+            is_member || received.iter().any(ReceivedDatagram::is_probe),
+            peer.lacks(MessageKind::Ping),
+        )?;
         let expected = "a sender that answered a PING to be a member, so the next answer to its \
             GOSSIP has `heartbeats`";
-        expect("MGP1-LIV-003", expected).because("the peer has answered the node's PING with its pingId, from the address that was probed").about(Topic::Peer(peer.address())).that(is_member, no_heartbeats)
+        let why = "the peer has answered the node's PING with its pingId, from the \
+            address that was probed";
+        expect("MGP1-LIV-003", expected)
+            .because(why)
+            .about(Topic::Peer(peer.address()))
+            .that(is_member, no_heartbeats)
     }
 }

@@ -151,8 +151,10 @@ impl UdpPeer {
     ) -> Result<ReceivedDatagram, CaseError> {
         let expected = format!("a SYNC response for {prefix:?} within {:?}", self.timeout);
         unlisted(|| {
+            let why = "the requester has joined, and each request of a verified member \
+                needs a response with the same prefix";
             expect("MGP1-SYN-002", expected)
-                .because("the requester has joined, and each request of a verified member needs a response with the same prefix")
+                .because(why)
                 .some_or(response, self.lacks(MessageKind::SyncResponse))
         })
     }

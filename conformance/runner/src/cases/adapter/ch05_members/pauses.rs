@@ -10,7 +10,7 @@ use crate::checks::expect;
 use crate::spec::fixtures::{Expect, numbered_peers, one_peer};
 use crate::spec::message::entry;
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, run_timeline};
+use crate::virtual_time::{TimelineRunner, WALL, run_timeline, sent_instead};
 
 const PAUSE_START: u64 = 1_000;
 const PAUSE_END: u64 = 21_000;
@@ -114,7 +114,8 @@ fn probes_expire() -> Case {
             runner.play(json!({"at": PAUSE_START, "silence": ["p1"], "expect": {}}))?;
             let probe = runner.wait_for(GOSSIP_TIME, |runner| {
                 let probe = runner.sent.iter().find(|sent| sent.is_probe()).cloned();
-                expect("MGP1-DIS-001", "a GOSSIP to the only member").some(probe, "none")
+                expect("MGP1-DIS-001", "a GOSSIP to the only member")
+                    .some_or(probe, sent_instead(&runner.sent))
             })?;
 
             runner.pause_until(PAUSE_END);

@@ -11,7 +11,7 @@ use crate::implementation::{Adapter, AdapterError::Refused};
 use crate::spec::awkward;
 use crate::spec::fixtures::{numbered_peers, one_peer};
 use crate::verdict::CaseError;
-use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline};
+use crate::virtual_time::{TimelineRunner, WALL, config, run_timeline, sent_instead};
 
 /// The id of the case that must pass before any cluster runs.
 pub(crate) const PREREQUISITE_OF_CLUSTERS: &str = "MGP1-LIV-002/time-in-transit";
@@ -36,7 +36,7 @@ pub(crate) fn first_member() -> Case {
             let probe = runner.sent.iter().find(|sent| sent.is_probe());
             expect("MGP1-LIV-014", "a probe to the seed")
                 .because("a node probes its seeds from its start, until it has joined")
-                .some(probe, "none")?;
+                .some_or(probe, sent_instead(&runner.sent))?;
 
             let members = runner.ask("state", json!({}))?["members"].take();
             let is_member = members.get(peers[0].address.to_string()).is_some();

@@ -12,7 +12,7 @@ use crate::implementation::NodeSettings;
 use crate::oracle::json_equal;
 use crate::spec::message::wall_ms;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
-use crate::verdict::{CaseError, LoggedDatagram};
+use crate::verdict::{CaseError, LoggedDatagram, MessageKind};
 
 /// How many cells are sent before the node has to answer. This paces the suite, and decides no
 /// check.
@@ -94,9 +94,11 @@ fn send_and_check_replies<'a>(
         };
         let has_reply = wait_for_reply() || (0..REPEATS).any(resend_and_wait);
 
+        let is_sync = cell.message["type"] == "SYNC";
+        let reply = if is_sync { MessageKind::SyncResponse } else { MessageKind::Pong };
         expect(cell.requirement(), format!("a reply to {}", cell.description))
             .showing(datagram)
-            .that(has_reply, "none")?;
+            .that_or(has_reply, peer.lacks(reply))?;
     }
     Ok(sent)
 }

@@ -152,10 +152,25 @@ impl Signs {
 
     fn check_invalid_signs_do_not_count(&self, started: u64) -> Result<(), CaseError> {
         let answer = self.watcher.fetch_heartbeats()?;
-        for (peer, requirement, message) in [
-            (&self.misnamed, "MGP1-MSG-003", "heartbeats of it with the invalid value 0"),
-            (&self.replayed, "MGP1-LIV-008", "copies of one old GOSSIP"),
-            (&self.rumored, "MGP1-LIV-006", "heartbeats of it from a sender that is not a member"),
+        for (peer, requirement, message, reason) in [
+            (
+                &self.misnamed,
+                "MGP1-MSG-003",
+                "heartbeats of it with the invalid value 0",
+                "a heartbeat is at least 1",
+            ),
+            (
+                &self.replayed,
+                "MGP1-LIV-008",
+                "copies of one old GOSSIP",
+                "a copy counts from its `timestamp`, read relative to the sender's last answer",
+            ),
+            (
+                &self.rumored,
+                "MGP1-LIV-006",
+                "heartbeats of it from a sender that is not a member",
+                "only the heartbeats of a verified sender count",
+            ),
         ] {
             let address = peer.address();
             let expected = format!("the member at {address} not to be ALIVE in spite of {message}");
@@ -164,7 +179,12 @@ impl Signs {
                  began",
                 answer.sent_at().saturating_sub(started)
             );
+            let why = format!(
+                "{reason}, so the member has had no sign of life for more than \
+                `suspectTimeout`"
+            );
             expect(requirement, expected)
+                .because(why)
                 .showing(&answer)
                 .that(answer.heartbeat(address).is_none(), actual)?;
         }
@@ -211,7 +231,12 @@ impl<'a> Watched<'a> {
             "no recent heartbeat of {}, {after} ms after the suite began to watch it",
             self.peer.address()
         );
+        let why = "the member has a sign of life about four times per `gossipInterval`; a \
+            node reads each `timestamp` relative to the sender's last answer, \
+            keeps the latest sign of life, and gives the heartbeats of its ALIVE \
+            members in its answers";
         expect("MGP1-LIV-011", format!("a member {} to be still ALIVE", self.sign))
+            .because(why)
             .showing(answer)
             .observed_if(is_alive)
             .that(self.misses_in_a_row <= Self::MAX_MISSES, actual)
@@ -291,7 +316,12 @@ fn check_member_is_probed(
     departure.announce(&present);
 
     let probe = present.wait_since(seen, ReceivedDatagram::is_probe);
+    let why = format!(
+        "{event} makes a member unverified, and a node probes an unverified member \
+        with GOSSIPs"
+    );
     expect("MGP1-LIV-010", format!("a probe to a member after {event}"))
+        .because(why)
         .showing(&present)
         .some_or(probe, present.lacks(MessageKind::GossipProbe))?;
     Ok(present)
@@ -340,13 +370,24 @@ fn check_silent_member_dies(
     let is_early = |after: u64| {
         after + ROUNDING < limit && sent + after < joined + node.timing.failure_timeout
     };
+    let why = format!(
+        "{event} only makes a member unverified; it stays live for {limit} ms, and \
+        the probes to a live member are GOSSIPs"
+    );
     expect("MGP1-LIV-011", format!("{limit} ms for a member to answer a probe after {event}"))
+        .because(why)
         .showing(&announcement)
         .showing(&ping)
         .that(!dead_after.is_some_and(is_early), &actual)?;
 
     let latest = latest_time(limit, interval) + delay_by_pauses(&gone, sent, 0, interval);
+    let why = format!(
+        "{event} has made the member unverified, and then only its answer counts, \
+        not its PINGs or heartbeats; once it is DEAD, its next PING causes a PING \
+        in return, which the suite accepts until {latest} ms"
+    );
     expect("MGP1-LIV-010", format!("DEAD if it does not answer within {limit} ms after {event}"))
+        .because(why)
         .showing(&announcement)
         .showing(&ping)
         .that(dead_after.is_some_and(|after| after <= latest), actual)

@@ -324,7 +324,10 @@ fn candidates() -> Case {
         let count = in_gossip.all_probes().len();
         let expected =
             "at most one PING to an address that is only in the heartbeats of one GOSSIP";
+        let why = "only the heartbeats of an answer make an address a candidate; a GOSSIP \
+            that names it may cause one probe";
         expect("MGP1-LIV-015", expected)
+            .because(why)
             .showing(&in_gossip.all_probes())
             .that(count <= 1, format!("{count} PINGs"))?;
 
@@ -367,7 +370,13 @@ fn check_candidates_are_probed(
         interval / 2
     );
     let actual = format!("at least {least} PINGs to {probed} addresses only");
-    expect("MGP1-LIV-015", expected).that(probed >= AT_A_TIME, actual)?;
+    let why = format!(
+        "a verified member's answer has named these addresses, and they stay \
+        silent; each is due every half of `gossipInterval` ({interval} ms) for \
+        `failureTimeout` ({limit} ms), and the suite accepts a quarter of that \
+        number"
+    );
+    expect("MGP1-LIV-015", expected).because(why).that(probed >= AT_A_TIME, actual)?;
 
     // A node may send 32 PINGs for the answer and the rest in its next tick, however soon that is,
     // so the first round does not count.
@@ -378,12 +387,22 @@ fn check_candidates_are_probed(
     let repeated = probe_times.iter().flat_map(|times| times.iter().skip(1));
     let too_many = repeated.map(addresses_probed_at).find(|count| *count > AT_A_TIME);
     let expected = format!("PINGs to at most {AT_A_TIME} new addresses at a time");
+    let why = format!(
+        "one answer has named {NAMED} silent addresses, which must take turns; the \
+        suite does not count the first PING to each"
+    );
     expect("MGP1-LIV-015", expected)
+        .because(why)
         .none(too_many, |count| format!("{count} addresses at a time"))?;
 
     let last_at = probe_times.iter().flatten().max().copied().unwrap_or_default();
     let last = last_at.saturating_sub(started);
     let expected = format!("no PING to an address that has not answered for {limit} ms");
+    let why = format!(
+        "the addresses are silent, and only one answer has named them, so their \
+        probes end after `failureTimeout` ({limit} ms)"
+    );
     expect("MGP1-LIV-015", expected)
+        .because(why)
         .that(last <= latest_time(limit, interval) + paused, format!("one after {last} ms"))
 }

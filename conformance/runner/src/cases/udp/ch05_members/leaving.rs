@@ -14,7 +14,7 @@ use crate::implementation::node::ready::{NO_SIGNAL, still_answers};
 use crate::spec::message::wall_ms;
 use crate::spec::requirements::RequirementId;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
-use crate::verdict::{CaseError, Origin, Violation};
+use crate::verdict::{CaseError, MessageKind, Origin, Violation};
 
 /// How many `gossipInterval`s a node runs before its signal, because a program may install its
 /// signal handlers only after it has opened its socket.
@@ -98,9 +98,9 @@ fn check_leaves(harness: &UdpHarness<'_>, signal: &str) -> Result<(), CaseError>
         let may_be_dead = left_at.is_some_and(|time| time >= earliest_death);
         let expected = format!("a MEMBERSHIP message to {state} member after {signal}");
         expect("MGP1-LIV-019", expected)
-            .because("a node that leaves tells every live member, and a SUSPECT member is live")
+            .because("a node that leaves tells every member that is not DEAD")
             .observed_if(leave.is_some())
-            .that(leave.is_some() || may_be_dead, "none")?;
+            .that_or(leave.is_some() || may_be_dead, peer.lacks(MessageKind::Membership))?;
         left_at = leave.map(|leave| leave.sent_at());
 
         check_nothing_follows_leave(peer)?;

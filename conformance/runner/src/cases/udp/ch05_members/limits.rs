@@ -78,13 +78,23 @@ pub(crate) fn full_lists() -> Case {
 
         let count = await_probes(harness, &members, COUNTING_INTERVALS * interval).len();
         let expected = format!("probes to at most {MAX_MEMBERS} former members (maxMembers)");
+        let why = format!(
+            "two groups of {MAX_MEMBERS} members have fallen silent and been \
+            removed, and a node probes only the addresses that it remembers"
+        );
         expect("MGP1-LIV-007", expected)
+            .because(why)
             .that(count <= MAX_MEMBERS, format!("probes to {count}"))?;
 
         // The extra interval allows for a node that forgets an address a tick late.
         harness.sleep_until(removed + retention + interval);
         let probes = await_probes(harness, &members, QUIET_INTERVALS * interval);
+        let why = format!(
+            "the last members were removed more than `rememberedRetention` \
+            ({retention} ms) ago, so their addresses are forgotten"
+        );
         expect("MGP1-LIV-016", "no probe to a former member after rememberedRetention")
+            .because(why)
             .showing(&probes)
             .that(probes.is_empty(), "a PING")
     })
@@ -93,10 +103,13 @@ pub(crate) fn full_lists() -> Case {
 fn check_no_further_member_joins(harness: &UdpHarness<'_>, node: &Node) -> Result<(), CaseError> {
     let extra = harness.peer("extra", node.address)?;
     for _ in 0..JOIN_ATTEMPTS {
-        expect("MGP1-LIV-007", format!("at most {MAX_MEMBERS} members, as maxMembers says")).that(
-            !extra.ask_if_member()?,
-            "`heartbeats` in the answer to one more peer, as for a member",
-        )?;
+        let why = "the list is full, and a new member can only replace a DEAD member";
+        expect("MGP1-LIV-007", format!("at most {MAX_MEMBERS} members, as maxMembers says"))
+            .because(why)
+            .that(
+                !extra.ask_if_member()?,
+                "`heartbeats` in the answer to one more peer, as for a member",
+            )?;
         std::thread::sleep(Duration::from_millis(node.timing.gossip_interval / 2));
     }
     Ok(())
@@ -123,7 +136,12 @@ fn check_candidates_are_limited(
     let last_probes = candidates.iter().filter_map(|peer| peer.all_probes().pop());
     let probes: Vec<_> = last_probes.filter(|probe| probe.sent_at() > handled_at).collect();
 
+    let why = format!(
+        "an answer has named {CANDIDATES} silent addresses, and the node must \
+        remember each address that it goes on probing"
+    );
     expect("MGP1-LIV-007", format!("probes to at most {MAX_MEMBERS} new addresses (maxMembers)"))
+        .because(why)
         .showing(&probes)
         .that(probes.len() <= MAX_MEMBERS, format!("probes to {}", probes.len()))
 }

@@ -51,7 +51,11 @@ fn answers() -> Case {
         sender.probe_and_wait("GOSSIP", json!({}))?;
         let probe = elsewhere.wait_for(ReceivedDatagram::is_probe);
         let expected = "a PING to the `address` in a message whose source is another address";
-        expect("MGP1-LIV-005", expected).some_or(probe, elsewhere.lacks(MessageKind::Ping))?;
+        let why = "the sender is unverified, so the node answers to the UDP source, but \
+            probes the `address` in the message";
+        expect("MGP1-LIV-005", expected)
+            .because(why)
+            .some_or(probe, elsewhere.lacks(MessageKind::Ping))?;
 
         // The traffic checker reports any heartbeats in the answer to this PING.
         member.ping_and_wait()?;
@@ -85,7 +89,12 @@ fn check_answer_has_recent_entry(
         let is_still_recent = answer.sent_at() <= written + 2 * interval;
         if has_entry || is_still_recent {
             let expected = "an entry that the node has just received in its answer to a GOSSIP";
+            let why = format!(
+                "the GOSSIP is from a verified member, and an entry is recent for \
+                three `gossipInterval`s ({interval} ms each)"
+            );
             return expect("MGP1-LIV-002", expected)
+                .because(why)
                 .that(has_entry, answer.get("data").to_string());
         }
     }
@@ -115,7 +124,9 @@ fn check_answer_has_newer_heartbeats(
             "{wanted} heartbeat of the member {address} in the answer to a GOSSIP with the \
                  heartbeats {sent}"
         );
-        expect("MGP1-LIV-002", expected).that(is_right, data.to_string())?;
+        let why = "that member is ALIVE, so an answer has its heartbeat unless the probe has an \
+            equal or smaller number for it";
+        expect("MGP1-LIV-002", expected).because(why).that(is_right, data.to_string())?;
     }
 
     // No heartbeat is less than 1, so the traffic checker reports the member's heartbeat in the
@@ -234,9 +245,11 @@ fn unverified_senders() -> Case {
             let probe = sender.wait_for(ReceivedDatagram::is_probe);
             let delay = probe.map(|probe| probe.sent_at().saturating_sub(sent));
             let expected = format!("a PING to a new sender after its {kind}, within the suite's tolerance of {limit} ms");
-            let actual = delay.map_or("no PING".to_owned(), |delay| format!("after {delay} ms"));
-            expect("MGP1-LIV-005", expected)
-                .that(delay.is_some_and(|delay| delay <= limit), actual)?;
+            let is_in_time = delay.is_some_and(|delay| delay <= limit);
+            expect("MGP1-LIV-005", expected).that_or(is_in_time, |violation| match delay {
+                Some(delay) => violation.actual = format!("after {delay} ms"),
+                None => sender.lacks(MessageKind::Ping)(violation),
+            })?;
         }
 
         let expected = "the entries of a sender that has not answered a probe to be ignored";

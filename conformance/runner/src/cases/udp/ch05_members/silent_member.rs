@@ -219,8 +219,11 @@ impl Silence {
         let elapsed = self.elapsed(last);
         let is_in_time = self.is_in_time(elapsed, limit)?;
         let expected = format!("no heartbeat of a member that has been silent for {limit} ms");
+        let why = "a member is SUSPECT after `suspectTimeout` of silence, and only ALIVE \
+            members have heartbeats";
         expect("MGP1-LIV-008", expected)
-            .because("a member is SUSPECT after `suspectTimeout` of silence, and only ALIVE members have heartbeats").about(Topic::Peer(self.lost.address()))
+            .because(why)
+            .about(Topic::Peer(self.lost.address()))
             .showing(&last)
             .that(is_in_time, format!("a heartbeat after {elapsed} ms"))?;
 
@@ -229,8 +232,11 @@ impl Silence {
         let is_early =
             first.sent_at() + resolution(self.times.gossip_interval) < self.earliest + limit;
         let expected = format!("a heartbeat of a member until it has been silent for {limit} ms");
+        let why = "a member stays ALIVE for `suspectTimeout` after its last message, and \
+            an answer has the heartbeats of ALIVE members";
         expect("MGP1-LIV-011", expected)
-            .because("a member stays ALIVE for `suspectTimeout` after its last message, and an answer has the heartbeats of ALIVE members").about(Topic::Peer(self.lost.address()))
+            .because(why)
+            .about(Topic::Peer(self.lost.address()))
             .showing(first)
             .that(!is_early, format!("no heartbeat after {elapsed} ms"))?;
 
@@ -250,15 +256,20 @@ impl Silence {
         let gossip = self.gossips.last();
         let elapsed = self.elapsed(gossip);
         let is_in_time = self.is_in_time(elapsed, failure_timeout)?;
+        let why = "a member is DEAD after `failureTimeout` of silence, and only live \
+            members get GOSSIPs";
         expect("MGP1-LIV-009", &expected)
-            .because("a member is DEAD after `failureTimeout` of silence, and only live members get GOSSIPs").about(Topic::Peer(self.lost.address()))
+            .because(why)
+            .about(Topic::Peer(self.lost.address()))
             .showing(&gossip)
             .that(is_in_time, format!("a GOSSIP to it after {elapsed} ms"))?;
 
         let answer = self.late_answer.as_ref().ok_or_else(too_busy)?;
         let elapsed = self.elapsed(Some(answer));
         let is_dead = !is_for_a_member(answer) || self.is_in_time(elapsed, failure_timeout)?;
-        expect("MGP1-LIV-009", expected).because("a member is DEAD after `failureTimeout` of silence, and only verified senders get heartbeats").about(Topic::Peer(self.lost.address())).showing(answer).that(
+        let why = "a member is DEAD after `failureTimeout` of silence, and only verified \
+            senders get heartbeats";
+        expect("MGP1-LIV-009", expected).because(why).showing(answer).that(
             is_dead,
             format!("`heartbeats` in the answer to its GOSSIP after {elapsed} ms"),
         )?;
@@ -301,8 +312,11 @@ impl Silence {
         let max_last_gap = interval * 3 / 2;
         let stops_early = elapsed + uncertainty + max_last_gap < limit;
         let expected = format!("GOSSIPs to a member until it has been silent for {limit} ms");
+        let why = "a member stays live for `failureTimeout` after its last message, and \
+            is probed with GOSSIPs until then";
         expect("MGP1-LIV-011", expected)
-            .because("a member stays live for `failureTimeout` after its last message, and is probed with GOSSIPs until then").about(Topic::Peer(self.lost.address()))
+            .because(why)
+            .about(Topic::Peer(self.lost.address()))
             .showing(&last)
             .that(!stops_early, format!("the last one after {elapsed} ms"))
     }

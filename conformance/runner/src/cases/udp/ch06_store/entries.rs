@@ -175,7 +175,9 @@ impl<'a> Writer<'a> {
                 "an entry {key:?} with the value {value}, the sourceNode \"iut\", registered \
                  {registered} and the time of the start, as the command line says"
             );
-            self.check_eventually("MGP1-STO-008", &expected, key, |held| {
+            let why = "the node's command writes this entry at the start, and nobody has \
+                replaced it";
+            self.check_eventually("MGP1-STO-008", &expected, why, key, |held| {
                 held["value"] == value
                     && held["registered"] == registered
                     && held["sourceNode"] == "iut"
@@ -193,10 +195,14 @@ impl<'a> Writer<'a> {
         }));
 
         let expected = "a tombstone for a registration that the node wrote before it restarted";
-        self.check_eventually("MGP1-STO-015", expected, "old", is_deleted)?;
+        let why = "the registration has the node's id, but is dated an hour before its \
+            start, and no other process has that id";
+        self.check_eventually("MGP1-STO-015", expected, why, "old", is_deleted)?;
 
         let expected = "an entry of an earlier start that is not a registration to stay";
-        self.check_now("MGP1-STO-015", expected, "value", |held| held["value"] == 1)
+        let why = "a node deletes only the registrations of an earlier start, and this \
+            entry is a plain value";
+        self.check_now("MGP1-STO-015", expected, why, "value", |held| held["value"] == 1)
     }
 
     fn check_own_registration_is_restored(&self) -> Result<(), CaseError> {
@@ -210,7 +216,11 @@ impl<'a> Writer<'a> {
 
             let expected = format!("its registration again, dated after the old one {old}");
             let is_restored = |held: &Value| held["value"] == "new" && timestamp(held) > old;
-            let restored = self.check_eventually(requirement, &expected, "service", is_restored)?;
+            let why = "an entry with the node's id that it has not written has replaced \
+                its registration, and a write is dated after the entry that it \
+                replaces";
+            let restored =
+                self.check_eventually(requirement, &expected, why, "service", is_restored)?;
 
             expect("MGP1-STO-016", "`registered` in the registration that it has written again")
                 .that(restored["registered"] == true, restored.to_string())?;
@@ -266,13 +276,20 @@ impl<'a> Writer<'a> {
         self.harness.sleep_ms(INTERVALS_TO_REPAIR * self.node.timing.gossip_interval);
 
         let expected = "a registration to stay while another member is the holder of its id";
-        self.check_now("MGP1-LIV-022", expected, "of-holder", |held| held["value"] == "old")?;
+        let why = "a live member has the node's id and an earlier `updated`, so that \
+            member is the holder, and only the holder deletes the id's \
+            registrations";
+        self.check_now("MGP1-LIV-022", expected, why, "of-holder", |held| held["value"] == "old")?;
         let expected = "a registration to stay as another node overwrote it";
-        self.check_now("MGP1-STO-016", expected, "service", |held| held["value"] == "theirs")?;
+        let why = "the newer entry is from another id, and a node writes its registration \
+            again only after an entry of its own id";
+        self.check_now("MGP1-STO-016", expected, why, "service", |held| held["value"] == "theirs")?;
 
         holder.stop_answering();
         let expected = "a tombstone for an old registration once the holder of its id is DEAD";
-        self.check_eventually("MGP1-LIV-022", expected, "of-holder", is_deleted)?;
+        let why = "the other process with the node's id has stopped answering, and once \
+            it is DEAD, the node holds the id";
+        self.check_eventually("MGP1-LIV-022", expected, why, "of-holder", is_deleted)?;
         Ok(())
     }
 
@@ -281,6 +298,7 @@ impl<'a> Writer<'a> {
         &self,
         requirement: &str,
         expected: &str,
+        why: &str,
         key: &str,
         is_right: impl Fn(&Value) -> bool,
     ) -> Result<Value, CaseError> {
@@ -289,7 +307,7 @@ impl<'a> Writer<'a> {
             held = self.peer.fetch_entry(key)?.unwrap_or_default();
             Ok(is_right(&held))
         })?;
-        expect(requirement, expected).that(holds, describe(&held))?;
+        expect(requirement, expected).because(why).that(holds, describe(&held))?;
         Ok(held)
     }
 
@@ -297,11 +315,12 @@ impl<'a> Writer<'a> {
         &self,
         requirement: &str,
         expected: &str,
+        why: &str,
         key: &str,
         is_right: impl Fn(&Value) -> bool,
     ) -> Result<(), CaseError> {
         let held = self.peer.fetch_entry(key)?.unwrap_or_default();
-        expect(requirement, expected).that(is_right(&held), describe(&held))
+        expect(requirement, expected).because(why).that(is_right(&held), describe(&held))
     }
 }
 

@@ -192,7 +192,11 @@ impl Ring {
         let forgery = if follows_forgery { self.member("m2").last_sent() } else { None };
         let gossip = self.member("a1").last_sent();
         let recipients = self.recipients(key, Reading::MostBroadcasts);
+        let why = "the members are a1 to a6 and m1 to m6, so in the order of ids, a5 and \
+            a6 come before iut, and m1 and m2 after it; only an answer changes a \
+            member's id";
         expect(requirement, expected)
+            .because(why)
             .showing(&forgery)
             .showing(&gossip)
             .that(is_sent, format!("it went to {recipients:?}"))?;
@@ -208,7 +212,11 @@ impl Ring {
             let all = self.recipients(key, Reading::FewestBroadcasts);
             let distinct: BTreeSet<&str> = all.iter().copied().collect();
             let actual = format!("it went to {all:?}");
+            let why = "a1 has sent the entry twice, but only the first copy was new, and \
+                a member gets a broadcast once even if it is both a neighbor and a \
+                random choice";
             expect("MGP1-DIS-003", "a new entry to be broadcast once to each recipient")
+                .because(why)
                 .that(distinct.len() == all.len(), &actual)?;
 
             // There can be fewer recipients, because a random member can be a neighbor.
@@ -249,7 +257,14 @@ impl Ring {
             .that(!recipients.contains(&"a6"), "one to a6")?;
 
         let expected = "a broadcast to the neighbors a4, a5, m1 and m2, because a6 is DEAD";
-        expect("MGP1-DIS-003", expected).that(is_sent, format!("it went to {recipients:?}"))
+        let why = format!(
+            "the members are a1 to a6 and m1 to m6, and only live members count as \
+            neighbors; a6 has been silent for {surely_dead_after} ms, which is \
+            more than `failureTimeout`"
+        );
+        expect("MGP1-DIS-003", expected)
+            .because(why)
+            .that(is_sent, format!("it went to {recipients:?}"))
     }
 }
 
@@ -262,7 +277,11 @@ fn check_fanout(recipients_by_entry: &[Vec<&str>]) -> Result<(), CaseError> {
 
     let expected = format!("{} random members for each new entry, beside the neighbors", fanout());
     let actual = format!("at most {most} for each of {entries} entries, out of {all:?}");
-    expect("MGP1-DIS-003", expected).that(most >= fanout() && all.len() > fanout(), actual)
+    let why = "a5, a6, m1 and m2 are the neighbors among twelve members, and `fanout` \
+        further members are drawn anew for each broadcast";
+    expect("MGP1-DIS-003", expected)
+        .because(why)
+        .that(most >= fanout() && all.len() > fanout(), actual)
 }
 
 /// A probe without heartbeats need not have entries either (chapter 7).

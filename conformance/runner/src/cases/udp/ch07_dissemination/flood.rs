@@ -10,7 +10,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::spec::message::{entry, wall_ms};
 use crate::udp::{Node, UdpHarness, UdpPeer, excused_if_members_get_pings};
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, MessageKind};
 
 /// The flood lasts for 20 `gossipInterval`s, more than three times `failureTimeout`.
 const DATAGRAMS: usize = 2_000;
@@ -119,6 +119,7 @@ fn provoke_probes(harness: &UdpHarness<'_>, node: &Node) -> Result<Vec<UdpPeer>,
 
     let is_probed =
         harness.wait_until(|| Ok(strangers.iter().any(|peer| !peer.all_probes().is_empty())))?;
-    expect("MGP1-LIV-005", "a PING to a new sender after its PING").that(is_probed, "no probe")?;
+    expect("MGP1-LIV-005", "a PING to a new sender after its PING")
+        .that_or(is_probed, strangers[0].lacks(MessageKind::Ping))?;
     Ok(strangers)
 }

@@ -152,7 +152,8 @@ pub(super) fn key_rotation() -> Case {
         let opens =
             rotation.wait_until(KEY_CHANGE, "a key is added", || rotation.ask_if_opens(1))?;
         let expected = "a node that opens datagrams with a key 5 s after it was added to the file";
-        expect("MGP1-SEA-013", expected).that(opens, "no answer")?;
+        let actual = "no PONG for a PING with the new key, but one for a PING with the old key";
+        expect("MGP1-SEA-013", expected).that(opens, actual)?;
 
         rotation.change_keys(&[1, 0].map(key_line).concat());
         let uses_new_key = || rotation.ask_if_seals_with(1);

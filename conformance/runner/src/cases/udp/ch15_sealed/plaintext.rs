@@ -136,7 +136,8 @@ pub(super) fn plain() -> Case {
             let answer = peer.poll_until(send, Option::is_some)?;
 
             let expected = format!("an answer to a plain PING with `plain` = {name}");
-            expect("MGP1-SEA-003", expected).some(answer, "none")?;
+            let actual = "no PONG with its pingId, but one for the sealed PING that followed";
+            expect("MGP1-SEA-003", expected).some(answer, actual)?;
         }
         Ok(())
     })

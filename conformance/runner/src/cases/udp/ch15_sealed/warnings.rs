@@ -98,7 +98,8 @@ fn check_only_window_is_accepted(
         let send = || send_and_find_answered(harness, peer, &[ping_sealed_at(offset)]);
         let answer = peer.poll_until(send, Option::is_some)?;
         let expected = format!("an answer to {}", describe_dated(offset));
-        expect("MGP1-SEA-008", expected).some(answer, "none")?;
+        let actual = "no PONG with its pingId, but one for the ordinary PING that followed";
+        expect("MGP1-SEA-008", expected).some(answer, actual)?;
     }
     Ok(())
 }

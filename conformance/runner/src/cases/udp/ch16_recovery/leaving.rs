@@ -168,7 +168,11 @@ impl LeavingNode {
         // A second signal would cut the wait short, but the process has exited by now.
         let status = if has_exited { self.node.process().terminate(Duration::ZERO) } else { None };
         let expected = "exit status 0 after SIGTERM, even if no member confirms the last write";
-        let status = expect("MGP1-LIV-020", expected).because("a node may wait for an answer for at most five seconds (MGP1-REC-002), and must then leave").some_or(status, still_running(&self.member, self.seen))?;
+        let why = "a node may wait for an answer for at most five seconds (MGP1-REC-002), \
+            and must then leave";
+        let status = expect("MGP1-LIV-020", expected)
+            .because(why)
+            .some_or(status, still_running(&self.member, self.seen))?;
 
         let has_left = harness.wait_briefly(|| self.left_after().is_some());
         expect("MGP1-LIV-019", "a MEMBERSHIP message, even if no member confirms the last write")

@@ -124,8 +124,11 @@ fn plain_gossip() -> Case {
                 ("MGP1-SYN-003", is_in_response),
             ] {
                 let expected = format!("the entry {key:?} that a member sent, in a SYNC response");
+                let why = "the entry is new and from a verified member, so the node \
+                    stores it; the request has no digests, and this entry alone \
+                    fits into a response";
                 expect(requirement, expected)
-                    .because("the entry is new and from a verified member, and the request has no digests, so the response must have every entry below its prefix")
+                    .because(why)
                     .about(Topic::Key(key.to_owned()))
                     .showing(&response)
                     .showing(&gossip)

@@ -20,6 +20,10 @@ use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::CaseError;
 use crate::verdict::MessageKind;
 
+/// What a node has done if [`Deployed::is_plaintext_answered`] is false.
+const ONLY_SEED_ANSWERED: &str =
+    "no datagram to its sender, although the node answered the seed's PING that followed";
+
 /// A node in one deployment.
 pub(super) struct Deployed<'a> {
     pub(super) harness: &'a UdpHarness<'a>,
@@ -140,7 +144,7 @@ impl<'a> Deployed<'a> {
         let is_answered = self.is_plaintext_answered(&old, &ping.to_string(), settings.legacy)?;
 
         let (requirement, expected, actual) = if settings.legacy {
-            ("MGP1-LEG-005", "an answer to a PING of version 0", "none")
+            ("MGP1-LEG-005", "an answer to a PING of version 0", ONLY_SEED_ANSWERED)
         } else {
             ("MGP1-ENV-003", "no answer to a PING of version 0", "an answer")
         };
@@ -157,7 +161,7 @@ impl<'a> Deployed<'a> {
         let is_answered = self.is_plaintext_answered(&peer, &ping.to_string(), accepts)?;
 
         let (expected, actual) = if accepts {
-            ("an answer to a plain PING, because `plain` is send or accept", "none")
+            ("an answer to a plain PING, because `plain` is send or accept", ONLY_SEED_ANSWERED)
         } else {
             ("no answer to a plain PING, because `plain` is refuse", "an answer")
         };

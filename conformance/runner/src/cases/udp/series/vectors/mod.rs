@@ -29,7 +29,7 @@ use crate::oracle::sealed::OVERHEAD;
 use crate::spec::fixtures::{self, Decode, Merge, Vector};
 use crate::spec::requirements::{self, Requirement, RequirementId};
 use crate::udp::{Node, UdpHarness, UdpPeer};
-use crate::verdict::{CaseError, Origin, Violation};
+use crate::verdict::{CaseError, MessageKind, Origin, Violation};
 
 /// The longest datagram of UDP over IPv4, in bytes.
 const MAX_UDP_PAYLOAD: usize = 65_507;
@@ -112,7 +112,7 @@ fn next_datagram(vectors: Vec<Vector<Decode>>) -> Case {
         // A datagram of another case would meet the stale state first.
         let peer = harness.join_member("next", &*harness.start_node(NodeSettings::patient())?)?;
         expect("MGP1-FRM-009", "an answer to a compressed PING")
-            .that(is_compressed_ping_answered(&peer), "none")?;
+            .that_or(is_compressed_ping_answered(&peer), peer.lacks(MessageKind::Pong))?;
 
         for (index, Vector { id, data, .. }) in vectors.iter().enumerate() {
             let (rejected, is_answered) = harness.in_any_order(|| {
@@ -125,7 +125,7 @@ fn next_datagram(vectors: Vec<Vector<Decode>>) -> Case {
             expect("MGP1-ERR-004", expected)
                 .showing(&rejected)
                 .showing(&peer.last_sent())
-                .that(is_answered, "none")?;
+                .that_or(is_answered, peer.lacks(MessageKind::Pong))?;
 
             if has_answered_vector(&peer, 0) {
                 // A concurrent node may have answered an earlier vector late.
