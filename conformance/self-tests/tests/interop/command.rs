@@ -40,7 +40,7 @@ fn a_scenario_that_cannot_run_names_what_is_missing_and_does_not_pass() {
     let selection = "--scenario values --scenario loss --scenario late-join";
 
     let output = interop(directory.path(), &format!("{selection} --json report.json {node}"));
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    assert_eq!(output.status.code(), Some(3), "{output:?}");
 
     let results: Vec<Value> = cells(directory.path())
         .iter()
@@ -54,9 +54,6 @@ fn a_scenario_that_cannot_run_names_what_is_missing_and_does_not_pass() {
             ["skipped", "the command of mine has no {advertise}"],
         ])
     );
-
-    let output = interop(directory.path(), &format!("--scenario loss {node}"));
-    assert_eq!(output.status.code(), Some(3), "nothing was tested: {output:?}");
 }
 
 #[test]
@@ -222,7 +219,7 @@ fn only_the_selected_cells_with_the_users_nodes_run() {
 fn no_scenario_starts_after_the_time_for_the_run() {
     let output = interop(Path::new("."), "--impl rust --jobs 1 --run-timeout 1");
     assert_eq!(output.status.code(), Some(3), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("(--run-timeout)"), "{output:?}");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("raise --run-timeout"), "{output:?}");
 }
 
 #[cfg(unix)]

@@ -118,7 +118,8 @@ fn a_python_node_that_crashes_after_it_listens_on_all_addresses_is_not_skipped()
     let bug = "if '0.0.0.0' in sys.argv: got = lambda it: crash() if it == bytes(1) else b''";
     // Unlike MGP1-ENV-002/wildcard, this case needs no second loopback address.
     let profiles = "--profile core --profile networks";
-    let [behind_nat] = fails_with(bug, "", profiles, ["MGP1-NET-003/node-behind-nat"]);
+    let [behind_nat] =
+        fails_with(bug, "flags=--allow-unencrypted", profiles, ["MGP1-NET-003/node-behind-nat"]);
     assert_eq!(behind_nat["broken"], "MGP1-ERR-004");
 }
 

@@ -265,7 +265,7 @@ fn the_steps_of_one_node_keep_its_last_datagrams_and_are_never_markup() {
     let outcomes = vec![outcome("MGP1-STO-006/a", Needs::Core, Verdict::Fail(violation.into()))];
     let results = Results { outcomes, ..Results::default() };
 
-    assert!(console::render(&results).contains("sent to"));
+    assert!(console::render(&results).contains("the node sends"));
     for text in [junit::report(&results, &about()).unwrap(), html::page(&results, &about(), &[])] {
         assert!(text.contains("the node writes"));
         assert!(!text.contains("<img"));

@@ -674,7 +674,7 @@ fn a_python_node_that_answers_an_invalid_datagram_violates_the_rule_of_that_data
     let job = Job::with_careless_node();
     let text = expect(&mut job.careless(&["--case", "MGP1-ERR-004/next-datagram"]), EXIT_VIOLATION);
     assert!(text.contains("rule      MGP1-JSN-004 "), "{text}");
-    assert!(text.contains("invalid by the spec (json.duplicate): {"), "{text}");
+    assert!(text.contains(r#""type":"PING","type":"GOSSIP""#), "{text}");
 }
 
 #[test]
