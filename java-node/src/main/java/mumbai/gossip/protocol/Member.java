@@ -41,8 +41,6 @@ final class Member {
 
     private Mono deadSince = Mono.NEVER;
     private ClockOffset clock = new ClockOffset(new Mono(0), Wall.EPOCH);
-    /** How far the member's clock was ahead of this node's when its last answer arrived. */
-    private long ahead;
     /** When recent entries may next follow an answer to the member. */
     private Mono nextEntries = Mono.ALWAYS;
 
@@ -68,7 +66,6 @@ final class Member {
         unverifiedSince = null;
         hasDeparted = false;
         clock = new ClockOffset(probeSent, Wall.timestamp(answer));
-        ahead = Wall.timestamp(answer).since(now.wall());
     }
 
     /** Treats a version 0 message as a sign of life, because its sender never answers. */
@@ -121,19 +118,6 @@ final class Member {
     /** Returns what the member's wall clock shows. */
     Wall wall(Mono now) {
         return clock.toWall(now);
-    }
-
-    /**
-     * Returns how far this node's clock is ahead of the member's. It is 0 unless they differed by more than {@code limit}
-     * at the last answer and still do, because either clock may have jumped since.
-     */
-    long clockError(Clocks now, long limit) {
-        if (Math.abs(ahead) <= limit) {
-            return 0;
-        }
-
-        long error = now.wall().since(wall(now.mono()));
-        return Math.abs(error) > limit ? error : 0;
     }
 
     /** Records a sign of life. */
