@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::{Arc, mpsc};
 use std::thread;
+use std::time::Duration;
 
 use mumbai_gossip::Node;
 use serde_json::json;
@@ -119,6 +120,25 @@ fn a_drop_gives_up_if_no_peer_answers() {
             drop(node);
         });
     });
+}
+
+#[test]
+fn a_drop_with_paused_time_hands_off_its_writes_or_gives_up() {
+    let peers = multi_thread();
+    let peer = peers.block_on(start());
+    let seed = peer.local_addr();
+
+    run_to_end(move || {
+        let paused = Builder::new_current_thread().enable_all().start_paused(true).build().unwrap();
+        paused.block_on(async {
+            // A deadline on this clock would be far away on the real clock.
+            tokio::time::advance(Duration::from_hours(1)).await;
+            let (unheard, _seed) = start_with_silent_seed().await;
+            drop(start_and_write(seed).await);
+            drop(unheard);
+        });
+    });
+    assert_eq!(peers.block_on(peer.entries("")).unwrap().len(), WRITES);
 }
 
 #[test]
