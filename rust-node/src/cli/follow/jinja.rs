@@ -3,15 +3,16 @@
 //! MiniJinja's lenient mode prints a gap as nothing or as `None`, and its strict modes refuse tests
 //! such as `entry.value.role == "backup"`. So templates run in the lenient mode, each operation
 //! that would turn a gap into text returns an undefined value, and the formatter refuses gaps.
+//! A list that a filter makes of a gap is a gap too, although loops and tests can use it.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use minijinja::machinery::{
     Instruction, Instructions, Vm, get_compiled_template, make_string_output,
 };
-use minijinja::value::{Rest, ValueKind};
+use minijinja::value::{Enumerator, Object, ObjectRepr, Rest, ValueKind};
 use minijinja::{
-    AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, Value, context,
+    AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, Value, context, filters,
 };
 
 use super::variables::Reader;
@@ -67,6 +68,15 @@ impl Program {
                 unless_gap(arguments.iter(), || STRICT.empty_state().apply_filter(name, &arguments))
             });
         }
+        for (name, filter) in list_filters() {
+            environment.add_filter(name, move |state: &State, arguments: Rest<Value>| {
+                let result = filter.call(state, &arguments)?;
+                if arguments.first().is_some_and(is_gap) { as_gap(&result) } else { Ok(result) }
+            });
+        }
+        for name in ["d", "default"] {
+            environment.add_filter(name, default);
+        }
         environment.add_filter(CONCATENATE, |left: Value, right: Value| {
             unless_gap([&left, &right], || Ok(format!("{left}{right}").into()))
         });
@@ -78,6 +88,7 @@ impl Program {
         // JSON has `null` for none, but nothing for an undefined value.
         environment.add_filter("tojson", |arguments: Rest<Value>| match arguments.first() {
             Some(value) if value.is_undefined() => Ok(value.clone()),
+            Some(value) if has_undefined(value) => Ok(Value::UNDEFINED),
             _ => STRICT.empty_state().apply_filter("tojson", &arguments),
         });
 
@@ -176,7 +187,70 @@ fn slice(value: Value, start: Value, stop: Value, step: Value) -> Result<Value, 
         return Ok(Value::UNDEFINED);
     }
     let expression = STRICT.compile_expression("value[start:stop:step]")?;
-    expression.eval(context! { value, start, stop, step })
+    let part = expression.eval(context! { value, start, stop, step })?;
+    if is_gap(&value) { as_gap(&part) } else { Ok(part) }
+}
+
+/// The built-in filters that would take a gap for an empty list or an empty string.
+fn list_filters() -> [(&'static str, Value); 18] {
+    [
+        ("batch", Value::from_function(filters::batch)),
+        ("first", Value::from_function(filters::first)),
+        ("groupby", Value::from_function(filters::groupby)),
+        ("last", Value::from_function(filters::last)),
+        ("lines", Value::from_function(filters::lines)),
+        ("list", Value::from_function(filters::list)),
+        ("map", Value::from_function(filters::map)),
+        ("reject", Value::from_function(filters::reject)),
+        ("rejectattr", Value::from_function(filters::rejectattr)),
+        ("reverse", Value::from_function(filters::reverse)),
+        ("select", Value::from_function(filters::select)),
+        ("selectattr", Value::from_function(filters::selectattr)),
+        ("slice", Value::from_function(filters::slice)),
+        ("sort", Value::from_function(filters::sort)),
+        ("split", Value::from_function(filters::split)),
+        ("sum", Value::from_function(filters::sum)),
+        ("unique", Value::from_function(filters::unique)),
+        ("zip", Value::from_function(filters::zip)),
+    ]
+}
+
+/// A list that was made of a gap.
+#[derive(Debug)]
+struct GapList(Vec<Value>);
+
+impl Object for GapList {
+    fn repr(self: &Arc<Self>) -> ObjectRepr {
+        ObjectRepr::Seq
+    }
+
+    fn get_value(self: &Arc<Self>, index: &Value) -> Option<Value> {
+        self.0.get(index.as_usize()?).cloned()
+    }
+
+    fn enumerate(self: &Arc<Self>) -> Enumerator {
+        Enumerator::Seq(self.0.len())
+    }
+}
+
+/// The built-in filter, which here also replaces a list that was made of a gap.
+fn default(state: &State, Rest(mut arguments): Rest<Value>) -> Result<Value, Error> {
+    if let Some(value) = arguments.first_mut()
+        && value.downcast_object_ref::<GapList>().is_some()
+    {
+        *value = Value::UNDEFINED;
+    }
+    Value::from_function(filters::default).call(state, &arguments)
+}
+
+/// Makes the result of an operation on a gap unprintable.
+fn as_gap(result: &Value) -> Result<Value, Error> {
+    Ok(match result.kind() {
+        ValueKind::Seq | ValueKind::Iterable => {
+            Value::from_object(GapList(result.try_iter()?.collect()))
+        }
+        _ => Value::UNDEFINED,
+    })
 }
 
 fn unless_gap<'a>(
@@ -186,16 +260,34 @@ fn unless_gap<'a>(
     if arguments.into_iter().any(has_gap) { Ok(Value::UNDEFINED) } else { operation() }
 }
 
-/// Whether a value is a gap, or a list with a gap.
-fn has_gap(value: &Value) -> bool {
+/// An inline `if` without `else` is no gap, although its value is undefined.
+fn is_gap(value: &Value) -> bool {
     match value.kind() {
         ValueKind::None => true,
         ValueKind::Undefined => STRICT.empty_state().format(value.clone()).is_err(),
-        ValueKind::Seq | ValueKind::Iterable => {
-            value.try_iter().is_ok_and(|mut items| items.any(|item| has_gap(&item)))
-        }
-        _ => false,
+        _ => value.downcast_object_ref::<GapList>().is_some(),
     }
+}
+
+/// Whether a value is a gap, a list with a gap, or a map with an undefined value.
+fn has_gap(value: &Value) -> bool {
+    is_gap(value)
+        || match value.kind() {
+            ValueKind::Seq | ValueKind::Iterable => parts(value).any(|item| has_gap(&item)),
+            ValueKind::Map => has_undefined(value),
+            _ => false,
+        }
+}
+
+/// Whether a value has a gap other than none, at any depth.
+fn has_undefined(value: &Value) -> bool {
+    (is_gap(value) && !value.is_none()) || parts(value).any(|part| has_undefined(&part))
+}
+
+/// The items of a list, or the values of a map.
+fn parts(value: &Value) -> impl Iterator<Item = Value> {
+    let items = value.as_object().and_then(|object| object.try_iter_pairs());
+    items.into_iter().flatten().map(|(_, part)| part)
 }
 
 /// The `slug` filter, which makes any text safe to use as a name in a configuration file.

@@ -387,6 +387,44 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_list_cannot_be_printed_through_any_filter() {
+        for expression in [
+            "x | list | join",
+            "x | sort | reverse | unique | join(',')",
+            "x | select | map('upper') | join",
+            "x | batch(2) | list",
+            "(x | list)[:2] | join",
+            "x | list | tojson",
+            "x | sum",
+            "x | map(attribute='weight') | sum",
+            "[x] | tojson",
+            "{'a': [x]} | tojson",
+            "{'a': x}",
+        ] {
+            let body = format!("{{% set x = entry.value.tags %}}{{{{ {expression} }}}}");
+            let error = setting(&body, json!({})).expect_err(expression);
+            assert!(error.contains("cannot print an undefined value"), "{expression}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_filtered_missing_list_is_empty_in_loops_and_tests() {
+        for (body, expected) in [
+            ("{% for tag in x | sort %}{{ tag }}{% else %}none{% endfor %}", "[none]"),
+            ("{{ 1 if x | select | list else 2 }}", "[2]"),
+            ("{{ 1 if x | list | length == 0 and x | list == [] }}", "[1]"),
+            ("{{ 1 if 'a' not in x | map('lower') }}", "[1]"),
+            ("{{ x | default([]) | sort | join }}{{ x | sum | default(0) }}", "[0]"),
+            ("{{ ['b c', 'a'] | sort(reverse=true) | map('slug') | join }}", "[b-ca]"),
+            ("{{ x | sort | default([]) | join }}{{ none | default(1, true) }}", "[1]"),
+            ("{{ [none] | tojson }}", "[[null]]"),
+        ] {
+            let body = format!("{{% set x = entry.value.tags %}}{body}");
+            assert_eq!(setting(&body, json!({})).as_deref(), Ok(expected), "{body}");
+        }
+    }
+
+    #[test]
     fn a_failure_on_a_setting_is_an_error_that_names_it() {
         let items = after_a_service("b", json!("in maintenance"));
         for body in [
