@@ -230,6 +230,21 @@ def test_a_node_with_a_damaged_state_keeps_every_copy_and_waits_for_its_peers(tm
     assert copies == ["first", "second", "third"]
 
 
+def test_a_state_stays_damaged_across_restarts_until_the_node_has_synced(tmp_path: Path, silent_seed: str) -> None:
+    (tmp_path / "state.json").write_text("{")
+    for _ in range(2):
+        with new_node(tmp_path, silent_seed):
+            pass
+        with pytest.raises(ConfigError, match="is damaged"), new_node(tmp_path):
+            pass
+    assert [path.read_text() for path in tmp_path.glob("*.invalid*")] == ["{"]
+
+    with ProductionGossipProtocol("empty", "127.0.0.1", 0) as peer, new_node(tmp_path, peer.address) as node:
+        assert node.wait_until_loaded()
+    with new_node(tmp_path):
+        pass
+
+
 def test_a_state_with_a_byte_order_mark_is_not_damaged(tmp_path: Path) -> None:
     with new_node(tmp_path) as node:
         node.set_local_data("k", 1)

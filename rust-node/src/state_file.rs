@@ -18,7 +18,7 @@ use mumbai_gossip_proto::internal::shell_advice;
 use thiserror::Error;
 
 use crate::atomic_file::Replacement;
-use crate::protocol::Snapshot;
+use crate::protocol::{Machine, Snapshot};
 use crate::runtime::{Interval, Worker};
 use crate::state_format::{self, Content, Fields, VERSION};
 use crate::state_lock::{FILE_MODE, StateLock};
@@ -125,9 +125,24 @@ pub(crate) struct StateFile {
     cluster: String,
     /// The state that this run last wrote.
     written: Option<Snapshot>,
+    /// Whether the file is still damaged, and an empty store must not replace it, because the node
+    /// has not synced.
+    awaits_sync: bool,
     lock: StateLock,
     /// Until when the previous run lasted, as the lock file showed before this run touched it.
     last_run: Option<SystemTime>,
+}
+
+/// The state of a running node, on its way to the file.
+pub(crate) struct Save {
+    snapshot: Snapshot,
+    is_synchronized: bool,
+}
+
+impl Save {
+    pub(crate) fn of(machine: &Machine) -> Self {
+        Self { snapshot: machine.snapshot(), is_synchronized: machine.is_synchronized() }
+    }
 }
 
 /// What a node finds in its state directory.
@@ -155,6 +170,7 @@ impl StateFile {
             path: directory.join("state.json"),
             cluster: cluster.to_owned(),
             written: None,
+            awaits_sync: false,
             last_run: lock.last_run(),
             lock,
         }
@@ -182,14 +198,15 @@ impl StateFile {
     /// Reads the last state. A damaged file is renamed if the node has another seed node to recover
     /// from. Invalid entries and members are skipped, and a copy of their file is kept.
     pub(crate) fn read(
-        &self,
+        &mut self,
         has_other_seed: impl FnOnce() -> io::Result<bool>,
     ) -> Result<Found, StateError> {
         let Some(text) = read_text(&self.path)? else { return Ok(Found::Nothing) };
         let Some(Content { snapshot, skipped, .. }) = parse(&self.path, &text, &self.cluster)?
         else {
             let cause = check_recovery(&self.path, &text, has_other_seed)?;
-            self.set_aside(&cause)?;
+            self.set_aside(&text, &cause)?;
+            self.awaits_sync = true;
             return Ok(Found::Damaged);
         };
 
@@ -202,22 +219,34 @@ impl StateFile {
         Ok(Found::State(snapshot))
     }
 
-    /// Renames a damaged file, which needs no room on the disk.
-    fn set_aside(&self, cause: &str) -> Result<(), StateError> {
-        // The file may belong to another user, and a link may lead out of the directory.
-        #[cfg(unix)]
-        if !self.path.is_symlink() {
-            let private = std::os::unix::fs::PermissionsExt::from_mode(FILE_MODE);
-            let _ = fs::set_permissions(&self.path, private);
+    /// Moves a damaged file's content to another name. An empty file takes its place, which counts
+    /// as damaged too, so the next run also waits for a peer. At no moment is there no file.
+    fn set_aside(&self, text: &[u8], cause: &str) -> Result<(), StateError> {
+        if text.is_empty() {
+            tracing::warn!("{} is damaged; recovering from peers: {cause}", self.path.display());
+            return Ok(());
         }
 
         let copy = self.free_name_for_copy();
-        fs::rename(&self.path, &copy).map_err(|why| self.access(why))?;
+        // A symbolic link may lead out of the directory.
+        if self.path.is_symlink() || self.link_to(&copy).is_err() {
+            self.replace(&copy, |file| file.write_all(text)).map_err(|why| self.access(why))?;
+        }
+        // If this fails, the damaged file serves as well as an empty one.
+        let _ = self.replace(&self.path, |_| Ok(()));
+
         let (path, copy) = (self.path.display(), copy.display());
         tracing::warn!(
             "{path} is damaged; renamed it to {copy} and recovering from peers: {cause}"
         );
         Ok(())
+    }
+
+    /// Gives the file a second, private name, which needs no room on the disk.
+    fn link_to(&self, name: &Path) -> io::Result<()> {
+        #[cfg(unix)]
+        fs::set_permissions(&self.path, std::os::unix::fs::PermissionsExt::from_mode(FILE_MODE))?;
+        fs::hard_link(&self.path, name)
     }
 
     fn free_name_for_copy(&self) -> PathBuf {
@@ -257,11 +286,22 @@ impl StateFile {
     }
 
     /// Replaces the file if the state has changed.
-    fn write_if_changed(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
-        if self.written.as_ref() == Some(&snapshot) { Ok(()) } else { self.write(snapshot) }
+    fn write_if_changed(&mut self, save: Save) -> Result<(), StateError> {
+        if self.written.as_ref() == Some(&save.snapshot) { Ok(()) } else { self.save(save) }
+    }
+
+    fn save(&mut self, save: Save) -> Result<(), StateError> {
+        if save.is_synchronized {
+            self.awaits_sync = false;
+        }
+        self.write(save.snapshot)
     }
 
     fn write(&mut self, snapshot: Snapshot) -> Result<(), StateError> {
+        if self.awaits_sync && snapshot.entries.is_empty() {
+            return Ok(());
+        }
+
         // The directory may have been removed, and another node may have taken its place.
         match self.lock.acquire() {
             // A lock file that cannot be created is no reason to lose the state.
@@ -272,6 +312,7 @@ impl StateFile {
         self.replace(&self.path, |file| state_format::encode(&self.cluster, &snapshot, file))
             .map_err(|why| self.access(why))?;
         self.written = Some(snapshot);
+        self.awaits_sync = false;
         Ok(())
     }
 
@@ -310,9 +351,11 @@ pub(crate) fn inspect(
     // A node does not start unless it can keep an invalid file under another name.
     let Some(Content { snapshot, skipped, .. }) = parse(path, &text, cluster)? else {
         let cause = check_recovery(path, &text, has_other_seed)?;
-        check_writable(directory).map_err(access)?;
+        if !text.is_empty() {
+            check_writable(directory).map_err(access)?;
+        }
         tracing::warn!(
-            "{} is damaged, so the node would rename it and recover from peers: {cause}",
+            "{} is damaged, so the node would recover from its peers: {cause}",
             path.display()
         );
         return Ok(None);
@@ -436,7 +479,7 @@ fn is_survivable(error: &io::Error, state: &Path) -> bool {
 pub(crate) fn follow(
     mut file: StateFile,
     worker: &Worker,
-    last: &Receiver<Snapshot>,
+    last: &Receiver<Save>,
     failures: &AtomicU64,
 ) -> Option<Result<(), StateError>> {
     let mut warnings = Interval::new(60);
@@ -446,10 +489,10 @@ pub(crate) fn follow(
     let mut seen = None;
 
     loop {
-        let snapshot = match last.recv_timeout(pause) {
-            Ok(snapshot) => return Some(save_last(&mut file, snapshot)),
+        let save = match last.recv_timeout(pause) {
+            Ok(save) => return Some(save_last(&mut file, save)),
             Err(RecvTimeoutError::Disconnected) => return None,
-            Err(RecvTimeoutError::Timeout) => snapshot_if_changed(worker, &mut seen),
+            Err(RecvTimeoutError::Timeout) => state_if_changed(worker, &mut seen),
         };
 
         let begin = Instant::now();
@@ -457,7 +500,7 @@ pub(crate) fn follow(
             file.lock.touch();
         }
 
-        if let Some(Err(why)) = snapshot.map(|snapshot| file.write_if_changed(snapshot)) {
+        if let Some(Err(why)) = save.map(|save| file.write_if_changed(save)) {
             seen = None;
             failures.fetch_add(1, Ordering::Relaxed);
             if warnings.begin() {
@@ -469,22 +512,23 @@ pub(crate) fn follow(
 }
 
 /// Saves even an unchanged state, because the file may have been removed since the previous save.
-fn save_last(file: &mut StateFile, snapshot: Snapshot) -> Result<(), StateError> {
+fn save_last(file: &mut StateFile, save: Save) -> Result<(), StateError> {
     file.lock.touch();
-    file.write(snapshot).inspect_err(|why| {
+    file.save(save).inspect_err(|why| {
         tracing::error!("{why}; the latest changes were not saved");
     })
 }
 
 /// Returns the node's state if its revision differs from `seen`, and updates `seen`.
-fn snapshot_if_changed(worker: &Worker, seen: &mut Option<u64>) -> Option<Snapshot> {
+fn state_if_changed(worker: &Worker, seen: &mut Option<(u64, bool)>) -> Option<Save> {
     let before = *seen;
     let changed = worker.call(move |machine, _| {
-        let revision = machine.revision();
-        (Some(revision) != before).then(|| (revision, machine.snapshot()))
+        // A sync that brings no entries also lets the node replace a damaged file.
+        let revision = (machine.revision(), machine.is_synchronized());
+        (Some(revision) != before).then(|| (revision, Save::of(machine)))
     });
 
-    let (revision, snapshot) = changed.flatten()?;
+    let (revision, save) = changed.flatten()?;
     *seen = Some(revision);
-    Some(snapshot)
+    Some(save)
 }

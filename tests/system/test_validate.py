@@ -63,7 +63,7 @@ CASES = {
 
 def messages(log):
     """The lines of a log without their times, and without the changes that only `run` makes."""
-    log = re.sub(r"; renamed it to \S+ and starting without it", ", so the node would start without it", log)
+    log = re.sub(r"; renamed it to \S+ and recovering from peers", ", so the node would recover from its peers", log)
     log = re.sub(r"; saved a copy .*", "", log)
     return [re.sub(r"^[\d\-T:.,Z ]+", "", line) for line in log.splitlines()]
 

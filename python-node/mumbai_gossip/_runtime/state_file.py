@@ -264,7 +264,7 @@ def inspect(
 
     if damage:
         # A node does not start unless it can keep an invalid file under another name.
-        if not is_writable:
+        if data and not is_writable:
             raise OSError(unwritable)
         warn(f"{path} {damage}")
     return snapshot
@@ -283,8 +283,10 @@ class StateFile:
         self._warn = warn
         self._written: Snapshot | None = None
         self.failed_saves = 0
-        # Whether `read` has renamed a damaged file, so that the node must sync with a peer.
+        # Whether `read` has found a damaged file, so that the node must sync with a peer.
         self.was_damaged = False
+        # Whether the file is still damaged, and an empty store must not replace it, because the node has not synced.
+        self._awaits_sync = False
         self._lock = StateLock(directory)
 
         _warn_if_unexpanded(directory, warn)
@@ -326,34 +328,60 @@ class StateFile:
             snapshot, skipped = _snapshot(_checked_fields(self._path, data, self._cluster))
         except _Damaged as cause:
             _check_recovery(self._path, str(cause), has_other_seed)
-            self._set_aside(str(cause))
+            self._set_aside(data, str(cause))
             self.was_damaged = True
+            self._awaits_sync = True
             return None
 
         if skipped:
             self._keep_copy(data, skipped)
         return snapshot
 
-    def _set_aside(self, cause: str) -> None:
+    def _set_aside(self, data: bytes, cause: str) -> None:
+        """Moves a damaged file's content to another name.
+
+        An empty file takes its place, which counts as damaged too, so the next run also waits for a peer. At no moment
+        is there no file.
+        """
+        if not data:
+            self._warn(f"{self._path} is damaged; recovering from peers: {cause}")
+            return
+
         copy = _free_name_for_copy(self._path)
-        # The file may belong to another user, and a link may lead out of the directory.
+        if not self._link_to(copy):
+            self._write_copy(copy, data)
+        # If this fails, the damaged file serves as well as an empty one.
         with contextlib.suppress(OSError):
-            if not os.path.islink(self._path):
-                os.chmod(self._path, FILE_MODE)
-        try:
-            os.rename(self._path, copy)
-        except OSError as why:
-            raise OSError(f"cannot rename the invalid file {self._path}: {why.strerror}; remove it") from why
+            _replace(self._path, self._path + ".new", b"")
         self._warn(f"{self._path} is damaged; renamed it to {copy} and recovering from peers: {cause}")
 
-    def _keep_copy(self, data: bytes, skipped: str) -> None:
-        """Saves a copy of the file, because the next write loses its invalid parts."""
-        copy = _free_name_for_copy(self._path)
+    def _link_to(self, name: str) -> bool:
+        """Tries to give the file a second, private name, which needs no room on the disk."""
+        # A symbolic link may lead out of the directory.
+        if os.path.islink(self._path):
+            return False
+        try:
+            os.chmod(self._path, FILE_MODE)
+            os.link(self._path, name)
+        except OSError:
+            return False
+        return True
+
+    def _write_copy(self, copy: str, data: bytes) -> None:
         try:
             _replace(copy, self._path + ".new", data)
         except OSError as why:
             raise OSError(f"cannot write {copy}: {why.strerror}") from why
+
+    def _keep_copy(self, data: bytes, skipped: str) -> None:
+        """Saves a copy of the file, because the next write loses its invalid parts."""
+        copy = _free_name_for_copy(self._path)
+        self._write_copy(copy, data)
         self._warn(f"{self._path} {skipped}; saved a copy of the file as {copy}")
+
+    def mark_synced(self) -> None:
+        """Lets later writes replace a damaged file even if the store is empty."""
+        self._awaits_sync = False
 
     def check_age(self, snapshot: Snapshot, retention: int) -> None:
         """Warns if the node was down for longer than `retention`, in milliseconds, and may have deleted keys."""
@@ -374,6 +402,8 @@ class StateFile:
             self._touch()
         if snapshot == self._written and not even_if_unchanged:
             return
+        if self._awaits_sync and not snapshot.entries:
+            return
 
         # Entries already have their canonical text, so they are spliced in before the other fields.
         entries = ",".join([entry.text for entry in snapshot.entries])
@@ -388,3 +418,4 @@ class StateFile:
             self.failed_saves += 1
             raise OSError(f"cannot write {self._path}: {why.strerror}") from why
         self._written = snapshot
+        self._awaits_sync = False

@@ -19,9 +19,9 @@ use super::node::{Node, absolute, milliseconds};
 use super::seeds::{self, Resolver, Seed, Seeds};
 use super::socket::Sockets;
 use super::task::{Clocks, Reports, Task};
-use crate::protocol::{Config, ConfigError, Machine, Snapshot};
+use crate::protocol::{Config, ConfigError, Machine};
 use crate::sealed::Keyring;
-use crate::state_file::{self, Found, StateError, StateFile};
+use crate::state_file::{self, Found, Save, StateError, StateFile};
 
 /// The number of calls that can be queued for the node's task.
 const CALLS: usize = 64;
@@ -311,7 +311,7 @@ fn spawn_saver(
     reports: &Arc<Reports>,
     calls: &mpsc::Sender<Call>,
     running: Arc<mpsc::Receiver<()>>,
-) -> io::Result<std_mpsc::Sender<Snapshot>> {
+) -> io::Result<std_mpsc::Sender<Save>> {
     let (last_state, last) = std_mpsc::channel();
     let shared = Arc::clone(reports);
     reports.workers.try_spawn(calls, move |worker| {

@@ -92,6 +92,28 @@ async fn a_node_with_a_seed_recovers_from_a_damaged_state_and_keeps_every_damage
 }
 
 #[tokio::test]
+async fn a_state_stays_damaged_across_restarts_until_the_node_has_synced() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("state.json"), "{").unwrap();
+    let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
+    for _ in 0..2 {
+        let node = builder(directory.path()).seed(silent.local_addr().unwrap().to_string());
+        node.start().await.unwrap().stop().await.unwrap();
+        let error = builder(directory.path()).start().await.unwrap_err();
+        assert!(matches!(error, StartError::State(StateError::Damaged { .. })), "{error}");
+    }
+    assert_eq!(fs::read_to_string(directory.path().join("state.json.invalid")).unwrap(), "{");
+    assert!(!directory.path().join("state.json.invalid.2").exists());
+
+    let empty_peer = start().await;
+    let node = builder(directory.path()).seed(empty_peer.local_addr().to_string());
+    let node = node.start().await.unwrap();
+    soon(node.loaded()).await.unwrap();
+    node.stop().await.unwrap();
+    builder(directory.path()).start().await.unwrap().kill().await;
+}
+
+#[tokio::test]
 async fn a_stop_that_neither_saves_nor_delivers_fails_once_after_releasing_everything() {
     let directory = tempfile::tempdir().unwrap();
     let node = builder(directory.path()).start().await.unwrap();

@@ -7,6 +7,8 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.net.DatagramSocket;
+import java.net.InetAddress;
 import java.nio.file.FileAlreadyExistsException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -117,6 +119,30 @@ public class SavedStateTest {
         assertTrue(node.awaitLoaded(PATIENCE));
         assertEquals(1, node.getClusterData("k"));
         assertEquals("{", Files.readString(file().resolveSibling("state.json.invalid")));
+    }
+
+    @Test
+    void aStateStaysDamagedAcrossRestartsUntilTheNodeHasSynced() throws Exception {
+        damageState();
+        MumbaiGossipProtocol emptyPeer = node(0, GossipConfig.builder());
+        try (DatagramSocket silent = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"))) {
+            for (int run = 0; run < 2; run++) {
+                MumbaiGossipProtocol node = node(0, saving().seed("127.0.0.1", silent.getLocalPort()));
+                node.start();
+                node.stop();
+                assertThrows(IllegalArgumentException.class, node(0, saving())::start);
+            }
+        }
+        assertEquals("{", Files.readString(file().resolveSibling("state.json.invalid")));
+        assertTrue(Files.notExists(file().resolveSibling("state.json.invalid.2")));
+
+        emptyPeer.start();
+        MumbaiGossipProtocol node =
+                node(0, saving().seed("127.0.0.1", emptyPeer.getLocalAddress().getPort()));
+        node.start();
+        assertTrue(node.awaitLoaded(PATIENCE));
+        node.stop();
+        node(0, saving()).start();
     }
 
     @Test
