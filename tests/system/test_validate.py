@@ -37,7 +37,7 @@ UNWRITABLE = {
     "unwritable lock": ("mkdir s; touch s/lock; chmod 444 s/lock", [], False),
     "read-only file system": ("mkdir s; mount -t tmpfs -o ro none s", [], False),
     "unwritable damaged state": ("mkdir s; echo { > s/state.json; chmod 555 s", [SEED], False),
-    "unwritable invalid entry": (f"{state(k=5)}; chmod 555 s", [], False),
+    "unwritable invalid entry": (f"{state(valid=ENTRY, k=5)}; chmod 555 s", [], False),
     "unwritable state": (f"{state(k=ENTRY)}; chmod 555 s", [], True),
 }
 CASES = {
@@ -51,7 +51,7 @@ CASES = {
     "damaged state": ("mkdir s; echo { > s/state.json", [], False),
     "damaged state with a seed": ("mkdir s; echo { > s/state.json", [SEED], True),
     "no key beyond loopback": ("true", ["--host=0.0.0.0", "--advertise=127.0.0.1"], False),
-    "invalid entry": (state(k=5), [], True),
+    "invalid entry": (state(valid=ENTRY, k=5), [], True),
     "long downtime": (f"{state(k=ENTRY)}; touch -d '3 days ago' s/lock", [], True),
     "unexpanded directory": ("true", ["--state-dir=$HOME/s"], True),
     "open key file": (f"echo {KEY} > keys; chmod 644 keys", ["--key-file=keys"], True),
