@@ -108,15 +108,16 @@ def _on_sync_request(node: State, sender: str, prefix: str, digests: dict[str, s
         if node.handoff is not None:
             node.handoff.rounds_needed = 0
 
+    encode = partial(_encode_response, node, prefix)
     # `fill_response` returns one of its attempts.
     attempts: dict[bytes | None, list[Entry]] = {}
 
-    def encode(entries: list[Entry], more: str) -> bytes | None:
-        attempt = _encode_response(node, prefix, entries, more)
+    def encode_and_remember(entries: list[Entry], more: str) -> bytes | None:
+        attempt = encode(entries, more)
         attempts[attempt] = entries
         return attempt
 
-    datagram = fill_response(node.store, prefix, digests, node.outbox.max_text, encode)
+    datagram = fill_response(node.store, prefix, digests, node.outbox.max_text, encode_and_remember)
     if datagram is not None:
         node.witnesses.on_served(attempts[datagram])
         send.push(node, sender, datagram)
