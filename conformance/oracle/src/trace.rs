@@ -64,6 +64,8 @@ pub enum StepKind {
         /// The `type`, unless the step shows bytes.
         message_type: Option<String>,
     },
+    /// A datagram that the node sends in the step that fails a generated sequence.
+    Output,
     /// An expectation.
     Check(Mark),
     /// An explanation of other steps.

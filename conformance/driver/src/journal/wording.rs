@@ -23,7 +23,9 @@ pub fn abbreviate(sentence: &str, epoch: Option<u64>) -> String {
         let epoch = epoch.filter(|epoch| epoch.abs_diff(number) < NEAR_EPOCH_MS)?;
         Some(values::timestamp(number, epoch))
     };
-    values::text(&replace_spans(sentence, |it| it.is_ascii_alphanumeric() || it == '.', relative))
+    let is_in_word =
+        |character: char| character.is_ascii_alphanumeric() || ".-_".contains(character);
+    values::text(&replace_spans(sentence, is_in_word, relative))
 }
 
 /// Replaces each run of matching characters, unless `replacement` returns `None` for it.
@@ -99,10 +101,10 @@ mod tests {
 
     #[test]
     fn only_whole_timestamps_near_the_start_become_relative() {
-        let text = "1760000000150 1759999999999 9007199254740991 a1760000000000 1760000000000.5";
+        let text = "1760000000150 1759999999999 9007199254740991 a-1760000000000 1760000000000.5";
         assert_eq!(
             abbreviate(text, Some(1_760_000_000_000)),
-            "T+150 T-1 9007199254740991 a1760000000000 1760000000000.5"
+            "T+150 T-1 9007199254740991 a-1760000000000 1760000000000.5"
         );
     }
 

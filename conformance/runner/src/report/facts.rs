@@ -205,7 +205,8 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
             ShortFailure::of(violation, among_steps, &outcome.datagrams);
 
         facts.extend([("expected", expected), ("actual", actual), ("why", why)]);
-        if violation.why.is_none() {
+        // All generated sequences have one description, which says nothing about this one.
+        if violation.why.is_none() && outcome.checked.model.findings.is_empty() {
             facts.extend(of_case(violation, outcome, depth));
         }
         facts.extend([("setup", setup), ("trace", steps), ("datagrams", lines_of(apart, depth))]);

@@ -253,8 +253,7 @@ fn case(name: &str, outcome: &Outcome) -> TestCase {
         case.status.add_rerun(first);
         remarks.push(format!("passed after a retry: {}", console::retried(outcome, retry)));
     }
-    let unconfirmed =
-        outcome.unconfirmed().into_iter().filter_map(|failure| console::problem(failure));
+    let unconfirmed = outcome.unconfirmed().into_iter().filter_map(console::problem);
     remarks.extend(unconfirmed.map(|problem| format!("not confirmed: {problem}")));
     if !remarks.is_empty() {
         case.set_system_err(xml(&remarks.join("\n")));

@@ -30,7 +30,7 @@ impl Record {
 
         let mut trace = self.trace(miss);
         let note = |text: &String| Step::remark(format!("note: {text}"));
-        let reminder = self.reminder(violation, miss);
+        let reminder = self.reminder(violation, miss, at_ms);
         trace.steps.extend(reminder.map(|text| Step { brief: Brief::IfShortened, ..note(&text) }));
         trace.steps.extend(violation.trace.notes.iter().map(note));
 
@@ -84,7 +84,12 @@ impl Record {
 
     /// Repeats how the peer that a violation is about last changed, because a report may drop those
     /// steps from a long case.
-    fn reminder(&self, violation: &Violation, miss: Option<Miss>) -> Option<String> {
+    fn reminder(
+        &self,
+        violation: &Violation,
+        miss: Option<Miss>,
+        until_ms: Option<u64>,
+    ) -> Option<String> {
         let entries = self.shown_entries(miss);
         if entries.len() <= LONG_CASE {
             return None;
@@ -94,7 +99,8 @@ impl Record {
         let mut changes = Vec::from_iter(entries.iter().filter_map(|entry| {
             let Event::Shared { subjects, predicate } = &entry.event else { return None };
             let (_, at_ms) = subjects.iter().find(|(subject, _)| subject == name)?;
-            Some(format!("at {} ms, it {predicate}", (*at_ms)?))
+            let at_ms = at_ms.filter(|_| *at_ms <= until_ms)?;
+            Some(format!("at {at_ms} ms, it {predicate}"))
         }));
         let last = changes.split_off(changes.len().saturating_sub(REPEATED_CHANGES));
         (!last.is_empty()).then(|| {

@@ -166,7 +166,10 @@ impl Narrator<'_> {
         let conduct = "by default, a peer answers each probe at once with PONG \
             {\"pingId\":…,\"metadata\":{}}, plus \"heartbeats\":{} for a GOSSIP, ignores SYNC \
             requests, and sends nothing else";
-        vec![whole.in_brief(format!("{brief} (they answer probes)")), Step::setup(conduct).usual()]
+        vec![
+            whole.in_brief(format!("{brief}, by default answering probes")),
+            Step::setup(conduct).usual(),
+        ]
     }
 
     /// Says how some peers differ from the defaults.

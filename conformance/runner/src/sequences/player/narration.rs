@@ -6,7 +6,7 @@ use super::{Player, START, TOP_LEVEL};
 use crate::oracle::model::{Finding, Input, Response, Time};
 use crate::oracle::{self, beginning, frame};
 use crate::sequences::sequence::Action;
-use crate::trace::{Mark, Step};
+use crate::trace::{Mark, Step, StepKind};
 use crate::virtual_time::Effects;
 
 /// Starts a further line of a step, indented past the step's time.
@@ -47,7 +47,8 @@ pub(super) fn start(wall: Time, config: &Value) -> Vec<Step> {
 
 /// Describes a datagram of the node. A short report leaves the envelope of a valid message out.
 fn sending(to: &str, bytes: &[u8]) -> Step {
-    let step = Step::action(format!("the node sends to {to}: {}", beginning(bytes)));
+    let text = format!("the node sends to {to}: {}", beginning(bytes));
+    let step = Step::new(StepKind::Output, text);
     let text = frame::text_of(bytes).ok().filter(|_| oracle::decode(bytes).message().is_some());
     match text.and_then(|(_, text)| serde_json::from_slice::<Value>(&text).ok()) {
         Some(message) => {

@@ -160,7 +160,7 @@ fn plain_warning(id: &str, plain: Plain, mode: &str) -> Case {
     let case = declare(id, "accepts plain datagrams without a warning, or warns of each one")
     .describe(format!(
         "A node has one key, and `plain` is `{mode}`. A non-member sends sealed PINGs for a while, \
-         and then an unsealed PING every 100 ms. The node must log a line within a minute, plus a \
+         and then unsealed PINGs at a steady pace. The node must log a line within a minute, plus a \
          `gossipInterval` and a second. Any line counts, because the wording is free, so the case \
          is skipped if the node also logs while it gets only sealed PINGs. The suite \
          then counts the lines during {REPETITIONS} sealed PINGs and during {REPETITIONS} unsealed \

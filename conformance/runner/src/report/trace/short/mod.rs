@@ -175,7 +175,11 @@ fn insert(rows: &mut Vec<Row>, mut observed: Row, inputs: Option<usize>) {
 }
 
 fn is_action(step: &Step) -> bool {
-    matches!(step.kind, StepKind::Action | StepKind::Input { .. })
+    step.kind == StepKind::Action || is_message(step)
+}
+
+fn is_message(step: &Step) -> bool {
+    matches!(step.kind, StepKind::Input { .. } | StepKind::Output)
 }
 
 /// Returns the steps after the setup, shortened and reworded.
@@ -191,13 +195,16 @@ fn own_steps(violation: &Violation) -> Vec<Step> {
 
     let mut steps = shortening::shorten(&steps, violation.topic.as_ref(), "--verbose shows");
     for step in &mut steps {
-        step.text = cutting::cut(&reworded(&step.text, trace));
+        // The exact bytes of an input can be what a case is about.
+        let shows_bytes = matches!(step.kind, StepKind::Input { message_type: None, .. });
+        let text = if shows_bytes { &step.text } else { &reworded(&step.text, trace) };
+        step.text = cutting::cut(text);
     }
     steps
 }
 
 /// Removes the check that has failed, because `expected` says the same. Unless a datagram has
-/// decided the failure, marks the action after which the check failed at once, or else says when it
+/// decided the failure, marks the message after which the check failed at once, or else says when it
 /// failed.
 fn replace_failed_check(rows: &mut Vec<Row>) {
     let Some(index) = rows.iter().rposition(|row| row.step.is(Mark::Failed)) else { return };
@@ -210,7 +217,7 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
     let latest = rows[index..].iter().filter_map(|row| row.step.at).next_back();
     match rows[..index].last_mut() {
         Some(Row { step, role: role @ Role::Own })
-            if step.at == at && is_action(step) && latest.is_none() =>
+            if step.at == at && is_message(step) && latest.is_none() =>
         {
             *role = Role::Deciding;
         }
