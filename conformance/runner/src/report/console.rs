@@ -124,7 +124,8 @@ impl Layout {
         sections.push(screen.fill("", &notes));
 
         let verdicts = verdicts(results, screen);
-        let reruns = if is_green { String::new() } else { reruns(results) };
+        // The replay command of a sole problem does the same.
+        let reruns = if is_green || is_short { String::new() } else { reruns(results) };
         let ending = reruns + &self.last_line(results);
         if late.is_empty() {
             sections.push(verdicts + &ending);

@@ -1,6 +1,6 @@
 //! The steps of a script while their periods are still data, so that repeats can be folded.
 
-use crate::trace::{Moment, Step};
+use crate::trace::{Mark, Moment, Step};
 
 /// The fewest equal groups of rows that become one group and a sentence.
 const MIN_REPEATS: usize = 4;
@@ -46,7 +46,10 @@ impl Row {
             Some(Period::SinceCheck(start)) => format!("the check at {start}"),
             Some(Period::Since(start)) => start.to_string(),
         };
-        Step { text: format!("expect that since {since}, {}", self.step.text), ..self.step }
+        let brief = format!("since {since}, {}", self.step.text);
+        let step = Step { text: format!("expect that {brief}"), ..self.step };
+        // The mark of a check that held says enough.
+        if step.is(Mark::Held) { step.in_brief(brief) } else { step }
     }
 
     fn plus(&self, ms: u64) -> Self {

@@ -167,7 +167,7 @@ impl Narrator<'_> {
             {\"pingId\":…,\"metadata\":{}}, plus \"heartbeats\":{} for a GOSSIP, ignores SYNC \
             requests, and sends nothing else";
         vec![
-            whole.in_brief(format!("{brief}, by default answering probes")),
+            whole.in_brief(format!("{brief} (answering by default)")),
             Step::setup(conduct).usual(),
         ]
     }
@@ -296,22 +296,25 @@ impl Narrator<'_> {
                 names(&unanswered)
             ),
         };
-        let mut brief = sentence.clone();
+        let mut is_usual = unanswered.is_empty() && !answered.is_empty();
         match self.medium {
             Medium::Adapter { .. } if probes.at_ms > 0 => {
                 sentence += "; its wall clock has stood still at T until now";
-                brief.clone_from(&sentence);
+                is_usual = false;
             }
             Medium::Udp { process: Some(process), .. }
                 if process.gets_answers_twice && !answered.is_empty() =>
             {
                 sentence += "; in case a busy node has lost those answers, this attempt sends \
                     them twice, so the node may log pong.unsolicited";
-                brief += " twice";
             }
             _ => {}
         }
-        Step::action(sentence).in_brief(brief)
+        if is_usual {
+            Step::setup(sentence).in_brief("the seeds have answered")
+        } else {
+            Step::action(sentence)
+        }
     }
 
     /// Returns the names of addresses.

@@ -46,6 +46,32 @@ pub(super) fn shorten(steps: &[Step], topic: Option<&Topic>, whole: &str) -> Vec
     merged.map(|row| row.to_step(whole)).collect()
 }
 
+/// Of many expectations that held and read alike, keeps the first and the last, and counts the rest.
+pub(super) fn without_repeated_checks(steps: Vec<Step>) -> Vec<Step> {
+    let mut counts: BTreeMap<Shape, usize> = BTreeMap::new();
+    for step in steps.iter().filter(|step| step.is(Mark::Held)) {
+        *counts.entry(Shape::of(step)).or_default() += 1;
+    }
+
+    let mut seen: BTreeMap<Shape, usize> = BTreeMap::new();
+    let mut kept = Vec::new();
+    for mut step in steps {
+        let Some(count @ MIN_REPEATS..) = counts.get(&Shape::of(&step)).copied() else {
+            kept.push(step);
+            continue;
+        };
+        let number = seen.entry(Shape::of(&step)).or_default();
+        *number += 1;
+        if *number == count {
+            step.text += &format!(" (as did {} similar checks in between)", count - 2);
+        }
+        if [1, count].contains(number) {
+            kept.push(step);
+        }
+    }
+    kept
+}
+
 /// Returns whether folding similar steps is not enough for [`shorten`].
 pub(super) fn drops_unlike_steps(steps: &[Step]) -> bool {
     steps.len() > MAX_STEPS && fold(steps).len() > MAX_STEPS
@@ -223,6 +249,16 @@ mod tests {
         let text = step_lines(&shorten(&steps, Some(&topic), "`explain` shows")).join("\n");
         assert!(text.contains("p1 writes \"z\""), "{text}");
         assert!(!text.contains("p1 writes \"y\""), "{text}");
+    }
+
+    #[test]
+    fn repeated_checks_become_the_first_and_the_last_but_their_inputs_remain() {
+        let pair = |at| [action(at, format!("p{at} sends")), held(at, format!("PONG {at}"))];
+        let steps = without_repeated_checks((1..=4).flat_map(pair).collect());
+
+        let last = "PONG 4 (as did 2 similar checks in between)";
+        let expected = ["p1 sends", "PONG 1", "p2 sends", "p3 sends", "p4 sends", last];
+        assert_eq!(Vec::from_iter(steps.into_iter().map(|step| step.text)), expected);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::journal::Journal;
 use crate::run::outcome::Outcome;
-use crate::trace::{Brief, Step, StepKind, Trace};
+use crate::trace::{Brief, Step, StepKind};
 use crate::udp::{Attempt, Node, Timeout, UdpHarness};
 use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
 
@@ -44,8 +44,10 @@ pub(super) fn attach(
     }
 
     let nodes = harness.used_nodes();
-    if let Verdict::Fail(violation) = &mut outcome.verdict {
-        violation.trace.log = lines_before_failure(&violation.trace, &nodes, began);
+    if !outcome.has_crashed()
+        && let Verdict::Fail(violation) = &mut outcome.verdict
+    {
+        violation.trace.log = lines_before_failure(violation, &nodes, began);
     }
     outcome.datagrams = datagrams;
     outcome.log = logs(&nodes, moment);
@@ -55,16 +57,20 @@ pub(super) fn attach(
 }
 
 /// Returns what the nodes wrote between the first action of a trace and its failure.
-fn lines_before_failure(trace: &Trace, nodes: &[Arc<Node>], began: Instant) -> Vec<Step> {
+fn lines_before_failure(violation: &Violation, nodes: &[Arc<Node>], began: Instant) -> Vec<Step> {
+    let trace = &violation.trace;
+    let is_action = |step: &&Step| step.kind != StepKind::Setup && step.brief == Brief::Same;
+    // The steps of a vector have no times, but its datagrams do.
+    let times = violation.evidence.iter().map(|datagram| datagram.at_ms);
+    let first_ms = trace.steps.iter().find(is_action).and_then(Step::ms).or(times.clone().min());
+    let Some(last_ms) = trace.failure().and_then(Step::ms).or(times.max()) else {
+        return Vec::new();
+    };
+
     let origin = began + Duration::from_millis(trace.origin_ms);
     let instant = |ms| origin + Duration::from_millis(ms);
-    let is_action = |step: &&Step| step.kind != StepKind::Setup && step.brief == Brief::Same;
-    let first_ms = trace.steps.iter().find(is_action).and_then(Step::ms).unwrap_or_default();
-    let last_ms = trace.failure().and_then(Step::ms);
     // The suite can read a line a little after the datagram that the node has sent with it.
-    let end = last_ms.map_or_else(Instant::now, |ms| instant(ms) + READING_TIME);
-
-    let period = instant(first_ms)..end;
+    let period = instant(first_ms.unwrap_or_default())..instant(last_ms) + READING_TIME;
     let mut lines =
         Vec::from_iter(nodes.iter().flat_map(|node| node.process().lines_during(&period)));
     lines.sort_by_key(|(at, _)| *at);
@@ -72,7 +78,7 @@ fn lines_before_failure(trace: &Trace, nodes: &[Arc<Node>], began: Instant) -> V
 
     let to_step = |(at, text): (Instant, String)| {
         let ms = u64::try_from(at.duration_since(origin).as_millis()).unwrap_or(u64::MAX);
-        Step::remark(text).at_ms(ms.min(last_ms.unwrap_or(ms)))
+        Step::remark(text).at_ms(ms.min(last_ms))
     };
     lines.into_iter().map(to_step).collect()
 }

@@ -188,7 +188,8 @@ fn own_steps(violation: &Violation) -> Vec<Step> {
     let is_shown = |step: &&Step| {
         step.kind != StepKind::Setup && !(step.is(Mark::NotJudged) && violation.why.is_some())
     };
-    let mut steps = Vec::from_iter(trace.steps.iter().filter(is_shown).filter_map(brief));
+    let steps = trace.steps.iter().filter(is_shown).filter_map(brief).collect();
+    let mut steps = shortening::without_repeated_checks(steps);
     if !shortening::drops_unlike_steps(&steps) {
         steps.retain(|step| step.brief != Brief::IfShortened);
     }
