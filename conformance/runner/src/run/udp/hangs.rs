@@ -10,6 +10,7 @@ use crate::lock;
 use crate::run::case::complete;
 use crate::run::outcome::{Crash, Outcome};
 use crate::spec::requirements;
+use crate::trace::Trace;
 use crate::udp::Node;
 use crate::verdict::Verdict;
 
@@ -63,7 +64,12 @@ impl SilentNodes {
         nodes.sort_by_key(|silent| silent.witnesses.len());
 
         for SilentNode { node, witnesses } in &nodes {
-            let Some(hang) = node.silence().and_then(|silence| silence.hang()) else { continue };
+            let Some(silence) = node.silence() else { continue };
+            // Each retry can hang too, and waiting for its node would add nothing.
+            if outcomes.iter().any(|it| it.has_crashed() && witnesses.contains(&it.case)) {
+                silence.dismiss();
+            }
+            let Some(hang) = silence.hang() else { continue };
             let requirement = &hang.violation.requirement;
             if requirements::reason_not_to_judge(requirement, &implementation.profiles).is_none() {
                 report_hang(hang, witnesses, implementation, cases, outcomes);
@@ -95,7 +101,8 @@ fn report_hang(
     let mut violation = hang.violation.clone();
     if let Verdict::Fail(symptom) = &witness.verdict {
         violation.evidence.clone_from(&symptom.evidence);
-        violation.trace.clone_from(&symptom.trace);
+        // The hang has the log of its own process.
+        violation.trace = Trace { log: Vec::new(), ..symptom.trace.clone() };
     }
     let hung = Outcome {
         datagrams: witness.datagrams.clone(),
