@@ -385,7 +385,8 @@ impl TrafficChecker {
     /// # Errors
     /// The first probe without an answer.
     pub fn settled(&mut self) -> Result<(), Violation> {
-        let legacy_ping = self.legacy.take_unanswered();
+        // A node with a cluster name may reject version 0 (chapter 9).
+        let legacy_ping = self.legacy.take_unanswered().filter(|_| self.sender.cluster.is_empty());
         let Some((from, probe)) = self.received_probes.take_unanswered().or(legacy_ping) else {
             return Ok(());
         };
