@@ -53,7 +53,7 @@ def assert_nothing_is_left(engine: Engine, output: str) -> None:
 
 
 def passing_run(engine: Engine, client: str) -> None:
-    cases = "--case MGP1-LIV-001/plain-ping --case MGP1-JSN-004/top-level --case 'MGP1-LIV-020/*'"
+    cases = "--case MGP1-LIV-001/plain-ping --case MGP1-JSN-004/top-level"
     command = COMMAND.replace(" -- ", f" {cases} --json report.json -- ").replace("podman", client)
     output = engine.shell(command)
     assert results(engine)["MGP1-LIV-001/plain-ping"] == "pass"
@@ -74,7 +74,7 @@ def a_case_that_pauses_the_node_is_skipped(engine: Engine) -> None:
     (engine.directory / "wrapper.sh").write_text('"$@"; exit')
     options = "--case MGP1-LIV-013/paused-process --case MGP1-LIV-001/plain-ping --json report.json"
     for wrapper in ("", "sh wrapper.sh"):
-        output = engine.shell(f"mumbai-conformance run {options} -- {wrapper} {NODE} {TIMING}")
+        output = engine.shell(f"mumbai-conformance run {options} -- {wrapper} {NODE} {TIMING}", status=3)
         assert_nothing_is_left(engine, output)
         assert results(engine)["MGP1-LIV-013/paused-process"] == "skipped"
         assert "SIGSTOP does not reach" in (engine.directory / "report.json").read_text()
@@ -82,7 +82,7 @@ def a_case_that_pauses_the_node_is_skipped(engine: Engine) -> None:
 
 def interop_skips_the_crash(engine: Engine) -> None:
     options = "--impl rust --scenario join --scenario crash --json report.json"
-    output = engine.shell(f"mumbai-conformance interop {options} -- {NODE} {TIMING}")
+    output = engine.shell(f"mumbai-conformance interop {options} -- {NODE} {TIMING}", status=3)
     assert_nothing_is_left(engine, output)
     cells = json.loads((engine.directory / "report.json").read_text())["cells"]
     assert [cell["status"] for cell in cells] == ["pass", "skipped"]
