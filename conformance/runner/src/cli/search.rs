@@ -42,7 +42,7 @@ pub(super) struct SearchOptions {
     /// Stop searching after this long, for example 5m [default: 1m, or no limit with --schedules]
     #[arg(long, value_parser = times::search_time)]
     time: Option<Duration>,
-    /// Stop searching after this many schedules, unless --time expires first
+    /// Stop searching after this many schedules; the status is 3 if --time expires first
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     schedules: Option<u64>,
     /// Generate the schedules from this random seed
@@ -142,6 +142,10 @@ pub(super) fn main(options: &SearchOptions) -> Result<Conclusion, String> {
     print(&summary(&result, &mix, options.seed));
 
     let Some(found) = &result.counterexample else {
+        if let Some(wanted) = options.schedules.filter(|wanted| result.schedules < *wanted) {
+            let ran = result.schedules;
+            return Ok(give_up(&format!("only {ran} of {wanted} schedules ran; raise --time")));
+        }
         return Ok(match own_nodes::without_node(&mix, result.most_nodes) {
             Some(name) => give_up(&format!("no schedule had a node of {name}; search longer")),
             None => Conclusion::PASSED,

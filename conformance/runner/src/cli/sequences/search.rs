@@ -83,10 +83,8 @@ impl<'a> Search<'a> {
         }
 
         self.print_summary(seed, options.checks);
-        if let Some(count) = options.count
-            && number < count
-            && !has_time(spent)
-        {
+        let unreached = options.count.filter(|count| number < *count && !has_time(spent));
+        if let Some(count) = unreached {
             print(&format!(
                 "  only {number} of {count} sequences ran; raise --time for the rest\n"
             ));
@@ -96,7 +94,7 @@ impl<'a> Search<'a> {
                 "  the search gave up after {MAX_CONSECUTIVE_ERRORS} errors in a row\n"
             ));
         }
-        self.conclusion()
+        self.conclusion().and(Conclusion::new(false, unreached.is_some()))
     }
 
     /// Plays the sequence with this number, and reports its error or its findings. Returns the time
