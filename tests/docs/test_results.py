@@ -72,13 +72,11 @@ def test_the_strictest_check_accepts_only_conformant_profiles_without_warnings(s
     require("jq")
     write_broken_node(tmp_path)
     command, check = block("results.md", "sh", "jq").split("&&")
-    # The case passes, but a selection is only `partial`. A retry would give status 1.
-    shell(f"{command} --case MGP1-LIV-001/plain-ping", status=None)
-    shell(check, status=1)
+    # The case passes, but a selection is only `partial`.
+    assert shell(f"{command} --case MGP1-LIV-001/plain-ping", status=None).returncode != 0
 
     file = tmp_path / "report.json"
     report = json.loads(file.read_text("utf-8"))
-    report["profiles"][0]["verdict"] = "conformant"
     for label, change, status in [
         ("no warning", {}, 0),
         ("a warning about the run", {"warnings": ["a warning"]}, 1),

@@ -222,6 +222,10 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
         {
             *role = Role::Deciding;
         }
+        // The steps of a vector have no times, and its last datagram has decided it.
+        Some(Row { step, role }) if at.is_none() && step.at.is_none() && is_action(step) => {
+            *role = Role::Deciding;
+        }
         _ if at.is_some() => {
             let step = Step { at: latest.or(at), ..Step::remark("the check fails") };
             let place = if latest.is_some() { rows.len() } else { index };
