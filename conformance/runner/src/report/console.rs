@@ -124,8 +124,9 @@ impl Layout {
         sections.push(screen.fill("", &notes));
 
         let verdicts = verdicts(results, screen);
-        // The replay command of a sole problem does the same.
-        let reruns = if is_green || is_short { String::new() } else { reruns(results) };
+        // The replay command of a sole test case does the same.
+        let is_sole_case = is_short && results.outcomes.len() == 1;
+        let reruns = if is_green || is_sole_case { String::new() } else { reruns(results) };
         let ending = reruns + &self.last_line(results);
         if late.is_empty() {
             sections.push(verdicts + &ending);
