@@ -190,7 +190,7 @@ fn plain_warning(id: &str, plain: Plain, mode: &str) -> Case {
         let unrelated = count_new_lines(harness, &node, &lines, |_| send_sealed())?;
         let limit = watch_end.saturating_duration_since(Instant::now());
         if unrelated > 0 || writes_within(harness, &lines, limit, send_sealed)? {
-            note_talkative_node(harness, "plain datagrams (MGP1-SEA-017)");
+            note_talkative_node(harness, "plain datagrams (MGP1-SEA-017)")?;
         }
 
         let repeated = count_new_lines(harness, &node, &lines, |_| send_plain())?;

@@ -93,11 +93,20 @@ pub(crate) fn nine_keys() -> String {
 }
 
 /// The wording of a warning is free, so it cannot be told from a line that has another cause.
-pub(crate) fn note_talkative_node(harness: &UdpHarness<'_>, subject: &str) {
+/// A node on a busy machine can log its own stalls, so only a retry concludes that it always logs.
+pub(crate) fn note_talkative_node(
+    harness: &UdpHarness<'_>,
+    subject: &str,
+) -> Result<(), CaseError> {
+    if !harness.is_retry() {
+        return Err(CaseError::disturbed("a period in which the node writes nothing to its log"));
+    }
+
     harness.doubt_pass(format!(
         "the node writes to its log without a reason to warn, so the suite could not tell whether it \
          warns of {subject}; to check that, let the node log only warnings"
     ));
+    Ok(())
 }
 
 /// A node with a key file, and two members that must stay ALIVE while the file changes.
@@ -200,7 +209,7 @@ impl<'a> Rotation<'a> {
         let settling = Timeout::after(KEY_CHANGE);
         while self.logs_while(&lines, "the key file is valid")? {
             if settling.is_over() {
-                note_talkative_node(self.harness, "an unusable key file (MGP1-SEA-014)");
+                note_talkative_node(self.harness, "an unusable key file (MGP1-SEA-014)")?;
                 break;
             }
         }
