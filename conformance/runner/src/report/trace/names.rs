@@ -20,22 +20,22 @@ pub(super) fn apply(text: &str, names: &[(SocketAddr, String)]) -> String {
     text
 }
 
-/// Returns whether a text has the address in any form.
+/// Returns whether a line has the address in any form.
 pub(super) fn mentions(text: &str, address: SocketAddr) -> bool {
     !places(text, address).is_empty()
 }
 
-/// Returns whether a text has the address in quotes.
+/// Returns whether a line has the address in quotes.
 pub(super) fn quotes(text: &str, address: SocketAddr) -> bool {
     places(text, address).iter().any(|place| is_quoted(text, place))
 }
 
-/// Returns whether a text has the address outside of quotes.
+/// Returns whether a line has the address outside of quotes.
 pub(super) fn has_bare(text: &str, address: SocketAddr) -> bool {
     places(text, address).iter().any(|place| !is_quoted(text, place))
 }
 
-/// Returns where a text has the address, and not merely a longer one that contains it.
+/// Returns where a line has the address, and not merely a longer one that contains it.
 fn places(text: &str, address: SocketAddr) -> Vec<Range<usize>> {
     let address = address.to_string();
     let is_digit = |character: char| character.is_ascii_digit();
