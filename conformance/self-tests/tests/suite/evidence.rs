@@ -57,6 +57,8 @@ fn report(bug: &str, before: &str, arguments: &str, status: i32) -> Value {
         .args(["-c", &script, &suite_binary()])
         .env("PYTHONPATH", in_checkout("python-node"))
         .env("XDG_CACHE_HOME", directory.path())
+        // The suite keeps the captures of failed scenarios in the temporary directory.
+        .env("TMPDIR", directory.path())
         .env("BUG", bug)
         .current_dir(&directory)
         .output()
