@@ -57,6 +57,7 @@ pub(super) fn main(options: &Observe) -> Result<Conclusion, String> {
     let mut capture = Capture::read(source, &options.ports).map_err(in_file)?;
     let keys = options.key_file.as_deref().map(read_keys).transpose()?;
     capture.unseal(keys.as_ref());
+    capture.align_clocks();
 
     let observation =
         observe(&capture, usize::try_from(options.max_packet_size).unwrap_or(usize::MAX));

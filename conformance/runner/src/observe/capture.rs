@@ -271,7 +271,10 @@ impl CaptureReader<'_> {
         if let Some(index) = self.seen.get(&identity)
             && is_original(&capture.datagrams[*index])
         {
-            capture.datagrams[*index].copies += 1;
+            let original = &mut capture.datagrams[*index];
+            original.copies += 1;
+            original.at = original.at.min(at);
+            original.last_copy = original.last_copy.max(at);
             return;
         }
 
@@ -284,6 +287,7 @@ impl CaptureReader<'_> {
             to,
             payload: payload.to_vec(),
             copies: 0,
+            last_copy: at,
         });
 
         self.bytes += payload.len() + size_of::<CapturedDatagram>();

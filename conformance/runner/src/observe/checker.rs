@@ -305,7 +305,8 @@ impl ObservedNode {
 
         let (last_at, last_timestamp) = self.heard;
         let by_capture = at.saturating_sub(last_at);
-        let by_sender = timestamp.saturating_sub(last_timestamp);
+        // Two datagrams that have arrived in the wrong order were still sent this far apart.
+        let by_sender = timestamp.abs_diff(last_timestamp);
         self.elapsed = self.elapsed.saturating_add(by_capture.max(by_sender));
         self.heard = (at, timestamp);
     }

@@ -20,4 +20,6 @@ pub struct CapturedDatagram {
     pub is_sealed: bool,
     /// How often it was captured again: on another interface or host, or because the network repeated it.
     pub copies: u32,
+    /// The latest time that any copy has, by the clock of the host that captured that copy.
+    pub last_copy: Duration,
 }

@@ -10,6 +10,7 @@
 
 pub mod capture;
 mod checker;
+mod clocks;
 mod content;
 mod datagram;
 mod entries;

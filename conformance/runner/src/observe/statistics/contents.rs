@@ -149,10 +149,11 @@ impl Contents {
         let now = message.timestamp;
         // An entry is recent for 3 intervals. The check uses 2.6 intervals to allow for delays.
         self.written.retain(|_, write| 10 * now.abs_diff(write.timestamp) <= 26 * interval);
+        // Within one millisecond, the message may have been built before the write.
         let due: Vec<(&String, u64)> = self
             .written
             .iter()
-            .filter(|(_, write)| write.timestamp <= now && write.size < room)
+            .filter(|(_, write)| write.timestamp < now && write.size < room)
             .map(|(key, write)| (key, now - write.timestamp))
             .collect();
 

@@ -54,8 +54,10 @@ impl SyncHistory {
         let more = message.more;
         let from = message.datagram.from;
         self.named.extend(more.chars().map(|digit| format!("{prefix}{digit}")));
+        // A node that gives up an exchange ignores all its responses, which must count only once.
+        let is_pending = self.expected.0.iter().any(|finding| finding.to == from);
         // New entries can make the next request unnecessary.
-        if !more.is_empty() && !has_new {
+        if !more.is_empty() && !has_new && !is_pending {
             let expected = format!("a request to {from} for a prefix in {prefix:?} + {more:?}");
             let finding = message.failure("MGP1-SYN-005", expected, "none");
             self.expected.add(ObservedViolation { to: from, ..finding });

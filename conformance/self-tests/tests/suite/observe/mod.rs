@@ -21,6 +21,7 @@ use conformance_runner::spec::message;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use pcap_file::DataLink;
+use pcap_file::pcap::{PcapHeader, PcapPacket, PcapWriter};
 use pcap_file::pcapng::PcapNgWriter;
 use pcap_file::pcapng::blocks::enhanced_packet::EnhancedPacketBlock;
 use pcap_file::pcapng::blocks::interface_description::InterfaceDescriptionBlock;
@@ -702,20 +703,32 @@ fn correct_nodes_are_never_reported() {
     assert_none("findings about correct nodes", &wrong.concat());
 }
 
-/// Merges the captures of all hosts. Each host's clock is ahead of the previous host's by `skew` ms.
+/// Merges the captures of all hosts. Compared with the previous host, each host's clock is `skew` ms
+/// ahead and a little faster, and its capture starts a second later.
 fn merged(traffic: &[Recorded], skew: u64) -> Capture {
+    /// A quartz clock without NTP can gain 50 parts per million.
+    const DRIFT: f64 = 50e-6;
+
     let hosts = BTreeSet::from_iter(traffic.iter().map(|datagram| datagram.from));
     let mut packets = Vec::new();
     for (number, host) in (0..).zip(hosts) {
-        for datagram in trial::capture(traffic, Some(host)).datagrams {
-            let at = datagram.at + Duration::from_millis(number * skew);
+        let capture = trial::capture(traffic, Some(host));
+        let start = capture.start + Duration::from_secs(number);
+        for datagram in capture.datagrams.iter().filter(|datagram| datagram.at >= start) {
+            let drift = (datagram.at - start).mul_f64(DRIFT * number as f64);
+            let at = datagram.at + Duration::from_millis(number * skew) + drift;
             packets.push((at, packet(0, datagram.from, datagram.to, &datagram.payload)));
         }
     }
     packets.sort_by_key(|(at, _)| *at);
 
-    let record = |(at, packet): (Duration, _)| whole(at.as_millis() as u64 - START, packet);
-    read(&pcap(DataLink::RAW, &Vec::from_iter(packets.into_iter().map(record))))
+    let header = PcapHeader { datalink: DataLink::RAW, ..PcapHeader::default() };
+    let mut writer = PcapWriter::with_header(Vec::new(), header).unwrap();
+    for (at, bytes) in &packets {
+        let length = u32::try_from(bytes.len()).unwrap();
+        writer.write_packet(&PcapPacket::new(*at, length, bytes.as_slice()).unwrap()).unwrap();
+    }
+    read(&writer.into_inner())
 }
 
 #[test]
@@ -723,12 +736,14 @@ fn merged(traffic: &[Recorded], skew: u64) -> Capture {
 fn merged_captures_of_hosts_with_different_clocks_have_no_finding() {
     let keys = Keyring::read(&sealed::key_line(0));
     let mut wrong = Vec::new();
-    for seed in 0..8 {
+    // Of the first 120 seeds, these have the rarest coincidences of clock steps, loss and delays.
+    for seed in [1, 4, 13, 15, 16, 49, 76, 87, 99] {
         let traffic =
             trial::random_traffic(&mut *trial::rust(), seed).expect("a cluster that runs");
         for skew in [0, 300, 1_500, 60_000] {
             let mut capture = merged(&traffic, skew);
             capture.unseal(keys.as_ref());
+            capture.align_clocks();
             let findings = observe(&capture, PACKET_SIZE).findings;
             wrong.extend(findings.iter().map(|it| format!("seed {seed}, skew {skew}: {it:?}")));
         }

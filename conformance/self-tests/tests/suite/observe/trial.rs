@@ -253,6 +253,7 @@ pub fn capture(traffic: &[Recorded], at: Option<SocketAddr>) -> Capture {
         payload: datagram.bytes.clone(),
         is_sealed: false,
         copies: 0,
+        last_copy: at,
     });
     let datagrams: Vec<CapturedDatagram> = datagrams.collect();
 
