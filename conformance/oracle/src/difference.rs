@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use serde_json::Value;
 
+use crate::model::Check;
 use crate::pattern::describe;
 
 /// The fields whose values are never times, addresses or keys.
@@ -34,6 +35,8 @@ pub enum Difference {
     TooFew(String),
     /// The node sent too many of these.
     TooMany(String),
+    /// This check of the model has failed.
+    Check(Check),
 }
 
 impl Difference {
@@ -62,6 +65,7 @@ impl fmt::Display for Difference {
         match self {
             Self::TooFew(kind) => write!(f, "too few {kind}"),
             Self::TooMany(kind) => write!(f, "too many {kind}"),
+            Self::Check(check) => write!(f, "the model's check {check} fails"),
             Self::Field { of, path, wanted, found } => {
                 f.write_str(of)?;
                 if !path.is_empty() {

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::vetted::VETTED;
 use crate::spec::requirements::RequirementId;
-use crate::verdict::{Origin, Violation, WarningReason};
+use crate::verdict::{Difference, Origin, Violation, WarningReason};
 
 /// The result of a part of a step.
 pub(super) type Checked<T = ()> = Result<T, Finding>;
@@ -94,6 +94,7 @@ impl Finding {
         Violation {
             only_warns: (!VETTED.contains(&self.check.0)).then_some(WarningReason::UnvettedCheck),
             why: self.why.clone(),
+            difference: Some(Difference::Check(self.check)),
             origin: self.symptom.map_or(Origin::Own, traced),
             ..violation
         }

@@ -33,8 +33,10 @@ const NEIGHBORS_PER_SIDE: usize = 2;
 /// Checks the time of a GOSSIP that can only be the periodic one.
 pub fn periodic(ledger: &Ledger, node: &Node) -> Checked {
     let pause = node.now() - node.rates.last_periodic();
+    let interval = node.config().gossip_interval;
     require!(ledger, "DIS-001/early" => node.rates.may_be_periodic(&node.me, node.now()),
-        expected "one periodic GOSSIP per gossipInterval, ± 10 %", got "two within {pause} ms");
+        expected "one periodic GOSSIP per gossipInterval, ± 10 %", got "two within {pause} ms",
+        because "`gossipInterval` is {interval} ms, and no member was due for another probe");
     Ok(())
 }
 
@@ -93,7 +95,9 @@ fn heartbeat(
         };
         let has_room = || ROOM_FOR_ENTRIES.allows(has_room_for_all(node, message)) || fits_alone();
         require!(ledger, name => !needs_heartbeat(node, address, probe) || !has_room(),
-            expected "a heartbeat of {address}, which is ALIVE", got "none");
+            expected "a heartbeat of {address}, which is ALIVE", got "none",
+            because "the message has room for that heartbeat, and does not answer a probe with an \
+                equally fresh one");
         return Ok(());
     };
 
@@ -118,8 +122,11 @@ fn heartbeat(
     if is_relocated_within(least - 1) {
         ledger.reach(RELOCATED_AGE);
     }
+    let silence = node.now() - heard.max;
     require!(ledger, rule => (least..=most).contains(age),
-        expected "a heartbeat of {address} from {least} to {most}, its age in tenths rounded up", got "{age}");
+        expected "a heartbeat of {address} from {least} to {most}, its age in tenths rounded up", got "{age}",
+        because "the member's last sign of life, by its own messages and by received heartbeats, \
+            was about {silence} ms ago");
 
     if let Some(theirs) = probe.and_then(|probe| probe.message.heartbeats.get(address)) {
         require!(ledger, "LIV-002/only-newer" => theirs > age,
@@ -166,7 +173,9 @@ fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -
         _ => "DIS-002/only-recent",
     };
     require!(ledger, name => is_recent || RECENT_AGAIN.allows(node.leaving.is_stopping()),
-        expected "only recent entries", got "{key:?}, which holds {entry}");
+        expected "only recent entries", got "{key:?}, which holds {entry}",
+        because "an entry is recent for three `gossipInterval`s after it was new, and may be sent \
+            for at most {limit} ms");
     Ok(())
 }
 
@@ -208,7 +217,9 @@ fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer
     let keys = Vec::from_iter(missing.iter().map(|entry| &*entry.key));
     let name = if is_answer { "LIV-002/recent" } else { "DIS-002/recent" };
     require!(ledger, name => missing.is_empty() || may_lack_room,
-        expected "the recent entries that fit", got "a message without {keys:?}");
+        expected "the recent entries that fit", got "a message without {keys:?}",
+        because "those entries were new less than three `gossipInterval`s ({recent_for} ms) ago, \
+            and the message has room for more");
     Ok(())
 }
 
@@ -223,7 +234,8 @@ pub fn broadcast(ledger: &Ledger, node: &Node, broadcast: &Broadcast<'_>) -> Che
         let pause = node.now() - last;
         let interval = node.config().broadcast_interval;
         require!(ledger, "DIS-004/early" => pause >= interval,
-            expected "{interval} ms between two broadcasts", got "{pause} ms");
+            expected "{interval} ms between two broadcasts", got "{pause} ms",
+            because "`broadcastInterval` is {interval} ms");
     }
 
     for (entry, targets) in broadcast.values() {
@@ -246,10 +258,13 @@ fn broadcast_entry(ledger: &Ledger, node: &Node, entry: &Stored, targets: &[&Str
         expected "broadcasts of new entries only", got "{key:?} with {entry}");
 
     let live = Vec::from_iter(node.members.live().map(|(address, _)| address));
+    let fanout = node.config().fanout;
     require!(ledger, "DIS-003/targets" =>
         node.members.both().iter().any(|list| are_targets(node, targets, list)),
         expected "{key:?} to go once to the neighbors and to `fanout` random members of {live:?}",
-        got "{targets:?}");
+        got "{targets:?}",
+        because "`fanout` is {fanout}, and the neighbors are the two members on each side of the \
+            node in the order of (id, address)");
     Ok(())
 }
 
@@ -309,7 +324,9 @@ pub fn address_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
     let LatestProbes { count, has_periodic } = node.rates.latest_probes(&node.me, to);
     let half = node.config().half_interval();
     require!(ledger, "DIS-005/rate" => count <= 1 + usize::from(has_periodic),
-        expected "one probe of {to} per {half} ms, apart from the periodic GOSSIP", got "{count}");
+        expected "one probe of {to} per {half} ms, apart from the periodic GOSSIP", got "{count}",
+        because "{half} ms is half a `gossipInterval`, and each PING and each GOSSIP with a \
+            pingId is a probe");
     Ok(())
 }
 
@@ -321,7 +338,9 @@ pub fn host_rate(ledger: &Ledger, node: &Node, to: &str) -> Checked {
         let pause = node.now() - last;
         require!(ledger, "DIS-006/rate" => pause >= half,
             expected "one probe per {half} ms to the host {host}, which has no member",
-            got "two within {pause} ms");
+            got "two within {pause} ms",
+            because "{half} ms is half a `gossipInterval`, and neither of the two probes went to \
+                a seed");
     }
     Ok(())
 }

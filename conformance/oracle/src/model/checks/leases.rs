@@ -13,7 +13,7 @@ use crate::model::ledger::{Ledger, require};
 use crate::model::observation::{Message, MessageType};
 use crate::model::room::{fits, leases_size};
 use crate::model::state::leases::Leases;
-use crate::model::state::members::{List, live_with_id};
+use crate::model::state::members::{List, Member, live_with_id};
 use crate::model::state::node::Node;
 use crate::model::time::{Span, Time, to_time};
 
@@ -50,11 +50,31 @@ pub fn items(ledger: &Ledger, node: &Node, message: &Message) -> Checked {
             let wanted = wanted.unwrap_or_default();
             let actual = item.map_or("none".to_owned(), LeaseItem::to_string);
             let name = if is_right { ITEM } else { cause(node, writer, item) };
+            let situation = situation(node, writer);
             require!(ledger, name => is_right,
-                expected "{wanted} for {writer} in `leases`", got "{actual}");
+                expected "{wanted} for {writer} in `leases`", got "{actual}",
+                because "the message has a registration of {writer}, {situation}");
         }
     }
     Ok(())
+}
+
+/// Says which row of the table under MGP1-LEA-004 applies to a writer.
+fn situation(node: &Node, writer: &str) -> String {
+    let mut live = live_with_id(node.members.list(), writer);
+    if let Some(member) = live.find(|member| member.lease > 0) {
+        let Member { lease, updated, .. } = member;
+        return format!(
+            "a live member whose last answer had `lease` {lease} and `updated` {updated}"
+        );
+    }
+    match node.leases.running(&node.me, writer) {
+        Some(lease) if lease.is_from_item() => "whose lease runs because of a received item",
+        Some(_) => "whose lease has been running since it became DEAD",
+        None if writer == node.config().id => "which is the node's own id",
+        None => "which is no live member with a lease, and has no running lease",
+    }
+    .to_owned()
 }
 
 /// The check to blame for a wrong item. An item says how its sender shows a writer's registrations,

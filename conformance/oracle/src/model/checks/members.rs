@@ -70,7 +70,9 @@ fn answer(ledger: &Ledger, node: &Node, probe: &Received, answer: &Message) -> C
 /// Checks that the node has sent the probes that a message demanded at once.
 pub fn immediate_probes(ledger: &Ledger, node: &Node) -> Checked {
     for (name, address) in node.contacts.demanded().filter(|(name, _)| *name != PROBE_OF_DEAD) {
-        require!(ledger, name => false, expected "a probe of {address} at once", got "none");
+        require!(ledger, name => false, expected "a probe of {address} at once", got "none",
+            because "the message of this step calls for that probe, and no limit of chapter 7 \
+                holds it back");
     }
     Ok(())
 }
@@ -93,8 +95,10 @@ pub fn room(ledger: &Ledger, node: &Node, state: &State) -> Checked<Room> {
 
     let mut dead = ANY_DEAD_MEMBER.allows(node.members.dead()).map(|(address, _)| address);
     let replaced = dead.find(|address| !state.members.contains_key(*address));
+    let limit = node.config().max_members;
     require!(ledger, "LIV-007/replaces-dead" => replaced.is_some(),
-        expected "a new member to replace a DEAD one in a full list", got "no replacement");
+        expected "a new member to replace a DEAD one in a full list", got "no replacement",
+        because "the list has `maxMembers` ({limit}) members, at least one of which is DEAD");
     Ok(replaced.cloned().map_or(Room::Exceeded, Room::Replaces))
 }
 
@@ -123,7 +127,9 @@ pub fn identity(
         let status = listed.map(|listed| listed.state);
         let shown = status.map_or("no such member", Status::name);
         require!(ledger, "LIV-003/adds" => status == Some(Status::Alive),
-            expected "{address} to be ALIVE after its answer", got "{shown}");
+            expected "{address} to be ALIVE after its answer", got "{shown}",
+            because "that address has just sent a valid PONG for a probe of the node, and the \
+                member list has room for it");
     }
 
     let Some(listed) = listed else { return Ok(()) };
@@ -161,13 +167,20 @@ pub fn status_is_due(
         (Status::Dead, _) => require!(ledger, "LIV-003/stays-dead" => status == Status::Dead,
             expected "{address} to stay DEAD until it answers", got "{shown}"),
         (_, Status::Dead) => require!(ledger, early => member.may_die(me),
-            expected "{address} to stay live", got "DEAD after {silence} ms of silence", because "a member dies only after `failureTimeout` ({failure_timeout} ms) of silence or `verifyTimeout` ({verify_timeout} ms) unverified, not counting pauses of the node"),
+            expected "{address} to stay live", got "DEAD after {silence} ms of silence",
+            because "a member dies only after `failureTimeout` ({failure_timeout} ms) of silence \
+                or `verifyTimeout` ({verify_timeout} ms) unverified, not counting pauses of \
+                the node"),
         (Status::Alive, Status::Suspect) => require!(ledger, early => member.may_be_suspect(me),
-            expected "{address} to stay ALIVE", got "SUSPECT after {silence} ms of silence", because "a member is SUSPECT only after `suspectTimeout` ({suspect_timeout} ms) of silence, not counting pauses of the node"),
+            expected "{address} to stay ALIVE", got "SUSPECT after {silence} ms of silence",
+            because "a member is SUSPECT only after `suspectTimeout` ({suspect_timeout} ms) of \
+                silence, not counting pauses of the node"),
         (Status::Suspect, Status::Suspect) if is_settled(node, member) => {
             require!(ledger, "LIV-008/alive-again" => member.may_be_suspect(me),
                 expected "{address} to be ALIVE again",
-                got "still SUSPECT, at most {silence} ms after its last sign of life");
+                got "still SUSPECT, at most {silence} ms after its last sign of life",
+                because "`suspectTimeout` is {suspect_timeout} ms, and a message or heartbeat has \
+                    shown a sign of life within that time");
         }
         _ => {}
     }
@@ -196,20 +209,26 @@ pub fn status_is_current(
     if silence > config.failure_timeout {
         require!(ledger, "LIV-009/late" =>
             status == Status::Dead || is_on_time(silence, config.failure_timeout),
-            expected "{address} to be DEAD", got "{shown} after {silence} ms of silence", because "`failureTimeout` is {failure_timeout} ms, and a state may change {tick} ms late");
+            expected "{address} to be DEAD", got "{shown} after {silence} ms of silence",
+            because "`failureTimeout` is {failure_timeout} ms, and a state may change {tick} ms \
+                late");
     }
 
     if silence > config.suspect_timeout && is_settled(node, member) {
         require!(ledger, "LIV-008/late" =>
             status != Status::Alive || is_on_time(silence, config.suspect_timeout),
-            expected "{address} to be SUSPECT", got "ALIVE after {silence} ms of silence", because "`suspectTimeout` is {suspect_timeout} ms, and a state may change {tick} ms late");
+            expected "{address} to be SUSPECT", got "ALIVE after {silence} ms of silence",
+            because "`suspectTimeout` is {suspect_timeout} ms, and a state may change {tick} ms \
+                late");
     }
 
     let waited = member.unverified.map_or(0, |since| node.now() - since.max);
     if waited >= config.verify_timeout {
         require!(ledger, "LIV-010/late" =>
             status == Status::Dead || is_on_time(waited, config.verify_timeout),
-            expected "{address} to be DEAD", got "{shown} after being unverified for {waited} ms", because "it has not answered since then; `verifyTimeout` is {verify_timeout} ms, and a state may change {tick} ms late");
+            expected "{address} to be DEAD", got "{shown} after being unverified for {waited} ms",
+            because "it has not answered since then; `verifyTimeout` is {verify_timeout} ms, and \
+                a state may change {tick} ms late");
     }
     Ok(())
 }
@@ -231,7 +250,8 @@ pub fn removal(ledger: &Ledger, node: &Node, (address, member): (&str, &Member))
     let listed_for = node.now() - member.since;
     require!(ledger, "LIV-016/early" => dead_for >= retention,
         expected "{address} to stay listed for {retention} ms after it became DEAD",
-        got "its removal after the node had listed it as {status} for {listed_for} ms", because "`deadRetention` is {retention} ms, and a live member is never removed");
+        got "its removal after the node had listed it as {status} for {listed_for} ms",
+        because "`deadRetention` is {retention} ms, and a live member is never removed");
     Ok(())
 }
 
@@ -252,7 +272,9 @@ pub fn reconnection(ledger: &Ledger, node: &Node, to: &str) -> Checked {
         let period = earlier.period;
         require!(ledger, "LIV-017/too-often" => span >= period,
             expected "one probe of a lost member or seed every {period} ms",
-            got "three within {span} ms, the last to {to}");
+            got "three within {span} ms, the last to {to}",
+            because "the node probes one lost address in each period, which MGP1-LIV-017, \
+                MGP1-LIV-018 and MGP1-REC-008 set to {period} ms here");
     }
     Ok(())
 }
@@ -283,7 +305,8 @@ pub fn leaving(ledger: &Ledger, node: &Node, sent: &[Sent]) -> Checked {
     let wrong = Vec::from_iter(wanted.symmetric_difference(&actual));
     require!(ledger, "LIV-019/members" => is_right,
         expected "a MEMBERSHIP message to each of the {live} live members",
-        got "messages to {told} addresses; missing or surplus: {wrong:?}");
+        got "messages to {told} addresses; missing or surplus: {wrong:?}",
+        because "the members that are not DEAD are {wanted:?}");
     Ok(())
 }
 

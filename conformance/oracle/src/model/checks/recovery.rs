@@ -91,7 +91,10 @@ pub fn due(node: &Node) -> Vec<Due> {
     let leaving = &node.leaving;
     let mut due = Vec::from_iter(node.repairs.due().map(|entry| {
         let what = format!("a repair of {:?}, which holds {entry},", entry.key);
-        Due::within(repair_rule(me, entry), what, config.tick())
+        Due::within(repair_rule(me, entry), what, config.tick()).because(
+            "the entry is still future-dated at the end of an exchange that the node started \
+            after it found that entry",
+        )
     }));
 
     let has_target = node.members.live().any(|(_, member)| !member.has_left);

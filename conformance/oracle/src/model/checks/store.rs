@@ -178,7 +178,7 @@ pub fn other_entry(
         (None, None) => (needless_write(node, held, entry), held),
     };
     let rule = wanted.and_then(|wanted| closer_rule(node, rule, wanted, entry)).unwrap_or(rule);
-    ledger.report(difference(ledger, key, rule, wanted, Some(entry)))?;
+    ledger.report(difference(ledger, node, key, rule, wanted, Some(entry)))?;
     Ok(Origin::Unexplained)
 }
 
@@ -261,7 +261,7 @@ pub fn missing_entry(
             Some(rule) => rule,
             None => "STO-010/early",
         };
-        return Err(difference(ledger, &held.key, rule, Some(held), None));
+        return Err(difference(ledger, node, &held.key, rule, Some(held), None));
     }
     Ok(Removal::Uncounted)
 }
@@ -270,17 +270,30 @@ pub fn missing_entry(
 /// that the finding is not dropped.
 fn difference(
     ledger: &Ledger,
+    node: &Node,
     key: &str,
     rule: Name,
     wanted: Option<&Stored>,
     actual: Option<&Stored>,
 ) -> Finding {
     let expected = format!("{key:?} to hold {}", describe(wanted));
-    let finding = Finding::new(rule, expected, describe(actual));
+    let why = Some(history_of(node, key));
+    let finding = Finding { why, ..Finding::new(rule, expected, describe(actual)) };
     if ledger.applies(finding.check) && finding.check.is_absolute() {
         return finding;
     }
-    Finding::new("STO-006/needless", finding.expected, finding.actual)
+    Finding { check: Check("STO-006/needless"), ..finding }
+}
+
+/// Says what a key held before this step, what the step has brought, and the node's wall clock.
+fn history_of(node: &Node, key: &str) -> String {
+    let store = &node.store;
+    let mut facts =
+        vec![format!("before this step, the key held {}", describe(store.before().get(key)))];
+    facts.extend(store.merged(key).map(|entry| format!("the received {entry} wins")));
+    facts.extend(store.outvoted(key).map(|entry| format!("the received {entry} loses")));
+    facts.push(format!("the node's wall clock shows {}", node.me.wall()));
+    facts.join("; ")
 }
 
 /// The check that decides whether this entry is the one to evict.
@@ -362,7 +375,10 @@ fn due_registrations(node: &Node) -> Vec<Due> {
             None => {
                 let what = format!("{}, which the node has dropped,", what());
                 let limit = DROP_BEFORE_RENEWAL.allows(with_tick);
-                due.push(Due::within("STO-017/renews", what, limit));
+                due.push(
+                    Due::within("STO-017/renews", what, limit)
+                        .because("a node keeps its own registrations for as long as it runs"),
+                );
             }
         }
     }
@@ -390,7 +406,11 @@ fn due_deletions(ledger: &Ledger, node: &Node) -> Vec<Due> {
         } else {
             let what = format!("the deletion of {:?}, which holds {held},", held.key);
             if has_namesake {
-                due.push(Due::within(HOLDER, &what, with_tick));
+                due.push(
+                    Due::within(HOLDER, &what, with_tick).because(
+                        "a member has the node's id, but the node is the holder of that id",
+                    ),
+                );
             }
             due.push(Due::within("STO-015/deletes", what, with_tick).because(
                 "the node holds its id, and has not written this registration \
