@@ -73,6 +73,21 @@ impl Condition {
         let value = self.field(whole).filter(|value| !value.is_null());
         format!("{} is {}", self.place(), value.map_or("absent".to_owned(), short))
     }
+
+    /// Returns the condition about the outermost absent field on this condition's path, or else
+    /// this condition.
+    #[must_use]
+    pub fn up_to_absent(&self, whole: Option<&Value>) -> Self {
+        let mut outer = self.clone();
+        while let Some((_, parent)) = outer.path.split_last() {
+            let parent = Self { path: parent.to_vec(), pattern: self.pattern.clone() };
+            if parent.field(whole).is_some() {
+                break;
+            }
+            outer = parent;
+        }
+        outer
+    }
 }
 
 impl std::fmt::Display for Condition {

@@ -190,6 +190,11 @@ pub fn is_sealed(datagram: &[u8]) -> bool {
     datagram.first() == Some(&FIRST_BYTE) && datagram.len() > OVERHEAD
 }
 
+/// The key id in the header of a sealed datagram, in hex. Empty if it has no whole id.
+pub fn key_id(datagram: &[u8]) -> String {
+    hex::encode(datagram.get(KEY_ID).unwrap_or_default())
+}
+
 /// The time in the header of a sealed datagram, in milliseconds. 0 if it has no whole header.
 pub fn time(datagram: &[u8]) -> u64 {
     let bytes = datagram.get(TIME).unwrap_or_default();

@@ -140,6 +140,16 @@ impl Step {
         self.at.map(|at| at.ms)
     }
 
+    /// Returns whether this is a datagram of the test case or of the node.
+    pub fn is_message(&self) -> bool {
+        matches!(self.kind, StepKind::Input { .. } | StepKind::Output)
+    }
+
+    /// Returns whether the suite or the node does something in this step.
+    pub fn is_action(&self) -> bool {
+        self.kind == StepKind::Action || self.is_message()
+    }
+
     /// Returns whether this is an expectation with this mark.
     pub fn is(&self, mark: Mark) -> bool {
         self.kind == StepKind::Check(mark)

@@ -29,8 +29,7 @@ impl Seal {
             window: u64::MAX,
         });
 
-        // The key id follows the first byte.
-        let key_id = || hex::encode(datagram.get(1..5).unwrap_or_default());
+        let key_id = || sealed::key_id(datagram);
         match KEYRING.open(datagram, 0) {
             Ok(_) => Some(Self::Valid { key_id: key_id() }),
             Err("size.empty" | "seal.missing") => None,

@@ -22,8 +22,6 @@ const MIN_REPEATED_LENGTH: usize = 24;
 const MAX_UNIT: usize = 8;
 /// The fewest fields that share one value. Two are easier to read in full.
 const MIN_EQUAL_FIELDS: usize = 3;
-/// Where a sealed datagram has its key id (chapter 15).
-const KEY_ID: std::ops::Range<usize> = 1..5;
 
 /// Returns a value as JSON. If T is given, timestamps outside of any `value` are relative to it.
 pub fn json(value: &Value, t: Option<u64>) -> String {
@@ -97,7 +95,7 @@ pub fn datagram(bytes: &[u8], keys: Option<&str>, t: Option<u64>) -> String {
         Err(_) => format!("in hex: {}", in_hex(bytes)),
     };
 
-    let id = hex::encode(&bytes[KEY_ID]);
+    let id = sealed::key_id(bytes);
     let time = json(&sealed::time(bytes).into(), t);
     format!("{} sealed bytes with the key id {id} and the time {time}, {content}", bytes.len())
 }

@@ -74,6 +74,9 @@ impl<'a> Claim<'a> {
             Self::Sent(pattern) | Self::NotSent(pattern) => {
                 pattern["to"].as_str()?.parse().ok().map(Topic::Peer)
             }
+            Self::Event(pattern) | Self::NoEvent(pattern) => {
+                pattern["address"].as_str()?.parse().ok().map(Topic::Peer)
+            }
             _ => None,
         }
     }

@@ -9,11 +9,13 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value, json};
 
 use crate::adapter::AdapterError;
-use crate::oracle::pattern::short;
+use crate::oracle::pattern::{self, short};
 
 /// A node's events since the last expectation that held, and its states between those events.
 pub(super) struct EventLog {
     events: Vec<Value>,
+    /// When each of `events` was reported, in milliseconds.
+    times: Vec<u64>,
     /// The first snapshot is from before all of `events`.
     snapshots: Vec<Snapshot>,
 }
@@ -29,7 +31,7 @@ struct Snapshot {
 impl Default for EventLog {
     fn default() -> Self {
         let start = Snapshot { events: 0, members: Map::new(), synchronized: Some(false) };
-        Self { events: Vec::new(), snapshots: vec![start] }
+        Self { events: Vec::new(), times: Vec::new(), snapshots: vec![start] }
     }
 }
 
@@ -44,8 +46,15 @@ impl EventLog {
         &self.events
     }
 
-    pub(super) fn add_events(&mut self, events: &[Value]) {
+    /// Returns the first event that matches a pattern, with its time.
+    pub(super) fn find(&self, wanted: &Value) -> Option<(&Value, u64)> {
+        let mut events = self.events.iter().zip(self.times.iter().copied());
+        events.find(|(event, _)| pattern::matches(wanted, Some(event), "").is_ok())
+    }
+
+    pub(super) fn add_events(&mut self, events: &[Value], at_ms: u64) {
         self.events.extend_from_slice(events);
+        self.times.resize(self.events.len(), at_ms);
     }
 
     pub(super) fn add_snapshot(&mut self, state: &Value) {
@@ -59,6 +68,7 @@ impl EventLog {
     /// Forgets everything before the latest snapshot.
     pub(super) fn clear(&mut self) {
         self.events.clear();
+        self.times.clear();
         let latest = self.snapshots.pop().map(|latest| Snapshot { events: 0, ..latest });
         self.snapshots = Vec::from_iter(latest);
     }

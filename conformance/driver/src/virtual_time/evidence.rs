@@ -6,7 +6,7 @@ use super::sent_patterns::last_match;
 use super::{Claim, TimelineRunner};
 use crate::checks::Evidence;
 use crate::spec::fixtures::TimelineStep;
-use crate::verdict::{Basis, CaseError, Direction, LoggedDatagram, Violation};
+use crate::verdict::{Basis, CaseError, Direction, LoggedDatagram, Topic, Violation};
 
 /// As many datagrams as the console shows of one failure.
 const SHOWN: usize = 4;
@@ -80,6 +80,15 @@ impl TimelineRunner<'_> {
             }
             Claim::Member(address, _) => {
                 let reply = address.parse().ok().and_then(|peer| self.last_replies.get(&peer));
+                violation.evidence.extend(reply.cloned());
+            }
+            Claim::NoEvent(unwanted) if violation.topic.is_some() => {
+                let Some(Topic::Peer(peer)) = violation.topic else { return };
+                let at_ms = self.events.find(unwanted).map_or(0, |(_, at_ms)| at_ms);
+                let mut sent = self.checked.iter().chain(&self.sent);
+                let probe = sent.rfind(|it| it.is_probe() && it.to == peer && it.at <= at_ms);
+                violation.evidence.extend(probe.datagrams());
+                let reply = self.last_replies.get(&peer).filter(|reply| reply.at_ms <= at_ms);
                 violation.evidence.extend(reply.cloned());
             }
             // These depend on what the answers of the peers say, such as an id or a lease.

@@ -123,7 +123,9 @@ impl TimelineRunner<'_> {
             Claim::Event(wanted) => self.check_event(wanted),
             Claim::NoEvent(unwanted) => self
                 .expect(format!("no event where {}", describe_event(unwanted)))
-                .none(self.find_event(unwanted), short),
+                .none(self.events.find(unwanted), |(event, at_ms)| {
+                    format!("{}, reported at {at_ms} ms", short(event))
+                }),
             Claim::Sent(wanted) => check_wanted(&self.requirement, wanted, sightings),
             Claim::NotSent(unwanted) => {
                 check_unwanted(&self.requirement, unwanted, sightings, state)
@@ -208,10 +210,6 @@ impl TimelineRunner<'_> {
         }
     }
 
-    fn find_event(&self, wanted: &Value) -> Option<&Value> {
-        self.events.all().iter().find(|event| pattern::matches(wanted, Some(event), "").is_ok())
-    }
-
     fn check_event(&self, wanted: &Value) -> Result<(), CaseError> {
         let is_alike = |event: &&Value| event["event"] == wanted["event"];
         let alike = Vec::from_iter(self.events.all().iter().filter(is_alike));
@@ -222,7 +220,7 @@ impl TimelineRunner<'_> {
         };
         let result = self
             .expect(format!("an event where {}", describe_event(wanted)))
-            .that(self.find_event(wanted).is_some(), actual);
+            .that(self.events.find(wanted).is_some(), actual);
 
         let near_miss = self
             .events

@@ -1,6 +1,6 @@
 //! Checks the `sent` and `notSent` patterns of a timeline step, and explains a mismatch in words.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use serde_json::{Value, json};
@@ -88,6 +88,10 @@ fn explain_absence(
     violation: &mut Violation,
 ) {
     let sent = Vec::from_iter(sightings.iter().map(|sighting| flattened(sighting.datagram)));
+    if let Some(actual) = other_destinations(conditions, sightings) {
+        violation.actual = actual;
+        return;
+    }
     let Some((index, actual)) = closest(conditions, &sent) else {
         violation.actual = summary(sightings);
         return;
@@ -98,6 +102,20 @@ fn explain_absence(
     violation.deciding = violation.evidence.first().cloned();
     let unmet = unmet(conditions, &sent[index]);
     violation.difference = unmet.first().and_then(|unmet| difference(unmet, &sent[index]));
+}
+
+/// Says where the node has broadcast what a pattern wants, if only the destination is wrong. Its
+/// other broadcasts to the wanted destination then explain nothing.
+fn other_destinations(conditions: &[Condition], sightings: &[Sighting<'_>]) -> Option<String> {
+    if kind_of(conditions) != MessageKind::Broadcast {
+        return None;
+    }
+
+    let is_elsewhere = |sent: &&SentDatagram| matches!(unmet(conditions, &flattened(sent))[..], [only] if only.path == ["to"]);
+    let elsewhere = sightings.iter().map(|sighting| sighting.datagram).filter(is_elsewhere);
+    let destinations = BTreeSet::from_iter(elsewhere.map(|sent| sent.to));
+    let list = Vec::from_iter(destinations.iter().map(ToString::to_string)).join(", ");
+    (!destinations.is_empty()).then(|| format!("none; such GOSSIPs went only to {list}"))
 }
 
 /// Returns how a sent datagram misses a condition, without the key or address in the condition's path.
@@ -254,8 +272,9 @@ fn describe_datagram(conditions: &[Condition]) -> String {
 fn describe_sent(sent: &Value, conditions: &[&Condition]) -> String {
     let [kind, to] = HEADLINE.map(|name| sent[name].as_str().unwrap_or("datagram"));
     let text = format!("a {kind} to {to}, sent at {} ms", sent["at"]);
-    let values: Vec<String> =
-        conditions.iter().map(|condition| condition.found(Some(sent))).collect();
+    let found = |condition: &&Condition| condition.up_to_absent(Some(sent)).found(Some(sent));
+    let mut values = Vec::from_iter(conditions.iter().map(found));
+    values.dedup();
     if values.is_empty() { text } else { format!("{text}, where {}", values.join(" and ")) }
 }
 
@@ -343,6 +362,17 @@ mod tests {
             closest(&conditions, &sent).unwrap().1,
             "none with those values; the most similar was a PONG to a:1, sent at 7 ms, where \
              data.heartbeats[\"b:2\"] is 3"
+        );
+    }
+
+    #[test]
+    fn a_missing_entry_is_named_once_for_all_its_fields() {
+        let entries = json!({"a": {"timestamp": 1, "value": 2}});
+        let conditions = datagram_conditions(&json!({"message": {"data": {"localData": entries}}}));
+        let sent = json!({"type": "GOSSIP", "to": "a:1", "at": 7, "data": {"localData": {}}});
+        assert_eq!(
+            describe_sent(&sent, &unmet(&conditions, &sent)),
+            "a GOSSIP to a:1, sent at 7 ms, where data.localData.a is absent"
         );
     }
 

@@ -557,7 +557,7 @@ impl<'a> TimelineRunner<'a> {
 
     /// Keeps the events of the latest call, and the state that has to confirm them.
     fn note_events(&mut self, events: &[Value]) -> Result<(), CaseError> {
-        self.events.add_events(events);
+        self.events.add_events(events, self.now().mono);
         if events.iter().any(EventLog::needs_snapshot) {
             let state = journal::unlisted(|| self.ask("state", json!({})))?;
             self.events.add_snapshot(&state);

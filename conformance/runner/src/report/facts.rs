@@ -1,6 +1,8 @@
 //! What a report says about one outcome, as labeled texts. The terminal, Markdown, JUnit, HTML and
 //! bundles all show these facts, and differ only in their [`Depth`].
 
+use std::collections::BTreeSet;
+
 use super::trace::{self, ShortFailure};
 use super::{adapter, datagram, shorten};
 use crate::cases::Needs;
@@ -9,10 +11,11 @@ use crate::implementation::command::excerpt::Excerpt;
 use crate::implementation::command::quote;
 use crate::interop::ClusterEvidence;
 use crate::notation;
+use crate::oracle::{decode, sealed};
 use crate::run::{Coverage, Crash, Outcome};
 use crate::text::counted;
 use crate::trace::{Step, Trace};
-use crate::verdict::{Direction, LoggedDatagram, Verdict, Violation};
+use crate::verdict::{Direction, LoggedDatagram, MessageKind, Verdict, Violation};
 
 /// A label and its text, which can have several lines.
 pub type Fact = (&'static str, String);
@@ -230,6 +233,7 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
 fn shown_datagrams(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<LoggedDatagram> {
     let transcript = until_crash(outcome, depth);
     let Violation { trace, evidence, deciding, .. } = violation;
+    let has_inputs_as_steps = trace.steps.iter().any(Step::is_action) && !outcome.has_crashed();
     match &evidence[..] {
         // In a cluster, the last datagrams are usually idle heartbeats, and the steps explain more.
         [] if !trace.is_empty() && outcome.needs == Needs::Cluster => Vec::new(),
@@ -238,7 +242,9 @@ fn shown_datagrams(violation: &Violation, outcome: &Outcome, depth: Depth) -> Ve
         // The last datagrams are those of another generated sequence.
         [] if !outcome.checked.model.findings.is_empty() => Vec::new(),
         [] if transcript.len() == 1 => transcript.to_vec(),
-        [] if depth == Depth::Normal && !outcome.has_crashed() => before_failure(transcript, trace),
+        [] if depth == Depth::Normal && has_inputs_as_steps => {
+            before_failure(transcript, violation)
+        }
         [] => last(transcript, depth.pick([0, SHOWN_DATAGRAMS, 12])).to_vec(),
         culprits => {
             let count = depth.pick([1, SHOWN_DATAGRAMS, usize::MAX]);
@@ -249,14 +255,29 @@ fn shown_datagrams(violation: &Violation, outcome: &Outcome, depth: Depth) -> Ve
     }
 }
 
-/// Returns the last datagrams up to the check that has failed, with the times of the trace.
-fn before_failure(transcript: &[LoggedDatagram], trace: &Trace) -> Vec<LoggedDatagram> {
+/// Returns the node's last datagram of each kind between the last action and the check that has
+/// failed, with the times of the trace. Probes and requests that only a timer explains say nothing
+/// about a member or an entry, so they are left out for a check that has a topic.
+fn before_failure(transcript: &[LoggedDatagram], violation: &Violation) -> Vec<LoggedDatagram> {
+    let trace = &violation.trace;
     let end = trace.failure().and_then(Step::ms).unwrap_or(u64::MAX);
-    let on_own_clock = |datagram: &LoggedDatagram| {
-        let at_ms = datagram.at_ms.checked_sub(trace.origin_ms).filter(|at_ms| *at_ms <= end)?;
-        Some(LoggedDatagram { at_ms, ..datagram.clone() })
-    };
-    last(&Vec::from_iter(transcript.iter().filter_map(on_own_clock)), SHOWN_DATAGRAMS).to_vec()
+    let actions = trace.steps.iter().filter(|step| step.is_action());
+    let start = actions.filter_map(Step::ms).filter(|at_ms| *at_ms <= end).max().unwrap_or(0);
+
+    let mut kinds = BTreeSet::new();
+    let mut shown = Vec::new();
+    for datagram in transcript.iter().rev().filter(|it| it.direction == Direction::Sent) {
+        let at_ms = datagram.at_ms.checked_sub(trace.origin_ms);
+        let Some(at_ms) = at_ms.filter(|at_ms| (start..=end).contains(at_ms)) else { continue };
+
+        let decoded = decode(&sealed::readable(&datagram.bytes));
+        let kind = decoded.message().map(MessageKind::of);
+        let is_routine = matches!(kind, Some(MessageKind::GossipProbe | MessageKind::SyncRequest));
+        if !(is_routine && violation.topic.is_some()) && kinds.insert(kind) {
+            shown.insert(0, LoggedDatagram { at_ms, ..datagram.clone() });
+        }
+    }
+    last(&shown, SHOWN_DATAGRAMS).to_vec()
 }
 
 /// Returns whether the evidence is only what a vector has given to the codec.

@@ -73,6 +73,7 @@ impl fmt::Display for Group<'_> {
             let rule = part[0].violated()[0];
             // A control case has confirmed each of these.
             match part.iter().filter(|outcome| outcome.symptom().is_some()).count() {
+                0 if self.parts.len() == 1 => rule.to_owned(),
                 0 => format!("{rule} ({})", part.len()),
                 traced => format!("{rule} ({}, {traced} in cases that rely on it)", part.len()),
             }

@@ -474,7 +474,7 @@ fn failures_with_one_difference_share_a_line_and_the_largest_group_has_its_short
     let text = console::render(&failures_with_two_differences());
 
     let groups = "broken: 24 failures of MGP1-LIV-002 (20), MGP1-LIV-001 (4): too few PONGs, for \
-        example in MGP1-LIV-002/23\nbroken: 10 failures of MGP1-STO-010 (10): too few SYNCs, ";
+        example in MGP1-LIV-002/23\nbroken: 10 failures of MGP1-STO-010: too few SYNCs, ";
     assert!(text.contains(groups), "{text}");
     let described = Vec::from_iter(text.lines().filter(|line| line.starts_with("FAIL ")));
     assert_eq!(described, ["FAIL broken MGP1-STO-006/alone", "FAIL broken MGP1-LIV-002/23"]);

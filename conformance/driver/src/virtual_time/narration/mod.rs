@@ -27,6 +27,9 @@ use crate::spec::fixtures::{Timeline, TimelineStep};
 use crate::trace::{Mark, Moment, Step, Trace};
 use crate::verdict::Violation;
 
+/// An id that is longer than this is harder to read than an address.
+const MAX_NAME: usize = 24;
+
 /// How the player reaches the node.
 #[derive(Debug, Clone)]
 pub enum Medium {
@@ -224,7 +227,8 @@ impl Narrator<'_> {
             fields.get("id").is_some_and(|id| *changed == peer.address || *id == *peer.id)
         });
         let is_word = peer.id.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '-');
-        if is_word && !is_shared && !is_reassigned { peer.id.clone() } else { address.to_owned() }
+        let is_name = is_word && peer.id.len() <= MAX_NAME && !is_shared && !is_reassigned;
+        if is_name { peer.id.clone() } else { address.to_owned() }
     }
 }
 

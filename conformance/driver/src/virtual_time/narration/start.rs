@@ -24,7 +24,10 @@ impl Narrator<'_> {
     pub(super) fn start(&self, playback: Option<&Playback>) -> Vec<Row> {
         let mut steps = vec![self.introduction(), self.settings()];
         steps.extend(self.writes_at_start().map(Step::setup));
-        steps.extend(self.peers());
+        let peers = self.peers().into_iter();
+        steps.extend(
+            peers.map(|step| if self.has_only_usual_seeds() { step.usual() } else { step }),
+        );
         steps.extend(self.envelope());
         steps.extend(self.exceptions());
         steps.push(self.conduct());
@@ -46,6 +49,19 @@ impl Narrator<'_> {
             Some(_) => {}
         }
         rows
+    }
+
+    /// Returns whether the names of the seeds say all about the peers.
+    fn has_only_usual_seeds(&self) -> bool {
+        let peers = &self.script.peers;
+        let addresses = peers.iter().map(|peer| peer.address.to_string());
+        !peers.is_empty() && self.are_names_enough() && addresses.eq(self.seeds())
+    }
+
+    fn are_names_enough(&self) -> bool {
+        let peers = &self.script.peers;
+        self.named_peers().len() == peers.len()
+            && peers.iter().all(|peer| peer.address.ip() == Ipv4Addr::LOCALHOST)
     }
 
     fn introduction(&self) -> Step {
@@ -159,10 +175,8 @@ impl Narrator<'_> {
 
         let roster = format!("peers: {}", roster(peers));
         let whole = Step::setup(format!("{roster}; no other address answers"));
-        let are_names_enough = self.named_peers().len() == peers.len()
-            && peers.iter().all(|peer| peer.address.ip() == Ipv4Addr::LOCALHOST);
         let names = list(&Vec::from_iter(peers.iter().map(|peer| peer.id.clone())));
-        let brief = if are_names_enough { format!("peers: {names}") } else { roster };
+        let brief = if self.are_names_enough() { format!("peers: {names}") } else { roster };
         let conduct = "by default, a peer answers each probe at once with PONG \
             {\"pingId\":…,\"metadata\":{}}, plus \"heartbeats\":{} for a GOSSIP, ignores SYNC \
             requests, and sends nothing else";
@@ -311,7 +325,7 @@ impl Narrator<'_> {
             _ => {}
         }
         if is_usual {
-            Step::setup(sentence).in_brief("the seeds have answered")
+            Step::setup(sentence).in_brief("the seeds have joined, and answer probes")
         } else {
             Step::action(sentence)
         }

@@ -57,12 +57,30 @@ pub(super) fn brief(datagram: &LoggedDatagram, trace: &Trace, is_deciding: bool)
     });
 
     let mut details = format!("{} B", datagram.bytes.len());
-    if !envelope.is_empty() {
-        details +=
-            &format!(", with {} in its envelope", values::json(&envelope.into(), trace.epoch));
+    if sealed::is_sealed(&datagram.bytes) {
+        details += &format!(", sealed with key {}", sealed::key_id(&datagram.bytes));
     }
     let width = if is_deciding { MAX_DECIDING } else { MAX_CONTEXT };
-    format!("{sends} ({details}): {}", shorten(&values::json(&data, trace.epoch), width))
+    if !envelope.is_empty() {
+        details += &format!(", with {} in its envelope", fields(&envelope.into(), width, trace));
+    }
+    format!("{sends} ({details}): {}", fields(&data, width, trace))
+}
+
+/// Prints an object. If it is too wide, each long field is cut, so that none hides the later ones.
+fn fields(object: &Value, width: usize, trace: &Trace) -> String {
+    let whole = values::json(object, trace.epoch);
+    let Some(members) = object.as_object().filter(|_| whole.chars().count() > width) else {
+        return shorten(&whole, width);
+    };
+
+    let texts = members.iter().map(|(name, value)| (name, values::json(value, trace.epoch)));
+    let texts = Vec::from_iter(texts);
+    let long = texts.iter().filter(|(_, text)| text.chars().count() > width / 2).count();
+    let field = |(name, text): &(&String, String)| {
+        format!("{}:{}", values::string(name), shorten(text, width / long.max(1)))
+    };
+    shorten(&format!("{{{}}}", Vec::from_iter(texts.iter().map(field)).join(",")), 2 * width)
 }
 
 /// Describes a datagram by its frame and its whole text.

@@ -46,10 +46,10 @@ pub(super) fn shorten(steps: &[Step], topic: Option<&Topic>, whole: &str) -> Vec
     merged.map(|row| row.to_step(whole)).collect()
 }
 
-/// Of many expectations that held and read alike, keeps the first and the last, and counts the rest.
+/// Of many expectations that did not fail and read alike, keeps the first and the last, and counts the rest.
 pub(super) fn without_repeated_checks(steps: Vec<Step>) -> Vec<Step> {
     let mut counts: BTreeMap<Shape, usize> = BTreeMap::new();
-    for step in steps.iter().filter(|step| step.is(Mark::Held)) {
+    for step in steps.iter().filter(|step| step.is(Mark::Held) || step.is(Mark::NotJudged)) {
         *counts.entry(Shape::of(step)).or_default() += 1;
     }
 
@@ -63,7 +63,7 @@ pub(super) fn without_repeated_checks(steps: Vec<Step>) -> Vec<Step> {
         let number = seen.entry(Shape::of(&step)).or_default();
         *number += 1;
         if *number == count {
-            step.text += &format!(" (as did {} similar checks in between)", count - 2);
+            step.text += &format!(" (and {} similar checks in between)", count - 2);
         }
         if [1, count].contains(number) {
             kept.push(step);
@@ -256,7 +256,7 @@ mod tests {
         let pair = |at| [action(at, format!("p{at} sends")), held(at, format!("PONG {at}"))];
         let steps = without_repeated_checks((1..=4).flat_map(pair).collect());
 
-        let last = "PONG 4 (as did 2 similar checks in between)";
+        let last = "PONG 4 (and 2 similar checks in between)";
         let expected = ["p1 sends", "PONG 1", "p2 sends", "p3 sends", "p4 sends", last];
         assert_eq!(Vec::from_iter(steps.into_iter().map(|step| step.text)), expected);
     }

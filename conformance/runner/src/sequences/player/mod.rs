@@ -8,6 +8,7 @@
 mod actions;
 mod narration;
 mod reading;
+mod shown_datagrams;
 mod trial;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 
 pub use self::narration::Detail;
+use self::shown_datagrams::EarlierDatagram;
 pub use self::trial::Played;
 pub(crate) use self::trial::{End, Trial};
 use super::Subject;
@@ -74,6 +76,8 @@ struct Player<'a, 'b> {
     detail: Detail,
     /// What has happened so far, in words.
     steps: Vec<Step>,
+    /// The node's datagrams in the steps that have passed, if the actions are put into words.
+    earlier_datagrams: Vec<EarlierDatagram>,
 }
 
 impl Subject<'_> {
@@ -157,6 +161,7 @@ impl Subject<'_> {
             has_digest: true,
             detail,
             steps: std::mem::take(&mut played.steps),
+            earlier_datagrams: Vec::new(),
         };
 
         let mut actions = 0;
@@ -298,7 +303,9 @@ impl Player<'_, '_> {
         let state = self.read_state()?;
 
         let checked = self.model.step((self.mono, self.peers.wall), input, &response, &state);
-        let sent = checked.inspect_err(|_| self.note_failed_step(input, &response, depth))?;
+        let sent = checked
+            .inspect_err(|finding| self.note_failed_step(finding, input, &response, depth))?;
+        self.note_passed_step(&response);
         self.just_read.clear();
         self.read_changes()?;
 

@@ -3,10 +3,10 @@
 use serde_json::Value;
 
 use super::{Player, START, TOP_LEVEL};
+use crate::oracle::beginning;
 use crate::oracle::model::{Finding, Input, Response, Time};
-use crate::oracle::{self, beginning, frame};
 use crate::sequences::sequence::Action;
-use crate::trace::{Mark, Step, StepKind};
+use crate::trace::{Mark, Step};
 use crate::virtual_time::Effects;
 
 /// Starts a further line of a step, indented past the step's time.
@@ -21,8 +21,6 @@ const PEERS_IN_BRIEF: &str = "a peer answers probes and SYNC requests only after
 const ENVELOPE: &str = "by default, an envelope has protocolVersion 1, the node's cluster if any, \
     the sender's id, address and `updated`, and as timestamp the sender's wall clock, which is the \
     node's start time plus the elapsed time, plus the sender's `clock` if a line gives one";
-/// The most datagrams that are shown of the step that has failed.
-const MAX_SHOWN: usize = 3;
 
 /// How much of a sequence is put into words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,20 +43,6 @@ pub(super) fn start(wall: Time, config: &Value) -> Vec<Step> {
     ]
 }
 
-/// Describes a datagram of the node. A short report leaves the envelope of a valid message out.
-fn sending(to: &str, bytes: &[u8]) -> Step {
-    let text = format!("the node sends to {to}: {}", beginning(bytes));
-    let step = Step::new(StepKind::Output, text);
-    let text = frame::text_of(bytes).ok().filter(|_| oracle::decode(bytes).message().is_some());
-    match text.and_then(|(_, text)| serde_json::from_slice::<Value>(&text).ok()) {
-        Some(message) => {
-            let kind = message["type"].as_str().unwrap_or_default();
-            step.in_brief(format!("the node sends {kind} to {to}: {}", message["data"]))
-        }
-        None => step,
-    }
-}
-
 impl Player<'_, '_> {
     /// Adds a line to the steps if this much detail is wanted.
     pub(super) fn note(&mut self, detail: Detail, text: impl FnOnce(&Self) -> String) {
@@ -70,13 +54,20 @@ impl Player<'_, '_> {
     /// Adds the line of the finding that ends the sequence.
     pub(super) fn note_failure(&mut self, finding: &Finding) {
         if self.detail >= Detail::Actions {
+            self.insert_earlier_datagrams(finding.check);
             self.add_step(Step::check(Mark::Failed, format!("expect {}", finding.expected)));
         }
     }
 
     /// Adds what the actions do not show of the step that has failed: a tick or a peer's reply, and
     /// the node's datagrams.
-    pub(super) fn note_failed_step(&mut self, input: &Input, response: &Response, depth: usize) {
+    pub(super) fn note_failed_step(
+        &mut self,
+        finding: &Finding,
+        input: &Input,
+        response: &Response,
+        depth: usize,
+    ) {
         if self.detail != Detail::Actions {
             return;
         }
@@ -88,13 +79,7 @@ impl Player<'_, '_> {
             }
             _ => {}
         }
-        for (to, bytes) in response.sent.iter().take(MAX_SHOWN) {
-            self.add_step(sending(to, bytes));
-        }
-        if response.sent.len() > MAX_SHOWN {
-            let rest = response.sent.len() - MAX_SHOWN;
-            self.add_step(Step::action(format!("the node sends {rest} more at the same time")));
-        }
+        self.note_rejected_datagrams(finding.check, response);
     }
 
     /// Corrects the step at `index`, whose wait has ended early together with the sequence.
@@ -104,7 +89,7 @@ impl Player<'_, '_> {
         }
     }
 
-    fn add_step(&mut self, step: Step) {
+    pub(super) fn add_step(&mut self, step: Step) {
         self.steps.push(step.at_ms(self.mono.abs_diff(START)));
     }
 

@@ -151,9 +151,10 @@ fn inputs_before(
 
 /// Adds what was observed. Among the steps of its time, it follows `inputs` inputs, or else all of
 /// them, and precedes the expectations that come next, because those are about it.
-fn insert(rows: &mut Vec<Row>, mut observed: Row, inputs: Option<usize>) {
+fn insert(rows: &mut Vec<Row>, mut observed: Row, mut inputs: Option<usize>) {
     if rows.iter().all(|row| row.step.at.is_none()) {
         observed.step.at = None;
+        inputs = None;
     }
 
     let at = observed.step.ms();
@@ -167,19 +168,11 @@ fn insert(rows: &mut Vec<Row>, mut observed: Row, inputs: Option<usize>) {
             break;
         }
         inputs_left -= usize::from(is_input);
-        if now < at || is_action(step) || step.kind == StepKind::Remark {
+        if now < at || step.is_action() || step.kind == StepKind::Remark {
             place = index + 1;
         }
     }
     rows.insert(place, observed);
-}
-
-fn is_action(step: &Step) -> bool {
-    step.kind == StepKind::Action || is_message(step)
-}
-
-fn is_message(step: &Step) -> bool {
-    matches!(step.kind, StepKind::Input { .. } | StepKind::Output)
 }
 
 /// Returns the steps after the setup, shortened and reworded.
@@ -218,12 +211,12 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
     let latest = rows[index..].iter().filter_map(|row| row.step.at).next_back();
     match rows[..index].last_mut() {
         Some(Row { step, role: role @ Role::Own })
-            if step.at == at && is_message(step) && latest.is_none() =>
+            if step.at == at && step.is_message() && latest.is_none() =>
         {
             *role = Role::Deciding;
         }
         // The steps of a vector have no times, and its last datagram has decided it.
-        Some(Row { step, role }) if at.is_none() && step.at.is_none() && is_action(step) => {
+        Some(Row { step, role }) if at.is_none() && step.at.is_none() && step.is_action() => {
             *role = Role::Deciding;
         }
         _ if at.is_some() => {
@@ -240,12 +233,12 @@ fn is_same(one: &LoggedDatagram, other: &LoggedDatagram) -> bool {
     (one.direction, one.peer, &one.bytes) == (other.direction, other.peer, &other.bytes)
 }
 
-/// Returns whether the steps show a datagram already. They show each request of a peer, but not its
-/// automatic replies.
+/// Returns whether the steps show a datagram already. They show all that a peer sends, apart from
+/// its automatic replies, which are valid messages.
 fn is_among(datagram: &LoggedDatagram, steps: &[Step]) -> bool {
-    let is_request = datagram.direction == Direction::Received
-        && Message::of(datagram).is_some_and(|message| message.is_request());
-    is_request || steps.iter().any(|step| is_input(step, datagram))
+    let is_no_reply = datagram.direction == Direction::Received
+        && Message::of(datagram).is_none_or(|message| message.is_request());
+    is_no_reply || steps.iter().any(|step| is_input(step, datagram))
 }
 
 /// Returns whether a step gives the node a datagram with this source and type.
@@ -261,7 +254,7 @@ fn is_input(step: &Step, datagram: &LoggedDatagram) -> bool {
 fn log_lines(violation: &Violation) -> Vec<Step> {
     let is_relevant = |line: &&Step| match violation.topic {
         Some(Topic::Peer(peer)) => mentions(&line.text, peer),
-        _ => true,
+        _ => !line.text.trim().is_empty(),
     };
     let relevant = Vec::from_iter(violation.trace.log.iter().filter(is_relevant));
     let last = &relevant[relevant.len().saturating_sub(MAX_LOG_LINES)..];
@@ -282,7 +275,7 @@ fn lines(rows: &[Row]) -> Vec<String> {
     for Row { step, role } in rows {
         let new_time = if step.at == shown_time { None } else { step.at };
         shown_time = step.at.or(shown_time);
-        let may_share = is_action(step) && *role == Role::Own && step.at.is_some();
+        let may_share = step.is_action() && *role == Role::Own && step.at.is_some();
         let length = step.text.chars().count();
 
         let joined = shared.map(|used: usize| used + "; ".len() + length);

@@ -92,3 +92,29 @@ fn a_failure_about_a_peer_shows_only_the_log_lines_with_its_address() {
     assert!(text.contains("300 ms log: 127.0.0.1:9001 is SUSPECT"), "{text}");
     assert!(!text.contains("DEAD"), "{text}");
 }
+
+#[test]
+fn what_the_codec_returns_follows_its_input_and_is_marked() {
+    let input = StepKind::Input { from: None, message_type: None };
+    let trace = Trace::of(vec![
+        Step::new(input, "the encoder gets a message"),
+        Step::check(Mark::Failed, "expect a seal"),
+    ]);
+    let returned =
+        LoggedDatagram { peer: None, ..datagram(Direction::Sent, 0, "GOSSIP", json!({})) };
+    let marked = format!(">> the node returns GOSSIP ({} B): {{}}", returned.bytes.len());
+
+    let violation = Violation { trace, ..violation() };
+    assert_eq!(steps(&violation, &[returned]), ["the encoder gets a message", &marked]);
+}
+
+#[test]
+fn a_long_field_of_a_datagram_hides_no_later_field() {
+    let ages = (0..60).map(|number| (format!("127.0.0.1:{}", 9_100 + number), json!(number + 1)));
+    let data = json!({"heartbeats": Value::Object(ages.collect()), "pingId": "the-last-field"});
+    let sent = datagram(Direction::Sent, 500, "GOSSIP", data);
+
+    let violation = Violation { deciding: Some(sent.clone()), ..violation() };
+    let line = steps(&violation, &[sent]).pop().unwrap();
+    assert!(line.ends_with(r#"…,"pingId":"the-last-field"}"#), "{line}");
+}

@@ -3,8 +3,9 @@
 use serde_json::Value;
 
 use super::Player;
+use crate::oracle::{decode, sealed};
 use crate::udp::timeline::reading::Subject;
-use crate::verdict::{CaseError, Direction, Violation};
+use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
 use crate::virtual_time::{Claim, Miss, PlayedStep, add_triggers, with_period};
 
 impl<'a> Player<'a> {
@@ -65,6 +66,10 @@ impl<'a> Player<'a> {
             violation.topic = claim.topic();
             violation.difference = found.and_then(|found| claim.difference(Some(&found)));
         }
+        // A PONG without heartbeats only ends a reading, and says nothing about a member.
+        if matches!(subject, Subject::Member(_)) {
+            violation.evidence.retain(|datagram| !is_bare_answer(datagram));
+        }
         let mut readings = violation.evidence.iter();
         violation.deciding = readings.rfind(|it| it.direction == Direction::Sent).cloned();
 
@@ -115,6 +120,12 @@ impl<'a> Player<'a> {
         self.playback.left_out = add_triggers(&mut violation.evidence, inputs);
         CaseError::Violated(violation)
     }
+}
+
+fn is_bare_answer(datagram: &LoggedDatagram) -> bool {
+    let decoded = decode(&sealed::readable(&datagram.bytes));
+    let is_bare = |it: &Value| it["type"] == "PONG" && it["data"]["heartbeats"].is_null();
+    decoded.message().is_some_and(is_bare)
 }
 
 /// A peer sees the state of a member, but none of its other fields.
