@@ -212,7 +212,7 @@ fn one_panic_of_a_python_node_right_after_it_probes_a_silent_seed_fails_the_run(
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_python_node_that_exits_before_its_first_datagram_has_only_refused_a_timeline() {
     let arguments = format!("run --case {PING} --case {TIMELINE}");
-    let report = report("'--seed' in sys.argv and os._exit(101)", "", &arguments, 0);
+    let report = report("'--seed' in sys.argv and os._exit(101)", "", &arguments, 3);
     assert_eq!(report["counts"]["skipped"], 1);
 }
 

@@ -17,6 +17,10 @@ use tempfile::TempDir;
 use crate::limits::{has_exited, wait_for};
 use crate::python::python;
 
+// The suite's exit statuses.
+const EXIT_OK: i32 = 0;
+const EXIT_INCOMPLETE: i32 = 3;
+
 const SILENT_NODE: &str = "client.py sh -c 'exec sleep 100' {id} {port}";
 const FLAGS: &str = "--id {id} --port {port} --seed {seed} --set {set} --register {register} \
     --gossip-interval-ms {gossip_interval_ms} --suspect-timeout-ms {suspect_timeout_ms} \
@@ -105,11 +109,17 @@ impl Project {
         command
     }
 
-    /// Runs the suite on the Rust node behind `wrapper`, and returns the JSON report.
-    fn report(&self, options: &str, wrapper: &str) -> Value {
+    /// Runs the suite on the Rust node behind `wrapper`, requires an exit status, and returns the
+    /// JSON report.
+    fn report(&self, options: &str, wrapper: &str, status: i32) -> Value {
         let node = format!("{wrapper} {} reference-node run {FLAGS}", quote(&suite_binary()));
         let output = self.suite(&format!("{options} --json - -- {node}")).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+        assert_eq!(
+            output.status.code(),
+            Some(status),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
@@ -143,7 +153,8 @@ fn assert_skipped(outcome: &Value, reason: &str) {
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn a_run_stops_the_nodes_behind_a_python_client_even_if_a_shell_starts_the_client() {
     let project = Project::new();
-    project.report("run --case */plain-ping", &format!("sh wrapper.sh {}", python("client.py")));
+    let wrapper = format!("sh wrapper.sh {}", python("client.py"));
+    project.report("run --case */plain-ping", &wrapper, EXIT_OK);
     project.assert_no_node_is_left();
 }
 
@@ -190,7 +201,7 @@ fn a_node_that_never_answers_is_stopped_behind_a_python_client() {
 fn interop_restarts_a_node_behind_a_python_client_and_skips_the_scenario_that_kills_it() {
     let project = Project::new();
     let options = "interop --impl rust --scenario join --scenario crash --bundle bundles";
-    let report = project.report(options, &python("client.py"));
+    let report = project.report(options, &python("client.py"), EXIT_INCOMPLETE);
     assert_eq!(report["cells"][0]["status"], "pass");
     assert_skipped(&report["cells"][1], "SIGKILL does not reach the node");
     project.assert_no_node_is_left();
@@ -200,7 +211,7 @@ fn interop_restarts_a_node_behind_a_python_client_and_skips_the_scenario_that_ki
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn interop_kills_a_node_behind_a_script_and_skips_the_scenario_that_needs_sigterm() {
     let options = "interop --impl rust --scenario crash --scenario leave --bundle bundles";
-    let report = Project::new().report(options, "sh wrapper.sh");
+    let report = Project::new().report(options, "sh wrapper.sh", EXIT_INCOMPLETE);
     assert_eq!(report["cells"][0]["status"], "pass");
     assert_skipped(&report["cells"][1], "do not pass signals on");
 }
@@ -210,7 +221,7 @@ fn interop_kills_a_node_behind_a_script_and_skips_the_scenario_that_needs_sigter
 fn a_node_behind_a_script_is_not_blamed_for_staying_after_sigterm() {
     let options = "run --profile core,membership,anti-entropy,recovery --case */plain-ping \
                    --case MGP1-REC-002/unanswered";
-    let report = Project::new().report(options, "sh wrapper.sh");
+    let report = Project::new().report(options, "sh wrapper.sh", EXIT_INCOMPLETE);
     assert_skipped(&report["outcomes"][1], "do not pass signals on");
 }
 
