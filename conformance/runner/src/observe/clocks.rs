@@ -14,8 +14,15 @@ use super::capture::Capture;
 use super::datagram::CapturedDatagram;
 use crate::oracle::decode;
 
-/// How far the second host's clock is ahead of the first host's.
-type Skews = BTreeMap<(IpAddr, IpAddr), i64>;
+/// Two hosts have both captured their traffic if at least one in this many of their datagrams has a
+/// copy. A network repeats far fewer datagrams.
+const DATAGRAMS_PER_COPY: usize = 3;
+/// The fewest exchanges that must show a host's skew, because a late repetition of one probe and its
+/// answer looks like a skew too.
+const MIN_SAMPLES: usize = 3;
+
+/// For each host, how far the clock of each of its peers is ahead.
+type Skews = BTreeMap<IpAddr, Vec<(IpAddr, i64)>>;
 
 impl Capture {
     /// Dates each datagram by the clock that is furthest behind, and restores the order of time.
@@ -48,7 +55,7 @@ impl Capture {
 fn skews(datagrams: &[CapturedDatagram]) -> Skews {
     let mut probes = HashMap::new();
     let mut answers = Vec::new();
-    for datagram in datagrams.iter().filter(|datagram| datagram.copies > 0) {
+    for datagram in captured_twice(datagrams) {
         let decoded = decode(&datagram.payload);
         let Some(message) = decoded.message() else { continue };
         let Some(id) = message["data"]["pingId"].as_str() else { continue };
@@ -70,13 +77,35 @@ fn skews(datagrams: &[CapturedDatagram]) -> Skews {
         samples.entry((responder, prober)).or_default().push(-skew);
     }
 
+    let mut counts: HashMap<IpAddr, usize> = HashMap::new();
+    for ((host, _), values) in &samples {
+        *counts.entry(*host).or_default() += values.len();
+    }
+    samples.retain(|(host, peer), _| counts[host].min(counts[peer]) >= MIN_SAMPLES);
+
     // The median ignores the exchanges that the network has delayed or repeated.
     let mut skews = Skews::new();
-    for (hosts, mut values) in samples {
+    for ((host, peer), mut values) in samples {
         values.sort_unstable();
-        skews.insert(hosts, values[values.len() / 2]);
+        skews.entry(host).or_default().push((peer, values[values.len() / 2]));
     }
     skews
+}
+
+/// Returns the datagrams that have a copy because both their hosts have captured them.
+fn captured_twice(datagrams: &[CapturedDatagram]) -> impl Iterator<Item = &CapturedDatagram> {
+    let hosts = |datagram: &CapturedDatagram| (datagram.from.ip(), datagram.to.ip());
+    let mut all: HashMap<_, usize> = HashMap::new();
+    let mut copied: HashMap<_, usize> = HashMap::new();
+    for datagram in datagrams {
+        *all.entry(hosts(datagram)).or_default() += 1;
+        *copied.entry(hosts(datagram)).or_default() += usize::from(datagram.copies > 0);
+    }
+
+    datagrams.iter().filter(move |datagram| {
+        let hosts = hosts(datagram);
+        datagram.copies > 0 && copied[&hosts] * DATAGRAMS_PER_COPY >= all[&hosts]
+    })
 }
 
 /// Returns how far the clock of the answering host is ahead, unless this exchange cannot tell.
@@ -96,7 +125,7 @@ fn skew_of(probe: &CapturedDatagram, answer: &CapturedDatagram) -> Option<i64> {
 /// Returns how far each host's clock is ahead of the slowest clock that skews connect it with.
 fn offsets(skews: &Skews) -> HashMap<IpAddr, i64> {
     let mut offsets = HashMap::new();
-    for &(root, _) in skews.keys() {
+    for &root in skews.keys() {
         if offsets.contains_key(&root) {
             continue;
         }
@@ -106,7 +135,7 @@ fn offsets(skews: &Skews) -> HashMap<IpAddr, i64> {
         let mut visited = BTreeSet::from([root]);
         let mut next = 0;
         while let Some(&(host, offset)) = connected.get(next) {
-            for (&(_, peer), skew) in skews.iter().filter(|((from, _), _)| *from == host) {
+            for &(peer, skew) in skews.get(&host).into_iter().flatten() {
                 if visited.insert(peer) {
                     connected.push((peer, skew.saturating_add(offset)));
                 }

@@ -731,6 +731,38 @@ fn merged(traffic: &[Recorded], skew: u64) -> Capture {
     read(&writer.into_inner())
 }
 
+/// Aligns a capture of one exchange per second for 30 s, and returns its length. The last `copied`
+/// exchanges have a copy 20 s later.
+fn aligned_span(copied: u64) -> Duration {
+    let [prober, responder] = ["192.0.2.1:9100", "192.0.2.2:9100"].map(|it| it.parse().unwrap());
+    let mut records = Vec::new();
+    for number in 0..30 {
+        let at = number * 1_000;
+        let data = json!({"pingId": format!("probe-{number}"), "metadata": {}});
+        let datagram = |kind, from, to| {
+            let message = message::envelope(kind, "a", from, START, START + at, data.clone());
+            packet(0, from, to, message.to_string().as_bytes())
+        };
+        let ping = datagram("PING", prober, responder);
+        let pong = datagram("PONG", responder, prober);
+
+        if number + copied >= 30 {
+            records.extend([whole(at + 20_001, ping.clone()), whole(at + 20_002, pong.clone())]);
+        }
+        records.extend([whole(at, ping), whole(at + 3, pong)]);
+    }
+
+    let mut capture = read(&pcap(DataLink::RAW, &records));
+    capture.align_clocks();
+    capture.end - capture.start
+}
+
+#[test]
+fn the_copies_of_a_second_host_show_its_skew_but_a_few_late_repetitions_do_not() {
+    assert_eq!(aligned_span(30), Duration::from_millis(29_003));
+    assert_eq!(aligned_span(9), Duration::from_millis(49_002));
+}
+
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn merged_captures_of_hosts_with_different_clocks_have_no_finding() {
