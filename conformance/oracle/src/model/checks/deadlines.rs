@@ -13,7 +13,10 @@ pub fn is_not_overdue(ledger: &Ledger, node: &Node, due: &Due) -> Checked {
         return Ok(());
     }
 
-    let late =
-        Finding::new(check, format!("{what} within {limit} ms"), format!("none after {waited} ms"));
+    let late = Finding::new(
+        check,
+        format!("{what} within {limit} ms"),
+        format!("none, {waited} ms after that became due"),
+    );
     ledger.report(Finding { why: why.map(str::to_owned), ..late })
 }

@@ -36,7 +36,7 @@ pub fn periodic(ledger: &Ledger, node: &Node) -> Checked {
     let interval = node.config().gossip_interval;
     require!(ledger, "DIS-001/early" => node.rates.may_be_periodic(&node.me, node.now()),
         expected "one periodic GOSSIP per gossipInterval, ± 10 %", got "two within {pause} ms",
-        because "`gossipInterval` is {interval} ms, and no member was due for another probe");
+        because "`gossipInterval` is {interval} ms, and that member was not due for another probe");
     Ok(())
 }
 
@@ -122,11 +122,11 @@ fn heartbeat(
     if is_relocated_within(least - 1) {
         ledger.reach(RELOCATED_AGE);
     }
-    let silence = node.now() - heard.max;
+    let silence = versions().map(|member| member.longest_silence(&node.me)).fold(0, Time::max);
     require!(ledger, rule => (least..=most).contains(age),
         expected "a heartbeat of {address} from {least} to {most}, its age in tenths rounded up", got "{age}",
-        because "the member's last sign of life, by its own messages and by received heartbeats, \
-            was about {silence} ms ago");
+        because "the member's last sign of life, by its messages or a received heartbeat, was about \
+            {silence} ms ago; the node may leave its own pauses out of that time");
 
     if let Some(theirs) = probe.and_then(|probe| probe.message.heartbeats.get(address)) {
         require!(ledger, "LIV-002/only-newer" => theirs > age,
@@ -172,10 +172,13 @@ fn recent_entry(ledger: &Ledger, node: &Node, entry: &Stored, is_answer: bool) -
         _ if is_answer => "LIV-002/only-recent",
         _ => "DIS-002/only-recent",
     };
+    let why = match recent {
+        Some(_) => "an entry is recent for only three `gossipInterval`s after it was new",
+        None => "no entry of that key has been new to the node recently",
+    };
     require!(ledger, name => is_recent || RECENT_AGAIN.allows(node.leaving.is_stopping()),
         expected "only recent entries", got "{key:?}, which holds {entry}",
-        because "an entry is recent for three `gossipInterval`s after it was new, and may be sent \
-            for at most {limit} ms");
+        because "{why}");
     Ok(())
 }
 
@@ -215,11 +218,12 @@ fn all_recent_entries(ledger: &Ledger, node: &Node, message: &Message, is_answer
     let may_lack_room = ANY_SELECTION.allows(!all_fit && !one_fits && !has_loser);
 
     let keys = Vec::from_iter(missing.iter().map(|entry| &*entry.key));
+    let room = if has_loser { "an older version of one" } else { "room for more" };
     let name = if is_answer { "LIV-002/recent" } else { "DIS-002/recent" };
     require!(ledger, name => missing.is_empty() || may_lack_room,
         expected "the recent entries that fit", got "a message without {keys:?}",
-        because "those entries were new less than three `gossipInterval`s ({recent_for} ms) ago, \
-            and the message has room for more");
+        because "those entries were new less than three `gossipInterval`s ({recent_for} ms) ago, and \
+            the message has {room}");
     Ok(())
 }
 

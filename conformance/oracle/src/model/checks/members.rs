@@ -273,8 +273,8 @@ pub fn reconnection(ledger: &Ledger, node: &Node, to: &str) -> Checked {
         require!(ledger, "LIV-017/too-often" => span >= period,
             expected "one probe of a lost member or seed every {period} ms",
             got "three within {span} ms, the last to {to}",
-            because "the node probes one lost address in each period, which MGP1-LIV-017, \
-                MGP1-LIV-018 and MGP1-REC-008 set to {period} ms here");
+            because "the node probes each lost seed and one other lost address in each period, which \
+                is {period} ms here (MGP1-LIV-017, MGP1-LIV-018, MGP1-REC-008)");
     }
     Ok(())
 }
@@ -403,9 +403,8 @@ fn due_reconnections(node: &Node, name: Name, period: Time) -> Vec<Due> {
     // earlier. The node then skips a period, and the deadline counts from that earlier probe.
     let limit = period + config.half_interval() + config.tick();
 
-    let why = "such a probe is due every `reconnectInterval`, or every `gossipInterval` \
-        without live members; MGP1-DIS-005 can delay it by half a \
-        `gossipInterval`, and a timer may be a tick late";
+    let why = "the limit is the period that this rule sets, plus half a `gossipInterval` by which \
+        MGP1-DIS-005 can delay a probe, plus a tick by which a timer may be late";
     let seeds = config.other_seeds().filter(|seed| !node.members.is_live(seed));
     let mut due = Vec::from_iter(seeds.map(|seed| {
         Due::within(name, format!("a probe of the seed {seed}"), limit)

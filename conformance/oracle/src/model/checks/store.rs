@@ -290,8 +290,12 @@ fn history_of(node: &Node, key: &str) -> String {
     let store = &node.store;
     let mut facts =
         vec![format!("before this step, the key held {}", describe(store.before().get(key)))];
-    facts.extend(store.merged(key).map(|entry| format!("the received {entry} wins")));
-    facts.extend(store.outvoted(key).map(|entry| format!("the received {entry} loses")));
+    let received = node.handled.received();
+    let is_received = received.is_some_and(|it| it.message.entries.contains_key(key));
+    if is_received {
+        facts.extend(store.merged(key).map(|entry| format!("the node got {entry}, which wins")));
+        facts.extend(store.outvoted(key).map(|entry| format!("the node got {entry}, which loses")));
+    }
     facts.push(format!("the node's wall clock shows {}", node.me.wall()));
     facts.join("; ")
 }
