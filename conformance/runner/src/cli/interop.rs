@@ -132,6 +132,10 @@ impl Interop {
     /// Returns the implementations that take part.
     pub(super) fn select(&self) -> Result<Vec<Selected>, String> {
         let mut selected = with_reference_nodes(&self.implementations)?;
+        for node in &mut selected {
+            node.implementation.options.named.clone_from(&self.scenarios);
+            node.implementation.options.skipped.clone_from(&self.skipped);
+        }
         if !self.nodes.is_empty() {
             if !(2..=MAX_NODES).contains(&self.nodes.len()) {
                 return Err(format!("--nodes needs 2 to {MAX_NODES} names, for example rust,java"));

@@ -260,7 +260,7 @@ mod tests {
     #[test]
     fn a_derived_command_selects_the_same_implementation_with_the_same_options() {
         for source in [
-            &["--impl", "rust"][..],
+            &["--impl", "rust", "--case", "MGP1-LIV-*", "--skip", "*/over-udp"][..],
             &["--profile", "core,sealed", "--adapter", "a 'b c' {{d}}", "--", "n", "{id} {port};"],
             &["--name", "x", "--target", "127.0.0.1:9100"],
         ] {

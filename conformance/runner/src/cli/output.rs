@@ -257,7 +257,7 @@ impl Output {
                     Task::WholeRun
                 },
                 sources: vec![Source::File(file.clone())],
-                options: RunOptions { seed: results.seed, ..implementation.options },
+                options: RunOptions { seed: results.seed, ..implementation.options.clone() },
             };
             announce(write_known_failures(file, implementation, &results.outcomes).map(|count| {
                 format!("added {count} known failures; next: mumbai-conformance {next}")

@@ -253,6 +253,8 @@ impl Selection {
         let (mut implementations, missing) = self.tests.select()?;
         for Implementation { options, .. } in &mut implementations {
             options.seed = self.cases.seed();
+            options.named.clone_from(&self.cases.cases);
+            options.skipped.clone_from(&self.cases.skipped);
             options.is_sealed = self.sealed;
             options.is_verbose = self.verbose;
             if self.needs_graceful_stop {
@@ -284,19 +286,27 @@ impl Selection {
         results.coverage = coverage.collect();
         results.requires_conformant = self.require_conformant;
 
-        let named = Named {
-            nodes: self.tests.implementations.named_among(&implementations),
-            patterns: self.cases.named_patterns(),
-        };
-        // `--failed` chooses among the named cases, and may leave none of a pattern or a node.
-        if self.cases.failures.is_empty() {
-            let advise = |node: &str, ids: &str| advice_on_gap(node, ids, &selected, &results);
-            let gaps = named.gaps(&results, advise);
-            results.not_run.extend(gaps);
-        }
+        let advise = |node: &str, ids: &str| advice_on_gap(node, ids, &selected, &results);
+        let gaps = self.named(&implementations).gaps(&results, advise);
+        results.not_run.extend(gaps);
 
         last_failures::record(&implementations, &mut results, &self.cases.extent());
         Ok(results)
+    }
+
+    /// Returns what must have a result. `--failed` chooses among the named cases, and may leave none
+    /// of a pattern or a node, so it names the recorded failures instead.
+    fn named(&self, implementations: &[Implementation]) -> Named {
+        if self.cases.failures.is_empty() {
+            let nodes = self.tests.implementations.named_among(implementations);
+            return Named { nodes, patterns: self.cases.named_patterns() };
+        }
+
+        let recorded = |id: &String| NamedPattern {
+            option: format!("the recorded failure {id}"),
+            ids: id.clone(),
+        };
+        Named { nodes: Vec::new(), patterns: self.cases.failures.iter().map(recorded).collect() }
     }
 
     /// Runs the planned test cases. If a signal ends the run, records, prints and saves its results.

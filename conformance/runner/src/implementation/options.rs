@@ -13,10 +13,14 @@ const DEFAULT_CASE_TIME: Duration = Duration::from_secs(60);
 const DEFAULT_CASE_REQUESTS: u64 = 500_000;
 
 /// The options with which an implementation is tested. Replay commands are derived from them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunOptions {
     /// The random seed of the test cases.
     pub seed: u64,
+    /// The values of `--case` or `--scenario`.
+    pub named: Vec<String>,
+    /// The values of `--skip`.
+    pub skipped: Vec<String>,
     /// Time limits and parallel cases.
     pub limits: Limits,
     /// Whether all nodes have keys (chapter 15). Then only the cases over UDP run.
@@ -31,6 +35,8 @@ impl Default for RunOptions {
     fn default() -> Self {
         Self {
             seed: DEFAULT_SEED,
+            named: Vec::new(),
+            skipped: Vec::new(),
             limits: Limits::default(),
             is_sealed: false,
             is_verbose: false,

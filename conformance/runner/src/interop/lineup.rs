@@ -224,7 +224,7 @@ impl<'a> Lineup<'a> {
                 sources.push(implementation.source.clone());
             }
             // One command line has set the limits of all participants.
-            options = RunOptions { seed: self.seed, ..implementation.options };
+            options = RunOptions { seed: self.seed, ..implementation.options.clone() };
         }
         Invocation { task: Task::WholeRun, sources, options }
     }

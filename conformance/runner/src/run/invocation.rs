@@ -16,7 +16,7 @@ pub enum Task {
     Cases(Vec<String>),
     /// Run these test cases one after another, because the last needs the earlier cases.
     CasesInOrder(Vec<String>),
-    /// Run all test cases.
+    /// Run all selected test cases.
     WholeRun,
     /// Rerun the recorded failures, each with its own random seed.
     Failed,
@@ -29,7 +29,7 @@ pub enum Task {
         /// The implementation of each node in the cluster.
         nodes: Vec<String>,
     },
-    /// Play all scenarios of `interop`.
+    /// Play all selected scenarios of `interop`.
     AllScenarios,
     /// Play the generated sequence in this file.
     Sequence(PathBuf),
@@ -51,7 +51,11 @@ pub struct Invocation {
 impl Invocation {
     /// Creates the command that does a task on an implementation, with the options of this run.
     pub fn of(implementation: &Implementation, task: Task) -> Self {
-        Self { task, sources: vec![implementation.source.clone()], options: implementation.options }
+        Self {
+            task,
+            sources: vec![implementation.source.clone()],
+            options: implementation.options.clone(),
+        }
     }
 
     /// Returns the same command for another task.
@@ -117,8 +121,15 @@ impl Invocation {
     fn add_options(&self, words: &mut Words) {
         // These patterns have no `..`, so that a new option needs a decision here. The ignored
         // fields change no verdict, except for `run`, which would only cut the replay short.
-        let RunOptions { seed: _, limits, is_sealed, is_verbose: _, records_failures: _ } =
-            self.options;
+        let RunOptions {
+            seed: _,
+            ref named,
+            ref skipped,
+            limits,
+            is_sealed,
+            is_verbose: _,
+            records_failures: _,
+        } = self.options;
         let Limits {
             start,
             answer,
@@ -144,6 +155,11 @@ impl Invocation {
             Task::Cases(_) | Task::CasesInOrder(_) | Task::WholeRun | Task::Failed => (true, true),
         };
 
+        // Any other task has a selection of its own.
+        if matches!(self.task, Task::WholeRun | Task::Failed | Task::AllScenarios) {
+            words.repeat(if runs_cases { "--case" } else { "--scenario" }, named);
+            words.repeat("--skip", skipped);
+        }
         words.switch("--sealed", runs_cases && is_sealed);
         words.switch("--graceful-stop", shutdown == Shutdown::Graceful);
         words.option("--start-timeout", seconds((start != default.start).then_some(start)));
@@ -153,7 +169,9 @@ impl Invocation {
             words.option("--jobs", (jobs != default.jobs).then_some(jobs));
         }
         // The default limit could cancel the case whose failure needs the whole run.
-        words.option("--max-failures", failures.filter(|_| self.task == Task::WholeRun));
+        if self.task == Task::WholeRun && failures != Some(usize::MAX) {
+            words.option("--max-failures", failures);
+        }
     }
 
     fn is_one_case(&self) -> bool {

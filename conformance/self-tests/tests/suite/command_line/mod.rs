@@ -713,6 +713,26 @@ fn the_vector_that_a_python_node_failed_is_rerun_with_its_seed_until_it_passes()
 }
 
 #[test]
+fn a_rerun_of_a_python_node_that_skips_a_recorded_failure_is_incomplete() {
+    const VECTOR: &str = "MGP1-JSN-004/top-level";
+    const NEEDS_PLACEHOLDERS: &str = "MGP1-STO-015/registrations";
+    let job = Job::with_careless_node();
+    expect(&mut job.careless(&["--case", VECTOR]), EXIT_VIOLATION);
+    std::fs::remove_file(job.0.path().join("buggy")).unwrap();
+
+    let mut files = std::fs::read_dir(job.0.path().join("cache/mumbai-conformance")).unwrap();
+    let file = files.next().unwrap().unwrap().path();
+    let mut record: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    let failures = record["failures"].as_object_mut().unwrap();
+    let failure = failures.values().next().unwrap().clone();
+    failures.insert(NEEDS_PLACEHOLDERS.to_owned(), failure);
+    std::fs::write(file, record.to_string()).unwrap();
+
+    let rerun = expect(&mut job.careless(&["--failed"]), EXIT_ERROR);
+    assert!(rerun.contains(&format!("failure {NEEDS_PLACEHOLDERS} gave no result")), "{rerun}");
+}
+
+#[test]
 fn an_unwritable_cache_only_removes_the_offer_to_rerun_a_python_node() {
     let job = Job::new();
     // A file is in the place of the cache's directory.
