@@ -54,6 +54,11 @@ impl Condition {
         matches(&self.path.iter().rfold(self.pattern.clone(), nest), whole, "").is_ok()
     }
 
+    /// Returns whether the field is the value of an entry or a part of it, where null is a value.
+    pub fn is_in_value(&self) -> bool {
+        self.path.iter().any(|name| name == "value")
+    }
+
     /// Returns the path as in `data.heartbeats["127.0.0.1:9001"]`.
     fn place(&self) -> String {
         let mut place = String::new();
@@ -92,7 +97,9 @@ impl Condition {
 
 impl std::fmt::Display for Condition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{} is {}", self.place(), describe(&self.pattern))
+        let is_null = self.pattern.is_null() && self.is_in_value();
+        let wanted = if is_null { "null".to_owned() } else { describe(&self.pattern) };
+        write!(f, "{} is {wanted}", self.place())
     }
 }
 
@@ -128,7 +135,7 @@ pub fn describe(pattern: &Value) -> String {
 
     match pattern {
         Value::Null => "absent".to_owned(),
-        Value::Array(items) => {
+        Value::Array(items) if has_operator(pattern) => {
             format!("[{}]", items.iter().map(describe).collect::<Vec<_>>().join(", "))
         }
         Value::Object(fields) if fields.is_empty() || fields.contains_key("$any") => {
@@ -139,6 +146,17 @@ pub fn describe(pattern: &Value) -> String {
             .find_map(bound)
             .unwrap_or_else(|| format!("one where {}", list(&conditions(pattern)))),
         scalar => short(scalar),
+    }
+}
+
+/// Returns whether any part of a pattern is `$any` or a comparison.
+pub fn has_operator(pattern: &Value) -> bool {
+    match pattern {
+        Value::Array(items) => items.iter().any(has_operator),
+        Value::Object(fields) => {
+            fields.iter().any(|(name, field)| name.starts_with('$') || has_operator(field))
+        }
+        _ => false,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Puts the datagrams that a case sends into words: a message without its usual envelope, and
 //! anything else as it is.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use serde_json::{Map, Value, json};
@@ -39,8 +39,8 @@ pub(super) struct Senders<'a> {
     usual_updated: Option<u64>,
     /// How far a timestamp may be from the wall clock and still be the usual one.
     tolerance: u64,
-    /// The senders whose address the reader has seen, with their names.
-    known: BTreeSet<(SocketAddr, String)>,
+    /// By name, the address that the reader has last seen for a sender.
+    known: BTreeMap<String, SocketAddr>,
     has_omitted_envelope: bool,
     has_shown_updated: bool,
     /// The lines that continue the last sentence.
@@ -54,7 +54,7 @@ impl<'a> Senders<'a> {
         tolerance: u64,
     ) -> Self {
         let introduced = participants.introduced_peers().iter();
-        let known = introduced.map(|(name, peer)| (peer.address, name.clone())).collect();
+        let known = introduced.map(|(name, peer)| (name.clone(), peer.address)).collect();
         Self {
             participants,
             usual_updated,
@@ -167,7 +167,7 @@ impl<'a> Senders<'a> {
 
     /// Names a sender, with its address if the reader has not seen that yet.
     fn name(&mut self, address: SocketAddr, name: &str) -> String {
-        let is_new = self.known.insert((address, name.to_owned()));
+        let is_new = self.known.insert(name.to_owned(), address) != Some(address);
         if is_new { format!("{name} at {address}") } else { name.to_owned() }
     }
 }

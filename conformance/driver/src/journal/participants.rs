@@ -84,6 +84,20 @@ impl Participants {
         sole.map(|(name, peer)| (peer.address, name.clone()))
     }
 
+    /// Replaces many names of peers that have one id and were added in a row with their range.
+    pub(super) fn in_ranges(&self, names: &[String]) -> Vec<String> {
+        let follows = |one: &String, next: &String| {
+            self.peers.array_windows().any(|[(first, earlier), (second, later)]| {
+                first == one && second == next && earlier.id == later.id
+            })
+        };
+        let shorten = |run: &[String]| match run {
+            [first, _, .., _, last] => vec![format!("{first} to {last}")],
+            _ => run.to_vec(),
+        };
+        names.chunk_by(follows).flat_map(shorten).collect()
+    }
+
     /// Returns the peers that the introduction names.
     pub(super) fn introduced_peers(&self) -> &[(String, Peer)] {
         &self.peers[self.peers.len().saturating_sub(MAX_PEERS)..]
@@ -135,7 +149,6 @@ impl Participants {
         };
         let are_names_enough = !is_updated_needed
             && relevant.len() <= 1
-            && self.peers.iter().all(|(name, peer)| *name == peer.id)
             && self.peers.iter().all(|(_, peer)| peer.address.ip() == Ipv4Addr::LOCALHOST)
             && self.names().count() == self.peers.len();
         for (line, peers) in self.introduced_peers().chunks(PEERS_PER_LINE).enumerate() {
@@ -149,7 +162,13 @@ impl Participants {
         }
         let conduct = "until a step changes that, a peer answers each probe with a PONG (empty \
             metadata, and empty heartbeats for a GOSSIP), and ignores SYNC requests";
-        steps.push(Step::setup(conduct).in_brief("peers answer probes"));
+        let brief = match self.peers.iter().find(|(name, peer)| *name != peer.id) {
+            Some((name, peer)) => {
+                format!("peers answer probes; {name} is another peer with the id {:?}", peer.id)
+            }
+            None => "peers answer probes".to_owned(),
+        };
+        steps.push(Step::setup(conduct).in_brief(brief));
         steps
     }
 }
@@ -160,6 +179,18 @@ mod tests {
 
     fn address(port: u16) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], port))
+    }
+
+    #[test]
+    fn only_peers_in_a_row_with_one_id_become_a_range() {
+        let mut participants = Participants::default();
+        let mut names = Vec::from_iter((1..).zip("aaaaaab".chars()).map(|(port, id)| {
+            let peer = Peer { id: id.into(), address: address(port), updated: 7, node: address(9) };
+            participants.add_peer(peer)
+        }));
+
+        names.remove(1);
+        assert_eq!(participants.in_ranges(&names), ["a", "a#3 to a#6", "b"]);
     }
 
     #[test]

@@ -74,7 +74,7 @@ impl TimelineRunner<'_> {
             Claim::Sent(wanted) if violation.evidence.len() < RESERVED => {
                 if let Some(last) = last_match(wanted, &self.checked) {
                     violation.actual +=
-                        &format!("; the last match, at {} ms, came before counting began", last.at);
+                        &format!("; the last match before that period was at {} ms", last.at);
                     violation.evidence.extend(last.datagrams());
                 }
             }

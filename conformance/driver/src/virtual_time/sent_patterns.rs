@@ -68,8 +68,8 @@ pub(super) fn check_wanted(
     let kind = kind_of(&conditions);
     checks::expect(requirement, expected).that_or(is_met, |violation| {
         // A count that allows fewer datagrams than the node sent has been exceeded.
-        let is_exceeded = (0..certain.len()).any(is_right);
-        let difference = if is_exceeded { Difference::TooMany } else { Difference::TooFew };
+        let exceeded = (0..certain.len()).rfind(|number| is_right(*number));
+        let difference = if exceeded.is_some() { Difference::TooMany } else { Difference::TooFew };
         violation.difference = Some(difference(kind.plural()));
 
         if possible == 0 {
@@ -77,7 +77,11 @@ pub(super) fn check_wanted(
         }
         violation.actual = tally(&certain, possible);
         violation.evidence = certain.datagrams();
-        violation.deciding = violation.evidence.last().filter(|_| is_exceeded).cloned();
+        if let Some(limit) = exceeded {
+            // The first datagram over the limit decides, and the previous one shows the interval.
+            violation.deciding = violation.evidence.get(limit).cloned();
+            violation.evidence.rotate_left(limit.saturating_sub(1));
+        }
     })
 }
 

@@ -246,6 +246,8 @@ fn shown_datagrams(violation: &Violation, outcome: &Outcome, depth: Depth) -> Ve
             before_failure(transcript, violation)
         }
         [] => last(transcript, depth.pick([0, SHOWN_DATAGRAMS, 12])).to_vec(),
+        // A single datagram would pass for the deciding one.
+        _ if depth == Depth::Brief && !trace.is_empty() => Vec::from_iter(deciding.clone()),
         culprits => {
             let count = depth.pick([1, SHOWN_DATAGRAMS, usize::MAX]);
             let others = culprits.iter().filter(|culprit| Some(*culprit) != deciding.as_ref());
@@ -266,12 +268,21 @@ fn before_failure(transcript: &[LoggedDatagram], violation: &Violation) -> Vec<L
 
     let mut kinds = BTreeSet::new();
     let mut shown = Vec::new();
-    for datagram in transcript.iter().rev().filter(|it| it.direction == Direction::Sent) {
+    for datagram in transcript.iter().rev() {
         let at_ms = datagram.at_ms.checked_sub(trace.origin_ms);
         let Some(at_ms) = at_ms.filter(|at_ms| (start..=end).contains(at_ms)) else { continue };
 
         let decoded = decode(&sealed::readable(&datagram.bytes));
         let kind = decoded.message().map(MessageKind::of);
+        if datagram.direction == Direction::Received {
+            // In virtual time, the node's earlier datagrams can have the time of the last input.
+            let is_reply = matches!(kind, Some(MessageKind::Pong | MessageKind::SyncResponse));
+            if at_ms == start && !is_reply {
+                break;
+            }
+            continue;
+        }
+
         let is_routine = matches!(kind, Some(MessageKind::GossipProbe | MessageKind::SyncRequest));
         if !(is_routine && violation.topic.is_some()) && kinds.insert(kind) {
             shown.insert(0, LoggedDatagram { at_ms, ..datagram.clone() });
@@ -303,7 +314,7 @@ fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<Str
     let fault = if depth == Depth::Brief { &outcome.vector_detects } else { &outcome.detects };
     let fault = fault.as_ref().filter(|fault| !fault.is_empty())?;
     let is_own_rule = violation.symptom().is_none()
-        && outcome.requirements.iter().any(|id| violation.requirement == id.as_str());
+        && outcome.requirements.first().is_some_and(|id| violation.requirement == id.as_str());
     (is_own_rule && !outcome.has_crashed()).then(|| format!("to detect a node that {fault}"))
 }
 

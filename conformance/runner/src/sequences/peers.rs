@@ -55,15 +55,19 @@ pub(super) struct Running {
     probes: Vec<String>,
 }
 
-/// A description counts the items of a field that has more than this many.
+/// A description lists this many items of a field, and counts the rest.
 const MAX_LISTED: usize = 6;
 
-/// Replaces an object that has many fields with their number.
+/// Keeps the first fields of an object that has many, and says how many others it has.
 fn summary(items: &Value) -> Value {
-    match items.as_object() {
-        Some(items) if items.len() > MAX_LISTED => json!(format!("… {} items", items.len())),
-        _ => items.clone(),
+    let Some(fields) = items.as_object() else { return items.clone() };
+    let mut shown = fields.clone().into_iter();
+    let mut kept = Map::from_iter(shown.by_ref().take(MAX_LISTED));
+    let omitted = shown.len();
+    if let Some((last, _)) = shown.next_back() {
+        kept.insert("…".to_owned(), json!(format!("{omitted} more, up to {last}")));
     }
+    kept.into()
 }
 
 /// The same host with another port, as after NAT.

@@ -175,7 +175,8 @@ impl Event {
                 if *count == 1 { "once".to_owned() } else { format!("{count} times") }
             ),
             Self::Shared { subjects, predicate } => {
-                let names = list(&Vec::from_iter(subjects.iter().map(|(name, _)| name.clone())));
+                let names = Vec::from_iter(subjects.iter().map(|(name, _)| name.clone()));
+                let names = list(&participants.in_ranges(&names));
                 match &subjects[..] {
                     [(_, first), .., (_, Some(last))] if *first != Some(*last) => {
                         format!("in turn until {last} ms, each of {names} {predicate}")

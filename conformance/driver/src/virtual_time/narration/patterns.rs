@@ -18,7 +18,7 @@ impl Narrator<'_> {
         let Value::Object(fields) = wanted else {
             return match wanted {
                 Value::Null => "absent".to_owned(),
-                Value::Array(items) => {
+                Value::Array(items) if pattern::has_operator(wanted) => {
                     let items = items.iter().map(|item| self.matching(item));
                     format!("[{}]", Vec::from_iter(items).join(", "))
                 }
@@ -83,9 +83,10 @@ impl Narrator<'_> {
     /// Says what a condition demands of its field.
     fn demand(&self, condition: &Condition) -> String {
         let Condition { path, pattern } = condition;
-        // These are the value of an entry, and the states in an event. They are null, not absent.
-        let has_null = path.last().is_some_and(|name| ["value", "from", "to"].contains(&&**name));
-        let is_in_value = path.iter().any(|name| name == "value");
+        // In the value of an entry, and as a state in an event, null does not mean absent.
+        let is_in_value = condition.is_in_value();
+        let has_null =
+            is_in_value || path.last().is_some_and(|name| name == "from" || name == "to");
         match pattern {
             Value::Null if has_null => "null".to_owned(),
             Value::Number(_) if is_in_value => pattern.to_string(),

@@ -16,6 +16,7 @@ use crate::run::{Invocation, Task};
 use crate::sequences::{
     Counterexample, Detail, End, MAX_ATTEMPTS, Sequence, Subject, Tally, Trial, fresh_sequence,
 };
+use crate::text::counted;
 
 /// The time between two progress lines grows with the length of the search, within these limits.
 const MIN_PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
@@ -129,10 +130,10 @@ impl<'a> Search<'a> {
 
     fn print_progress(&self, played: u64, spent: Duration, limit: Option<Duration>) {
         let name = &self.implementation.name;
-        let failed = self.tally.failed.len();
+        let failed = counted(self.tally.failed.len(), "check");
         let spent = spent.as_secs();
         let limit = limit.map(|limit| format!(" of {}", limit.as_secs())).unwrap_or_default();
-        eprintln!("{name}: {played} sequences in {spent}{limit} s; {failed} checks did not hold");
+        eprintln!("{name}: {played} sequences in {spent}{limit} s; {failed} did not hold");
     }
 
     fn conclusion(&self) -> Conclusion {
@@ -210,10 +211,10 @@ impl<'a> Search<'a> {
         let Tally { sequences, checks, requirements, failed } = &self.tally;
         let separator = if failed.is_empty() && self.errors == 0 { "" } else { "\n" };
         print(&format!(
-            "{separator}{}: {sequences} sequences of seed {seed} exercised {} requirements; {} checks did not hold\n",
+            "{separator}{}: {sequences} sequences of seed {seed} exercised {} requirements; {} did not hold\n",
             self.implementation.name,
             requirements.len(),
-            failed.len()
+            counted(failed.len(), "check")
         ));
 
         let mut listed = BTreeSet::from_iter(failed.keys());

@@ -30,12 +30,13 @@ pub(super) fn shortened(trace: &Trace, whole: &str) -> Vec<String> {
 
 /// Describes a finding of the model and the steps of the sequence that led to it.
 pub fn describe_sequence(finding: &Finding, steps: &[Step]) -> String {
-    let Finding { check, expected, actual, .. } = finding;
+    let Finding { check, expected, actual, why, .. } = finding;
     let mut text = format!("{check}: {}\n", check.requirement().requirement().sentence);
     for line in shortened(&Trace::of(steps.to_vec()), "a replay shows") {
         let _ = writeln!(text, "  {line}");
     }
-    format!("{text}  expected: {expected}\n  actual:   {actual}\n")
+    let why = why.as_ref().map(|why| format!("  why:      {why}\n")).unwrap_or_default();
+    format!("{text}  expected: {expected}\n  actual:   {actual}\n{why}")
 }
 
 /// Returns the steps of a pass with their datagrams, if the run has kept them.

@@ -70,9 +70,10 @@ pub(super) fn brief(datagram: &LoggedDatagram, trace: &Trace, is_deciding: bool)
 /// Prints an object. If it is too wide, each long field is cut, so that none hides the later ones.
 fn fields(object: &Value, width: usize, trace: &Trace) -> String {
     let whole = values::json(object, trace.epoch);
-    let Some(members) = object.as_object().filter(|_| whole.chars().count() > width) else {
-        return shorten(&whole, width);
-    };
+    if whole.chars().count() <= width {
+        return whole;
+    }
+    let Some(members) = object.as_object() else { return shorten(&whole, width) };
 
     let texts = members.iter().map(|(name, value)| (name, values::json(value, trace.epoch)));
     let texts = Vec::from_iter(texts);

@@ -133,6 +133,11 @@ fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagr
     if violation.symptom().is_none() {
         replace_failed_check(&mut rows);
     }
+    // The checks that held after the deciding step say nothing about that step.
+    if let Some(deciding) = rows.iter().position(|row| row.role == Role::Deciding) {
+        let later = rows.split_off(deciding);
+        rows.extend(later.into_iter().filter(|row| !row.step.is(Mark::Held)));
+    }
     rows
 }
 
@@ -207,6 +212,10 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
         return;
     }
 
+    if at.is_none() {
+        return mark_in_vector(&mut rows[..index]);
+    }
+
     // In real time, the last reading can come a little after the planned time of its check.
     let latest = rows[index..].iter().filter_map(|row| row.step.at).next_back();
     match rows[..index].last_mut() {
@@ -215,16 +224,21 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
         {
             *role = Role::Deciding;
         }
-        // The steps of a vector have no times, and its last datagram has decided it.
-        Some(Row { step, role }) if at.is_none() && step.at.is_none() && step.is_action() => {
-            *role = Role::Deciding;
-        }
-        _ if at.is_some() => {
+        _ => {
             let step = Step { at: latest.or(at), ..Step::remark("the check fails") };
             let place = if latest.is_some() { rows.len() } else { index };
             rows.insert(place, Row { step, role: Role::Deciding });
         }
-        _ => {}
+    }
+}
+
+/// The steps of a vector have no times. Its last datagram has decided it, or else its last action.
+fn mark_in_vector(rows: &mut [Row]) {
+    let is_datagram = |row: &Row| row.step.is_message() || row.role == Role::Observed;
+    let datagram = rows.iter().rposition(is_datagram);
+    let place = datagram.or_else(|| rows.iter().rposition(|row| row.step.is_action()));
+    if let Some(place) = place.filter(|place| rows[*place].step.at.is_none()) {
+        rows[place].role = Role::Deciding;
     }
 }
 

@@ -189,7 +189,7 @@ impl Player<'_> {
             (0..places.start).rfind(|place| check(&pattern, *place..place + 1, never.clone()));
         last.map_or_else(String::new, |place| {
             let at = self.peers.seen[place].datagram.at;
-            format!("; the last match, at {at} ms, came before counting began")
+            format!("; the last match before that period was at {at} ms")
         })
     }
 }

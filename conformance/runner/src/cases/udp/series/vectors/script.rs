@@ -3,7 +3,7 @@
 use super::sender::{Treatment, treatment};
 use crate::notation::values;
 use crate::spec::fixtures::{Decode, Merge};
-use crate::trace::{Mark, Step, Trace};
+use crate::trace::{Mark, Step, StepKind, Trace};
 use crate::udp::Node;
 use crate::verdict::Violation;
 
@@ -14,7 +14,7 @@ const PEER: &str =
 /// A kind of vector that can be sent to a node.
 pub(super) trait UdpScript {
     /// Returns what the peers do.
-    fn inputs(&self) -> Vec<String>;
+    fn inputs(&self) -> Vec<Step>;
 
     /// Completes the sentence "expect that …".
     fn expectation(&self) -> String;
@@ -43,9 +43,9 @@ pub(super) trait UdpScript {
     }
 }
 
-fn trace(start: String, inputs: Vec<String>, check: Step) -> Trace {
+fn trace(start: String, inputs: Vec<Step>, check: Step) -> Trace {
     let mut steps = vec![Step::setup(start), Step::action(PEER)];
-    steps.extend(inputs.into_iter().map(Step::action));
+    steps.extend(inputs);
     steps.push(check);
     Trace::of(steps)
 }
@@ -67,36 +67,39 @@ const CONTROL_PING: &str = "p1 sends a valid PING with another pingId; the node 
                             but that PONG does not count as a reply to the datagram above";
 
 impl UdpScript for Decode {
-    fn inputs(&self) -> Vec<String> {
+    fn inputs(&self) -> Vec<Step> {
         let datagram = values::datagram(&self.datagram, None, None);
-        let sends = |how: &str| format!("{how} {datagram}");
+        let input = StepKind::Input { from: None, message_type: None };
+        let sends = |how: &str| Step::new(input.clone(), format!("{how} {datagram}"));
         match treatment(&self.datagram) {
             Treatment::Withheld => {
                 vec![sends("nothing is sent, because the node would probe another host after")]
             }
-            Treatment::Probe => vec![sends("p1 sends"), CONTROL_PING.to_owned()],
+            Treatment::Probe => vec![sends("p1 sends"), Step::action(CONTROL_PING)],
             Treatment::ProbeWithEntries { .. } => vec![
                 sends("p1 sends"),
-                CONTROL_PING.to_owned(),
-                "p1 sends that datagram again, with its real address, and with a recent time in \
-                 place of 1760000000000 after \"localData\", except in `updated`"
-                    .to_owned(),
+                Step::action(CONTROL_PING),
+                Step::action(
+                    "p1 sends that datagram again, with its real address, and with a recent time in \
+                 place of 1760000000000 after \"localData\", except in `updated`",
+                ),
             ],
             Treatment::Answer => vec![
-                "a second peer with that id, which answers nothing, sends a PING".to_owned(),
+                Step::action("a second peer with that id, which answers nothing, sends a PING"),
                 sends(
                     "once it is probed, it sends these bytes, with its real address and the probe's \
                      pingId in place of 127.0.0.1:9001 and \"q\":",
                 ),
             ],
             Treatment::FromNewMember => vec![
-                "a second peer with that id becomes a verified member, and stops answering"
-                    .to_owned(),
+                Step::action(
+                    "a second peer with that id becomes a verified member, and stops answering",
+                ),
                 sends(
                     "it sends these bytes, with its real address in place of 127.0.0.1:9001, and \
                      with one more entry if they are a SYNC response:",
                 ),
-                "it sends a GOSSIP with a pingId".to_owned(),
+                Step::action("it sends a GOSSIP with a pingId"),
             ],
         }
     }
@@ -129,20 +132,18 @@ impl UdpScript for Decode {
 }
 
 impl UdpScript for Merge {
-    fn inputs(&self) -> Vec<String> {
-        let mut inputs = vec![
+    fn inputs(&self) -> Vec<Step> {
+        let mut inputs = vec![Step::action(
             "T is the wall clock when the vector begins, and each key but \"\" gets a suffix that makes \
-             it new; digests depend on both, so the winner of a tie can differ between runs"
-                .to_owned(),
-        ];
+             it new; digests depend on both, so the winner of a tie can differ between runs",
+        )];
         for entries in &self.local_data {
             let entries = values::json(entries, Some(self.wall));
-            inputs.push(format!("p1 sends GOSSIP {{\"localData\":{entries}}}"));
+            inputs.push(Step::action(format!("p1 sends GOSSIP {{\"localData\":{entries}}}")));
         }
-        inputs.push(
-            "between those, p1 sends the same GOSSIPs in reverse order, with another suffix"
-                .to_owned(),
-        );
+        inputs.push(Step::action(
+            "between those, p1 sends the same GOSSIPs in reverse order, with another suffix",
+        ));
         inputs
     }
 
