@@ -18,6 +18,8 @@ pub(in crate::report) const SENTENCE_COLUMN: usize = 14;
 const MAX_LOG_LINES: usize = 4;
 /// The characters that are shown of a log line.
 const MAX_LOG_LINE: usize = 200;
+/// The most peers whose addresses the setup gives. More peers than this are alike.
+const MAX_LEGEND: usize = 8;
 /// Simultaneous actions share a line up to this length, which fits into 120 columns.
 const MAX_SHARED_LINE: usize = 120 - SENTENCE_COLUMN - 2;
 
@@ -83,7 +85,7 @@ impl ShortFailure {
             texts.iter().any(|text| names::quotes(text, *address))
                 && !clauses.iter().any(|clause| names::has_bare(clause, *address))
         };
-        let legend = trace.names.iter().filter(is_unexplained);
+        let legend = trace.names.iter().filter(is_unexplained).take(MAX_LEGEND);
         let legend = Vec::from_iter(legend.map(|(address, name)| format!("{name} is {address}")));
         if !legend.is_empty() {
             clauses.push(legend.join(", "));
@@ -149,9 +151,17 @@ fn inputs_before(
     steps: &[Step],
 ) -> Option<usize> {
     let place = transcript.iter().rposition(|logged| logged == datagram)?;
-    let earlier = transcript[..place].iter().rev().take_while(|it| it.at_ms == datagram.at_ms);
-    let simultaneous = || steps.iter().filter(|step| step.ms() == Some(datagram.at_ms));
-    Some(earlier.filter(|it| simultaneous().any(|step| is_input(step, it))).count())
+    let is_simultaneous = |logged: &&LoggedDatagram| logged.at_ms == datagram.at_ms;
+    let inputs = Vec::from_iter(steps.iter().filter(|step| {
+        step.ms() == Some(datagram.at_ms) && matches!(step.kind, StepKind::Input { .. })
+    }));
+    let is_shown = |logged: &&LoggedDatagram| inputs.iter().any(|step| is_input(step, logged));
+
+    let earlier = transcript[..place].iter().rev().take_while(is_simultaneous);
+    let later = transcript[place + 1..].iter().take_while(is_simultaneous);
+    // The transcript can begin with earlier nodes of the case, whose clocks showed the same time.
+    let most = inputs.len().saturating_sub(later.filter(is_shown).count());
+    Some(earlier.filter(is_shown).count().min(most))
 }
 
 /// Adds what was observed. Among the steps of its time, it follows `inputs` inputs, or else all of
