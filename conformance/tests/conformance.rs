@@ -103,7 +103,8 @@ fn cases_in_starting_order(seed: u64) -> Vec<Arc<Case>> {
 /// Returns the reference nodes, including any that this checkout lacks.
 fn subjects(seed: u64) -> Vec<Arc<Subject>> {
     let options = RunOptions { seed, ..RunOptions::default() };
-    let subject = |node| Subject::new(Implementation { options, ..node }, Check::new());
+    let subject =
+        |node| Subject::new(Implementation { options: options.clone(), ..node }, Check::new());
     let present = built_in().into_iter().map(subject);
     let missing = absent().into_iter().map(Subject::absent);
     present.chain(missing).collect()
