@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::cases::OVER_UDP;
+use crate::cases::glob::matches;
 use crate::files;
 use crate::implementation::{Implementation, Shutdown};
 use crate::run::{DependsOn, Omission, Outcome, OutcomeStatus, Results};
@@ -161,7 +162,14 @@ pub(super) fn record(implementations: &[Implementation], results: &mut Results, 
         last.update(implementation, results, extent);
         let is_saved = file(implementation).and_then(|file| last.write(&file)).is_ok();
         if is_saved && !last.failures.is_empty() {
-            results.reruns.push(Invocation::of(implementation, Task::Failed));
+            let mut rerun = Invocation::of(implementation, Task::Failed);
+            // A basic case runs, and can fail, without being named.
+            let named = &mut rerun.options.named;
+            let is_named = |id: &String| named.iter().any(|pattern| matches(pattern, id));
+            if !last.failures.keys().all(is_named) {
+                named.clear();
+            }
+            results.reruns.push(rerun);
         }
     }
 }

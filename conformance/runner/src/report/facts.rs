@@ -315,7 +315,9 @@ fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<Str
     let fault = fault.as_ref().filter(|fault| !fault.is_empty())?;
     let is_own_rule = violation.symptom().is_none()
         && outcome.requirements.first().is_some_and(|id| violation.requirement == id.as_str());
-    (is_own_rule && !outcome.has_crashed()).then(|| format!("to detect a node that {fault}"))
+    // Without the second clause, readers take this line for a diagnosis.
+    let purpose = format!("to detect a node that {fault}; your node may have a different bug");
+    (is_own_rule && !outcome.has_crashed()).then_some(purpose)
 }
 
 /// Returns what the verdict of generated sequences leaves out: the other findings, and why the

@@ -14,6 +14,8 @@ use crate::verdict::{Basis, Direction, LoggedDatagram, Topic, Violation};
 /// The column at which the sentence of a step begins.
 pub(in crate::report) const SENTENCE_COLUMN: usize = 14;
 
+/// The rules about fields that a short report otherwise leaves out of an envelope.
+const ENVELOPE_RULES: [&str; 3] = ["MGP1-ENV-001", "MGP1-ENV-002", "MGP1-NET-001"];
 /// The most lines of the node's log. The last ones before the failure are shown.
 const MAX_LOG_LINES: usize = 4;
 /// The characters that are shown of a log line.
@@ -42,8 +44,10 @@ struct Row {
 enum Role {
     /// A step of the trace.
     Own,
-    /// A datagram or a log line.
+    /// A datagram.
     Observed,
+    /// A line of the node's log.
+    Logged,
     /// What has decided the failure.
     Deciding,
 }
@@ -115,10 +119,11 @@ fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagr
     let steps = own_steps(violation);
     let mut rows = Vec::from_iter(steps.iter().cloned().map(|step| Row { step, role: Role::Own }));
 
+    let is_about_envelope = ENVELOPE_RULES.contains(&violation.requirement.as_str());
     for datagram in datagrams.iter().filter(|datagram| !is_among(datagram, &steps)) {
         let is_deciding = violation.deciding.as_ref().is_some_and(|it| is_same(it, datagram));
         // Where the bytes prove the violation, any field of the envelope can be the wrong one.
-        let text = if is_deciding && violation.basis == Basis::Proof {
+        let text = if is_deciding && (violation.basis == Basis::Proof || is_about_envelope) {
             observed::whole(datagram, trace)
         } else {
             observed::brief(datagram, trace, is_deciding)
@@ -128,7 +133,7 @@ fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagr
         insert(&mut rows, row, inputs_before(datagram, all, &steps));
     }
     for step in log_lines(violation) {
-        insert(&mut rows, Row { step, role: Role::Observed }, None);
+        insert(&mut rows, Row { step, role: Role::Logged }, None);
     }
 
     // The check of a traced failure is not the one that `expected` describes.
@@ -246,7 +251,8 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
 fn mark_in_vector(rows: &mut [Row]) {
     let is_datagram = |row: &Row| row.step.is_message() || row.role == Role::Observed;
     let datagram = rows.iter().rposition(is_datagram);
-    let place = datagram.or_else(|| rows.iter().rposition(|row| row.step.is_action()));
+    let is_own_action = |row: &Row| row.role == Role::Own && row.step.is_action();
+    let place = datagram.or_else(|| rows.iter().rposition(is_own_action));
     if let Some(place) = place.filter(|place| rows[*place].step.at.is_none()) {
         rows[place].role = Role::Deciding;
     }
@@ -261,7 +267,8 @@ fn is_same(one: &LoggedDatagram, other: &LoggedDatagram) -> bool {
 /// its automatic replies, which are valid messages.
 fn is_among(datagram: &LoggedDatagram, steps: &[Step]) -> bool {
     let is_no_reply = datagram.direction == Direction::Received
-        && Message::of(datagram).is_none_or(|message| message.is_request());
+        && (datagram.peer.is_none()
+            || Message::of(datagram).is_none_or(|message| message.is_request()));
     is_no_reply || steps.iter().any(|step| is_input(step, datagram))
 }
 

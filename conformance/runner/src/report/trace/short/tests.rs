@@ -104,8 +104,10 @@ fn what_the_codec_returns_follows_its_input_and_is_marked() {
         LoggedDatagram { peer: None, ..datagram(Direction::Sent, 0, "GOSSIP", json!({})) };
     let marked = format!(">> the node returns GOSSIP ({} B): {{}}", returned.bytes.len());
 
-    let violation = Violation { trace, ..violation() };
-    assert_eq!(steps(&violation, &[returned]), ["the encoder gets a message", &marked]);
+    let violation =
+        Violation { trace: Trace { log: vec![Step::action("a line")], ..trace }, ..violation() };
+    let expected = ["the encoder gets a message", &marked, "log: a line"];
+    assert_eq!(steps(&violation, &[returned]), expected);
 }
 
 #[test]
