@@ -66,7 +66,8 @@ impl ShortFailure {
         lines.extend(trace.notes.iter().map(|note| cutting::cut(&reword(note))));
         let mut short = Self {
             expected: reword(expected),
-            actual: reword(actual),
+            // Several lines quote a command and its output, which must stay as they were.
+            actual: if actual.contains('\n') { actual.clone() } else { reword(actual) },
             why: why.as_ref().map(reword).unwrap_or_default(),
             setup: String::new(),
             steps: lines.join("\n"),
