@@ -294,8 +294,8 @@ impl Selection {
         Ok(results)
     }
 
-    /// Returns what must have a result. `--failed` chooses among the named cases, and may leave none
-    /// of a pattern or a node, so it names the recorded failures instead.
+    /// Returns what must have a result. `--failed` chooses among the named cases, and may leave
+    /// none of a pattern or a node, so it names the recorded failures instead.
     fn named(&self, implementations: &[Implementation]) -> Named {
         if self.cases.failures.is_empty() {
             let nodes = self.tests.implementations.named_among(implementations);

@@ -17,8 +17,8 @@ use crate::oracle::decode;
 /// Two hosts have both captured their traffic if at least one in this many of their datagrams has a
 /// copy. A network repeats far fewer datagrams.
 const DATAGRAMS_PER_COPY: usize = 3;
-/// The fewest exchanges that must show a host's skew, because a late repetition of one probe and its
-/// answer looks like a skew too.
+/// The fewest exchanges that must show a host's skew, because a late repetition of one probe and
+/// its answer looks like a skew too.
 const MIN_SAMPLES: usize = 3;
 
 /// For each host, how far the clock of each of its peers is ahead.
@@ -183,8 +183,8 @@ impl Aligner {
         datagram.at = earlier_by(datagram.at, offset);
     }
 
-    /// Returns whether a datagram's `timestamp` fits its sender's other datagrams with `offset`, but
-    /// not with `other`. It can fit with both if the node's clock has stepped.
+    /// Returns whether a datagram's `timestamp` fits its sender's other datagrams with `offset`,
+    /// but not with `other`. It can fit with both if the node's clock has stepped.
     fn fits_only(&self, datagram: &CapturedDatagram, offset: i64, other: i64) -> bool {
         let Some(known) = self.node_clocks.get(&datagram.from.ip()) else { return false };
         let Some(clock) = node_clock(datagram) else { return false };

@@ -32,7 +32,8 @@ pub(super) struct Sequences {
     /// --count]
     #[arg(long, value_parser = times::search_time)]
     time: Option<Duration>,
-    /// Stop after this many sequences on each implementation; the status is 3 if --time expires first
+    /// Stop after this many sequences on each implementation; the status is 3 if --time expires
+    /// first
     #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
     count: Option<u64>,
     /// Generate the sequences from this random seed [default: the current time]

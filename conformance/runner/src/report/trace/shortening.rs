@@ -46,7 +46,8 @@ pub(super) fn shorten(steps: &[Step], topic: Option<&Topic>, whole: &str) -> Vec
     merged.map(|row| row.to_step(whole)).collect()
 }
 
-/// Of many expectations that did not fail and read alike, keeps the first and the last, and counts the rest.
+/// Of many expectations that did not fail and read alike, keeps the first and the last, and counts
+/// the rest.
 pub(super) fn without_repeated_checks(steps: Vec<Step>) -> Vec<Step> {
     let mut counts: BTreeMap<Shape, usize> = BTreeMap::new();
     for step in steps.iter().filter(|step| step.is(Mark::Held) || step.is(Mark::NotJudged)) {

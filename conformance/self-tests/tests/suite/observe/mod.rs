@@ -703,8 +703,8 @@ fn correct_nodes_are_never_reported() {
     assert_none("findings about correct nodes", &wrong.concat());
 }
 
-/// Merges the captures of all hosts. Compared with the previous host, each host's clock is `skew` ms
-/// ahead and a little faster, and its capture starts a second later.
+/// Merges the captures of all hosts. Compared with the previous host, each host's clock is `skew`
+/// ms ahead and a little faster, and its capture starts a second later.
 fn merged(traffic: &[Recorded], skew: u64) -> Capture {
     /// A quartz clock without NTP can gain 50 parts per million.
     const DRIFT: f64 = 50e-6;
