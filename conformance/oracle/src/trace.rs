@@ -66,6 +66,8 @@ pub enum StepKind {
     },
     /// A datagram that the node sends in the step that fails a generated sequence.
     Output,
+    /// An event that the node reports through its adapter.
+    Event,
     /// An expectation.
     Check(Mark),
     /// An explanation of other steps.

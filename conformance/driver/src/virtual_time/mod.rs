@@ -21,7 +21,7 @@ pub use evidence::{add_triggers, with_period};
 pub use narration::{Medium, Narrator, Process, key_file};
 pub use node::{AdapterNode, Effects, Now, SentDatagram};
 pub use peers::TimelinePeers;
-pub use playback::{FirstProbes, Miss, Playback, PlayedStep};
+pub use playback::{Change, FirstProbes, Miss, Playback, PlayedStep};
 pub use script::{crash_as_violation, run_script};
 pub use sent_patterns::{Sighting, check_sent, count_messages, flattened, sent_instead};
 pub use timeline::{TimelineRunner, claims, config, run_timeline};

@@ -1,9 +1,11 @@
 //! What a player notes while it plays a timeline, so that a report can show the real course.
 //!
-//! A playback has only numbers and addresses while the node passes, so it costs almost nothing.
+//! A playback has no sentences while the node passes, so it costs almost nothing.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
+
+use serde_json::Value;
 
 /// How far one play of a timeline got, and when. Times are milliseconds.
 #[derive(Debug, Clone, Default)]
@@ -16,6 +18,8 @@ pub struct Playback {
     pub steps: Vec<PlayedStep>,
     /// What has held after the last step, as in "expect that …".
     pub further_checks: Vec<String>,
+    /// The node's events about its members and its initial sync. A process has none.
+    pub changes: Vec<Change>,
     /// The claims that have failed. At most one of them has ended the play.
     pub misses: Vec<Miss>,
     /// How many of the datagrams that were counted for the failed claim its evidence lacks.
@@ -43,6 +47,21 @@ pub struct PlayedStep {
     pub held: BTreeSet<usize>,
 }
 
+/// An event of the node.
+#[derive(Debug, Clone)]
+pub struct Change {
+    pub at_ms: u64,
+    /// The number of steps that had begun.
+    pub steps: usize,
+    pub event: Value,
+}
+
+impl Change {
+    pub(super) fn is_kept(event: &Value) -> bool {
+        event["event"] == "member" || event["event"] == "synchronized"
+    }
+}
+
 /// A claim that has failed.
 #[derive(Debug, Clone)]
 pub struct Miss {
@@ -59,6 +78,7 @@ impl Playback {
     pub fn shift(&mut self, ms: u64) {
         self.began_ms += ms;
         self.first_probes.iter_mut().for_each(|probes| probes.at_ms += ms);
+        self.changes.iter_mut().for_each(|change| change.at_ms += ms);
         self.misses.iter_mut().for_each(|miss| miss.at_ms += ms);
         self.ended_ms = self.ended_ms.map(|ended| ended + ms);
         for step in &mut self.steps {

@@ -9,7 +9,8 @@ use super::events::EventLog;
 use super::narration::{note_changes, note_peers};
 use super::node::{keyring, parameter};
 use super::{
-    AdapterNode, Effects, FirstProbes, Now, Playback, PlayedStep, SentDatagram, TimelinePeers, WALL,
+    AdapterNode, Change, Effects, FirstProbes, Now, Playback, PlayedStep, SentDatagram,
+    TimelinePeers, WALL,
 };
 use crate::accepted_input::blame_acceptance;
 use crate::adapter::{Adapter, AdapterError};
@@ -557,7 +558,13 @@ impl<'a> TimelineRunner<'a> {
 
     /// Keeps the events of the latest call, and the state that has to confirm them.
     fn note_events(&mut self, events: &[Value]) -> Result<(), CaseError> {
-        self.events.add_events(events, self.now().mono);
+        let at_ms = self.now.mono;
+        self.events.add_events(events, at_ms);
+        for event in events.iter().filter(|event| Change::is_kept(event)) {
+            let steps = self.playback.steps.len();
+            self.playback.changes.push(Change { at_ms, steps, event: event.clone() });
+        }
+
         if events.iter().any(EventLog::needs_snapshot) {
             let state = journal::unlisted(|| self.ask("state", json!({})))?;
             self.events.add_snapshot(&state);

@@ -2,8 +2,10 @@
 //!
 //! The lines must be enough to rebuild the timeline from the specification alone, so they also say
 //! what the players do by themselves. `start` introduces the node and its peers, `inputs` has the
-//! actions of a step, `expectations` has its claims, and `rows` holds the lines.
+//! actions of a step, `expectations` has its claims, `changes` has the node's events, and `rows`
+//! holds the lines.
 
+pub(super) mod changes;
 mod expectations;
 mod inputs;
 mod patterns;
@@ -21,7 +23,7 @@ use serde_json::Value;
 use self::rows::{Period, Row};
 pub use self::start::key_file;
 pub(super) use self::unscripted::{note_changes, note_peers};
-use super::{Claim, Miss, Playback, PlayedStep};
+use super::{Change, Claim, Miss, Playback, PlayedStep};
 use crate::notation::values;
 use crate::spec::fixtures::{Timeline, TimelineStep};
 use crate::trace::{Mark, Moment, Step, Trace};
@@ -86,7 +88,7 @@ impl Narrator<'_> {
         }
 
         let mut rows = self.start(None);
-        rows.extend(self.rows(&visits));
+        rows.extend(self.rows(&visits, &[]));
         self.trace(rows)
     }
 
@@ -145,19 +147,32 @@ impl Narrator<'_> {
             visits.push(Visit { at, checked, played: Some(played), failed_claim });
         }
 
+        let claim = miss.and_then(|miss| self.claim_of(miss));
+        let changes = claim.map(|claim| changes::behind(claim, &playback.changes));
+
         let mut rows = self.start(Some(playback));
-        rows.extend(self.rows(&visits));
+        rows.extend(self.rows(&visits, &changes.unwrap_or_default()));
         for check in &playback.further_checks {
             rows.push(Row::new(None, Step::check(Mark::Held, format!("expect that {check}"))));
         }
         rows
     }
 
-    /// Returns the rows of the steps that have a visit.
-    fn rows(&self, visits: &[Visit<'_>]) -> Vec<Row> {
+    fn claim_of(&self, miss: &Miss) -> Option<Claim<'_>> {
+        let expect = self.steps().get(miss.step)?.expect.as_ref()?;
+        Claim::all(expect).get(miss.claim).copied()
+    }
+
+    /// Returns the rows of the steps that have a visit, with these changes among them.
+    fn rows(&self, visits: &[Visit<'_>], changes: &[&Change]) -> Vec<Row> {
         let mut rows: Vec<Row> = Vec::new();
         let mut period = Period::SinceStart;
+        let mut changes = changes.iter().peekable();
         for (index, (step, visit)) in self.steps().iter().zip(visits).enumerate() {
+            while let Some(change) = changes.next_if(|change| change.steps <= index) {
+                rows.push(self.change(change));
+            }
+
             let previous = index.checked_sub(1).map_or(Moment::at(0), |before| visits[before].at);
             let calls = visit.played.map_or(usize::MAX, |played| played.calls);
             let action = |step| Row::new(Some(visit.at), step);
@@ -167,6 +182,11 @@ impl Narrator<'_> {
             let claims = Claim::all(expect);
             if step.within > 0 {
                 rows.push(action(Step::action(wait(step.within, checked)).usual()));
+            }
+            let is_checked =
+                |change: &&&Change| change.steps == index + 1 && change.at_ms <= checked.ms;
+            while let Some(change) = changes.next_if(is_checked) {
+                rows.push(self.change(change));
             }
 
             if !claims.is_empty() {

@@ -53,7 +53,7 @@ fn too_early() -> [Value; 4] {
 #[test]
 fn a_failure_shows_its_settings_its_inputs_and_its_real_times_up_to_the_failed_claim() {
     let lines = failure(&mut RustInProcess::default(), &too_early());
-    let suspect_at: u64 = last(&lines, 4)[0].split_whitespace().nth(1).unwrap().parse().unwrap();
+    let suspect_at: u64 = last(&lines, 5)[0].split_whitespace().next().unwrap().parse().unwrap();
 
     assert!(lines[1].contains("seeds [p1], randomSeed 7"), "{}", lines[1]);
     assert!(lines[1].ends_with("failureTimeout is 6000"), "{}", lines[1]);
@@ -62,7 +62,8 @@ fn a_failure_shows_its_settings_its_inputs_and_its_real_times_up_to_the_failed_c
         "       1000 ms  p1 stops answering, and from now on sends only what a step lists",
         "                p1 sends GOSSIP {}",
         "       2000 ms  wait until the next expectations hold, for at most 9000 ms",
-        &format!("ok     {suspect_at} ms  expect that the member p1 is SUSPECT"),
+        &format!("       {suspect_at} ms  the node reports that p1 is now SUSPECT"),
+        "ok              expect that the member p1 is SUSPECT",
         &format!("ok     {} ms  expect that the member p1 is SUSPECT", suspect_at + 100),
         "FAIL            expect that the number of members, including DEAD ones, is 0",
         "                (the script has 1 more step)",

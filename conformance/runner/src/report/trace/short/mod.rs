@@ -189,7 +189,7 @@ fn insert(rows: &mut Vec<Row>, mut observed: Row, mut inputs: Option<usize>) {
             break;
         }
         inputs_left -= usize::from(is_input);
-        if now < at || step.is_action() || step.kind == StepKind::Remark {
+        if now < at || step.is_action() || matches!(step.kind, StepKind::Remark | StepKind::Event) {
             place = index + 1;
         }
     }
