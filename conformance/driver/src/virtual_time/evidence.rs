@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::sent_patterns::last_match;
-use super::{Claim, TimelineRunner};
+use super::{Claim, SentDatagram, TimelineRunner};
 use crate::checks::Evidence;
 use crate::spec::fixtures::TimelineStep;
 use crate::verdict::{Basis, CaseError, Direction, LoggedDatagram, Topic, Violation};
@@ -70,6 +70,9 @@ impl TimelineRunner<'_> {
             }
         }
 
+        if let Claim::Entry(key, _) | Claim::Read(key, _) = claim {
+            violation.evidence.extend(self.first_with_last_entry(key).datagrams());
+        }
         match claim {
             Claim::Sent(wanted) if violation.evidence.len() < RESERVED => {
                 if let Some(last) = last_match(wanted, &self.checked) {
@@ -80,7 +83,7 @@ impl TimelineRunner<'_> {
             }
             Claim::Member(address, _) => {
                 let reply = address.parse().ok().and_then(|peer| self.last_replies.get(&peer));
-                violation.evidence.extend(reply.cloned());
+                violation.evidence.extend(reply.filter(|it| self.is_last_of_peer(it)).cloned());
             }
             Claim::NoEvent(unwanted) if violation.topic.is_some() => {
                 let Some(Topic::Peer(peer)) = violation.topic else { return };
@@ -91,12 +94,26 @@ impl TimelineRunner<'_> {
                 let reply = self.last_replies.get(&peer).filter(|reply| reply.at_ms <= at_ms);
                 violation.evidence.extend(reply.cloned());
             }
-            // These depend on what the answers of the peers say, such as an id or a lease.
-            Claim::Event(_) | Claim::NoEvent(_) | Claim::Read(..) | Claim::Synchronized(_) => {
+            // These depend on what the answers of the peers say, such as an id or a time.
+            Claim::Event(_) | Claim::NoEvent(_) => {
                 violation.evidence.extend(self.last_replies.values().take(RESERVED).cloned());
             }
             _ => {}
         }
+    }
+
+    /// Returns whether the script has delivered nothing from a reply's peer since that reply.
+    fn is_last_of_peer(&self, reply: &LoggedDatagram) -> bool {
+        !self.delivered.iter().any(|input| input.peer == reply.peer && input.at_ms >= reply.at_ms)
+    }
+
+    /// Returns the datagram in which the node first sent the entry that it last sent for a key.
+    /// That datagram dates the entry's last visible change.
+    fn first_with_last_entry(&self, key: &str) -> Option<&SentDatagram> {
+        let entry = |sent: &SentDatagram| sent.message["data"]["localData"].get(key).cloned();
+        let mut all = self.checked.iter().chain(&self.sent);
+        let last = all.clone().rev().find_map(entry)?;
+        all.find(|sent| entry(sent).as_ref() == Some(&last))
     }
 
     /// A probe that is too early needs the probe before it to the same host.

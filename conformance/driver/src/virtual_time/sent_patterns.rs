@@ -91,18 +91,24 @@ fn explain_absence(
     sightings: &[Sighting<'_>],
     violation: &mut Violation,
 ) {
-    let sent = Vec::from_iter(sightings.iter().map(|sighting| flattened(sighting.datagram)));
     if let Some(actual) = other_destinations(conditions, sightings) {
         violation.actual = actual;
         return;
     }
+
+    // The last of equally close datagrams is shown, and it should belong to the period.
+    let mut candidates = Vec::from_iter(sightings);
+    candidates.sort_by_key(|sighting| sighting.is_certain);
+    let sent = Vec::from_iter(candidates.iter().map(|sighting| flattened(sighting.datagram)));
     let Some((index, actual)) = closest(conditions, &sent) else {
         violation.actual = summary(sightings);
         return;
     };
 
-    violation.actual = actual;
-    violation.evidence = sightings[index].datagram.datagrams();
+    let Sighting { datagram, is_certain, .. } = candidates[index];
+    let doubt = if *is_certain { "" } else { "; the tolerance for delays lets it count" };
+    violation.actual = actual + doubt;
+    violation.evidence = datagram.datagrams();
     violation.deciding = violation.evidence.first().cloned();
     let unmet = unmet(conditions, &sent[index]);
     violation.difference = unmet.first().and_then(|unmet| difference(unmet, &sent[index]));

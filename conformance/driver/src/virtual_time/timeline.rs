@@ -501,18 +501,25 @@ impl<'a> TimelineRunner<'a> {
     }
 
     /// Gives a violation without evidence the last datagrams that the script delivered and that the
-    /// node sent.
+    /// node sent. The node's last datagrams rarely concern one peer or key, and the setup mentions
+    /// its first probes.
     fn with_evidence(&self, error: CaseError) -> CaseError {
         let CaseError::Violated(violation) = error else { return error };
         let mut violation = blame_acceptance(*violation, &self.delivered);
         if violation.evidence.is_empty() {
             let delivered = self.delivered.iter().rev().take(EVIDENCE_EACH_WAY).rev().cloned();
-            let sent = self.sent.iter().rev().take(EVIDENCE_EACH_WAY).rev();
-            let sent = sent.flat_map(Evidence::datagrams);
+            let shown = if violation.topic.is_some() { 0 } else { EVIDENCE_EACH_WAY };
+            let sent = self.sent.iter().rev().take(shown).rev();
+            let sent = sent.filter(|sent| !self.is_first_probe(sent)).flat_map(Evidence::datagrams);
             violation.evidence = delivered.chain(sent).collect();
             violation.evidence.sort_by_key(|datagram| datagram.at_ms);
         }
         violation.into()
+    }
+
+    fn is_first_probe(&self, sent: &SentDatagram) -> bool {
+        let Some(FirstProbes { at_ms, to }) = &self.playback.first_probes else { return false };
+        sent.kind() == "PING" && sent.at <= *at_ms && to.contains(&sent.to)
     }
 
     /// Reports that the script cannot continue. Assertions use [`Self::expect`] instead.

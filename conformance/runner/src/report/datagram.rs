@@ -34,12 +34,8 @@ pub(super) fn line_of_width(datagram: &LoggedDatagram, width: usize) -> String {
     with_type(&whole_line(datagram), &datagram.bytes, width)
 }
 
-/// Works like [`line_of_width`], but has only the frame, the size and the text.
-pub(super) fn content_of_width(bytes: &[u8], width: usize) -> String {
-    with_type(&content(bytes), bytes, width)
-}
-
-fn with_type(whole: &str, bytes: &[u8], width: usize) -> String {
+/// Cuts a line about a datagram at about `width` characters, and then adds the type of its message.
+pub(super) fn with_type(whole: &str, bytes: &[u8], width: usize) -> String {
     let line = shorten(whole, width);
     if line == whole {
         return line;
@@ -63,7 +59,8 @@ pub(super) fn without_time(datagram: &LoggedDatagram) -> String {
     format!("{arrow} {peer}  {}", content(bytes))
 }
 
-fn content(bytes: &[u8]) -> String {
+/// Returns the frame, the size and the text of a datagram.
+pub(super) fn content(bytes: &[u8]) -> String {
     let readable = sealed::readable(bytes);
     let content = match oracle::frame::text_of(&readable) {
         Ok((_, text))

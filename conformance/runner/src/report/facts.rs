@@ -245,6 +245,7 @@ fn shown_datagrams(violation: &Violation, outcome: &Outcome, depth: Depth) -> Ve
         [] if depth == Depth::Normal && has_inputs_as_steps => {
             before_failure(transcript, violation)
         }
+        [] if depth == Depth::Normal && violation.topic.is_some() => Vec::new(),
         [] => last(transcript, depth.pick([0, SHOWN_DATAGRAMS, 12])).to_vec(),
         // A single datagram would pass for the deciding one.
         _ if depth == Depth::Brief && !trace.is_empty() => Vec::from_iter(deciding.clone()),

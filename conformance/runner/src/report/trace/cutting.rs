@@ -23,9 +23,7 @@ pub(super) fn cut(text: &str) -> String {
         return text.to_owned();
     }
 
-    let whole = symbols(text);
-    let words = whole.split_inclusive(|symbol| is_delimiter(symbol));
-    let text = String::from_iter(words.map(cut_word));
+    let text = without_filler(text);
     if text.chars().count() <= MAX_WIDTH_OF_SHORT_WORDS {
         return text;
     }
@@ -41,6 +39,13 @@ pub(super) fn cut(text: &str) -> String {
     [symbols[..start].concat(), omission(&symbols[start..end]), symbols[end..].concat()].concat()
 }
 
+/// Cuts the long words of a line.
+pub(super) fn without_filler(text: &str) -> String {
+    let whole = symbols(text);
+    let words = whole.split_inclusive(|symbol| is_delimiter(symbol));
+    words.map(cut_word).collect()
+}
+
 /// Replaces the end of a long word with its length. `word` includes the delimiter after it.
 fn cut_word(word: &[&str]) -> String {
     let length = word.iter().take_while(|symbol| !is_delimiter(symbol)).count();
@@ -48,7 +53,9 @@ fn cut_word(word: &[&str]) -> String {
         return word.concat();
     }
 
-    let rest = omission(&word[KEPT_OF_WORD..length]);
+    // Nothing says how long a word was that has already been cut.
+    let is_cut = word[..length].last() == Some(&"…");
+    let rest = if is_cut { "…".to_owned() } else { omission(&word[KEPT_OF_WORD..length]) };
     [word[..KEPT_OF_WORD].concat(), rest, word[length..].concat()].concat()
 }
 
@@ -133,6 +140,11 @@ mod tests {
             "«100 × ab» ".repeat(8)
         );
         assert_eq!(line, expected);
+    }
+
+    #[test]
+    fn a_word_of_unknown_length_gets_no_count() {
+        assert_eq!(without_filler(&format!("{}…", "ab".repeat(300))), "abababababababab…");
     }
 
     #[test]

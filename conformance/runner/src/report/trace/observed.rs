@@ -2,6 +2,7 @@
 
 use serde_json::{Map, Value};
 
+use super::cutting::without_filler;
 use crate::notation::values;
 use crate::oracle::{frame, sealed};
 use crate::report::datagram::{self, Reading};
@@ -75,8 +76,8 @@ fn fields(object: &Value, width: usize, trace: &Trace) -> String {
     }
     let Some(members) = object.as_object() else { return shorten(&whole, width) };
 
-    let texts = members.iter().map(|(name, value)| (name, values::json(value, trace.epoch)));
-    let texts = Vec::from_iter(texts);
+    let text = |value| without_filler(&values::json(value, trace.epoch));
+    let texts = Vec::from_iter(members.iter().map(|(name, value)| (name, text(value))));
     let long = texts.iter().filter(|(_, text)| text.chars().count() > width / 2).count();
     let field = |(name, text): &(&String, String)| {
         format!("{}:{}", values::string(name), shorten(text, width / long.max(1)))
@@ -86,7 +87,11 @@ fn fields(object: &Value, width: usize, trace: &Trace) -> String {
 
 /// Describes a datagram by its frame and its whole text.
 pub(super) fn whole(datagram: &LoggedDatagram, trace: &Trace) -> String {
-    let content = datagram::content_of_width(&datagram.bytes, MAX_DECIDING);
+    let mut content = datagram::content(&datagram.bytes);
+    if content.chars().count() > MAX_DECIDING {
+        content = without_filler(&content);
+    }
+    let content = datagram::with_type(&content, &datagram.bytes, MAX_DECIDING);
     format!("{}: {content}", sends(datagram, "a datagram", trace))
 }
 

@@ -27,7 +27,7 @@ const EARLIER: &str = "more steps up to here";
 /// …", for example with "`--verbose` shows".
 ///
 /// As long as there are too many steps, similar ones become the first, a count and the last, then
-/// earlier expectations that held are dropped, and then the earlier steps of the most common kinds
+/// earlier expectations are dropped, and then the earlier steps of the most common kinds
 /// are.
 pub(super) fn shorten(steps: &[Step], topic: Option<&Topic>, whole: &str) -> Vec<Step> {
     let mut rows = Vec::from_iter(steps.iter().map(Row::Step));
@@ -156,17 +156,19 @@ fn fold(steps: &[Step]) -> Vec<Row<'_>> {
     folded
 }
 
-/// Drops the expectations that held before the last steps, because only inputs are needed to
-/// rebuild a situation.
+/// Drops the expectations before the last steps, because only inputs are needed to rebuild a
+/// situation.
 fn without_earlier_expectations(mut rows: Vec<Row<'_>>) -> Vec<Row<'_>> {
     let last = rows.split_off(rows.len() - LAST_STEPS);
-    let has_held = |row: &Row<'_>| row.step().is_some_and(|step| step.is(Mark::Held));
-    let (held, mut kept): (Vec<_>, Vec<_>) = rows.iter().copied().partition(has_held);
-    if held.len() < 2 {
+    let is_check = |row: &Row<'_>| {
+        row.step().is_some_and(|step| step.is(Mark::Held) || step.is(Mark::NotJudged))
+    };
+    let (checks, mut kept): (Vec<_>, Vec<_>) = rows.iter().copied().partition(is_check);
+    if checks.len() < 2 {
         return [rows, last].concat();
     }
 
-    kept.push(Row::gap(&held, "expectations that held up to here"));
+    kept.push(Row::gap(&checks, "expectations up to here that did not fail"));
     [kept, last].concat()
 }
 
@@ -287,7 +289,10 @@ mod tests {
         let pair = |at| [held(at, unique(at)), action(at, unique(at))];
         let lines = shortened((1..=12).flat_map(pair));
         assert_eq!(lines[..2], ["          1 ms  x", "          2 ms  xx"]);
-        assert!(lines[7].ends_with("… 8 expectations that held up to here, which `explain` shows"));
+        assert!(
+            lines[7]
+                .ends_with("… 8 expectations up to here that did not fail, which `explain` shows")
+        );
     }
 
     #[test]

@@ -78,7 +78,7 @@ fn lines_before_failure(violation: &Violation, nodes: &[Arc<Node>], began: Insta
 
     let to_step = |(at, text): (Instant, String)| {
         let ms = u64::try_from(at.duration_since(origin).as_millis()).unwrap_or(u64::MAX);
-        Step::remark(text).at_ms(ms.min(last_ms))
+        Step::remark(text).at_ms(ms)
     };
     lines.into_iter().map(to_step).collect()
 }

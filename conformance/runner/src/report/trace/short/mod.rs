@@ -9,7 +9,7 @@ use super::{cutting, shortening};
 use crate::journal::wording::abbreviate;
 use crate::text::shorten;
 use crate::trace::{Brief, Mark, Step, StepKind, Trace};
-use crate::verdict::{Basis, Direction, LoggedDatagram, Topic, Violation};
+use crate::verdict::{Basis, Difference, Direction, LoggedDatagram, Topic, Violation};
 
 /// The column at which the sentence of a step begins.
 pub(in crate::report) const SENTENCE_COLUMN: usize = 14;
@@ -65,7 +65,11 @@ impl ShortFailure {
         let mut lines = lines(&rows(violation, datagrams, transcript));
         lines.extend(trace.notes.iter().map(|note| cutting::cut(&reword(note))));
         let mut short = Self {
-            expected: reword(expected),
+            // Only a wrong value needs every character of the right one.
+            expected: match violation.difference {
+                Some(Difference::Field { found: None, .. }) => cutting::cut(&reword(expected)),
+                _ => reword(expected),
+            },
             // Several lines quote a command and its output, which must stay as they were.
             actual: if actual.contains('\n') { actual.clone() } else { reword(actual) },
             why: why.as_ref().map(reword).unwrap_or_default(),
@@ -117,12 +121,22 @@ fn brief(step: &Step) -> Option<Step> {
 
 fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagram]) -> Vec<Row> {
     let trace = &violation.trace;
-    let steps = own_steps(violation);
+    let is_deciding = |datagram: &LoggedDatagram| {
+        violation.deciding.as_ref().is_some_and(|it| is_same(it, datagram))
+    };
+    let deciding = datagrams.iter().find(|datagram| is_deciding(datagram));
+    let OwnSteps { shown: steps, implied } = own_steps(violation, deciding.map(|it| it.at_ms));
     let mut rows = Vec::from_iter(steps.iter().cloned().map(|step| Row { step, role: Role::Own }));
 
     let is_about_envelope = ENVELOPE_RULES.contains(&violation.requirement.as_str());
-    for datagram in datagrams.iter().filter(|datagram| !is_among(datagram, &steps)) {
-        let is_deciding = violation.deciding.as_ref().is_some_and(|it| is_same(it, datagram));
+    for datagram in datagrams.iter().filter(|datagram| !is_among(datagram, &implied)) {
+        let is_deciding = is_deciding(datagram);
+        // If inputs of its time are left out, nothing shows which of them a datagram follows.
+        let at_ms = datagram.at_ms;
+        if !is_deciding && inputs_at(at_ms, &steps).len() < inputs_at(at_ms, &trace.steps).len() {
+            continue;
+        }
+
         // Where the bytes prove the violation, any field of the envelope can be the wrong one.
         let text = if is_deciding && (violation.basis == Basis::Proof || is_about_envelope) {
             observed::whole(datagram, trace)
@@ -131,10 +145,10 @@ fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagr
         };
         let role = if is_deciding { Role::Deciding } else { Role::Observed };
         let row = Row { step: Step::action(text).at_ms(datagram.at_ms), role };
-        insert(&mut rows, row, inputs_before(datagram, all, &steps));
+        insert(&mut rows, row, Order::of(datagram, all, &steps));
     }
     for step in log_lines(violation) {
-        insert(&mut rows, Row { step, role: Role::Logged }, None);
+        insert(&mut rows, Row { step, role: Role::Logged }, Order::AfterActions);
     }
 
     // The check of a traced failure is not the one that `expected` describes.
@@ -149,6 +163,35 @@ fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagr
     rows
 }
 
+/// Where something that was observed stands among the steps of its own millisecond.
+#[derive(Clone, Copy)]
+enum Order {
+    AfterActions,
+    /// After this many inputs, and after the other actions up to the next input.
+    AfterInputs(usize),
+    /// Directly after this many inputs, because no other action causes this datagram.
+    ReplyTo(usize),
+}
+
+impl Order {
+    fn of(datagram: &LoggedDatagram, transcript: &[LoggedDatagram], steps: &[Step]) -> Self {
+        let Some(inputs) = inputs_before(datagram, transcript, steps) else {
+            return Self::AfterActions;
+        };
+
+        let is_ping_or_pong =
+            Message::of(datagram).is_some_and(|message| ["PING", "PONG"].contains(&message.kind()));
+        // A peer's action can include datagrams without being an input, but not at the start.
+        let has_known_cause = inputs > 0 || datagram.at_ms == 0;
+        let is_automatic_reply = datagram.direction == Direction::Received;
+        if is_automatic_reply || (is_ping_or_pong && has_known_cause) {
+            Self::ReplyTo(inputs)
+        } else {
+            Self::AfterInputs(inputs)
+        }
+    }
+}
+
 /// Counts the inputs that the node has got before a datagram within the same millisecond. In
 /// virtual time, whole conversations happen at one time.
 fn inputs_before(
@@ -158,9 +201,7 @@ fn inputs_before(
 ) -> Option<usize> {
     let place = transcript.iter().rposition(|logged| logged == datagram)?;
     let is_simultaneous = |logged: &&LoggedDatagram| logged.at_ms == datagram.at_ms;
-    let inputs = Vec::from_iter(steps.iter().filter(|step| {
-        step.ms() == Some(datagram.at_ms) && matches!(step.kind, StepKind::Input { .. })
-    }));
+    let inputs = inputs_at(datagram.at_ms, steps);
     let is_shown = |logged: &&LoggedDatagram| inputs.iter().any(|step| is_input(step, logged));
 
     let earlier = transcript[..place].iter().rev().take_while(is_simultaneous);
@@ -170,22 +211,37 @@ fn inputs_before(
     Some(earlier.filter(is_shown).count().min(most))
 }
 
-/// Adds what was observed. Among the steps of its time, it follows `inputs` inputs, or else all of
-/// them, and precedes the expectations that come next, because those are about it.
-fn insert(rows: &mut Vec<Row>, mut observed: Row, mut inputs: Option<usize>) {
+fn inputs_at(at_ms: u64, steps: &[Step]) -> Vec<&Step> {
+    let is_input = |step: &&Step| matches!(step.kind, StepKind::Input { .. });
+    steps.iter().filter(|step| step.ms() == Some(at_ms)).filter(is_input).collect()
+}
+
+/// Adds what was observed. It precedes the expectations that come next, because those are about it.
+fn insert(rows: &mut Vec<Row>, mut observed: Row, mut order: Order) {
     if rows.iter().all(|row| row.step.at.is_none()) {
         observed.step.at = None;
-        inputs = None;
+        order = Order::AfterActions;
     }
 
     let at = observed.step.ms();
-    let mut inputs_left = inputs.unwrap_or(usize::MAX);
+    let mut inputs_left = match order {
+        Order::AfterActions => usize::MAX,
+        Order::AfterInputs(inputs) | Order::ReplyTo(inputs) => inputs,
+    };
     let mut now = None;
     let mut place = 0;
-    for (index, Row { step, .. }) in rows.iter().enumerate() {
+    for (index, Row { step, role }) in rows.iter().enumerate() {
         now = step.ms().or(now);
         let is_input = now == at && matches!(step.kind, StepKind::Input { .. });
-        if now > at || (is_input && inputs_left == 0) {
+        let comes_later = match order {
+            Order::ReplyTo(_) => {
+                now == at
+                    && *role == Role::Own
+                    && (step.is_action() || step.kind == StepKind::Event)
+            }
+            _ => is_input,
+        };
+        if now > at || (comes_later && inputs_left == 0) {
             break;
         }
         inputs_left -= usize::from(is_input);
@@ -196,31 +252,47 @@ fn insert(rows: &mut Vec<Row>, mut observed: Row, mut inputs: Option<usize>) {
     rows.insert(place, observed);
 }
 
-/// Returns the steps after the setup, shortened and reworded.
-fn own_steps(violation: &Violation) -> Vec<Step> {
+/// The steps after the setup.
+struct OwnSteps {
+    /// Shortened and reworded.
+    shown: Vec<Step>,
+    /// Also the steps that are folded, unless the report drops steps that a reader cannot infer.
+    implied: Vec<Step>,
+}
+
+/// `decided_ms` is the time of the deciding datagram.
+fn own_steps(violation: &Violation, decided_ms: Option<u64>) -> OwnSteps {
     let trace = &violation.trace;
     let is_shown = |step: &&Step| {
         step.kind != StepKind::Setup && !(step.is(Mark::NotJudged) && violation.why.is_some())
     };
     let steps = trace.steps.iter().filter(is_shown).filter_map(brief).collect();
     let mut steps = shortening::without_repeated_checks(steps);
-    if !shortening::drops_unlike_steps(&steps) {
+    // In a long case, later steps would crowd out the steps that led to a rejected datagram.
+    let is_rejected = matches!(violation.difference, None | Some(Difference::TooMany(_)));
+    if is_rejected && decided_ms.is_some() && shortening::drops_unlike_steps(&steps) {
+        steps.retain(|step| step.ms() <= decided_ms || step.is(Mark::Failed));
+    }
+
+    let is_only_folded = !shortening::drops_unlike_steps(&steps);
+    if is_only_folded {
         steps.retain(|step| step.brief != Brief::IfShortened);
     }
 
-    let mut steps = shortening::shorten(&steps, violation.topic.as_ref(), "--verbose shows");
-    for step in &mut steps {
+    let mut shown = shortening::shorten(&steps, violation.topic.as_ref(), "--verbose shows");
+    for step in &mut shown {
         // The exact bytes of an input can be what a case is about.
         let shows_bytes = matches!(step.kind, StepKind::Input { message_type: None, .. });
         let text = if shows_bytes { &step.text } else { &reworded(&step.text, trace) };
         step.text = cutting::cut(text);
     }
-    steps
+    let implied = if is_only_folded { steps } else { shown.clone() };
+    OwnSteps { shown, implied }
 }
 
 /// Removes the check that has failed, because `expected` says the same. Unless a datagram has
-/// decided the failure, marks the message after which the check failed at once, or else says when it
-/// failed.
+/// decided the failure, marks the message after which the check failed at once, unless that is one
+/// of several simultaneous inputs. Otherwise says when the check failed.
 fn replace_failed_check(rows: &mut Vec<Row>) {
     let Some(index) = rows.iter().rposition(|row| row.step.is(Mark::Failed)) else { return };
     let at = rows.remove(index).step.at;
@@ -234,14 +306,19 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
 
     // In real time, the last reading can come a little after the planned time of its check.
     let latest = rows[index..].iter().filter_map(|row| row.step.at).next_back();
+    let messages = rows[..index].iter().filter(|row| row.step.at == at && row.step.is_message());
+    let is_sole_input = messages.filter(|row| row.step.kind != StepKind::Output).count() <= 1;
     match rows[..index].last_mut() {
         Some(Row { step, role: role @ Role::Own })
-            if step.at == at && step.is_message() && latest.is_none() =>
+            if step.at == at
+                && step.is_message()
+                && (is_sole_input || step.kind == StepKind::Output)
+                && latest.is_none() =>
         {
             *role = Role::Deciding;
         }
         _ => {
-            let step = Step { at: latest.or(at), ..Step::remark("the check fails") };
+            let step = Step { at: latest.or(at), ..Step::remark("the check of `expected` fails") };
             let place = if latest.is_some() { rows.len() } else { index };
             rows.insert(place, Row { step, role: Role::Deciding });
         }

@@ -39,8 +39,11 @@ fn a_failure_has_only_its_unusual_setup_and_says_when_its_check_failed() {
     assert_eq!(short.expected, "a PING to p1");
     assert_eq!(short.setup, format!("fanout 1; T = {T}"));
 
-    let expected =
-        ["100 ms p1 sends GOSSIP {}", "200 ms expect silence", ">> 900 ms the check fails"];
+    let expected = [
+        "100 ms p1 sends GOSSIP {}",
+        "200 ms expect silence",
+        ">> 900 ms the check of `expected` fails",
+    ];
     assert_eq!(steps(&violation(), &[]), expected);
 }
 
@@ -73,6 +76,63 @@ fn a_reply_follows_its_own_input_even_if_all_have_one_time() {
     assert!(early[1].starts_with("the node sends PONG"), "{early:#?}");
     let late = steps(&violation, &[input.clone(), input, reply]);
     assert!(late[0].ends_with("another") && late[1].starts_with("the node sends"), "{late:#?}");
+}
+
+#[test]
+fn a_pong_precedes_the_clock_step_that_follows_its_input() {
+    let mut violation = violation();
+    violation.trace.steps.insert(3, Step::action("the clock steps").at_ms(100));
+    let input = datagram(Direction::Received, 100, "GOSSIP", json!({}));
+    let reply = datagram(Direction::Sent, 100, "PONG", json!({"pingId": "q"}));
+
+    let lines = steps(&violation, &[input, reply]);
+    assert!(lines[1].starts_with("the node sends PONG"), "{lines:#?}");
+}
+
+#[test]
+fn an_automatic_reply_precedes_the_step_that_silences_its_peer() {
+    let mut violation = violation();
+    violation.trace.steps.insert(2, Step::action("p1 falls silent").at_ms(100));
+    let reply = datagram(Direction::Received, 100, "PONG", json!({"pingId": "q"}));
+
+    let lines = steps(&violation, &[reply]);
+    assert!(lines[0].starts_with("100 ms p1 sends PONG"), "{lines:#?}");
+}
+
+#[test]
+fn a_long_case_ends_at_the_rejected_datagram() {
+    let mut violation = violation();
+    let step = |at_ms| Step::action("x".repeat(at_ms as usize)).at_ms(at_ms);
+    violation.trace.steps.splice(2..4, (1..=60).map(step));
+    let sent = datagram(Direction::Sent, 3, "GOSSIP", json!({}));
+    violation.deciding = Some(sent.clone());
+
+    assert_eq!(steps(&violation, &[sent]).len(), 4);
+}
+
+#[test]
+fn an_input_among_similar_steps_is_not_shown_again_as_a_datagram() {
+    let mut violation = violation();
+    let input = |port: u16| {
+        let from = Some(([127, 0, 0, 1], port).into());
+        let kind = StepKind::Input { from, message_type: Some("GOSSIP".to_owned()) };
+        Step::new(kind, format!("p{port} sends GOSSIP")).at_ms(100)
+    };
+    violation.trace.steps.splice(2..3, (8_980..9_020).map(input));
+
+    let lines = steps(&violation, &[datagram(Direction::Received, 100, "GOSSIP", json!({}))]);
+    assert!(lines[2].starts_with("p9019 sends"), "{lines:#?}");
+}
+
+#[test]
+fn a_reply_to_one_of_many_folded_inputs_does_not_precede_them() {
+    let mut violation = violation();
+    let first = violation.trace.steps[2].clone();
+    violation.trace.steps.splice(2..3, vec![first; 30]);
+    let mut datagrams = vec![datagram(Direction::Received, 100, "GOSSIP", json!({})); 30];
+    datagrams.insert(1, datagram(Direction::Sent, 100, "GOSSIP", json!({})));
+
+    assert_eq!(steps(&violation, &datagrams)[0], "100 ms p1 sends GOSSIP {}");
 }
 
 #[test]
