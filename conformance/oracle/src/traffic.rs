@@ -133,6 +133,11 @@ impl TrafficChecker {
         self.sender.keyring.as_ref().map(|keyring| keyring.keys[0].clone())
     }
 
+    /// Returns the reason for which a node with keys rejects a datagram without decoding it.
+    pub fn reason_not_to_open(&self, datagram: &[u8], wall: u64) -> Option<&'static str> {
+        self.sender.keyring.as_ref()?.open(datagram, wall).err()
+    }
+
     /// Replaces the keys of the node.
     pub fn set_keys(&mut self, keys: Vec<Key>) {
         if let Some(keyring) = &mut self.sender.keyring {

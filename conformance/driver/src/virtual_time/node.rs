@@ -9,8 +9,10 @@ use crate::adapter::{Adapter, AdapterError};
 use crate::checks::{self, Evidence};
 use crate::oracle::frame::Frame;
 use crate::oracle::pattern::short;
+use crate::oracle::reasons::requirement_of;
 use crate::oracle::{Extensions, Keyring, Plain, Sender, TrafficChecker};
 use crate::spec::parameters;
+use crate::spec::requirements::RequirementId;
 use crate::verdict::{CaseError, Direction, LoggedDatagram, Violation};
 
 /// The two clocks of a node, in milliseconds.
@@ -186,7 +188,23 @@ impl AdapterNode {
         if let Some(checker) = &mut self.checker {
             checker.received(from, bytes, now.wall);
         }
-        self.receive(adapter, now, from, bytes)
+        self.receive(adapter, now, from, bytes).map_err(|error| self.blame_seal(error, bytes, now))
+    }
+
+    /// The checker takes the answer to a datagram that it cannot open for a PONG without a probe.
+    /// In virtual time, the datagram of the same call is the cause.
+    fn blame_seal(&self, error: CaseError, input: &[u8], now: Now) -> CaseError {
+        let reason = self.checker.as_ref().and_then(|it| it.reason_not_to_open(input, now.wall));
+        match (error, reason.and_then(requirement_of)) {
+            (CaseError::Violated(violation), Some(rule))
+                if violation.requirement == "MGP1-LIV-001" =>
+            {
+                let requirement = RequirementId::new(rule);
+                let expected = "no answer to a datagram that must be rejected".to_owned();
+                Violation { requirement, expected, ..*violation }.into()
+            }
+            (error, _) => error,
+        }
     }
 
     /// Delivers a datagram of another node, without decoding it again.

@@ -639,6 +639,31 @@ mod tests {
         }
     }
 
+    /// The Rust node, except that it accepts a seal that is an hour old.
+    struct IgnoresSealWindow(RustInProcess);
+
+    impl Adapter for IgnoresSealWindow {
+        fn request(&mut self, mut body: Value) -> Result<Value, AdapterError> {
+            if let Some(config) = body.get_mut("config") {
+                config["sealWindow"] = json!(3_600_000);
+            }
+            self.0.request(body)
+        }
+    }
+
+    #[test]
+    fn an_answer_to_an_old_sealed_probe_violates_the_rule_about_the_seal() {
+        let adapter = &mut IgnoresSealWindow(RustInProcess::default());
+        let keys = config(json!({"keys": crate::oracle::sealed::key_line(0)}));
+        let ping = json!({"type": "PING", "timestamp": WALL - 600_000, "data": {"pingId": "q"}});
+        let step = json!({"at": 100, "receive": {"from": "127.0.0.1:9001", "message": ping}});
+
+        let result =
+            run_timeline(adapter, "MGP1-LIV-001", &keys, WALL, &one_peer(), |it| it.play(step));
+        let Err(CaseError::Violated(violation)) = result else { panic!("{result:?}") };
+        assert_eq!(violation.requirement, "MGP1-SEA-008");
+    }
+
     #[test]
     fn a_rejected_datagram_is_blamed_for_any_reply_but_for_a_probe_only_directly_after_a_tick() {
         let blamed = |ticks: bool, data: Value| {
