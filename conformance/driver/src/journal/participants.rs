@@ -41,6 +41,8 @@ pub(super) struct Participants {
     /// Each peer with its name in the steps.
     peers: Vec<(String, Peer)>,
     nodes: Vec<Node>,
+    /// Whether a start has failed since the last of `nodes`.
+    has_last_start_failed: bool,
 }
 
 impl Participants {
@@ -56,8 +58,20 @@ impl Participants {
 
     /// Returns the index of the node.
     pub(super) fn add_node(&mut self, node: Node) -> usize {
+        self.has_last_start_failed = false;
         self.nodes.push(node);
         self.nodes.len() - 1
+    }
+
+    pub(super) fn add_failed_start(&mut self) {
+        self.has_last_start_failed = true;
+    }
+
+    /// Returns whether there are nodes with this address, and none of them matters.
+    pub(super) fn omits(&self, address: SocketAddr) -> bool {
+        let has_address = |index: usize| self.nodes[index].address == address;
+        (0..self.nodes.len()).any(has_address)
+            && !self.relevant_nodes().into_iter().any(has_address)
     }
 
     pub(super) fn has_peers(&self) -> bool {
@@ -104,11 +118,12 @@ impl Participants {
     }
 
     /// Returns the indices of the nodes that matter. If the case has peers, a node without any has
-    /// only been prepared for a control run, unless it is the last node.
+    /// only been prepared for a control run, unless it comes from the last start.
     fn relevant_nodes(&self) -> Vec<usize> {
         let matters = |index: &usize| {
             let has_peer = self.peers.iter().any(|(_, it)| it.node == self.nodes[*index].address);
-            has_peer || self.peers.is_empty() || index + 1 == self.nodes.len()
+            let is_last_start = index + 1 == self.nodes.len() && !self.has_last_start_failed;
+            has_peer || self.peers.is_empty() || is_last_start
         };
         (0..self.nodes.len()).filter(matters).collect()
     }
@@ -181,6 +196,17 @@ mod tests {
         SocketAddr::from(([127, 0, 0, 1], port))
     }
 
+    fn node(port: u16) -> Node {
+        Node {
+            address: address(port),
+            state: "runs",
+            is_fresh: false,
+            settings: format!("settings {port}"),
+            timing: String::new(),
+            brief: String::new(),
+        }
+    }
+
     #[test]
     fn only_peers_in_a_row_with_one_id_become_a_range() {
         let mut participants = Participants::default();
@@ -197,15 +223,7 @@ mod tests {
     fn the_introduction_has_the_node_of_the_peers_and_tells_equal_ids_apart() {
         let mut participants = Participants::default();
         for port in [1, 2] {
-            let settings = format!("settings {port}");
-            participants.add_node(Node {
-                address: address(port),
-                state: "runs",
-                is_fresh: false,
-                settings,
-                timing: String::new(),
-                brief: String::new(),
-            });
+            participants.add_node(node(port));
         }
         for port in [3, 4] {
             let id = "a".to_owned();
@@ -221,5 +239,17 @@ mod tests {
         assert_eq!(participants.start_of(0), None);
         assert_eq!(introduction[0].text, "the node at 127.0.0.1:2 has settings 2");
         assert!(introduction[2].text.ends_with(", a#2 at 127.0.0.1:4 (initial id a, updated 7)"));
+    }
+
+    #[test]
+    fn a_node_without_peers_does_not_stand_in_for_a_later_one_that_failed_to_start() {
+        let mut participants = Participants::default();
+        participants.add_node(node(1));
+        let id = "seed".to_owned();
+        participants.add_peer(Peer { id, address: address(3), updated: 7, node: address(2) });
+        assert!(!participants.omits(address(1)));
+
+        participants.add_failed_start();
+        assert!(participants.omits(address(1)));
     }
 }

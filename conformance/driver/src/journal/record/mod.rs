@@ -215,6 +215,19 @@ impl Journal {
         });
     }
 
+    /// Adds that a node process has not come up.
+    pub fn note_failed_start(&self, sentence: String) {
+        self.change(|record| {
+            record.run.participants.add_failed_start();
+            record.push(Event::Action(sentence));
+        });
+    }
+
+    /// Returns whether the steps leave out the node at this address, because it does not matter.
+    pub fn omits_node(&self, address: SocketAddr) -> bool {
+        self.lock().run.participants.omits(address)
+    }
+
     /// Adds an action.
     pub fn note(&self, sentence: String) {
         self.change(|record| record.push(Event::Action(sentence)));

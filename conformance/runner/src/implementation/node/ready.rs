@@ -207,8 +207,9 @@ impl ReadinessProbe {
 }
 
 /// The advice for a silent node whose command has worked before.
-const HUNG_START: &str = "check this start's options and output, because earlier starts answered; to \
-                          refuse an option, the process must exit, even if it has started threads";
+const HUNG_START: &str = "check this start's options and output, because another start of the \
+                          command has answered; to refuse an option, the process must exit, even \
+                          if it has started threads";
 
 /// What a datagram means to a probe that waits for a node.
 enum Received {

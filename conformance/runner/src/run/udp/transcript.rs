@@ -47,7 +47,9 @@ pub(super) fn attach(
     if !outcome.has_crashed()
         && let Verdict::Fail(violation) = &mut outcome.verdict
     {
-        violation.trace.log = lines_before_failure(violation, &nodes, began);
+        let mut shown = nodes.clone();
+        shown.retain(|node| !harness.journal().omits_node(node.address));
+        violation.trace.log = lines_before_failure(violation, &shown, began);
     }
     outcome.datagrams = datagrams;
     outcome.log = logs(&nodes, moment);

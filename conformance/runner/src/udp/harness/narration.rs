@@ -1,6 +1,7 @@
 //! Adds the nodes of a case and their settings to the journal of the case.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::json;
 
@@ -18,6 +19,7 @@ impl UdpHarness<'_> {
         &self,
         wanted: &NodeSettings,
         started: &Result<Arc<Node>, NotLaunched>,
+        took: Duration,
     ) {
         let journal = self.journal();
         let node = match started {
@@ -25,9 +27,12 @@ impl UdpHarness<'_> {
             Err(NotLaunched::NotOffered(_) | NotLaunched::Failed(_)) => return,
             Err(error) => {
                 let result =
-                    if error.exit().is_some() { "exits" } else { "does not answer a PING" };
-                let settings = describe(wanted);
-                return journal.note(format!("a node is started and {result}; it has {settings}"));
+                    if error.exit().is_some() { "has exited" } else { "has answered no PING" };
+                return journal.note_failed_start(format!(
+                    "a node that was started {} ms ago {result}; it has {}",
+                    took.as_millis(),
+                    describe(wanted)
+                ));
             }
         };
 

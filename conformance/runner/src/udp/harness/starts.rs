@@ -196,8 +196,9 @@ impl UdpHarness<'_> {
 
         let began = Instant::now();
         let started = start(settings.clone());
-        *lock(&self.starting) += began.elapsed();
-        self.note_start(&settings, &started);
+        let took = began.elapsed();
+        *lock(&self.starting) += took;
+        self.note_start(&settings, &started, took);
 
         if let Err(error) = &started
             && let Some(exit) = error.exit()
