@@ -245,8 +245,8 @@ impl Application {
                 values.insert(updated);
                 if values.len() >= SUSPICIOUS_VALUES {
                     let expected = "the same `updated` until the node changes its metadata";
-                    let count = values.len();
-                    let actual = format!("{count} values in answers with the metadata {metadata}");
+                    let values = Vec::from_iter(values.iter().map(u64::to_string)).join(", ");
+                    let actual = format!("{values} in answers with the metadata {metadata}");
                     return Err(Violation::new("MGP1-ENV-001", expected, actual));
                 }
             }

@@ -95,6 +95,16 @@ fn inflate(stream: &[u8]) -> Result<Vec<u8>, &'static str> {
     Ok(text)
 }
 
+/// Returns what an invalid or oversized zlib stream inflates to, up to its error or up to `limit`
+/// bytes. Only reports need this.
+pub fn salvage(stream: &[u8], limit: usize) -> Vec<u8> {
+    let mut text = Vec::with_capacity(limit);
+    // The error is expected, and leaves the text before it.
+    let _ = Decompress::new(true).decompress_vec(stream, &mut text, FlushDecompress::None);
+    text.truncate(limit);
+    text
+}
+
 /// One zlib stream of a text, at a level from 0 to 9.
 pub fn deflate(text: &[u8], level: u32) -> Vec<u8> {
     let mut encoder = ZlibEncoder::new(Vec::new(), Compression::new(level));

@@ -39,16 +39,21 @@ impl ProbeTimes {
 
         // Half an interval has room for one probe and the periodic GOSSIP.
         let half = self.gossip_interval / 2;
-        let is_flood = self.within(to, at, half).filter(|probe| probe.is_ping).count() > 1
-            || self.within(to, at, half).count() > 2
-            || self.within(to, at, kept_for).count() > MAX_KEPT_PROBES;
-        if is_flood {
+        let is_burst = self.within(to, at, half).filter(|probe| probe.is_ping).count() > 1
+            || self.within(to, at, half).count() > 2;
+        if is_burst || self.within(to, at, kept_for).count() > MAX_KEPT_PROBES {
             let expected = format!("one probe to {to} per {half} ms");
-            let times = self.within(to, at, kept_for).map(|probe| probe.at.abs_diff(at));
-            let mut gaps = Vec::from_iter(times.map(|gap| gap.to_string()));
+            let window = if is_burst { half } else { kept_for };
+            let mut others = Vec::from_iter(self.within(to, at, window).map(|probe| probe.at));
             // The last one is this probe itself.
-            gaps.pop();
-            let actual = format!("a {kind}, and other probes {} ms from it", gaps.join(", "));
+            others.pop();
+            let distance = |other: &u64| {
+                let side = if *other > at { "later" } else { "earlier" };
+                format!("{} ms {side}", other.abs_diff(at))
+            };
+            let noun = if others.len() == 1 { "another probe" } else { "other probes" };
+            let others = Vec::from_iter(others.iter().map(distance)).join(", ");
+            let actual = format!("a {kind}, and {noun} {others}");
             return Err(Violation::of_rate("MGP1-DIS-005", expected, actual));
         }
         Ok(())

@@ -116,6 +116,10 @@ impl<'a> Senders<'a> {
         self.has_shown_updated |= message.contains_key("updated");
 
         let mut remarks = Vec::new();
+        let needs_cluster = peer.is_some_and(|(_, peer)| self.participants.has_cluster(peer.node));
+        if needs_cluster && !message.contains_key("cluster") {
+            remarks.push(", without `cluster`".to_owned());
+        }
         if !message.is_empty() {
             remarks.push(format!(", with {} in its envelope", Value::Object(message)));
         }

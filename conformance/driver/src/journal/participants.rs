@@ -28,6 +28,8 @@ pub struct Node {
     pub state: &'static str,
     /// Whether the node has only just started, which needs no mention in a short report.
     pub is_fresh: bool,
+    /// Whether it has a cluster name, which each message to it needs.
+    pub has_cluster: bool,
     /// Its settings, apart from its timeouts and intervals.
     pub settings: String,
     /// Its timeouts and intervals.
@@ -72,6 +74,11 @@ impl Participants {
         let has_address = |index: usize| self.nodes[index].address == address;
         (0..self.nodes.len()).any(has_address)
             && !self.relevant_nodes().into_iter().any(has_address)
+    }
+
+    /// Returns whether the last node at this address has a cluster name.
+    pub(super) fn has_cluster(&self, address: SocketAddr) -> bool {
+        self.nodes.iter().rfind(|node| node.address == address).is_some_and(|node| node.has_cluster)
     }
 
     pub(super) fn has_peers(&self) -> bool {
@@ -122,8 +129,8 @@ impl Participants {
     fn relevant_nodes(&self) -> Vec<usize> {
         let matters = |index: &usize| {
             let has_peer = self.peers.iter().any(|(_, it)| it.node == self.nodes[*index].address);
-            let is_last_start = index + 1 == self.nodes.len() && !self.has_last_start_failed;
-            has_peer || self.peers.is_empty() || is_last_start
+            let is_last = index + 1 == self.nodes.len();
+            has_peer || (!self.has_last_start_failed && (self.peers.is_empty() || is_last))
         };
         (0..self.nodes.len()).filter(matters).collect()
     }
@@ -165,7 +172,7 @@ impl Participants {
         let are_names_enough = !is_updated_needed
             && relevant.len() <= 1
             && self.peers.iter().all(|(_, peer)| peer.address.ip() == Ipv4Addr::LOCALHOST)
-            && self.names().count() == self.peers.len();
+            && (self.names().count() == self.peers.len() || self.peers.len() > MAX_PEERS);
         for (line, peers) in self.introduced_peers().chunks(PEERS_PER_LINE).enumerate() {
             let names = Vec::from_iter(peers.iter().map(introduce)).join(", ");
             let step = Step::setup(match (line, self.peers.len()) {
@@ -201,6 +208,7 @@ mod tests {
             address: address(port),
             state: "runs",
             is_fresh: false,
+            has_cluster: false,
             settings: format!("settings {port}"),
             timing: String::new(),
             brief: String::new(),

@@ -101,6 +101,9 @@ pub fn datagram(bytes: &[u8], keys: Option<&str>, t: Option<u64>) -> String {
 }
 
 fn plain_datagram(bytes: &[u8]) -> String {
+    /// Twice the longest valid text tells a text that is just too long from a bomb.
+    const MAX_SALVAGED: usize = 2 * frame::MAX_TEXT_SIZE;
+
     let size = match bytes.len() {
         0 => return "an empty datagram".to_owned(),
         1 => "1 byte".to_owned(),
@@ -113,6 +116,16 @@ fn plain_datagram(bytes: &[u8]) -> String {
             visible(&text),
             in_hex(bytes)
         ),
+        Err("inflate.invalid" | "inflate.too-big") => {
+            let text = frame::salvage(bytes, MAX_SALVAGED);
+            let length = if text.len() < MAX_SALVAGED { "" } else { "at least " };
+            format!(
+                "{size} of zlib from which {length}{} bytes can be inflated: {}; the stream in hex: {}",
+                text.len(),
+                visible(&text),
+                in_hex(bytes)
+            )
+        }
         _ if bytes[0] == b'{' || str::from_utf8(bytes).is_ok() => {
             format!("{size}: {}", visible(bytes))
         }

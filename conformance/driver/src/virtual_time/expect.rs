@@ -12,6 +12,9 @@ use crate::spec::fixtures::Expect;
 use crate::spec::requirements::RequirementId;
 use crate::verdict::CaseError;
 
+/// The most members or keys that a wrong count lists. More would fill several lines.
+const MAX_NAMED: usize = 12;
+
 impl TimelineRunner<'_> {
     /// Checks the expectations, and then forgets the datagrams and events so far.
     pub fn check(&mut self, expect: &Expect) -> Result<(), CaseError> {
@@ -104,10 +107,7 @@ impl TimelineRunner<'_> {
                 state["entries"].get(key),
                 &format!("the stored entry {key:?}"),
             ),
-            Claim::Count(table, wanted) => {
-                let size = json!(state[table].as_object().map_or(0, Map::len));
-                self.holds(claim, wanted, Some(&size), &format!("the number of {table}"))
-            }
+            Claim::Count(table, wanted) => self.check_count(table, wanted, state),
             Claim::Synchronized(wanted) => self.check_synchronized(wanted, state),
             Claim::Counter(reason, wanted) => self.check_counter(reason, wanted, state),
             Claim::Read(key, wanted) => {
@@ -160,6 +160,21 @@ impl TimelineRunner<'_> {
                 RequirementId::new(rule_for_outcome(&self.requirement, &wanted, actual));
         }
         result
+    }
+
+    fn check_count(&self, table: &str, wanted: &Value, state: &Value) -> Result<(), CaseError> {
+        let names = Vec::from_iter(state[table].as_object().into_iter().flat_map(Map::keys));
+        let subject = match table {
+            "members" => "the number of members",
+            _ => "the number of entries and tombstones",
+        };
+
+        let size = json!(names.len());
+        let result = self.holds(Claim::Count(table, wanted), wanted, Some(&size), subject);
+        if !(1..=MAX_NAMED).contains(&names.len()) {
+            return result;
+        }
+        result.map_err(|error| error.map_actual(|size| format!("{size}: {}", json!(names))))
     }
 
     fn check_synchronized(&self, wanted: bool, state: &Value) -> Result<(), CaseError> {

@@ -13,7 +13,7 @@ use crate::verdict::{CaseError, Difference, MessageKind, Violation};
 
 /// The fields of a datagram pattern that [`describe_datagram`] puts in front.
 const HEADLINE: [&str; 2] = ["type", "to"];
-/// The number of kinds and destinations that [`count_messages`] lists.
+/// The most pairs of a kind and a destination that [`count_messages`] lists one by one.
 const MAX_SUMMARY_PARTS: usize = 8;
 /// The number of times that [`tally`] lists.
 const MAX_TIMES: usize = 12;
@@ -194,6 +194,9 @@ pub(super) fn check_unwanted(
         let first = flattened(found[0]);
         let details = Vec::from_iter(details(&conditions));
         violation.actual = describe_sent(&first, &details) + &hint(&first, state);
+        if found.len() > 1 {
+            violation.actual += &format!("; {} datagrams match", found.len());
+        }
         violation.difference = Some(Difference::TooMany(kind_of(&conditions).plural()));
         // The player shortens the evidence, and says how many datagrams it omits.
         violation.evidence = found.datagrams();
@@ -312,18 +315,23 @@ fn closest(conditions: &[Condition], sent: &[Value]) -> Option<(usize, String)> 
 }
 
 /// Counts messages by kind and destination, as in `2 PINGs to 127.0.0.1:9001`, or says `nothing`.
+/// A long list has one part for each kind, so that no kind is missing.
 pub fn count_messages(sent: impl IntoIterator<Item = (MessageKind, SocketAddr)>) -> String {
-    let mut counts: BTreeMap<_, usize> = BTreeMap::new();
-    for kind_and_destination in sent {
-        *counts.entry(kind_and_destination).or_default() += 1;
+    let mut counts: BTreeMap<MessageKind, BTreeMap<SocketAddr, usize>> = BTreeMap::new();
+    for (kind, to) in sent {
+        *counts.entry(kind).or_default().entry(to).or_default() += 1;
     }
 
-    let listed = counts.iter().take(MAX_SUMMARY_PARTS);
-    let listed = listed.map(|((kind, to), count)| format!("{} to {to}", kind.counted(*count)));
-    let mut parts = Vec::from_iter(listed);
-    let unlisted: usize = counts.values().skip(MAX_SUMMARY_PARTS).sum();
-    if unlisted > 0 {
-        parts.push(format!("and {unlisted} more"));
+    let is_long = counts.values().map(BTreeMap::len).sum::<usize>() > MAX_SUMMARY_PARTS;
+    let mut parts = Vec::new();
+    for (kind, destinations) in counts {
+        if is_long && destinations.len() > 1 {
+            let messages = kind.counted(destinations.values().sum());
+            parts.push(format!("{messages} to {} addresses", destinations.len()));
+        } else {
+            let part = |(to, count)| format!("{} to {to}", kind.counted(count));
+            parts.extend(destinations.into_iter().map(part));
+        }
     }
     if parts.is_empty() { "nothing".to_owned() } else { parts.join(", ") }
 }
@@ -373,6 +381,14 @@ mod tests {
             "none with those values; the most similar was a PONG to a:1, sent at 7 ms, where \
              data.heartbeats[\"b:2\"] is 3"
         );
+    }
+
+    #[test]
+    fn a_count_of_many_messages_has_every_kind() {
+        let to = |port| SocketAddr::from(([127, 0, 0, 1], port));
+        let pings = (1..=12).map(|port| (MessageKind::Ping, to(port)));
+        let text = count_messages(pings.chain([(MessageKind::Membership, to(1))]));
+        assert_eq!(text, "12 PINGs to 12 addresses, 1 MEMBERSHIP message to 127.0.0.1:1");
     }
 
     #[test]

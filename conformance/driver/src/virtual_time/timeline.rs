@@ -142,7 +142,10 @@ fn probes_its_seed(adapter: &mut dyn Adapter) -> bool {
 }
 
 fn at_time(error: CaseError, at: u64) -> CaseError {
-    error.map_actual(|actual| format!("at {at} ms: {actual}"))
+    let is_about_the_past = matches!(&error, CaseError::Violated(violation)
+        if violation.deciding.as_ref().is_some_and(|datagram| datagram.at_ms < at));
+    let when = if is_about_the_past { "by" } else { "at" };
+    error.map_actual(|actual| format!("{when} {at} ms: {actual}"))
 }
 
 impl<'a> TimelineRunner<'a> {

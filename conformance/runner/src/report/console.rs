@@ -258,7 +258,9 @@ impl Layout {
     }
 
     fn groups(self, results: &Results) -> String {
-        groups::lines(results).iter().map(|line| self.screen.fill("", line)).collect()
+        let leading = self.leading(results, &problems_of(results));
+        let line = |group: &Group<'_>| self.screen.fill("", &group.line(&leading));
+        Group::all(results).iter().map(line).collect()
     }
 
     /// Describes the mistakes in adapters, unless the progress has just shown them.

@@ -316,8 +316,8 @@ fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<Str
     let fault = fault.as_ref().filter(|fault| !fault.is_empty())?;
     let is_own_rule = violation.symptom().is_none()
         && outcome.requirements.first().is_some_and(|id| violation.requirement == id.as_str());
-    // Without the second clause, readers take this line for a diagnosis.
-    let purpose = format!("to detect a node that {fault}; your node may have a different bug");
+    // Without the qualification, readers take this line for a diagnosis.
+    let purpose = format!("to detect a node that {fault}, among other bugs");
     (is_own_rule && !outcome.has_crashed()).then_some(purpose)
 }
 
@@ -327,7 +327,8 @@ fn of_model(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
     let mut facts = Vec::new();
     for (finding, alone) in outcome.further_findings() {
         let status = alone.status().name().to_uppercase();
-        let summary = format!("{status} {}: {}", finding.check, alone.summary());
+        let summary =
+            format!("{status} {}, in another sequence: {}", finding.check, alone.summary());
         let steps = trace::shortened(&finding.violation.trace, "--json FILE has");
         let steps = if depth == Depth::Full { &steps[..] } else { &[] };
         facts.push(("also", steps.iter().fold(summary, |text, step| text + "\n" + step)));

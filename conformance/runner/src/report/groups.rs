@@ -5,7 +5,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::Serialize;
 
@@ -65,10 +64,9 @@ impl<'a> Group<'a> {
     fn size(&self) -> usize {
         self.outcomes().count()
     }
-}
 
-impl fmt::Display for Group<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Describes the group. Its example is one of the `described` outcomes, if it has one of them.
+    pub(super) fn line(&self, described: &[&Outcome]) -> String {
         let count_rule = |part: &Vec<&Outcome>| {
             let rule = part[0].violated()[0];
             // A control case has confirmed each of these.
@@ -80,10 +78,10 @@ impl fmt::Display for Group<'_> {
         };
         let rules = Vec::from_iter(self.parts.iter().map(count_rule)).join(", ");
 
-        let first = self.first();
+        let example = described.iter().copied().find(|outcome| self.contains(outcome));
+        let first = example.unwrap_or(self.first());
         let noun = if first.status() == OutcomeStatus::Fail { "failure" } else { "warning" };
-        write!(
-            f,
+        format!(
             "{}: {} of {rules}: {}, for example in {}",
             first.implementation,
             counted(self.size(), noun),
@@ -95,7 +93,7 @@ impl fmt::Display for Group<'_> {
 
 /// Returns one line for each group.
 pub(super) fn lines(results: &Results) -> Vec<String> {
-    Group::all(results).iter().map(ToString::to_string).collect()
+    Group::all(results).iter().map(|group| group.line(&[])).collect()
 }
 
 /// Returns the violation of a failure or a warning. A crash is never part of a group.

@@ -170,8 +170,8 @@ impl Event {
             }
             Self::Read { sentence, .. } => sentence.clone(),
             Self::Rounds { since_ms, count, until_ms } => format!(
-                "while it waits, the suite repeats steps like those since {since_ms} ms, {} until \
-                 {until_ms} ms",
+                "while it waits, the suite repeats steps like those since about {since_ms} ms, {} \
+                 until {until_ms} ms",
                 if *count == 1 { "once".to_owned() } else { format!("{count} times") }
             ),
             Self::Shared { subjects, predicate } => {

@@ -97,7 +97,7 @@ fn a_waiting_loop_keeps_its_first_and_last_round_and_any_round_that_changes_some
         journal.note_read("the last read".to_owned());
     });
     assert_eq!(steps[0], "0 ms read 0");
-    assert!(steps[1].ends_with("since 0 ms, 499 times until 499 ms"), "{steps:#?}");
+    assert!(steps[1].ends_with("since about 0 ms, 499 times until 499 ms"), "{steps:#?}");
     assert_eq!(steps[2..4], ["500 ms read 500", "a change"]);
     assert_eq!(steps[5], "999 ms the last read");
 }

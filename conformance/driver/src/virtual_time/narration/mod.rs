@@ -198,14 +198,21 @@ impl Narrator<'_> {
             if rows.last().is_some_and(|row| row.step.at == Some(checked)) {
                 let sentence =
                     "the next expectations count only datagrams and events after this line";
-                rows.push(Row::new(
-                    Some(checked),
-                    Step::remark(sentence).in_brief("counting begins"),
-                ));
+                let remark = Step::remark(sentence);
+                let is_needed = self.counts_after(index);
+                let step =
+                    if is_needed { remark.in_brief("counting begins") } else { remark.usual() };
+                rows.push(Row::new(Some(checked), step));
             }
             period = Period::Since(checked);
         }
         rows::fold_repeats(rows)
+    }
+
+    /// Returns whether the next `expect` after a step is about datagrams or events.
+    fn counts_after(&self, index: usize) -> bool {
+        let next = self.steps()[index + 1..].iter().find_map(|step| step.expect.as_ref());
+        next.is_some_and(|expect| Claim::all(expect).iter().any(Claim::has_period))
     }
 
     fn steps(&self) -> &[TimelineStep] {

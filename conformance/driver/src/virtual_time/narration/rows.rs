@@ -1,6 +1,6 @@
 //! The steps of a script while their periods are still data, so that repeats can be folded.
 
-use crate::trace::{Mark, Moment, Step};
+use crate::trace::{Mark, Moment, Step, StepKind};
 
 /// The fewest equal groups of rows that become one group and a sentence.
 const MIN_REPEATS: usize = 4;
@@ -48,8 +48,13 @@ impl Row {
         };
         let brief = format!("since {since}, {}", self.step.text);
         let step = Step { text: format!("expect that {brief}"), ..self.step };
-        // The mark of a check that held says enough.
-        if step.is(Mark::Held) { step.in_brief(brief) } else { step }
+        match step.kind {
+            // The mark of a check that held says enough.
+            StepKind::Check(Mark::Held) => step.in_brief(brief),
+            // Readers take such a step for a fact about what the node has sent.
+            StepKind::Check(Mark::NotJudged) => step.usual(),
+            _ => step,
+        }
     }
 
     fn plus(&self, ms: u64) -> Self {
@@ -101,8 +106,8 @@ impl Repetition {
     fn row(&self) -> Row {
         let Self { size, count, first, interval } = *self;
         let subject = match size {
-            1 => "the last line repeats".to_owned(),
-            _ => format!("the last {size} lines repeat"),
+            1 => "the script repeats its last step".to_owned(),
+            _ => format!("the script repeats its last {size} steps"),
         };
         let second = first.plus(interval);
         let last = first.plus(interval * (count as u64 - 1));

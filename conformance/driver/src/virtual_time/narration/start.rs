@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 use super::ranges::{MIN_RANGE, are_consecutive, list};
 use super::rows::Row;
-use super::{Medium, Narrator};
+use super::{Medium, Narrator, Process};
 use crate::journal::wording;
 use crate::notation::values;
 use crate::oracle::sealed;
@@ -82,12 +82,14 @@ impl Narrator<'_> {
                 values::timestamp(process.first_timestamp, t)
             ),
         };
-        let address = match &self.medium {
-            Medium::Udp { process: Some(process), .. } => process.address.to_string(),
-            _ => NODE.to_owned(),
+        let brief = match &self.medium {
+            Medium::Udp { process: Some(Process { address, first_timestamp, .. }), .. } => {
+                let clock = values::timestamp(*first_timestamp, t);
+                format!("the node {id} at {address}, whose clock shows {clock} at the start")
+            }
+            _ => format!("the node {id} at {NODE}"),
         };
-        Step::setup(format!("{start}; the case needs {}", self.profiles()))
-            .in_brief(format!("the node {id} at {address}"))
+        Step::setup(format!("{start}; the case needs {}", self.profiles())).in_brief(brief)
     }
 
     fn profiles(&self) -> String {
@@ -180,10 +182,7 @@ impl Narrator<'_> {
         let conduct = "by default, a peer answers each probe at once with PONG \
             {\"pingId\":…,\"metadata\":{}}, plus \"heartbeats\":{} for a GOSSIP, ignores SYNC \
             requests, and sends nothing else";
-        vec![
-            whole.in_brief(format!("{brief} (answering by default)")),
-            Step::setup(conduct).usual(),
-        ]
+        vec![whole.in_brief(format!("{brief} (they answer probes)")), Step::setup(conduct).usual()]
     }
 
     /// Says how some peers differ from the defaults.
@@ -325,7 +324,7 @@ impl Narrator<'_> {
             _ => {}
         }
         if is_usual {
-            Step::setup(sentence).in_brief("the seeds have joined, and answer probes")
+            Step::setup(sentence).in_brief("the seeds answer probes")
         } else {
             Step::action(sentence)
         }

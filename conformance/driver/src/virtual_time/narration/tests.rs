@@ -110,7 +110,7 @@ fn a_plan_joins_bounds_and_exact_repeats() {
     let expected = [
         "        250 ms  expect that since its start, the node has sent 1 to 3 PINGs to p1",
         "        500 ms  expect that since the check at 250 ms, the node has sent 1 to 3 PINGs to p1",
-        "        750 ms  the last line repeats every 250 ms from 750 ms to 2500 ms",
+        "        750 ms  the script repeats its last step every 250 ms from 750 ms to 2500 ms",
     ];
     assert_eq!(last(&plan(&Vec::from_iter((1..=10).map(step))), 3), expected);
 }

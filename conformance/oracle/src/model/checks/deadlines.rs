@@ -18,5 +18,5 @@ pub fn is_not_overdue(ledger: &Ledger, node: &Node, due: &Due) -> Checked {
         format!("{what} within {limit} ms"),
         format!("none, {waited} ms after that became due"),
     );
-    ledger.report(Finding { why: why.map(str::to_owned), ..late })
+    ledger.report(Finding { why: why.as_deref().map(str::to_owned), ..late })
 }

@@ -3,6 +3,7 @@
 //! Which registrations readers see is part of the state, and `store::read` checks it.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use crate::LeaseItem;
 use crate::model::finding::{Checked, Name};
@@ -63,9 +64,11 @@ pub fn items(ledger: &Ledger, node: &Node, message: &Message) -> Checked {
 fn situation(node: &Node, writer: &str) -> String {
     let mut live = live_with_id(node.members.list(), writer);
     if let Some(member) = live.find(|member| member.lease > 0) {
-        let Member { lease, updated, .. } = member;
+        let Member { lease, updated, cutoff, .. } = member;
+        let is_told = node.leases.was_told(writer, cutoff.max);
+        let item = if is_told { ", and whose cutoff a received item has named" } else { "" };
         return format!(
-            "a live member whose last answer had `lease` {lease} and `updated` {updated}"
+            "a live member whose last answer had `lease` {lease} and `updated` {updated}{item}"
         );
     }
     match node.leases.running(&node.me, writer) {
@@ -206,11 +209,12 @@ fn wanted_item(
     if is_right {
         return None;
     }
-    Some(format!(
-        "a time from {} to {} and a cutoff from {} to {}",
-        times.start(),
-        times.end(),
-        cutoffs.start(),
-        cutoffs.end()
-    ))
+    Some(format!("{} and {}", in_range("time", &times), in_range("cutoff", &cutoffs)))
+}
+
+fn in_range(noun: &str, range: &RangeInclusive<Time>) -> String {
+    match (range.start(), range.end()) {
+        (start, end) if start == end => format!("the {noun} {start}"),
+        (start, end) => format!("a {noun} from {start} to {end}"),
+    }
 }

@@ -167,12 +167,12 @@ pub fn status_is_due(
         (Status::Dead, _) => require!(ledger, "LIV-003/stays-dead" => status == Status::Dead,
             expected "{address} to stay DEAD until it answers", got "{shown}"),
         (_, Status::Dead) => require!(ledger, early => member.may_die(me),
-            expected "{address} to stay live", got "DEAD after {silence} ms of silence",
+            expected "{address} to stay live", got "DEAD after at most {silence} ms of silence",
             because "a member dies only after `failureTimeout` ({failure_timeout} ms) of silence \
                 or `verifyTimeout` ({verify_timeout} ms) unverified, not counting pauses of \
                 the node"),
         (Status::Alive, Status::Suspect) => require!(ledger, early => member.may_be_suspect(me),
-            expected "{address} to stay ALIVE", got "SUSPECT after {silence} ms of silence",
+            expected "{address} to stay ALIVE", got "SUSPECT after at most {silence} ms of silence",
             because "a member is SUSPECT only after `suspectTimeout` ({suspect_timeout} ms) of \
                 silence, not counting pauses of the node"),
         (Status::Suspect, Status::Suspect) if is_settled(node, member) => {
@@ -374,25 +374,33 @@ fn due_probes(node: &Node) -> impl Iterator<Item = Due> {
     let me = &node.me;
     let config = node.config();
     let silence = config.suspect_timeout - config.half_interval();
-    let is_doubtful =
-        move |member: &Member| member.unverified.is_some() || me.now() - member.heard.max > silence;
-    let doubtful = node.members.live().filter(move |(_, member)| is_doubtful(member));
+    let of_members = node.members.live().filter_map(move |(to, member)| {
+        let reason = match member.unverified {
+            Some(_) => "that member is unverified",
+            None if me.now() - member.heard.max > silence => {
+                "that member has been silent for `suspectTimeout` minus half a `gossipInterval`"
+            }
+            None => return None,
+        };
+        Some(("LIV-012/period", to, reason))
+    });
     let is_joining = node.contacts.has_joined(me, &node.members) == Duty::MustNot;
     let seeds = config.other_seeds().filter(move |_| is_joining);
 
-    let of_members = doubtful.map(|(to, _)| ("LIV-012/period", to));
-    let of_candidates = node.contacts.candidates(me).map(|to| ("LIV-015/period", to));
-    let of_seeds = seeds.map(|to| ("LIV-014/period", to));
-    let probes = of_members.chain(of_candidates).chain(of_seeds).chain(node.contacts.demanded());
+    let of_candidates = node.contacts.candidates(me).map(|to| {
+        ("LIV-015/period", to, "an answer has named that address, which has not answered yet")
+    });
+    let of_seeds = seeds.map(|to| ("LIV-014/period", to, "that address is a seed"));
+    let demanded = node.contacts.demanded();
+    let demanded = demanded.map(|(name, to)| (name, to, "a message has called for that probe"));
 
-    probes.map(|(name, to)| {
+    of_members.chain(of_candidates).chain(of_seeds).chain(demanded).map(|(name, to, reason)| {
         Due::within(name, format!("a probe of {to}"), config.tick())
             .after(node.last_limiting_probe(to) + config.half_interval())
-            .because(
-                "the address is due for a probe, which MGP1-DIS-005 has allowed \
-                since half a `gossipInterval` after its last probe; a timer may be \
-                a tick late",
-            )
+            .because(format!(
+                "{reason}, and MGP1-DIS-005 allows a probe half a `gossipInterval` after the last \
+                 one; a timer may be a tick late"
+            ))
     })
 }
 

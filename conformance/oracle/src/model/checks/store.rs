@@ -336,13 +336,15 @@ pub fn due(ledger: &Ledger, node: &Node) -> Vec<Due> {
         let is_over = |entries| is_over_limit(me, entries, is_tombstone);
         if is_over(store.before()) || is_over(store.entries()) {
             // A tick may evict entries and then write, so every change restarts the deadline.
-            due.push(Due {
-                restarts: store.has_changed(),
-                ..Due::within(name, "an eviction", tick).because(
-                    "the store is over its limit, which a node applies in its \
-                        next tick at the latest",
-                )
-            });
+            let why = if is_tombstone {
+                "the store has more tombstones than `maxTombstones`, including those of the node's \
+                 own deletions, and a node applies that limit in its next tick at the latest"
+            } else {
+                "the store is over its limit for entries, which a node applies in its next tick at \
+                 the latest"
+            };
+            let eviction = Due::within(name, "an eviction", tick).because(why);
+            due.push(Due { restarts: store.has_changed(), ..eviction });
         }
     }
 

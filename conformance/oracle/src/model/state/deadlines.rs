@@ -1,5 +1,6 @@
 //! What the node has to do soon, and since when.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use crate::model::finding::Name;
@@ -18,7 +19,7 @@ pub struct Due {
     /// Whether the deadline starts again in this step.
     pub restarts: bool,
     /// What makes the duty due, and where its limit comes from.
-    pub why: Option<&'static str>,
+    pub why: Option<Cow<'static, str>>,
 }
 
 impl Due {
@@ -26,8 +27,8 @@ impl Due {
         Self { check, what: what.into(), limit, not_before: NEVER, restarts: false, why: None }
     }
 
-    pub fn because(self, why: &'static str) -> Self {
-        Self { why: Some(why), ..self }
+    pub fn because(self, why: impl Into<Cow<'static, str>>) -> Self {
+        Self { why: Some(why.into()), ..self }
     }
 
     pub fn after(self, not_before: Time) -> Self {

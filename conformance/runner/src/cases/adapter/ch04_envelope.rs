@@ -64,7 +64,7 @@ pub(crate) fn restarted() -> Case {
         );
         expect(RULE, expected).that(
             bits >= MIN_VARYING_BITS,
-            format!("only {bits:.0} bits vary in {} pingIds", ids.len()),
+            format!("an estimate of {bits:.0} bits from {} pingIds", ids.len()),
         )
     })
 }

@@ -41,9 +41,10 @@ pub(crate) fn jitter() -> Case {
         gaps.dedup();
 
         let is_random = gaps.len() >= MIN_DIFFERENT_GAPS;
-        let is_in_range = gaps.iter().all(|gap| GAPS.contains(gap));
-        let expected = "rounds 900 to 1,100 ms apart, at random";
-        expect(RULE, expected).that(is_random && is_in_range, format!("gaps of {gaps:?} ms"))
+        let wrong_gap = gossips.windows(2).find(|pair| !GAPS.contains(&(pair[1].at - pair[0].at)));
+        expect(RULE, "GOSSIPs 900 to 1,100 ms apart, at random")
+            .showing(&wrong_gap.map(<[_]>::to_vec))
+            .that(is_random && wrong_gap.is_none(), format!("gaps of {gaps:?} ms"))
     })
 }
 
@@ -54,7 +55,7 @@ pub(crate) fn order() -> Case {
     )
     .describe(
         "A node has two members, a `suspectTimeout` of 200 s and a `failureTimeout` of 300 s, so \
-         it sends only its periodic probes. The suite records who gets each GOSSIP with a `pingId` \
+         all its probes are periodic. The suite records who gets each GOSSIP with a `pingId` \
          from 3 s to 63 s. The node must choose at random, so both members must get one, and some \
          member must get two in a row.",
     );

@@ -126,7 +126,8 @@ fn random_runs(seed: Seed) -> Case {
 
         let runs: Vec<&str> = runs.iter().map(String::as_str).collect();
         let bits = varying_bits(&runs);
-        let actual = format!("only {bits:.0} bits vary in {STARTS} starts, as in {:?}", &runs[..2]);
+        let actual =
+            format!("an estimate of {bits:.0} bits from {STARTS} starts, as in {:?}", &runs[..2]);
         let expected = format!(
             "a `run` with 64 random bits, of which an estimate must find {MIN_VARYING_BITS}"
         );

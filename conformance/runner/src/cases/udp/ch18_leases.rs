@@ -266,13 +266,12 @@ fn cutoff_after_restart() -> Case {
         let agent = Agent::join(harness, &node, json!(HOUR))?;
         check_named_in_response(&reader, &agent)?;
 
-        let leave_and_wait_until = |is_wanted: fn(Option<LeaseItem>) -> bool| {
+        let leave_and_wait_until = |what: &str, is_wanted: fn(Option<LeaseItem>) -> bool| {
             agent.leave();
             let delay = Duration::from_millis(node.timing.verify_timeout);
             let is_done =
                 harness.wait_longer(delay, || Ok(is_wanted(fetch_item(&reader, &agent)?)))?;
-            let expected = "the lease of a member that has left to count down and expire";
-            expect("MGP1-LEA-001", expected)
+            expect("MGP1-LEA-001", format!("the lease of a member that has left to {what}"))
                 .that(is_done, describe_item(fetch_item(&reader, &agent)?))
         };
 
@@ -287,12 +286,12 @@ fn cutoff_after_restart() -> Case {
 
         check_restart_carries_over("while it is live")?;
         let is_counting_down = |item: Option<LeaseItem>| item.is_some_and(|item| item.time < HOUR);
-        leave_and_wait_until(is_counting_down)?;
+        leave_and_wait_until("count down", is_counting_down)?;
         check_restart_carries_over("within its lease")?;
 
         // Shorten the lease, and let it expire.
         agent.restart(harness, json!(node.timing.gossip_interval))?;
-        leave_and_wait_until(|item| item.is_none())?;
+        leave_and_wait_until("expire", |item| item.is_none())?;
 
         // The node stops naming a lease at once, but may end it only in its next tick.
         harness.pacer(&node)?.wait(node.timing.gossip_interval)?;

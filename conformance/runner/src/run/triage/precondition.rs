@@ -121,7 +121,8 @@ pub(in crate::run) fn blame_precondition(
         Some(mut cause) => {
             cause.trace.clone_from(&symptom.trace);
             cause.trace.notes.push(format!(
-                "the case relies on this rule, so its check of {} failed too: expected {}, got {}",
+                "the model saw that violation in one of the case's nodes; the case relies on this \
+                 rule, so its check of {} failed too: expected {}, got {}",
                 symptom.requirement, symptom.expected, symptom.actual
             ));
             cause.origin = Origin::Traced { symptom: symptom.requirement };

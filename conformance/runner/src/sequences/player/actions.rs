@@ -52,7 +52,7 @@ impl Player<'_, '_> {
                 }
 
                 let describe =
-                    |player: &Self| format!("  as {}", player.peers.get(*peer).describe());
+                    |player: &Self| format!("it is now {}", player.peers.get(*peer).describe());
                 self.note(Detail::Actions, describe);
                 if *pings {
                     self.send(*peer, &Body::Ping)?;
@@ -129,7 +129,7 @@ impl Player<'_, '_> {
 
         // A limit can have kept the node from probing the peer again.
         if !self.model.is_live(&self.peers.get(peer).peer.address) {
-            self.note(Detail::Actions, |_| "  it is no live member yet, so it also sends a PONG with the pingId of the last probe to it".to_owned());
+            self.note(Detail::Actions, |_| "it is no live member yet, so it also sends a PONG with the pingId of the last probe to it".to_owned());
             self.send(peer, &Body::Pong { ago: 0, of: None })?;
         }
         Ok(())

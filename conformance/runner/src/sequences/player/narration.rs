@@ -16,7 +16,8 @@ const PEERS: &str = "each address is a peer of its own, whatever its id; after i
     restarts, it answers each probe at once, and responds to each SYNC request with no entries; \
     before that, it answers nothing, even if it sends";
 /// How those peers differ from the peers of other test cases.
-const PEERS_IN_BRIEF: &str = "a peer answers probes and SYNC requests only after it joins";
+const PEERS_IN_BRIEF: &str =
+    "a peer answers probes and SYNC requests only after it joins or restarts";
 /// What a line leaves out of a peer's message.
 const ENVELOPE: &str = "by default, an envelope has protocolVersion 1, the node's cluster if any, \
     the sender's id, address and `updated`, and as timestamp the sender's wall clock, which is the \

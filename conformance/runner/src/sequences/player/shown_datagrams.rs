@@ -117,13 +117,17 @@ impl Player<'_, '_> {
     }
 }
 
-/// Describes a datagram of the node. A short report leaves the envelope of a valid message out.
+/// Describes a datagram of the node. Of a valid envelope, a short report shows only the leases.
 fn sending(to: &str, bytes: &[u8]) -> Step {
     let text = format!("the node sends to {to}: {}", beginning(bytes));
     let step = Step::new(StepKind::Output, text);
     let Some(message) = as_sent(bytes) else { return step };
     let kind = message["type"].as_str().unwrap_or_default();
-    step.in_brief(format!("the node sends {kind} to {to}: {}", message["data"]))
+    let mut brief = format!("the node sends {kind} to {to}: {}", message["data"]);
+    for name in ["lease", "leases"] {
+        brief.extend(message.get(name).map(|value| format!(", {name} {value}")));
+    }
+    step.in_brief(brief)
 }
 
 /// Returns a valid message without the defaults that the decoder fills in.

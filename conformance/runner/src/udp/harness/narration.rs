@@ -57,7 +57,16 @@ impl UdpHarness<'_> {
             (timing, format!("{settings}, {times}"))
         };
         let address = node.address;
-        journal.note_node(journal::Node { address, state, is_fresh, settings, timing, brief });
+        let has_cluster = !node.settings().cluster.is_empty();
+        journal.note_node(journal::Node {
+            address,
+            state,
+            is_fresh,
+            has_cluster,
+            settings,
+            timing,
+            brief,
+        });
     }
 }
 

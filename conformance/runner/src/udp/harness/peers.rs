@@ -127,7 +127,7 @@ impl UdpHarness<'_> {
         let began = Instant::now();
         unlisted(|| self.wait_until_member(peer))?;
         if began.elapsed() > QUICK_JOIN {
-            peer.note_action("has now got an answer with heartbeats");
+            peer.note_usual("that peer has now got an answer with heartbeats");
         }
         Ok(())
     }

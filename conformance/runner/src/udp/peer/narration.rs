@@ -23,6 +23,12 @@ impl UdpPeer {
         });
     }
 
+    /// Notes a step that a short report leaves out.
+    pub(in crate::udp) fn note_usual(&self, sentence: &'static str) {
+        let Some(journal) = self.journal() else { return };
+        journal.note_usual(sentence);
+    }
+
     /// Notes a request that only reads. `request` completes the sentence "The peer sends …".
     pub(super) fn note_read(&self, request: &str) {
         let Some(journal) = self.journal() else { return };
@@ -33,7 +39,7 @@ impl UdpPeer {
     pub(super) fn note_read_back(&self, key: &str) {
         let Some(journal) = self.journal() else { return };
         journal.note_read_back(format!(
-            "{} sends a SYNC request with empty digests for the path of {}",
+            "{} sends a SYNC request with empty digests for a prefix of the path of {}",
             self.name,
             json!(key)
         ));
@@ -109,7 +115,10 @@ fn changes(old: &Behaviour, new: &Behaviour) -> Vec<String> {
     if (*key, *seals) != (old.key, old.seals) {
         changes.push(match key {
             _ if !seals => "seals nothing".to_owned(),
-            Some(number) => format!("seals with key {}", hex::encode(own_key(*number).id())),
+            Some(number) => {
+                let id = hex::encode(own_key(*number).id());
+                format!("seals with key {id}, whichever key the node has first")
+            }
             None => "seals with the node's first key, if the node has keys".to_owned(),
         });
     }

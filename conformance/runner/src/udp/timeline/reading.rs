@@ -440,7 +440,7 @@ impl Subject {
         match self {
             Self::Member(address) => format!("the member {address}"),
             Self::MemberCount => "the number of members".to_owned(),
-            Self::EntryCount => "the number of entries".to_owned(),
+            Self::EntryCount => "the number of entries and tombstones".to_owned(),
             Self::StoredEntry(key) => format!("the stored entry {key:?}"),
             Self::VisibleEntry(key) => format!("the entry {key:?} that readers see"),
         }

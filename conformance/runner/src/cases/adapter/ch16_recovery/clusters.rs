@@ -347,7 +347,7 @@ fn oldest_is_fast() -> Case {
         "is never synchronized, because it always asks the one member whose clock is fast",
     )
     .describe(format!(
-        "Two nodes with default settings run for 3 s, and then the clock of the node that started \
+        "Two nodes with default settings form a cluster. At 3 s, the clock of the node that started \
          first jumps two days ahead. A third node joins with a correct clock. An exchange with the \
          fast node is not complete, so the new node should choose the other member next. It should \
          report that it is synchronized within {SYNC_SECONDS} s."

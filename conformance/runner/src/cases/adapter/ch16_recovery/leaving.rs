@@ -8,7 +8,7 @@ use crate::cases::{Case, Needs, declare};
 use crate::implementation::Adapter;
 use crate::spec::fixtures::numbered_peers;
 use crate::spec::limits::REPEATED_WRITES;
-use crate::verdict::CaseError;
+use crate::verdict::{CaseError, MessageKind};
 use crate::virtual_time::{SentDatagram, TimelineRunner, WALL, config, run_timeline};
 
 const RULE: &str = "MGP1-REC-010";
@@ -76,9 +76,11 @@ fn last_thousand() -> Case {
 /// Waits until the node has sent each of these keys.
 fn wait_for_rebroadcast(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Result<(), CaseError> {
     let mut missing: BTreeSet<&String> = keys.iter().collect();
+    let mut broadcasts = 0;
     let expected = format!("its last {} writes to be broadcast again within 2 s", keys.len());
     runner.wait_for(ROUND_TIME, |runner| {
         for sent in &runner.sent {
+            broadcasts += usize::from(MessageKind::Broadcast.covers(&sent.message));
             let entries = sent.message["data"]["localData"].as_object();
             for key in entries.into_iter().flat_map(Map::keys) {
                 missing.remove(key);
@@ -86,7 +88,11 @@ fn wait_for_rebroadcast(runner: &mut TimelineRunner<'_>, keys: &[String]) -> Res
         }
         runner.sent.clear();
 
-        let actual = format!("{} of them", keys.len() - missing.len());
+        let actual = format!(
+            "{}, and only {} of those writes in any message",
+            MessageKind::Broadcast.counted(broadcasts),
+            keys.len() - missing.len()
+        );
         runner.expect(&expected).that(missing.is_empty(), actual)
     })
 }

@@ -374,15 +374,18 @@ fn check_silent_member_dies(
         "{event} only makes a member unverified; it stays live for {limit} ms, and \
         the probes to a live member are GOSSIPs"
     );
-    expect("MGP1-LIV-011", format!("{limit} ms for a member to answer a probe after {event}"))
-        .because(why)
-        .showing(&announcement)
-        .showing(&ping)
-        .that(!dead_after.is_some_and(is_early), &actual)?;
+    expect(
+        "MGP1-LIV-011",
+        format!("a member that is not DEAD sooner than {limit} ms after {event}"),
+    )
+    .because(why)
+    .showing(&announcement)
+    .showing(&ping)
+    .that(!dead_after.is_some_and(is_early), &actual)?;
 
     let latest = latest_time(limit, interval) + delay_by_pauses(&gone, sent, 0, interval);
     let why = format!(
-        "{event} has made the member unverified, and then only its answer counts, \
+        "{event} must make the member unverified, and then only its answer counts, \
         not its PINGs or heartbeats; once it is DEAD, its next PING causes a PING \
         in return, which the suite accepts until {latest} ms"
     );

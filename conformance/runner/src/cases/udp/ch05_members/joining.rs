@@ -369,14 +369,22 @@ fn check_candidates_are_probed(
          heartbeats of an answer",
         interval / 2
     );
-    let actual = format!("at least {least} PINGs to {probed} addresses only");
+    let most = probe_times.iter().map(Vec::len).max().unwrap_or_default();
+    let reached = probe_times.iter().filter(|times| !times.is_empty()).count();
+    let actual = format!(
+        "{reached} addresses got a PING, but only {probed} got at least {least}; no address got \
+         more than {most}"
+    );
     let why = format!(
         "a verified member's answer has named these addresses, and they stay \
         silent; each is due every half of `gossipInterval` ({interval} ms) for \
         `failureTimeout` ({limit} ms), and the suite accepts a quarter of that \
         number"
     );
-    expect("MGP1-LIV-015", expected).because(why).that(probed >= AT_A_TIME, actual)?;
+    expect("MGP1-LIV-015", expected)
+        .because(why)
+        .showing(&named.first().map(UdpPeer::all_probes))
+        .that(probed >= AT_A_TIME, actual)?;
 
     // A node may send 32 PINGs for the answer and the rest in its next tick, however soon that is,
     // so the first round does not count.

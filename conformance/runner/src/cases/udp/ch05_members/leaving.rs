@@ -116,9 +116,13 @@ fn is_leave(received: &ReceivedDatagram) -> bool {
 
 fn check_nothing_follows_leave(peer: &UdpPeer) -> Result<(), CaseError> {
     let received = peer.all_received();
-    let next = received.iter().skip_while(|message| !is_leave(message)).nth(1);
-    let expected = "no datagram after the MEMBERSHIP message";
-    expect("MGP1-LIV-019", expected).showing(&next).none(next, |next| format!("a {}", next.kind()))
+    let mut since_leave = received.iter().skip_while(|message| !is_leave(message));
+    let leave = since_leave.next();
+    let next = since_leave.next();
+    expect("MGP1-LIV-019", "no datagram after the MEMBERSHIP message")
+        .showing(&next)
+        .showing(&leave)
+        .none(next, |next| format!("a {} after it", next.kind()))
 }
 
 /// Runs `action` while the peer sends PINGs. A node that is about to exit has no reason of its own

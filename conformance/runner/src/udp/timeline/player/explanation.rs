@@ -108,7 +108,7 @@ impl<'a> Player<'a> {
                 format!("at {} ms", period.end)
             }
             (None, Some(miss)) if miss.at_ms < now => {
-                format!("at {now} ms, in the last reading for this check")
+                format!("at {now} ms, in the last reading for the check at {} ms", miss.at_ms)
             }
             (None, _) => format!("at {now} ms"),
         };

@@ -351,6 +351,8 @@ impl VectorRun<'_> {
             match send(&sender, vector).and_then(|check| check()) {
                 Err(CaseError::Violated(mut violation)) => {
                     violation.trace = vector.data.failure(&vector.id, &sender.node, &violation);
+                    let why = format!("the vector expects that {}", vector.data.expectation());
+                    violation.why.get_or_insert(why);
                     self.failures.push((vector.id.clone(), violation));
                     sender.node.set_aside_if_silent(self.harness.timeout());
                     self.has_lost_node = !sender.node.is_usable();
