@@ -135,6 +135,7 @@ impl Interop {
         for node in &mut selected {
             node.implementation.options.named.clone_from(&self.scenarios);
             node.implementation.options.skipped.clone_from(&self.skipped);
+            node.implementation.options.fails_on_retry = self.output.fail_on_retry;
         }
         if !self.nodes.is_empty() {
             if !(2..=MAX_NODES).contains(&self.nodes.len()) {

@@ -250,12 +250,15 @@ mod tests {
 
     /// Returns the invocation of a task on the only implementation that these arguments select.
     fn invocation(arguments: &[&str], task: Task) -> Invocation {
-        let Ok(Command::Run { selection, .. }) = parsed(arguments) else { panic!("{arguments:?}") };
+        let Ok(Command::Run { mut selection, output }) = parsed(arguments) else {
+            panic!("{arguments:?}")
+        };
+        selection.adapt_to(&output);
         Invocation::of(&selection.implementations().unwrap().0[0], task)
     }
 
     const OPTIONS: &str = "run --seed 7 --sealed --graceful-stop --start-timeout 99 \
-        --answer-timeout 77 --case-timeout 88 --jobs 3 --max-failures 50";
+        --answer-timeout 77 --case-timeout 88 --jobs 3 --max-failures 50 --fail-on-retry";
 
     #[test]
     fn a_derived_command_selects_the_same_implementation_with_the_same_options() {

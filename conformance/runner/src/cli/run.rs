@@ -46,6 +46,9 @@ pub(super) struct Selection {
     /// Whether `--failed` reruns a crash that has occurred under `--graceful-stop`.
     #[arg(skip)]
     needs_graceful_stop: bool,
+    /// The value of `--fail-on-retry`, which replay commands repeat.
+    #[arg(skip)]
+    fails_on_retry: bool,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -145,9 +148,7 @@ impl CaseOptions {
 }
 
 pub(super) fn main(mut selection: Selection, output: &Output) -> Result<Conclusion, String> {
-    if output.writes_known_failures() {
-        selection.tests.expect_failures();
-    }
+    selection.adapt_to(output);
     let (implementations, _) = selection.tests.select()?;
     selection.cases.adapt_to(&implementations);
 
@@ -198,6 +199,14 @@ fn has_seen_violation(outcome: &Outcome) -> bool {
 }
 
 impl Selection {
+    /// Takes over the options of the output that affect how the test cases run or are replayed.
+    pub(super) fn adapt_to(&mut self, output: &Output) {
+        if output.writes_known_failures() {
+            self.tests.expect_failures();
+        }
+        self.fails_on_retry = output.fail_on_retry;
+    }
+
     /// Returns the runs of `--failed`, of which there is at least one.
     fn plan_reruns(&mut self) -> Result<Vec<Rerun>, String> {
         let failures = self.selected_failures()?;
@@ -257,6 +266,7 @@ impl Selection {
             options.skipped.clone_from(&self.cases.skipped);
             options.is_sealed = self.sealed;
             options.is_verbose = self.verbose;
+            options.fails_on_retry = self.fails_on_retry;
             if self.needs_graceful_stop {
                 options.limits.shutdown = Shutdown::Graceful;
             }

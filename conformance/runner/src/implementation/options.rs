@@ -27,6 +27,8 @@ pub struct RunOptions {
     pub is_sealed: bool,
     /// Whether the outcomes of test cases that pass keep their steps.
     pub is_verbose: bool,
+    /// Whether a failed attempt fails the run, even if a retry passes.
+    pub fails_on_retry: bool,
     /// Whether the run writes its failures to a file as known failures.
     pub records_failures: bool,
 }
@@ -40,6 +42,7 @@ impl Default for RunOptions {
             limits: Limits::default(),
             is_sealed: false,
             is_verbose: false,
+            fails_on_retry: false,
             records_failures: false,
         }
     }

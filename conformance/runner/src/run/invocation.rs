@@ -128,6 +128,7 @@ impl Invocation {
             limits,
             is_sealed,
             is_verbose: _,
+            fails_on_retry,
             records_failures: _,
         } = self.options;
         let Limits {
@@ -161,6 +162,8 @@ impl Invocation {
             words.repeat("--skip", skipped);
         }
         words.switch("--sealed", runs_cases && is_sealed);
+        let is_interop = matches!(self.task, Task::Scenario { .. } | Task::AllScenarios);
+        words.switch("--fail-on-retry", (runs_cases || is_interop) && fails_on_retry);
         words.switch("--graceful-stop", shutdown == Shutdown::Graceful);
         words.option("--start-timeout", seconds((start != default.start).then_some(start)));
         words.option("--answer-timeout", seconds(answer.filter(|_| has_adapter)));
