@@ -686,6 +686,33 @@ mod tests {
         assert!(!blamed(false, json!({})), "a probe that a timer may have sent");
     }
 
+    /// The Rust node, except that its adapter passes no events on.
+    struct DropsEvents(RustInProcess);
+
+    impl Adapter for DropsEvents {
+        fn request(&mut self, body: Value) -> Result<Value, AdapterError> {
+            let mut response = self.0.request(body)?;
+            if let Some(events) = response.get_mut("events") {
+                *events = json!([]);
+            }
+            Ok(response)
+        }
+    }
+
+    #[test]
+    fn a_missing_event_is_an_error_of_the_adapter_only_if_the_state_has_changed() {
+        let await_member = |peers: &[PeerSpec]| {
+            let event = json!({"event": "member", "to": "ALIVE"});
+            let step = json!({"at": 100, "expect": {"events": [event]}});
+            let adapter = &mut DropsEvents(RustInProcess::default());
+            run_timeline(adapter, "MGP1-LIV-003", &Map::new(), WALL, peers, |it| it.play(step))
+        };
+
+        let joined = await_member(&one_peer());
+        assert!(matches!(joined, Err(CaseError::Adapter(AdapterError::WrongEvents { .. }))));
+        assert!(matches!(await_member(&[]), Err(CaseError::Violated(_))));
+    }
+
     #[test]
     fn a_step_fails_when_its_wait_is_over() {
         let result = run_after_silence(&[is_in_state(2_000, 2_400, "SUSPECT")]);
