@@ -90,7 +90,9 @@ pub fn check_datagram(
     let has_secrets = sender.keyring.is_some() && has_items(&message, "localData");
     if has_secrets && (frame != Frame::Raw || has_items(&message, "heartbeats")) {
         let expected = "entries as JSON text without compression, and no heartbeats beside them";
-        return Err(Violation::proven("MGP1-SEA-002", expected, beginning(datagram)));
+        let defect = if frame == Frame::Raw { "entries beside heartbeats" } else { "zlib" };
+        let actual = format!("{defect}: {}", beginning(datagram));
+        return Err(Violation::proven("MGP1-SEA-002", expected, actual));
     }
 
     let may_compress = frame == Frame::Raw && !has_secrets;

@@ -95,14 +95,23 @@ fn inflate(stream: &[u8]) -> Result<Vec<u8>, &'static str> {
     Ok(text)
 }
 
-/// Returns what an invalid or oversized zlib stream inflates to, up to its error or up to `limit`
-/// bytes. Only reports need this.
-pub fn salvage(stream: &[u8], limit: usize) -> Vec<u8> {
-    let mut text = Vec::with_capacity(limit);
-    // The error is expected, and leaves the text before it.
-    let _ = Decompress::new(true).decompress_vec(stream, &mut text, FlushDecompress::None);
-    text.truncate(limit);
-    text
+/// What can be read of an invalid or oversized zlib stream. Only reports need this.
+pub struct Salvage {
+    /// The text up to the error.
+    pub text: Vec<u8>,
+    /// The number of bytes after the end of the stream, if that end was reached.
+    pub trailing_bytes: Option<usize>,
+}
+
+/// Inflates as much of a stream as possible, but at most `limit` bytes.
+pub fn salvage(stream: &[u8], limit: usize) -> Salvage {
+    let mut text = vec![0; limit];
+    let mut zlib = Decompress::new(true);
+    let status = zlib.decompress(stream, &mut text, FlushDecompress::None);
+    text.truncate(zlib.total_out() as usize);
+
+    let has_ended = matches!(status, Ok(Status::StreamEnd));
+    Salvage { text, trailing_bytes: has_ended.then(|| stream.len() - zlib.total_in() as usize) }
 }
 
 /// One zlib stream of a text, at a level from 0 to 9.

@@ -101,9 +101,6 @@ pub fn datagram(bytes: &[u8], keys: Option<&str>, t: Option<u64>) -> String {
 }
 
 fn plain_datagram(bytes: &[u8]) -> String {
-    /// Twice the longest valid text tells a text that is just too long from a bomb.
-    const MAX_SALVAGED: usize = 2 * frame::MAX_TEXT_SIZE;
-
     let size = match bytes.len() {
         0 => return "an empty datagram".to_owned(),
         1 => "1 byte".to_owned(),
@@ -117,20 +114,31 @@ fn plain_datagram(bytes: &[u8]) -> String {
             in_hex(bytes)
         ),
         Err("inflate.invalid" | "inflate.too-big") => {
-            let text = frame::salvage(bytes, MAX_SALVAGED);
-            let length = if text.len() < MAX_SALVAGED { "" } else { "at least " };
-            format!(
-                "{size} of zlib from which {length}{} bytes can be inflated: {}; the stream in hex: {}",
-                text.len(),
-                visible(&text),
-                in_hex(bytes)
-            )
+            format!("{size} of {}; the stream in hex: {}", rejected_zlib(bytes), in_hex(bytes))
         }
         _ if bytes[0] == b'{' || str::from_utf8(bytes).is_ok() => {
             format!("{size}: {}", visible(bytes))
         }
         _ => format!("{size}, in hex: {}", in_hex(bytes)),
     }
+}
+
+/// Says what a zlib stream that receivers reject inflates to, and how it ends.
+fn rejected_zlib(bytes: &[u8]) -> String {
+    /// Twice the longest valid text tells a text that is just too long from a bomb.
+    const MAX_SALVAGED: usize = 2 * frame::MAX_TEXT_SIZE;
+
+    let frame::Salvage { text, trailing_bytes } = frame::salvage(bytes, MAX_SALVAGED);
+    let length = text.len();
+    let course = match trailing_bytes {
+        None if length == MAX_SALVAGED => format!("that inflate to at least {length} bytes"),
+        None => format!("that inflate to {length} bytes, and then are cut off or corrupt"),
+        Some(0) => format!("that inflate to {length} bytes"),
+        Some(count) => {
+            format!("whose stream inflates to {length} bytes, and ends before the last {count}")
+        }
+    };
+    format!("zlib {course}: {}", visible(&text))
 }
 
 fn in_hex(bytes: &[u8]) -> String {
@@ -199,5 +207,15 @@ mod tests {
     fn a_datagram_shows_its_size_its_hidden_characters_and_counts_for_its_repetitions() {
         let bytes = [b"{\n\xff".as_slice(), &b"[1,".repeat(500)].concat();
         assert_eq!(datagram(&bytes, None, None), "1503 bytes: {«U+000A»«byte ff»«500 × [1,»");
+    }
+
+    #[test]
+    fn a_rejected_zlib_stream_shows_its_text_and_its_defect() {
+        let stream = frame::deflate(b"{}", 6);
+        let cut = datagram(&stream[..stream.len() - 1], None, None);
+        assert!(cut.contains("2 bytes, and then are cut off or corrupt: {};"), "{cut}");
+
+        let extended = datagram(&[&stream[..], b"\n"].concat(), None, None);
+        assert!(extended.contains("2 bytes, and ends before the last 1: {};"), "{extended}");
     }
 }

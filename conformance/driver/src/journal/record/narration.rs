@@ -1,6 +1,9 @@
 //! Puts a [`Record`] into words, and chooses what a long case shows.
 
-use super::{CLOSING, Clock, Conclusion, Entry, Event, LAST_EXPECTATIONS, Miss, ReadKind, Record};
+use super::{
+    CLOSING, Clock, Conclusion, Entry, Event, LAST_EXPECTATIONS, Miss, ReadKind, Record,
+    SAME_TIME_MS,
+};
 use crate::journal::inputs::Senders;
 use crate::journal::participants::Participants;
 use crate::journal::wording::{abbreviate, list};
@@ -129,9 +132,14 @@ impl Record {
         entries.sort_by_key(|entry| entry.number);
         if let Some(miss) = miss {
             entries.retain(|entry| entry.number <= miss.entries);
-        } else {
-            entries.pop_if(|entry| matches!(entry.event, Event::Shared { predicate: CLOSING, .. }));
         }
+
+        // A peer that closes just as the case ends is no part of the situation.
+        entries.pop_if(|entry| {
+            let soon = entry.at_ms.map(|at_ms| at_ms + SAME_TIME_MS);
+            matches!(entry.event, Event::Shared { predicate: CLOSING, .. })
+                && miss.is_none_or(|miss| miss.at_ms <= soon)
+        });
         entries
     }
 

@@ -141,12 +141,13 @@ fn a_violation_keeps_its_own_script_and_its_notes() {
 fn the_cleanup_after_a_failed_expectation_is_no_step() {
     let steps = failure_after(|journal| {
         journal.note_closing("a");
-        journal.set_time(5);
+        journal.set_time(500);
+        journal.note_closing("b");
         journal.note_miss(RequirementId::new("MGP1-LIV-001"));
-        journal.set_time(9);
+        journal.set_time(900);
         journal.note("the node gets SIGCONT".to_owned());
     });
-    assert_eq!(steps, ["0 ms a closes its socket", "FAIL 5 ms expect a PONG"]);
+    assert_eq!(steps, ["0 ms a closes its socket", "FAIL 500 ms expect a PONG"]);
 }
 
 #[test]

@@ -13,10 +13,7 @@ pub fn is_not_overdue(ledger: &Ledger, node: &Node, due: &Due) -> Checked {
         return Ok(());
     }
 
-    let late = Finding::new(
-        check,
-        format!("{what} within {limit} ms"),
-        format!("none, {waited} ms after that became due"),
-    );
+    let late =
+        Finding::new(check, format!("{what} within {limit} ms"), format!("none in {waited} ms"));
     ledger.report(Finding { why: why.as_deref().map(str::to_owned), ..late })
 }

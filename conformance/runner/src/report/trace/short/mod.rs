@@ -17,8 +17,9 @@ use crate::verdict::{Basis, Difference, Direction, LoggedDatagram, Topic, Violat
 /// The column at which the sentence of a step begins.
 pub(in crate::report) const SENTENCE_COLUMN: usize = 14;
 
-/// The rules about fields that a short report otherwise leaves out of an envelope.
-const ENVELOPE_RULES: [&str; 3] = ["MGP1-ENV-001", "MGP1-ENV-002", "MGP1-NET-001"];
+/// The rules about fields of the envelope. Their deciding datagram is shown whole, so that the
+/// reader also sees which fields it lacks.
+const ENVELOPE_RULES: [&str; 4] = ["MGP1-ENV-001", "MGP1-ENV-002", "MGP1-LEA-004", "MGP1-NET-001"];
 /// The most lines of the node's log. The last ones before the failure are shown.
 const MAX_LOG_LINES: usize = 4;
 /// The characters that are shown of a log line.
