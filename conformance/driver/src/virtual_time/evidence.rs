@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use super::narration::changes;
 use super::sent_patterns::last_match;
 use super::{Claim, SentDatagram, TimelineRunner};
 use crate::checks::Evidence;
-use crate::spec::fixtures::TimelineStep;
+use crate::spec::fixtures::{Expect, TimelineStep};
 use crate::verdict::{Basis, CaseError, Direction, LoggedDatagram, Topic, Violation};
 
 /// As many datagrams as the console shows of one failure.
@@ -100,6 +101,20 @@ impl TimelineRunner<'_> {
             }
             _ => {}
         }
+    }
+
+    /// Adds the changes behind a failed claim as notes, for a case without a script. A script shows
+    /// them among its steps instead.
+    pub(super) fn add_changes(&self, expect: &Expect, error: CaseError) -> CaseError {
+        let CaseError::Violated(mut violation) = error else { return error };
+        let miss = self.playback.misses.last();
+        if let Some(claim) = miss.and_then(|miss| Claim::all(expect).get(miss.claim).copied()) {
+            for change in changes::behind(claim, &self.playback.changes) {
+                let sentence = changes::describe(change, str::to_owned);
+                violation.trace.notes.push(format!("at {} ms, {sentence}", change.at_ms));
+            }
+        }
+        CaseError::Violated(violation)
     }
 
     /// Returns whether the script has delivered nothing from a reply's peer since that reply.

@@ -2,9 +2,8 @@
 
 use serde_json::{Map, Value, json};
 
-use super::narration::changes;
 use super::sent_patterns::{check_unwanted, check_wanted};
-use super::{Change, Claim, Miss, Playback, Sighting, TimelineRunner};
+use super::{Claim, Miss, Playback, Sighting, TimelineRunner};
 use crate::checks::{self, expect_no_mismatch, note_missing_field};
 use crate::oracle::pattern::{self, short};
 use crate::oracle::reasons::requirement_of;
@@ -31,7 +30,6 @@ impl TimelineRunner<'_> {
             let mut result = self.check_claim(*claim, &state, &sightings);
             if let Err(CaseError::Violated(violation)) = &mut result {
                 violation.topic = claim.topic();
-                violation.trace.notes = self.notes_on(*claim);
             }
             result?;
             held += 1;
@@ -54,15 +52,6 @@ impl TimelineRunner<'_> {
             Err(_) => self.sent = sent,
         }
         result
-    }
-
-    /// Describes the changes behind a failed claim, for a case without a script. A script shows
-    /// them among its steps instead.
-    fn notes_on(&self, claim: Claim<'_>) -> Vec<String> {
-        let note = |change: &Change| {
-            format!("at {} ms, {}", change.at_ms, changes::describe(change, str::to_owned))
-        };
-        changes::behind(claim, &self.playback.changes).into_iter().map(note).collect()
     }
 
     /// Notes that the first `held` claims of the current step hold, and that the next one does not.

@@ -320,7 +320,7 @@ impl<'a> TimelineRunner<'a> {
         // Until the wait is over, a missing event can still come.
         match (result, self.wrong_events.take()) {
             (Err(CaseError::Violated(_)), Some(mistake)) => Err(mistake.into()),
-            (result, _) => result,
+            (result, _) => result.map_err(|error| self.add_changes(expect, error)),
         }
     }
 

@@ -78,15 +78,15 @@ impl<'a> Group<'a> {
         };
         let rules = Vec::from_iter(self.parts.iter().map(count_rule)).join(", ");
 
-        let example = described.iter().copied().find(|outcome| self.contains(outcome));
-        let first = example.unwrap_or(self.first());
-        let noun = if first.status() == OutcomeStatus::Fail { "failure" } else { "warning" };
+        let described = described.iter().copied().find(|outcome| self.contains(outcome));
+        let example = described.unwrap_or(self.first());
+        let noun = if example.status() == OutcomeStatus::Fail { "failure" } else { "warning" };
         format!(
             "{}: {} of {rules}: {}, for example in {}",
-            first.implementation,
+            example.implementation,
             counted(self.size(), noun),
             self.difference,
-            first.case
+            example.case
         )
     }
 }

@@ -30,7 +30,7 @@ fn explains(Change { event, steps, .. }: &Change, claim: Claim<'_>) -> bool {
     if event["event"] == "synchronized" {
         return matches!(claim, Claim::Synchronized(_));
     }
-    // The setup says that the seeds have joined.
+    // The setup says that the seeds answer, so they join at the start.
     if *steps == 0 && event["from"].is_null() {
         return false;
     }

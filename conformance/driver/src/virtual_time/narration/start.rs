@@ -179,10 +179,15 @@ impl Narrator<'_> {
         let whole = Step::setup(format!("{roster}; no other address answers"));
         let names = list(&Vec::from_iter(peers.iter().map(|peer| peer.id.clone())));
         let brief = if self.are_names_enough() { format!("peers: {names}") } else { roster };
+        let answer = if peers.iter().all(|peer| peer.answers) {
+            " (they answer probes)"
+        } else {
+            " (they answer probes, unless noted)"
+        };
         let conduct = "by default, a peer answers each probe at once with PONG \
             {\"pingId\":…,\"metadata\":{}}, plus \"heartbeats\":{} for a GOSSIP, ignores SYNC \
             requests, and sends nothing else";
-        vec![whole.in_brief(format!("{brief} (they answer probes)")), Step::setup(conduct).usual()]
+        vec![whole.in_brief(brief + answer), Step::setup(conduct).usual()]
     }
 
     /// Says how some peers differ from the defaults.

@@ -43,7 +43,7 @@ pub(crate) fn jitter() -> Case {
         let is_random = gaps.len() >= MIN_DIFFERENT_GAPS;
         let wrong_gap = gossips.windows(2).find(|pair| !GAPS.contains(&(pair[1].at - pair[0].at)));
         expect(RULE, "GOSSIPs 900 to 1,100 ms apart, at random")
-            .showing(&wrong_gap.map(<[_]>::to_vec))
+            .showing(&wrong_gap.map(|pair| vec![&pair[1], &pair[0]]))
             .that(is_random && wrong_gap.is_none(), format!("gaps of {gaps:?} ms"))
     })
 }

@@ -12,8 +12,7 @@ use crate::checks::expect;
 use crate::implementation::{NodeSettings, Timing};
 use crate::spec::message::wall_ms;
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer, excused_if_members_get_pings};
-use crate::verdict::CaseError;
-use crate::verdict::MessageKind;
+use crate::verdict::{CaseError, Difference, MessageKind};
 
 /// How many new addresses a node probes at a time (MGP1-LIV-015).
 const AT_A_TIME: usize = 32;
@@ -381,10 +380,16 @@ fn check_candidates_are_probed(
         `failureTimeout` ({limit} ms), and the suite accepts a quarter of that \
         number"
     );
+    let neglected = named.iter().map(UdpPeer::all_probes).find(|probes| probes.len() < least);
     expect("MGP1-LIV-015", expected)
         .because(why)
-        .showing(&named.first().map(UdpPeer::all_probes))
-        .that(probed >= AT_A_TIME, actual)?;
+        .differing(Difference::TooFew(MessageKind::Ping.plural()))
+        .showing(&neglected)
+        .that_or(probed >= AT_A_TIME, |violation| {
+            violation.actual = actual;
+            // The PINGs that the node has sent are right.
+            violation.deciding = None;
+        })?;
 
     // A node may send 32 PINGs for the answer and the rest in its next tick, however soon that is,
     // so the first round does not count.

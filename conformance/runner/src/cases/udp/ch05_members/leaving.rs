@@ -122,7 +122,7 @@ fn check_nothing_follows_leave(peer: &UdpPeer) -> Result<(), CaseError> {
     expect("MGP1-LIV-019", "no datagram after the MEMBERSHIP message")
         .showing(&next)
         .showing(&leave)
-        .none(next, |next| format!("a {} after it", next.kind()))
+        .none(next, |next| format!("a later {}", next.kind()))
 }
 
 /// Runs `action` while the peer sends PINGs. A node that is about to exit has no reason of its own

@@ -220,7 +220,8 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
     }
 
     // In real time, the last reading can come a little after the planned time of its check.
-    let latest = rows[index..].iter().filter_map(|row| row.step.at).next_back();
+    let readings = rows[index..].iter().filter(|row| row.role != Role::Logged);
+    let latest = readings.filter_map(|row| row.step.at).next_back();
     let messages = rows[..index].iter().filter(|row| row.step.at == at && row.step.is_message());
     let is_sole_input = messages.filter(|row| row.step.kind != StepKind::Output).count() <= 1;
     match rows[..index].last_mut() {
@@ -234,7 +235,9 @@ fn replace_failed_check(rows: &mut Vec<Row>) {
         }
         _ => {
             let step = Step { at: latest.or(at), ..Step::remark("the check of `expected` fails") };
-            let place = if latest.is_some() { rows.len() } else { index };
+            let is_later = |row: &Row| row.role == Role::Logged && row.step.ms() > step.ms();
+            let place = index + rows[index..].iter().take_while(|row| !is_later(row)).count();
+            let place = if latest.is_some() { place } else { index };
             rows.insert(place, Row { step, role: Role::Deciding });
         }
     }

@@ -87,6 +87,7 @@ fn a_pong_precedes_the_clock_step_that_follows_its_input() {
 
     let lines = steps(&violation, &[input, reply]);
     assert!(lines[1].starts_with("the node sends PONG"), "{lines:#?}");
+    assert_eq!(lines[2], "the clock steps");
 }
 
 #[test]
@@ -151,6 +152,15 @@ fn a_failure_about_a_peer_shows_only_the_log_lines_with_its_address() {
     let text = steps(&violation, &[]).join("\n");
     assert!(text.contains("300 ms log: 127.0.0.1:9001 is SUSPECT"), "{text}");
     assert!(!text.contains("DEAD"), "{text}");
+}
+
+#[test]
+fn a_log_line_after_the_failed_check_does_not_postpone_that_check() {
+    let mut violation = violation();
+    violation.trace.log = vec![Step::remark("late").at_ms(903)];
+
+    let expected = [">> 900 ms the check of `expected` fails", "903 ms log: late"];
+    assert_eq!(steps(&violation, &[])[2..], expected);
 }
 
 #[test]
