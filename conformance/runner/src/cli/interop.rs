@@ -167,7 +167,12 @@ impl Interop {
 
     /// Builds the implementations, and runs the selected scenarios in each of their clusters.
     pub(super) fn run(&self, selected: Vec<Selected>, progress: &dyn Progress) -> Results {
-        let mut results = Results { mode: Mode::Interop, seed: self.seed, ..Results::default() };
+        let mut results = Results {
+            mode: Mode::Interop,
+            seed: self.seed,
+            fails_on_retry: self.output.fail_on_retry,
+            ..Results::default()
+        };
         let named = self.named(&selected);
         let mut participants = Vec::new();
         let mut has_required = false;

@@ -98,7 +98,6 @@ impl Output {
         cases: &[Case],
         implementations: &[Implementation],
     ) -> Conclusion {
-        results.fails_on_retry = self.fail_on_retry;
         results.input_warnings = crate::warnings::all();
         let bundles = self.bundle.clone().or_else(|| temporary_bundle_directory(&results));
         if let Some(directory) = &bundles {

@@ -76,6 +76,7 @@ fn merge(all: &mut Results, results: Results) {
     }
     all.not_run.extend(results.not_run);
     all.stale.extend(results.stale);
+    all.fails_on_retry |= results.fails_on_retry;
     all.took += results.took;
     all.seed = results.seed;
 }
@@ -84,7 +85,10 @@ fn run(bundle: &Bundle) -> Result<Results, String> {
     announce(bundle);
     let words = std::iter::once("conformance").chain(bundle.arguments.iter().map(String::as_str));
     match Cli::try_parse_from(words).map(|cli| cli.command) {
-        Ok(Command::Run { selection, .. }) => selection.run(&selection.cases.suite()?, drop),
+        Ok(Command::Run { mut selection, output }) => {
+            selection.adapt_to(&output);
+            selection.run(&selection.cases.suite()?, drop)
+        }
         Ok(Command::Interop(interop)) => Ok(interop.run(interop.select()?, &Ticker::default())),
         _ => Err(format!(
             "this version of the suite does not know the options in the bundle; use version {}",

@@ -176,8 +176,7 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<Conclusi
             let (output, about, suite) = (output.clone(), about.clone(), Arc::clone(&suite));
             move |results| output.save_interrupted(results, &about, &suite)
         };
-        let mut results = selection.run(&suite, save_interrupted)?;
-        results.fails_on_retry = output.fail_on_retry;
+        let results = selection.run(&suite, save_interrupted)?;
 
         if reruns.is_empty() || results.exit_status() != 0 {
             let focus = selection.cases.focus();
@@ -295,6 +294,7 @@ impl Selection {
         let coverage = implementations.iter().map(|node| Coverage::of(node, &selected, &results));
         results.coverage = coverage.collect();
         results.requires_conformant = self.require_conformant;
+        results.fails_on_retry = self.fails_on_retry;
 
         let advise = |node: &str, ids: &str| advice_on_gap(node, ids, &selected, &results);
         let gaps = self.named(&implementations).gaps(&results, advise);

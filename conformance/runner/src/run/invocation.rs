@@ -9,6 +9,9 @@ use crate::implementation::build::chosen_checkout;
 use crate::implementation::command::show;
 use crate::implementation::{Implementation, Limits, NodeSource, RunOptions, Shutdown, Source};
 
+/// More failures than the suite has test cases, in a number that is easy to read.
+const NO_FAILURE_LIMIT: usize = 10_000;
+
 /// What a command of the suite should do.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Task {
@@ -172,8 +175,8 @@ impl Invocation {
             words.option("--jobs", (jobs != default.jobs).then_some(jobs));
         }
         // The default limit could cancel the case whose failure needs the whole run.
-        if self.task == Task::WholeRun && failures != Some(usize::MAX) {
-            words.option("--max-failures", failures);
+        if self.task == Task::WholeRun {
+            words.option("--max-failures", failures.map(|limit| limit.min(NO_FAILURE_LIMIT)));
         }
     }
 

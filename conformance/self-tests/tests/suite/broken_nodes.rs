@@ -128,7 +128,7 @@ fn a_pass_after_a_retry_of_a_python_node_fails_the_run_only_on_request() {
     // The processes that start after the bug has shown do not have it.
     let flaky = "
 import os
-has_bug = not os.path.exists('shown')
+has_bug = not os.path.exists('shown') or os.path.exists('persists')
 def change(it):
     return b'' if has_bug and b'peer-' in it and open('shown', 'w') else it";
 
@@ -138,6 +138,15 @@ def change(it):
         assert_eq!(actual, Some(status));
         assert_eq!(outcomes[0]["verdict"], "pass");
     }
+
+    // Only a failure has a bundle. Its replay then passes after a retry.
+    let project = Project::with_node(flaky);
+    let file = |name| project.0.path().join(name);
+    std::fs::write(file("persists"), "").unwrap();
+    project.run("--fail-on-retry --bundle bundles --case MGP1-LIV-001/plain-ping");
+    std::fs::remove_file(file("persists")).unwrap();
+    std::fs::remove_file(file("shown")).unwrap();
+    assert_eq!(project.suite("replay bundles").output().unwrap().status.code(), Some(1));
 }
 
 #[test]
