@@ -49,6 +49,16 @@ pub(super) struct Selection {
     /// The value of `--fail-on-retry`, which replay commands repeat.
     #[arg(skip)]
     fails_on_retry: bool,
+    /// The selected failures in the records of `--failed`.
+    #[arg(skip)]
+    recorded_cases: Vec<RecordedCase>,
+}
+
+/// A test case that has failed on one implementation.
+#[derive(Debug, Clone)]
+struct RecordedCase {
+    node: String,
+    id: String,
 }
 
 #[derive(Debug, Clone, clap::Args)]
@@ -249,7 +259,10 @@ impl Selection {
                 let may_apply =
                     !implementation.has_given_profiles || case.applies_to(&implementation.profiles);
                 if self.selects(&case) && implementation.offers(case.needs) && may_apply {
-                    failures.extend(last.failures.remove_entry(&case.id));
+                    let Some(failure) = last.failures.remove_entry(&case.id) else { continue };
+                    failures.push(failure);
+                    let node = implementation.name.clone();
+                    self.recorded_cases.push(RecordedCase { node, id: case.id });
                 }
             }
         }
@@ -297,7 +310,8 @@ impl Selection {
         results.fails_on_retry = self.fails_on_retry;
 
         let advise = |node: &str, ids: &str| advice_on_gap(node, ids, &selected, &results);
-        let gaps = self.named(&implementations).gaps(&results, advise);
+        let named = self.named(&implementations);
+        let gaps = Vec::from_iter(named.iter().flat_map(|named| named.gaps(&results, advise)));
         results.not_run.extend(gaps);
 
         last_failures::record(&implementations, &mut results, &self.cases.extent());
@@ -305,18 +319,20 @@ impl Selection {
     }
 
     /// Returns what must have a result. `--failed` chooses among the named cases, and may leave
-    /// none of a pattern or a node, so it names the recorded failures instead.
-    fn named(&self, implementations: &[Implementation]) -> Named {
+    /// none of a pattern or a node, so it names the recorded failures of each node instead.
+    fn named(&self, implementations: &[Implementation]) -> Vec<Named> {
         if self.cases.failures.is_empty() {
             let nodes = self.tests.implementations.named_among(implementations);
-            return Named { nodes, patterns: self.cases.named_patterns() };
+            return vec![Named { nodes, patterns: self.cases.named_patterns() }];
         }
 
-        let recorded = |id: &String| NamedPattern {
-            option: format!("the recorded failure {id}"),
-            ids: id.clone(),
+        let name = |RecordedCase { node, id }: &RecordedCase| {
+            let pattern =
+                NamedPattern { option: format!("the recorded failure {id}"), ids: id.clone() };
+            Named { nodes: vec![node.clone()], patterns: vec![pattern] }
         };
-        Named { nodes: Vec::new(), patterns: self.cases.failures.iter().map(recorded).collect() }
+        let rerun = self.recorded_cases.iter().filter(|it| self.cases.failures.contains(&it.id));
+        rerun.map(name).collect()
     }
 
     /// Runs the planned test cases. If a signal ends the run, records, prints and saves its results.
