@@ -23,8 +23,9 @@ pub fn abbreviate(sentence: &str, epoch: Option<u64>) -> String {
         let epoch = epoch.filter(|epoch| epoch.abs_diff(number) < NEAR_EPOCH_MS)?;
         Some(values::timestamp(number, epoch))
     };
+    // A number with a sign is a duration.
     let is_in_word =
-        |character: char| character.is_ascii_alphanumeric() || ".-_".contains(character);
+        |character: char| character.is_ascii_alphanumeric() || ".+-_".contains(character);
     values::text(&replace_spans(sentence, is_in_word, relative))
 }
 

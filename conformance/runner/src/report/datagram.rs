@@ -126,12 +126,13 @@ pub(super) fn form(bytes: &[u8]) -> String {
     }
 }
 
-/// Shows a text with escapes for its line breaks, and for bytes that are not UTF-8.
+/// Shows a text with escapes for bytes that are not UTF-8. Its line breaks get names, because an
+/// escape would make them look like valid JSON.
 fn one_line(text: &[u8]) -> String {
     let chunks = text
         .utf8_chunks()
         .map(|chunk| format!("{}{}", chunk.valid(), chunk.invalid().escape_ascii()));
-    chunks.collect::<String>().replace('\n', "\\n").replace('\r', "\\r")
+    chunks.collect::<String>().replace('\n', "«U+000A»").replace('\r', "«U+000D»")
 }
 
 /// Returns the datagram's text after decryption and decompression, if that text is UTF-8.

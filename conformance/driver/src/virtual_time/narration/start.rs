@@ -22,7 +22,8 @@ const NODE: &str = "127.0.0.1:9000";
 impl Narrator<'_> {
     /// Returns the rows before the first step. `playback` is absent for a plan.
     pub(super) fn start(&self, playback: Option<&Playback>) -> Vec<Row> {
-        let mut steps = vec![self.introduction(), self.settings()];
+        let began = Moment::at(playback.map_or(0, |playback| playback.began_ms));
+        let mut steps = vec![self.introduction(began), self.settings()];
         steps.extend(self.writes_at_start().map(Step::setup));
         let peers = self.peers().into_iter();
         steps.extend(
@@ -32,7 +33,6 @@ impl Narrator<'_> {
         steps.extend(self.exceptions());
         steps.push(self.conduct());
 
-        let began = Moment::at(playback.map_or(0, |playback| playback.began_ms));
         let row = |step| Row::new(Some(began), step);
         let mut rows = Vec::from_iter(steps.into_iter().map(row));
 
@@ -64,7 +64,7 @@ impl Narrator<'_> {
             && peers.iter().all(|peer| peer.address.ip() == Ipv4Addr::LOCALHOST)
     }
 
-    fn introduction(&self) -> Step {
+    fn introduction(&self, began: Moment) -> Step {
         let id = values::string(self.node_id());
         let t = self.script.wall;
         let start = match &self.medium {
@@ -85,7 +85,7 @@ impl Narrator<'_> {
         let brief = match &self.medium {
             Medium::Udp { process: Some(Process { address, first_timestamp, .. }), .. } => {
                 let clock = values::timestamp(*first_timestamp, t);
-                format!("the node {id} at {address}, whose clock shows {clock} at the start")
+                format!("the node {id} at {address}, whose clock shows {clock} at {began}")
             }
             _ => format!("the node {id} at {NODE}"),
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::trace::{Mark, Step, StepKind};
+use crate::trace::{Mark, Moment, Step, StepKind};
 use crate::verdict::Topic;
 
 /// The steps that a list may have without being shortened. Together with the rest of a failure,
@@ -73,9 +73,14 @@ pub(super) fn without_repeated_checks(steps: Vec<Step>) -> Vec<Step> {
     kept
 }
 
+/// Returns whether [`shorten`] leaves any of these steps out.
+pub(super) fn is_long(steps: &[Step]) -> bool {
+    steps.len() > MAX_STEPS
+}
+
 /// Returns whether folding similar steps is not enough for [`shorten`].
 pub(super) fn drops_unlike_steps(steps: &[Step]) -> bool {
-    steps.len() > MAX_STEPS && fold(steps).len() > MAX_STEPS
+    is_long(steps) && fold(steps).len() > MAX_STEPS
 }
 
 #[derive(Clone, Copy)]
@@ -85,6 +90,8 @@ enum Row<'a> {
     Gap {
         count: usize,
         what: &'static str,
+        /// The time of the last of those steps, if they are in a row and take time.
+        until: Option<Moment>,
     },
 }
 
@@ -92,7 +99,7 @@ impl<'a> Row<'a> {
     /// Returns the row that replaces `rows`.
     fn gap(rows: &[Self], what: &'static str) -> Self {
         let size = |row: &Self| if let Self::Gap { count, .. } = row { *count } else { 1 };
-        Self::Gap { count: rows.iter().map(size).sum(), what }
+        Self::Gap { count: rows.iter().map(size).sum(), what, until: None }
     }
 
     fn step(self) -> Option<&'a Step> {
@@ -102,7 +109,10 @@ impl<'a> Row<'a> {
     fn to_step(self, whole: &str) -> Step {
         match self {
             Self::Step(step) => step.clone(),
-            Self::Gap { count, what } => Step::remark(format!("… {count} {what}, which {whole}")),
+            Self::Gap { count, what, until } => {
+                let until = until.map(|last| format!(" until {last}")).unwrap_or_default();
+                Step::remark(format!("… {count} {what}{until}, which {whole}"))
+            }
         }
     }
 }
@@ -149,7 +159,9 @@ fn fold(steps: &[Step]) -> Vec<Row<'_>> {
 
         let run = &steps[next..next + size * repeats];
         folded.extend(run[..size].iter().map(Row::Step));
-        folded.push(Row::Gap { count: size * (repeats - 2), what: "similar steps" });
+        // A datagram or a log line can follow the gap, although it happened before the gap's end.
+        let until = run[run.len() - size - 1].at.filter(|last| Some(*last) != run[size - 1].at);
+        folded.push(Row::Gap { count: size * (repeats - 2), what: "similar steps", until });
         folded.extend(run[run.len() - size..].iter().map(Row::Step));
         next += run.len();
     }
@@ -276,7 +288,7 @@ mod tests {
         let expected = [
             "          1 ms  p1 sends",
             "ok              expect",
-            "                … 56 similar steps, which `explain` shows",
+            "                … 56 similar steps until 29 ms, which `explain` shows",
             "         30 ms  p30 sends",
             "ok              expect",
             "FAIL   9000 ms  expect more",

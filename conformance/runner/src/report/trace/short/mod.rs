@@ -185,7 +185,7 @@ fn own_steps(violation: &Violation, decided_ms: Option<u64>) -> OwnSteps {
     let mut steps = shortening::without_repeated_checks(steps);
     // In a long case, later steps would crowd out the steps that led to a rejected datagram.
     let is_rejected = matches!(violation.difference, None | Some(Difference::TooMany(_)));
-    if is_rejected && decided_ms.is_some() && shortening::drops_unlike_steps(&steps) {
+    if is_rejected && decided_ms.is_some() && shortening::is_long(&steps) {
         steps.retain(|step| step.ms() <= decided_ms || step.is(Mark::Failed));
     }
 
