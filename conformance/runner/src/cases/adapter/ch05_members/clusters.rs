@@ -182,12 +182,17 @@ pub(crate) fn wrong_clocks() -> Case {
         let limit = Micros::seconds(REPORT_SECONDS);
         cluster.run_until(limit, |cluster| Ok(unreported_skew(cluster).is_none()))?;
         let unreported = unreported_skew(&cluster);
-        let (node, other) = unreported.unwrap_or_default();
-        let [node, other] = [node, other].map(|number| &cluster.nodes()[number]);
+        let (reporter, other) = unreported.unwrap_or_default();
+        let [node, other] = [reporter, other].map(|number| &cluster.nodes()[number]);
         let skew = other.clock - node.clock;
         let expected =
             format!("{} to report the clock difference {skew} ms of {}", node.id, other.id);
-        let actual = format!("no report with that address and difference in {REPORT_SECONDS} s");
+        let address = other.address.to_string();
+        let reports = cluster.reports_of(reporter, "clockSkew");
+        let actual = match reports.filter(|event| event["address"] == address).last() {
+            Some(event) => format!("a report with the difference {}", event["difference"]),
+            None => format!("no report with that address in {REPORT_SECONDS} s"),
+        };
         cluster.expect_that(unreported.is_none(), "MGP1-LIV-023", &expected, &actual)
     })
 }
