@@ -129,7 +129,9 @@ impl Player<'_, '_> {
 
         // A limit can have kept the node from probing the peer again.
         if !self.model.is_live(&self.peers.get(peer).peer.address) {
-            self.note(Detail::Actions, |_| "it is no live member yet, so it also sends a PONG with the pingId of the last probe to it".to_owned());
+            let sentence = "it is no live member yet, so it also sends a PONG with the pingId of \
+                the last probe to it";
+            self.note(Detail::Actions, |_| sentence.to_owned());
             self.send(peer, &Body::Pong { ago: 0, of: None })?;
         }
         Ok(())

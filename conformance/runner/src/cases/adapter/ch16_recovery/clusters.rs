@@ -347,10 +347,10 @@ fn oldest_is_fast() -> Case {
         "is never synchronized, because it always asks the one member whose clock is fast",
     )
     .describe(format!(
-        "Two nodes with default settings form a cluster. At 3 s, the clock of the node that started \
-         first jumps two days ahead. A third node joins with a correct clock. An exchange with the \
-         fast node is not complete, so the new node should choose the other member next. It should \
-         report that it is synchronized within {SYNC_SECONDS} s."
+        "Two nodes with default settings form a cluster. At 3 s, the clock of the node that \
+         started first jumps two days ahead. A third node joins with a correct clock. An exchange \
+         with the fast node is not complete, so the new node should choose the other member next. \
+         It should report that it is synchronized within {SYNC_SECONDS} s."
     ));
     case.through_adapter(Needs::Cluster, |adapter| {
         let mut cluster = Cluster::new(adapter, Setup::of_nodes(2).random_seed(1))?;
