@@ -108,7 +108,10 @@ impl<'a> Player<'a> {
                 format!("at {} ms", period.end)
             }
             (None, Some(miss)) if miss.at_ms < now => {
-                format!("at {now} ms, in the last reading for the check at {} ms", miss.at_ms)
+                // An input can be later than the planned time of the check that follows it.
+                let input_ms = self.playback.steps.last().map_or(0, |step| step.at_ms);
+                let began = miss.at_ms.max(input_ms);
+                format!("at {now} ms, in the last reading for the check at {began} ms")
             }
             (None, _) => format!("at {now} ms"),
         };
