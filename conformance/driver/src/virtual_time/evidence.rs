@@ -36,8 +36,10 @@ pub fn add_triggers(evidence: &mut Vec<LoggedDatagram>, inputs: &[LoggedDatagram
 pub fn with_period(expected: &str, Range { start, end }: &Range<u64>) -> String {
     if start < end {
         format!("{expected} (between {start} and {end} ms)")
+    } else if *end > 0 {
+        format!("{expected} (at {end} ms, after the previous check)")
     } else {
-        format!("{expected} (at {end} ms)")
+        format!("{expected} (at 0 ms)")
     }
 }
 

@@ -134,12 +134,17 @@ impl Record {
             entries.retain(|entry| entry.number <= miss.entries);
         }
 
-        // A peer that closes just as the case ends is no part of the situation.
-        entries.pop_if(|entry| {
+        // A peer that closes just as the case fails or ends is no part of the situation.
+        let concluded_at = run.conclusion.as_ref().map(|end| end.at_ms);
+        let failed_at = concluded_at.or(miss.and_then(|miss| miss.at_ms));
+        let is_cleanup = |entry: &Entry| {
             let soon = entry.at_ms.map(|at_ms| at_ms + SAME_TIME_MS);
-            matches!(entry.event, Event::Shared { predicate: CLOSING, .. })
-                && miss.is_none_or(|miss| miss.at_ms <= soon)
-        });
+            matches!(entry.event, Event::Shared { predicate: CLOSING, .. }) && failed_at <= soon
+        };
+        let last = entries.iter().rposition(|it| failed_at.is_none() || it.at_ms <= failed_at);
+        if let Some(last) = last.filter(|last| is_cleanup(entries[*last])) {
+            entries.remove(last);
+        }
         entries
     }
 

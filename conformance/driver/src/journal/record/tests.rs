@@ -154,6 +154,8 @@ fn the_cleanup_after_a_failed_expectation_is_no_step() {
 fn the_steps_end_at_the_violation_even_if_the_case_has_gone_on() {
     let steps = failure_after(|journal| {
         journal.note("before".to_owned());
+        journal.set_time(5);
+        journal.note_closing("a");
         journal.set_time(9);
         journal.note("after".to_owned());
         journal.conclude(5, Vec::new());
