@@ -125,7 +125,8 @@ fn plain_datagram(bytes: &[u8]) -> String {
 
 /// Says what a zlib stream that receivers reject inflates to, and how it ends.
 fn rejected_zlib(bytes: &[u8]) -> String {
-    /// Twice the longest valid text tells a text that is just too long from a bomb.
+    /// The most bytes to inflate. At twice the longest valid text, a report can distinguish a text
+    /// that is slightly too long from a decompression bomb.
     const MAX_SALVAGED: usize = 2 * frame::MAX_TEXT_SIZE;
 
     let frame::Salvage { text, trailing_bytes } = frame::salvage(bytes, MAX_SALVAGED);

@@ -126,8 +126,8 @@ pub(super) fn form(bytes: &[u8]) -> String {
     }
 }
 
-/// Shows a text with escapes for bytes that are not UTF-8. Its line breaks get names, because an
-/// escape would make them look like valid JSON.
+/// Formats a text as one line, and escapes the bytes that are not UTF-8. A line break is shown as
+/// its code point, because `\n` would look like a valid JSON escape.
 fn one_line(text: &[u8]) -> String {
     let chunks = text
         .utf8_chunks()
