@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use super::narration::changes;
 use super::sent_patterns::last_match;
-use super::{Claim, SentDatagram, TimelineRunner};
+use super::{Claim, FirstProbes, SentDatagram, TimelineRunner};
+use crate::accepted_input::blame_acceptance;
 use crate::checks::Evidence;
 use crate::spec::fixtures::{Expect, TimelineStep};
 use crate::verdict::{Basis, CaseError, Direction, LoggedDatagram, Topic, Violation};
@@ -13,6 +14,8 @@ use crate::verdict::{Basis, CaseError, Direction, LoggedDatagram, Topic, Violati
 const SHOWN: usize = 4;
 /// The places that inputs leave to the datagrams that were checked. Two of those show an interval.
 const RESERVED: usize = 2;
+/// The number of delivered datagrams, and of sent ones, that a violation shows by default.
+const EVIDENCE_EACH_WAY: usize = 2;
 
 /// Puts the last inputs that can have caused the datagrams in `evidence` among them, in the order
 /// of time. Returns how many datagrams of `evidence` had to go.
@@ -44,6 +47,28 @@ pub fn with_period(expected: &str, Range { start, end }: &Range<u64>) -> String 
 }
 
 impl TimelineRunner<'_> {
+    /// Gives a violation without evidence the last datagrams that the script delivered and that the
+    /// node sent. The node's last datagrams rarely concern one peer or key, and the setup mentions
+    /// its first probes.
+    pub(super) fn with_evidence(&self, error: CaseError) -> CaseError {
+        let CaseError::Violated(violation) = error else { return error };
+        let mut violation = blame_acceptance(*violation, &self.delivered);
+        if violation.evidence.is_empty() {
+            let delivered = self.delivered.iter().rev().take(EVIDENCE_EACH_WAY).rev().cloned();
+            let shown = if violation.topic.is_some() { 0 } else { EVIDENCE_EACH_WAY };
+            let sent = self.sent.iter().rev().take(shown).rev();
+            let sent = sent.filter(|sent| !self.is_first_probe(sent)).flat_map(Evidence::datagrams);
+            violation.evidence = delivered.chain(sent).collect();
+            violation.evidence.sort_by_key(|datagram| datagram.at_ms);
+        }
+        violation.into()
+    }
+
+    fn is_first_probe(&self, sent: &SentDatagram) -> bool {
+        let Some(FirstProbes { at_ms, to }) = &self.playback.first_probes else { return false };
+        sent.kind() == "PING" && sent.at <= *at_ms && to.contains(&sent.to)
+    }
+
     /// Completes the violation with which a step of a vector has ended.
     pub(super) fn explain(&mut self, step: &TimelineStep, error: CaseError) -> CaseError {
         let CaseError::Violated(mut violation) = error else { return error };

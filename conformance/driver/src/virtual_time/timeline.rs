@@ -12,9 +12,8 @@ use super::{
     AdapterNode, Change, Effects, FirstProbes, Now, Playback, PlayedStep, SentDatagram,
     TimelinePeers, WALL,
 };
-use crate::accepted_input::blame_acceptance;
 use crate::adapter::{Adapter, AdapterError};
-use crate::checks::{Evidence, Expectation, expect};
+use crate::checks::{Expectation, expect};
 use crate::journal;
 use crate::oracle::Key;
 use crate::spec::fixtures::{
@@ -28,9 +27,6 @@ const MAX_TICKS: u64 = 2_000_000;
 /// More replies of peers than any script causes in one millisecond. A node that asks for more is in
 /// a loop.
 const MAX_REPLIES: usize = 5_000;
-
-/// The number of delivered datagrams, and of sent ones, that a violation shows by default.
-const EVIDENCE_EACH_WAY: usize = 2;
 
 /// The node `iut` on 127.0.0.1:9000, and its peers.
 pub struct TimelineRunner<'a> {
@@ -501,28 +497,6 @@ impl<'a> TimelineRunner<'a> {
     /// Begins an assertion about the requirement that this runner tests.
     pub fn expect<'e>(&self, expected: impl Into<String>) -> Expectation<'e> {
         expect(&self.requirement, expected)
-    }
-
-    /// Gives a violation without evidence the last datagrams that the script delivered and that the
-    /// node sent. The node's last datagrams rarely concern one peer or key, and the setup mentions
-    /// its first probes.
-    fn with_evidence(&self, error: CaseError) -> CaseError {
-        let CaseError::Violated(violation) = error else { return error };
-        let mut violation = blame_acceptance(*violation, &self.delivered);
-        if violation.evidence.is_empty() {
-            let delivered = self.delivered.iter().rev().take(EVIDENCE_EACH_WAY).rev().cloned();
-            let shown = if violation.topic.is_some() { 0 } else { EVIDENCE_EACH_WAY };
-            let sent = self.sent.iter().rev().take(shown).rev();
-            let sent = sent.filter(|sent| !self.is_first_probe(sent)).flat_map(Evidence::datagrams);
-            violation.evidence = delivered.chain(sent).collect();
-            violation.evidence.sort_by_key(|datagram| datagram.at_ms);
-        }
-        violation.into()
-    }
-
-    fn is_first_probe(&self, sent: &SentDatagram) -> bool {
-        let Some(FirstProbes { at_ms, to }) = &self.playback.first_probes else { return false };
-        sent.kind() == "PING" && sent.at <= *at_ms && to.contains(&sent.to)
     }
 
     /// Reports that the script cannot continue. Assertions use [`Self::expect`] instead.
