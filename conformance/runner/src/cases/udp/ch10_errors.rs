@@ -11,8 +11,7 @@ use crate::checks::expect;
 use crate::implementation::NodeSettings;
 use crate::spec::message::{entry, wall_ms, with};
 use crate::udp::{Node, ReceivedDatagram, UdpHarness, UdpPeer};
-use crate::verdict::CaseError;
-use crate::verdict::MessageKind;
+use crate::verdict::{CaseError, MessageKind, Topic, Violation};
 
 pub(crate) const DUTIES: &str = "MGP1-DIS-001/duties";
 pub(crate) const BATCHES: &str = "MGP1-ERR-004/batches";
@@ -54,8 +53,9 @@ pub(crate) fn send_errors() -> Case {
         for seeds in [&[broadcast_address][..], &[]] {
             let has_started = check_new_node(harness, seeds, &UNREACHABLE);
             if !matches!(has_started, Ok(false)) {
-                let without_errors = || check_new_node(harness, &[], &[]).map(drop);
-                return blame_send_errors(has_started.map(drop), without_errors);
+                return blame_send_errors(harness, has_started.map(drop), |control| {
+                    check_new_node(control, &[], &[]).map(drop)
+                });
             }
         }
         Err(CaseError::Skipped("the node does not start with a seed".to_owned()))
@@ -76,10 +76,7 @@ fn check_new_node(
     let Some(node) = harness.start_unless_declined(settings)? else { return Ok(false) };
 
     for seed in [&first, &last] {
-        expect("MGP1-LIV-014", "repeated probes to each silent seed").some(
-            seed.wait_since(MIN_PROBES - 1, ReceivedDatagram::is_probe),
-            format!("fewer than {MIN_PROBES}"),
-        )?;
+        expect_repeated_probes("MGP1-LIV-014", seed, "each silent seed")?;
     }
     check_other_datagrams_arrive(harness, &node, named)?;
 
@@ -126,13 +123,19 @@ fn check_other_datagrams_arrive(
     neighbor.configure(|behaviour| behaviour.heartbeats = named);
 
     for candidate in &candidates {
-        expect("MGP1-LIV-015", "repeated probes to each address in the heartbeats of an answer")
-            .some(
-                candidate.wait_since(MIN_PROBES - 1, ReceivedDatagram::is_probe),
-                format!("fewer than {MIN_PROBES}"),
-            )?;
+        let recipients = "each address in the heartbeats of an answer";
+        expect_repeated_probes("MGP1-LIV-015", candidate, recipients)?;
     }
     Ok(())
+}
+
+/// Waits for [`MIN_PROBES`] probes to `peer`, which is one of `recipients`.
+fn expect_repeated_probes(rule: &str, peer: &UdpPeer, recipients: &str) -> Result<(), CaseError> {
+    let is_repeated = peer.wait_since(MIN_PROBES - 1, ReceivedDatagram::is_probe).is_some();
+    let address = peer.address();
+    expect(rule, format!("at least {MIN_PROBES} probes to {recipients}"))
+        .about(Topic::Peer(address))
+        .that(is_repeated, format!("fewer probes to {address}"))
 }
 
 /// Checks that a node admits members, gossips, broadcasts and detects a failure.
@@ -183,31 +186,52 @@ fn heartbeats(addresses: &[SocketAddr]) -> Value {
 
 /// Reports a neglected duty under MGP1-ERR-004, unless the node neglects it without any error too.
 fn blame_send_errors(
+    harness: &UdpHarness<'_>,
     result: Result<(), CaseError>,
-    without_errors: impl FnOnce() -> Result<(), CaseError>,
+    without_errors: impl FnOnce(&UdpHarness<'_>) -> Result<(), CaseError>,
 ) -> Result<(), CaseError> {
-    let neglected = match result {
-        Ok(()) => None,
-        Err(CaseError::Violated(duty)) => {
-            without_errors()?;
-            Some(duty)
-        }
+    let keeps_working = expect("MGP1-ERR-004", "a node that keeps working after a failed send");
+    let mut duty = match result {
+        Ok(()) => return keeps_working.that(true, ""),
+        Err(CaseError::Violated(duty)) => duty,
         Err(error) => return Err(error),
     };
 
+    // The steps must end at the neglected duty, and not after the control run.
+    harness.journal().explain(&mut duty);
+    match harness.control_run(without_errors) {
+        Ok(()) => {}
+        // The duty holds with or without errors, so the node has violated its own requirement.
+        Err(CaseError::Violated(_)) => return Err(CaseError::Violated(duty)),
+        Err(error) => return Err(error),
+    }
+
     let [one, other] = UNREACHABLE;
-    let expected = format!("a node that keeps working although it cannot send to {one} or {other}");
-    expect("MGP1-ERR-004", expected)
-        .none(neglected, |duty| format!("{}, instead of {}", duty.actual, duty.expected))
+    keeps_working.that_or(false, |violation| {
+        let why = format!(
+            "a send to {one} or {other} can fail, which must not affect other datagrams; the node \
+             passed this check in a control run without these addresses"
+        );
+        *violation = Violation {
+            requirement: violation.requirement,
+            basis: violation.basis,
+            origin: violation.origin,
+            why: Some(why),
+            ..*duty
+        };
+    })
 }
 
 /// Returns the parts of [`send_errors`] that `deployments` repeats. They are not cases of a run.
 pub(crate) fn parts() -> Vec<Case> {
     let batches = |harness: &UdpHarness<'_>| {
         let node = harness.shared_node()?;
-        let without_errors = || check_other_datagrams_arrive(harness, &node, &[]);
         let result = check_other_datagrams_arrive(harness, &node, &UNREACHABLE);
-        blame_send_errors(result, without_errors)
+        blame_send_errors(harness, result, |control| {
+            control.with_node(&node, || {
+                check_other_datagrams_arrive(control, &*control.shared_node()?, &[])
+            })
+        })
     };
 
     let [unreachable, other_version] = UNREACHABLE;
