@@ -116,8 +116,8 @@ impl<'a> Senders<'a> {
         self.has_shown_updated |= message.contains_key("updated");
 
         let mut remarks = Vec::new();
-        let needs_cluster = peer.is_some_and(|(_, peer)| self.participants.has_cluster(peer.node));
-        if needs_cluster && !message.contains_key("cluster") {
+        let node = peer.and_then(|(_, peer)| self.participants.node_at(peer.node));
+        if node.is_some_and(|node| node.has_cluster) && !message.contains_key("cluster") {
             remarks.push(", without `cluster`".to_owned());
         }
         if !message.is_empty() {
@@ -130,6 +130,8 @@ impl<'a> Senders<'a> {
             let time = sealed::time(&input.bytes);
             let when = if is_now(time) { String::new() } else { format!(" at {time}") };
             remarks.push(format!(", {seal}{when}"));
+        } else if node.is_some_and(|node| node.has_keys) {
+            remarks.push(", not sealed".to_owned());
         }
 
         self.has_omitted_envelope = true;
@@ -213,7 +215,8 @@ fn plain_message(bytes: &[u8]) -> Option<(Frame, Map<String, Value>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::journal::Peer;
+    use crate::journal::participants::tests::node;
+    use crate::journal::{Node, Peer};
     use crate::spec::message::{envelope, with};
 
     fn sentence(text: &str) -> String {
@@ -239,6 +242,18 @@ mod tests {
                 "{shown}"
             );
         }
+    }
+
+    #[test]
+    fn a_plaintext_message_to_a_node_with_keys_is_marked() {
+        let address = SocketAddr::from(([127, 0, 0, 1], 9_001));
+        let mut participants = Participants::default();
+        participants.add_node(Node { has_keys: true, ..node(address.port()) });
+        participants.add_peer(Peer { id: "a".to_owned(), address, updated: 1, node: address });
+
+        let input = Input { from: address, to: None, wall: 7, bytes: ping().to_string().into() };
+        let step = Senders::new(&participants, None, 0).step(&input);
+        assert_eq!(step.text, r#"a sends PING {"pingId":"q"}, not sealed"#);
     }
 
     #[test]

@@ -30,6 +30,8 @@ pub struct Node {
     pub is_fresh: bool,
     /// Whether it has a cluster name, which each message to it needs.
     pub has_cluster: bool,
+    /// Whether it has keys, so that messages to it are usually sealed.
+    pub has_keys: bool,
     /// Its settings, apart from its timeouts and intervals.
     pub settings: String,
     /// Its timeouts and intervals.
@@ -76,9 +78,9 @@ impl Participants {
             && !self.relevant_nodes().into_iter().any(has_address)
     }
 
-    /// Returns whether the last node at this address has a cluster name.
-    pub(super) fn has_cluster(&self, address: SocketAddr) -> bool {
-        self.nodes.iter().rfind(|node| node.address == address).is_some_and(|node| node.has_cluster)
+    /// Returns the last node with this address.
+    pub(super) fn node_at(&self, address: SocketAddr) -> Option<&Node> {
+        self.nodes.iter().rfind(|node| node.address == address)
     }
 
     pub(super) fn has_peers(&self) -> bool {
@@ -196,19 +198,20 @@ impl Participants {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
 
     fn address(port: u16) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], port))
     }
 
-    fn node(port: u16) -> Node {
+    pub(in crate::journal) fn node(port: u16) -> Node {
         Node {
             address: address(port),
             state: "runs",
             is_fresh: false,
             has_cluster: false,
+            has_keys: false,
             settings: format!("settings {port}"),
             timing: String::new(),
             brief: String::new(),

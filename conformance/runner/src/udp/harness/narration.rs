@@ -63,6 +63,7 @@ impl UdpHarness<'_> {
             state,
             is_fresh,
             has_cluster,
+            has_keys: node.key_file.is_some(),
             settings,
             timing,
             brief,
