@@ -139,7 +139,7 @@ impl Narrator<'_> {
                 " [a peer can see only whether it is live]"
             }
             _ if mark == Mark::NotJudged && visit.played.is_some() => {
-                " [not judged in this attempt]"
+                " [not checked in this attempt]"
             }
             _ => "",
         }

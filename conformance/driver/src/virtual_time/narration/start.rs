@@ -268,8 +268,8 @@ impl Narrator<'_> {
         let usual = "by default, a peer's message is uncompressed, and its envelope has only \
             protocolVersion 1, the sender's id and address, `updated` T, and as timestamp the \
             sender's wall clock, which equals the node's";
-        let sealing = "each message is sealed with the first key at its timestamp, but bytes are \
-            sent as they are";
+        let sealing = "peers seal each message with the first key at its timestamp, unless a step \
+            gives the datagram's bytes";
         Some(if config.contains_key("keys") {
             Step::setup(format!("{usual}; {sealing}")).in_brief(sealing)
         } else {

@@ -405,7 +405,7 @@ pub(crate) fn ring_wraps_around() -> Case {
             ));
     case.over_udp(|harness| {
         let node = harness.start_node(NodeSettings::patient())?;
-        let peers = (0..MEMBERS).map(|_| harness.peer("member", node.address));
+        let peers = (0..MEMBERS).map(|index| harness.peer(&format!("m{index:02}"), node.address));
         let peers = peers.collect::<Result<Vec<_>, _>>()?;
         let writer = &peers[5]; // This member is never a neighbor of the node.
 
@@ -432,7 +432,7 @@ pub(crate) fn ring_wraps_around() -> Case {
                          first two and the last two members"
                     );
                     expect("MGP1-DIS-003", expected)
-                        .some(broadcast, format!("no broadcast to {}", id(index)))?;
+                        .some(broadcast, format!("no broadcast to {}", peers[index].address()))?;
                 }
             }
         }

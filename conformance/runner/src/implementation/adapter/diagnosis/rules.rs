@@ -33,10 +33,10 @@ impl Mistake {
         let mut facts = vec![
             ("seen", self.seen.clone()),
             ("protocol", statement.to_owned()),
-            ("usually", usual_cause.to_owned()),
+            ("check if", usual_cause.to_owned()),
         ];
         if let Some(bug) = node_bug {
-            facts.push(("or", format!("the node itself {bug}")));
+            facts.push(("or if", format!("the node itself {bug}")));
         }
         facts.push(("see", format!("`mumbai-conformance spec adapter`, section {section}")));
         facts
