@@ -713,9 +713,9 @@ fn the_vector_that_a_python_node_failed_is_rerun_with_its_seed_until_it_passes()
 }
 
 #[test]
-fn a_rerun_of_a_python_node_that_skips_a_recorded_failure_is_incomplete() {
+fn a_rerun_of_a_python_node_that_skips_its_failure_is_incomplete_even_if_another_node_passes() {
     const VECTOR: &str = "MGP1-JSN-004/top-level";
-    const NEEDS_PLACEHOLDERS: &str = "MGP1-STO-015/registrations";
+    const NEEDS_CLUSTER: &str = "MGP1-ENV-004/clusters";
     let job = Job::with_careless_node();
     expect(&mut job.careless(&["--case", VECTOR]), EXIT_VIOLATION);
     std::fs::remove_file(job.0.path().join("buggy")).unwrap();
@@ -725,11 +725,13 @@ fn a_rerun_of_a_python_node_that_skips_a_recorded_failure_is_incomplete() {
     let mut record: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
     let failures = record["failures"].as_object_mut().unwrap();
     let failure = failures.values().next().unwrap().clone();
-    failures.insert(NEEDS_PLACEHOLDERS.to_owned(), failure);
+    failures.insert(NEEDS_CLUSTER.to_owned(), failure);
     std::fs::write(file, record.to_string()).unwrap();
 
-    let rerun = expect(&mut job.careless(&["--failed"]), EXIT_ERROR);
-    assert!(rerun.contains(&format!("failure {NEEDS_PLACEHOLDERS} gave no result")), "{rerun}");
+    let with_cluster = ["--wire", "sh node --id {id} --port {port} --cluster {cluster}"];
+    let rerun = expect(job.careless(&["--failed"]).args(with_cluster), EXIT_ERROR);
+    assert!(rerun.contains(&format!("failure {NEEDS_CLUSTER} gave no result")), "{rerun}");
+    assert!(rerun.contains("\n3 passed, "), "{rerun}");
 }
 
 #[test]
