@@ -9,6 +9,9 @@ use crate::json_equal;
 
 /// The number of characters that an [`excerpt`] keeps.
 const EXCERPT_LENGTH: usize = 400;
+/// From this number on, the fields of one object share a clause if the same is said about each.
+/// For two fields, the shared clause would be no shorter.
+const MIN_SHARED_CLAUSE: usize = 3;
 
 /// The first difference between a value and a pattern.
 #[derive(Debug, Clone, PartialEq)]
@@ -59,30 +62,23 @@ impl Condition {
         self.path.iter().any(|name| name == "value")
     }
 
-    /// Returns the path as in `data.heartbeats["127.0.0.1:9001"]`.
-    fn place(&self) -> String {
-        let mut place = String::new();
-        for name in &self.path {
-            let is_word = !name.is_empty() && name.chars().all(char::is_alphanumeric);
-            place += &match (is_word, place.is_empty()) {
-                (true, true) => name.clone(),
-                (true, false) => format!(".{name}"),
-                (false, _) => format!("[{}]", visible(&Value::from(name.as_str()).to_string())),
-            };
-        }
-        place
-    }
-
     /// Says what the field of `whole` really is.
     pub fn found(&self, whole: Option<&Value>) -> String {
-        let value = self.field(whole).filter(|value| !value.is_null());
-        format!("{} is {}", self.place(), value.map_or("absent".to_owned(), short))
+        format!("{} is {}", place(&self.path), self.actual(whole))
+    }
+
+    fn actual(&self, whole: Option<&Value>) -> String {
+        self.field(whole).filter(|value| !value.is_null()).map_or("absent".to_owned(), short)
+    }
+
+    fn wanted(&self) -> String {
+        let is_null = self.pattern.is_null() && self.is_in_value();
+        if is_null { "null".to_owned() } else { describe(&self.pattern) }
     }
 
     /// Returns the condition about the outermost absent field on this condition's path, or else
     /// this condition.
-    #[must_use]
-    pub fn up_to_absent(&self, whole: Option<&Value>) -> Self {
+    fn up_to_absent(&self, whole: Option<&Value>) -> Self {
         let mut outer = self.clone();
         while let Some((_, parent)) = outer.path.split_last() {
             let parent = Self { path: parent.to_vec(), pattern: self.pattern.clone() };
@@ -97,9 +93,7 @@ impl Condition {
 
 impl std::fmt::Display for Condition {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let is_null = self.pattern.is_null() && self.is_in_value();
-        let wanted = if is_null { "null".to_owned() } else { describe(&self.pattern) };
-        write!(f, "{} is {wanted}", self.place())
+        write!(f, "{} is {}", place(&self.path), self.wanted())
     }
 }
 
@@ -124,7 +118,63 @@ pub fn conditions(pattern: &Value) -> Vec<Condition> {
 
 /// Joins conditions with "and".
 pub fn list(conditions: &[Condition]) -> String {
-    excerpt(&conditions.iter().map(Condition::to_string).collect::<Vec<_>>().join(" and "))
+    excerpt(&clauses(conditions, Condition::wanted))
+}
+
+/// Says what the fields of these conditions really are in `whole`, and names an absent object once.
+pub fn list_found(conditions: &[&Condition], whole: Option<&Value>) -> String {
+    let mut fields = Vec::from_iter(conditions.iter().map(|it| it.up_to_absent(whole)));
+    fields.dedup_by(|later, earlier| later.path == earlier.path);
+    clauses(&fields, |field| field.actual(whole))
+}
+
+/// Joins what `predicate` says about each field with "and".
+fn clauses(fields: &[Condition], predicate: impl Fn(&Condition) -> String) -> String {
+    let mut groups: Vec<(String, Vec<&[String]>)> = Vec::new();
+    for field in fields {
+        let said = predicate(field);
+        let is_alike = |(other, paths): &&mut (String, Vec<&[String]>)| {
+            *other == said && parent(paths[0]) == parent(&field.path)
+        };
+        match groups.iter_mut().find(is_alike) {
+            Some((_, paths)) => paths.push(&field.path),
+            None => groups.push((said, vec![&field.path])),
+        }
+    }
+
+    let mut clauses = Vec::new();
+    for (said, paths) in groups {
+        let object = parent(paths[0]);
+        if paths.len() < MIN_SHARED_CLAUSE || object.is_empty() {
+            clauses.extend(paths.iter().map(|path| format!("{} is {said}", place(path))));
+        } else {
+            let names = Vec::from_iter(paths.iter().filter_map(|path| path.last()).map(quoted));
+            clauses.push(format!("each of {} in {} is {said}", names.join(", "), place(object)));
+        }
+    }
+    clauses.join(" and ")
+}
+
+fn parent(path: &[String]) -> &[String] {
+    path.split_last().map_or(&[], |(_, parent)| parent)
+}
+
+/// Writes a path as in `data.heartbeats["127.0.0.1:9001"]`.
+fn place(path: &[String]) -> String {
+    let mut place = String::new();
+    for name in path {
+        let is_word = !name.is_empty() && name.chars().all(char::is_alphanumeric);
+        place += &match (is_word, place.is_empty()) {
+            (true, true) => name.clone(),
+            (true, false) => format!(".{name}"),
+            (false, _) => format!("[{}]", quoted(name)),
+        };
+    }
+    place
+}
+
+fn quoted(name: impl AsRef<str>) -> String {
+    visible(&Value::from(name.as_ref()).to_string())
 }
 
 /// Says in words which values match a pattern, such as `at least 3` or `absent`.

@@ -171,8 +171,13 @@ fn tally(certain: &[&SentDatagram], possible: usize) -> String {
         return format!("only {possible} {DOUBT}");
     }
 
-    let times = Vec::from_iter(certain.iter().take(MAX_TIMES).map(|sent| sent.at.to_string()));
-    let later = if certain.len() > MAX_TIMES { " and later" } else { "" };
+    let moments = Vec::from_iter(certain.chunk_by(|one, next| one.at == next.at));
+    let moment = |sent: &&[&SentDatagram]| match sent.len() {
+        count @ 2.. if moments.len() > 1 => format!("{} ({count} times)", sent[0].at),
+        _ => sent[0].at.to_string(),
+    };
+    let times = Vec::from_iter(moments.iter().take(MAX_TIMES).map(moment));
+    let later = if moments.len() > MAX_TIMES { " and later" } else { "" };
     let text = format!("{} of them, sent at {} ms{later}", certain.len(), times.join(", "));
     match possible - certain.len() {
         0 => text,
@@ -285,10 +290,8 @@ fn describe_datagram(conditions: &[Condition]) -> String {
 fn describe_sent(sent: &Value, conditions: &[&Condition]) -> String {
     let [kind, to] = HEADLINE.map(|name| sent[name].as_str().unwrap_or("datagram"));
     let text = format!("a {kind} to {to}, sent at {} ms", sent["at"]);
-    let found = |condition: &&Condition| condition.up_to_absent(Some(sent)).found(Some(sent));
-    let mut values = Vec::from_iter(conditions.iter().map(found));
-    values.dedup();
-    if values.is_empty() { text } else { format!("{text}, where {}", values.join(" and ")) }
+    let values = pattern::list_found(conditions, Some(sent));
+    if values.is_empty() { text } else { format!("{text}, where {values}") }
 }
 
 /// Adds the member's state if an unwanted datagram is a PING to a live member (MGP1-LIV-012).
@@ -399,6 +402,16 @@ mod tests {
         assert_eq!(
             describe_sent(&sent, &unmet(&conditions, &sent)),
             "a GOSSIP to a:1, sent at 7 ms, where data.localData.a is absent"
+        );
+    }
+
+    #[test]
+    fn many_fields_of_one_object_share_a_clause_if_the_same_is_said_about_each() {
+        let digests = json!({"0": null, "1": null, "2": "x", "3": null});
+        let conditions = datagram_conditions(&json!({"message": {"data": {"digests": digests}}}));
+        assert_eq!(
+            describe_datagram(&conditions),
+            r#"datagram where each of "0", "1", "3" in data.digests is absent and data.digests.2 is "x""#
         );
     }
 
