@@ -282,7 +282,7 @@ fn check_body(message: &Value, sender: &Sender) -> Result<(), Violation> {
     Ok(())
 }
 
-/// The beginning of a datagram, as text if possible, else in hex.
+/// The beginning of a datagram, as text if it is printable or looks like JSON, else in hex.
 pub fn beginning(datagram: &[u8]) -> String {
     const SHOWN: usize = 300;
     let datagram = sealed::readable(datagram);
@@ -290,16 +290,29 @@ pub fn beginning(datagram: &[u8]) -> String {
 
     let head = &text[..text.len().min(SHOWN)];
     let end = if text.len() > SHOWN { "…" } else { "" };
-    match std::str::from_utf8(head) {
-        Ok(text) if !text.chars().any(char::is_control) => format!("{text}{end}"),
-        _ => format!("{}{end}", hex::encode(head)),
-    }
+    let head = match std::str::from_utf8(head) {
+        Ok(head) if head.starts_with('{') || !head.contains(char::is_control) => head,
+        _ => return format!("{}{end}", hex::encode(head)),
+    };
+
+    // A JSON escape would hide that the text has the character itself.
+    let show = |character: char| match character {
+        _ if character.is_control() => format!("«U+{:04X}»", u32::from(character)),
+        _ => character.to_string(),
+    };
+    String::from_iter(head.chars().map(show)) + end
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::spec::message::envelope;
+
+    #[test]
+    fn json_with_a_control_character_is_quoted_as_text_and_other_bytes_in_hex() {
+        assert_eq!(beginning(b"{\"\n\":1}"), "{\"«U+000A»\":1}");
+        assert_eq!(beginning(b"\0\n"), "000a");
+    }
 
     #[test]
     fn an_invalid_message_violates_a_requirement_for_its_sender() {
