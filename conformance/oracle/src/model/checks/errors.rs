@@ -9,6 +9,8 @@ use crate::model::observation::{Message, MessageType, Response, Sent, State};
 use crate::model::state::node::Node;
 use crate::reasons::REASONS;
 
+const UNSOLICITED: &str = "pong.unsolicited";
+
 /// Checks the node's verdict on a datagram, given its message or why it has none. Returns the
 /// reason for which the node has to reject the datagram.
 pub fn verdict(
@@ -29,7 +31,7 @@ pub fn verdict(
             match node.probes.acceptance(&node.me, pong, source) {
                 Duty::Must => None,
                 Duty::May if actual.is_none() => None,
-                Duty::May | Duty::MustNot => Some("pong.unsolicited"),
+                Duty::May | Duty::MustNot => Some(UNSOLICITED),
             }
         }
         Ok(_) => None,
@@ -41,15 +43,24 @@ pub fn verdict(
             "version.unsupported" => "ENV-003/rejects",
             "cluster.mismatch" => "ENV-004/rejects",
             "sender.self" => "ENV-006/rejects",
-            "pong.unsolicited" if source != from && reason.is_none() => "NET-002/answer",
-            "pong.unsolicited" => "LIV-004/rejects",
+            UNSOLICITED if source != from && reason.is_none() => "NET-002/answer",
+            UNSOLICITED => "LIV-004/rejects",
             _ if reason.is_none() && has_invalid_items(read) => "MSG-002/skips",
             _ => "ERR-001/reason",
         };
         let wanted = reason.unwrap_or("none");
         let verdict = actual.unwrap_or("none");
-        require!(ledger, name => actual == reason,
-            expected "the reason for rejection {wanted}", got "{verdict}");
+        let is_about_probe = actual != reason && code == UNSOLICITED;
+        match read {
+            Ok(pong) if is_about_probe && pong.kind == MessageType::Pong => {
+                let probe = node.probes.explain(&node.me, pong, source);
+                require!(ledger, name => actual == reason,
+                    expected "the reason for rejection {wanted}", got "{verdict}",
+                    because "{probe}");
+            }
+            _ => require!(ledger, name => actual == reason,
+                expected "the reason for rejection {wanted}", got "{verdict}"),
+        }
     }
     Ok(reason)
 }

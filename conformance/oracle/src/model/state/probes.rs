@@ -76,6 +76,25 @@ impl Probes {
         }
     }
 
+    /// Says what [`Self::acceptance`] knows about the probe that a PONG names.
+    pub fn explain(&self, me: &Me, pong: &Message, source: &str) -> String {
+        match self.open.get(&pong.ping_id) {
+            Some(Open { to, .. }) if to != source => {
+                format!("the probe with this `pingId` went to {to}, but the PONG is from {source}")
+            }
+            Some(open) => format!(
+                "the probe with this `pingId` went to {} {} ms ago, and `failureTimeout` is {} ms",
+                open.to,
+                me.now() - open.probe.sent,
+                me.config().failure_timeout
+            ),
+            None if self.has_used(&pong.ping_id) => {
+                "an earlier PONG has already answered the probe with this `pingId`".to_owned()
+            }
+            None => "since its start, the node has sent no probe with this `pingId`".to_owned(),
+        }
+    }
+
     /// Notes a PONG that the node rejected as unsolicited.
     pub fn reject(&mut self, pong: &Message, source: &str) {
         if let Some(open) = self.open.get_mut(&pong.ping_id) {
