@@ -1,6 +1,6 @@
 //! Sends the [grid](crate::cases::grid) of awkward values to a node's process.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
@@ -9,8 +9,10 @@ use crate::cases::udp::shared::entries::expected_entry;
 use crate::cases::{Case, declare};
 use crate::checks::expect;
 use crate::implementation::NodeSettings;
+use crate::notation::values;
 use crate::oracle::json_equal;
 use crate::spec::message::wall_ms;
+use crate::trace::{Brief, Mark, Step, StepKind};
 use crate::udp::{ReceivedDatagram, UdpHarness, UdpPeer};
 use crate::verdict::{CaseError, LoggedDatagram, MessageKind};
 
@@ -24,6 +26,35 @@ const REPEATS: usize = 3;
 struct SentCell<'a> {
     cell: &'a Cell,
     datagram: Option<LoggedDatagram>,
+}
+
+impl SentCell<'_> {
+    /// Leaves the other cells out of the short report of a violation. They are hundreds, and would
+    /// crowd out this one.
+    fn single_out(&self, harness: &UdpHarness<'_>, error: CaseError) -> CaseError {
+        let CaseError::Violated(mut violation) = error else { return error };
+        let Some(LoggedDatagram { at_ms, bytes, .. }) = &self.datagram else {
+            return CaseError::Violated(violation);
+        };
+
+        harness.journal().explain(&mut violation);
+        let steps = &mut violation.trace.steps;
+        for step in steps.iter_mut().filter(|step| step.kind != StepKind::Setup) {
+            if !step.is(Mark::Failed) {
+                step.brief = Brief::Omitted;
+            }
+        }
+
+        let text = format!(
+            "among many other datagrams, the member {} sends {}",
+            Author::ID,
+            values::datagram(bytes, None, None)
+        );
+        let is_later = |step: &Step| step.is(Mark::Failed) || step.ms() > Some(*at_ms);
+        let place = steps.iter().position(is_later).unwrap_or(steps.len());
+        steps.insert(place, Step::action(text).at_ms(*at_ms));
+        CaseError::Violated(violation)
+    }
 }
 
 /// A request for the entry that a cell has tried to write.
@@ -60,9 +91,9 @@ pub(crate) fn cases() -> Vec<Case> {
         }
         peer.wait_until_handled();
 
-        check_rejected_cells_got_no_reply(&peer, &sent)?;
+        check_rejected_cells_got_no_reply(harness, &peer, &sent)?;
         for batch in sent.chunks(BATCH) {
-            check_entries(&peer, batch)?;
+            check_entries(harness, &peer, batch)?;
         }
         Ok(())
     })]
@@ -84,7 +115,7 @@ fn send_and_check_replies<'a>(
 
     // A cell is sent again after this time, so all its attempts together get the usual timeout.
     let attempt_timeout = harness.timeout() / 4;
-    for SentCell { cell, datagram } in &sent {
+    for sent @ SentCell { cell, datagram } in &sent {
         let Some(id) = accepted(cell).and_then(request_id) else { continue };
         let is_reply = |received: &ReceivedDatagram| reply_id(received) == Some(id);
         let wait_for_reply = || peer.wait_within(seen, attempt_timeout, is_reply).is_some();
@@ -98,28 +129,40 @@ fn send_and_check_replies<'a>(
         let reply = if is_sync { MessageKind::SyncResponse } else { MessageKind::Pong };
         expect(cell.requirement(), format!("a reply to {}", cell.description))
             .showing(datagram)
-            .that_or(has_reply, peer.lacks(reply))?;
+            .that_or(has_reply, peer.lacks(reply))
+            .map_err(|error| sent.single_out(harness, error))?;
     }
     Ok(sent)
 }
 
-fn check_rejected_cells_got_no_reply(peer: &UdpPeer, sent: &[SentCell]) -> Result<(), CaseError> {
+fn check_rejected_cells_got_no_reply(
+    harness: &UdpHarness<'_>,
+    peer: &UdpPeer,
+    sent: &[SentCell],
+) -> Result<(), CaseError> {
     let received = peer.all_received();
-    let replies = BTreeSet::from_iter(received.iter().filter_map(reply_id));
+    let replies = BTreeMap::from_iter(received.iter().filter_map(|it| Some((reply_id(it)?, it))));
 
-    for SentCell { cell, datagram } in sent.iter().filter(|sent| accepted(sent.cell).is_none()) {
-        let is_answered = request_id(&cell.message).is_some_and(|id| replies.contains(&id));
+    for sent in sent.iter().filter(|sent| accepted(sent.cell).is_none()) {
+        let SentCell { cell, datagram } = sent;
+        let reply = request_id(&cell.message).and_then(|id| replies.get(&id));
         let is_of_other_cluster = cell.meaning.message().is_some();
         let requirement = if is_of_other_cluster { "MGP1-ENV-004" } else { cell.requirement() };
         expect(requirement, format!("no reply to {}", cell.description))
+            .showing(&reply)
             .showing(datagram)
-            .that(!is_answered, "a reply")?;
+            .that(reply.is_none(), "a reply")
+            .map_err(|error| sent.single_out(harness, error))?;
     }
     Ok(())
 }
 
 /// Checks that the node holds exactly the valid entries of these cells.
-fn check_entries(peer: &UdpPeer, batch: &[SentCell]) -> Result<(), CaseError> {
+fn check_entries(
+    harness: &UdpHarness<'_>,
+    peer: &UdpPeer,
+    batch: &[SentCell],
+) -> Result<(), CaseError> {
     let seen = peer.received_count();
     let mut requests = Vec::new();
     for sent in batch.iter().filter(|sent| sent.cell.message["type"] == "GOSSIP") {
@@ -148,7 +191,8 @@ fn check_entries(peer: &UdpPeer, batch: &[SentCell]) -> Result<(), CaseError> {
         let requirement = if is_future { "MGP1-STO-007" } else { cell.requirement() };
         expect(requirement, format!("{wanted} for the key {key:?} after {}", cell.description))
             .showing(datagram)
-            .that(is_wanted(&held), json!(held).to_string())?;
+            .that(is_wanted(&held), json!(held).to_string())
+            .map_err(|error| sent.single_out(harness, error))?;
     }
     Ok(())
 }
