@@ -62,7 +62,7 @@ fn live_writer() -> Case {
 
         for (kind, place) in [("PONG", "an answer"), ("GOSSIP", "a probe")] {
             let message = wait_for_registration_in(harness, &agent, kind)?;
-            let expected = format!("a recent registration with its `leases` in {place}");
+            let expected = format!("a recent registration in {place}");
             let message = expect("MGP1-LEA-004", expected)
                 .some(message, format!("no {kind} with that registration"))?;
             let item = message.extensions.leases.get(&agent.id).copied();

@@ -431,8 +431,17 @@ pub(crate) fn ring_wraps_around() -> Case {
                         "a node that comes {place} in the order of ids to broadcast to the \
                          first two and the last two members"
                     );
-                    expect("MGP1-DIS-003", expected)
-                        .some(broadcast, format!("no broadcast to {}", peers[index].address()))?;
+                    expect("MGP1-DIS-003", expected).some_or(broadcast, |violation| {
+                        let has_got = |index: &usize| {
+                            peers[*index].all_received().iter().any(|it| it.is_broadcast_of(&key))
+                        };
+                        let recipients = Vec::from_iter((0..MEMBERS).filter(has_got).map(id));
+                        violation.actual = format!(
+                            "no broadcast of {key:?} to the id {}; the ids that got one are {}",
+                            id(index),
+                            json!(recipients)
+                        );
+                    })?;
                 }
             }
         }

@@ -279,7 +279,7 @@ pub(crate) fn restored_key_file() -> Case {
             Ok(peer.wait_within(seen, pause, ReceivedDatagram::answers_handmade_probe).is_some())
         })?;
 
-        let expected = "the keys of a changed file that has the same size and an earlier date";
+        let expected = "a PONG to a PING that is sealed with the new key of the changed file";
         expect("MGP1-SEA-013", expected).that_or(has_new_key, peer.lacks(MessageKind::Pong))?;
 
         wait_for_gossip(&peer)?;

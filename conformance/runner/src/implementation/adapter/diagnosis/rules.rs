@@ -4,7 +4,8 @@
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Rule {
     statement: &'static str,
-    usual_cause: &'static str,
+    /// The likely bugs in an adapter. This completes the sentence "Check if …".
+    adapter_bug: &'static str,
     /// The bug in a node that would look the same, if there is one.
     node_bug: Option<&'static str>,
     section: &'static str,
@@ -29,11 +30,11 @@ impl Mistake {
 
     /// Describes the mistake as labeled texts.
     pub(crate) fn facts(&self) -> Vec<(&'static str, String)> {
-        let Rule { statement, usual_cause, node_bug, section } = *self.rule;
+        let Rule { statement, adapter_bug, node_bug, section } = *self.rule;
         let mut facts = vec![
             ("seen", self.seen.clone()),
             ("protocol", statement.to_owned()),
-            ("check if", usual_cause.to_owned()),
+            ("check if", adapter_bug.to_owned()),
         ];
         if let Some(bug) = node_bug {
             facts.push(("or if", format!("the node itself {bug}")));
@@ -51,7 +52,7 @@ impl Mistake {
 pub(super) const RESPONDS: Rule = Rule {
     statement: "a valid request gets a response with `ok`, even if the node rejects the datagram or \
                 refuses the write",
-    usual_cause: "an operation is missing, or the node's refusal is sent as `error` instead of as \
+    adapter_bug: "an operation is missing, or the node's refusal is sent as `error` instead of as \
                   `outcome` or `refused`",
     node_bug: Some("crashes or hangs (MGP1-ERR-004)"),
     section: "core",
@@ -59,7 +60,7 @@ pub(super) const RESPONDS: Rule = Rule {
 
 pub(super) const FIELDS: Rule = Rule {
     statement: "a response has all fields of its operation, in the documented form",
-    usual_cause: "the field is misspelled or set only for some operations, or the serializer omits \
+    adapter_bug: "the field is misspelled or set only for some operations, or the serializer omits \
                   empty values or writes them as null",
     node_bug: None,
     section: "core",
@@ -67,7 +68,7 @@ pub(super) const FIELDS: Rule = Rule {
 
 pub(super) const WAKE: Rule = Rule {
     statement: "`wake` is a time on the `mono` clock, and after a `tick` it is later than now",
-    usual_cause: "`wake` is a delay or the time since `create`, or `tick` leaves \
+    adapter_bug: "`wake` is a delay or the time since `create`, or `tick` leaves \
                   a timer that is due in the queue",
     node_bug: Some("leaves a timer due after it has run"),
     section: "time",
@@ -75,7 +76,7 @@ pub(super) const WAKE: Rule = Rule {
 
 pub(super) const TIMERS: Rule = Rule {
     statement: "`wake` is the time of the node's next timer, and `tick` runs all timers that are due",
-    usual_cause: "the node still uses real timers or the real clock, `wake` is not in milliseconds \
+    adapter_bug: "the node still uses real timers or the real clock, `wake` is not in milliseconds \
                   of `mono`, or `seeds` does not reach the node",
     node_bug: Some("does not keep probing its seeds (MGP1-LIV-014)"),
     section: "time",
@@ -83,7 +84,7 @@ pub(super) const TIMERS: Rule = Rule {
 
 pub(super) const EXACT_WAKE: Rule = Rule {
     statement: "`wake` is the time of the node's next timer, to the millisecond",
-    usual_cause: "the adapter polls at a fixed interval, rounds `wake`, or does not know all of the \
+    adapter_bug: "the adapter polls at a fixed interval, rounds `wake`, or does not know all of the \
                   node's timers",
     node_bug: Some("broadcasts late (MGP1-DIS-004)"),
     section: "time",
@@ -91,7 +92,7 @@ pub(super) const EXACT_WAKE: Rule = Rule {
 
 pub(super) const IDLE: Rule = Rule {
     statement: "a response has all effects of its own request, and none of an earlier request",
-    usual_cause: "the adapter responds before all of the node's tasks are idle, does not empty \
+    adapter_bug: "the adapter responds before all of the node's tasks are idle, does not empty \
                   `sent` after a response, or does not pass on `from`",
     node_bug: Some("does not answer each PING once, at its source address (MGP1-LIV-001)"),
     section: "time",
@@ -99,22 +100,22 @@ pub(super) const IDLE: Rule = Rule {
 
 pub(super) const PAUSE: Rule = Rule {
     statement: "a node runs only during a request, so a gap beyond `wake` is a pause",
-    usual_cause: "a stock fake clock fires every timer on the way to `now`; set the clocks first, and \
-                  then fire each overdue timer once",
+    adapter_bug: "a stock fake clock fires every timer on the way to `now`, instead of setting the \
+                  clocks first and then firing each overdue timer once",
     node_bug: Some("makes up for the ticks that it missed (MGP1-DIS-005)"),
     section: "time",
 };
 
 pub(super) const CLOCKS: Rule = Rule {
     statement: "the node's clocks show exactly `now.wall` and `now.mono`, which are independent",
-    usual_cause: "one fake clock serves as both clocks, or some code still reads the real clock",
+    adapter_bug: "one fake clock serves as both clocks, or some code still reads the real clock",
     node_bug: Some("uses one clock for both timestamps and timers"),
     section: "time",
 };
 
 pub(super) const EVENTS: Rule = Rule {
     statement: "`events` reports each change once, including the changes during `create`",
-    usual_cause: "the adapter subscribes too late or not to all kinds of events, or does not empty \
+    adapter_bug: "the adapter subscribes too late or not to all kinds of events, or does not empty \
                   `events` after a response",
     node_bug: Some("does not report the change correctly"),
     section: "effects",
@@ -123,36 +124,36 @@ pub(super) const EVENTS: Rule = Rule {
 pub(super) const OUTCOME: Rule = Rule {
     statement: "`outcome` says what the node did with the datagram, including what it rejected or \
                 skipped because of its state",
-    usual_cause: "`outcome` is a constant, or comes from the decoder instead of the node",
+    adapter_bug: "`outcome` is a constant, or comes from the decoder instead of the node",
     node_bug: Some("does not report the reasons of chapter 10"),
     section: "effects",
 };
 
 pub(super) const STATE: Rule = Rule {
     statement: "`state` shows all that the node holds, including tombstones and hidden registrations",
-    usual_cause: "the adapter fills it with constants, or from an API that shows only what readers see",
+    adapter_bug: "the adapter fills it with constants, or from an API that shows only what readers see",
     node_bug: Some("does not keep this information"),
     section: "state",
 };
 
 pub(super) const READS: Rule = Rule {
     statement: "`get` returns the entry that a reader sees, which is null for a deleted key",
-    usual_cause: "the adapter reads the store directly, instead of calling the node's own `get`",
+    adapter_bug: "the adapter reads the store directly, instead of calling the node's own `get`",
     node_bug: Some("shows tombstones to readers (MGP1-STO-009)"),
     section: "core",
 };
 
 pub(super) const VALUES: Rule = Rule {
     statement: "a `value` in a request or a response is the JSON value itself",
-    usual_cause: "the node keeps values as JSON text or bytes, and the adapter does not convert them",
+    adapter_bug: "the node keeps values as JSON text or bytes, and the adapter does not convert them",
     node_bug: Some("changes values (MGP1-JSN-014)"),
     section: "state",
 };
 
 pub(super) const ENCODING: Rule = Rule {
     statement: "a response is in UTF-8",
-    usual_cause: "standard output uses the locale's encoding, as Java's `System.out` does; write UTF-8 \
-                  bytes, or `\\u` escapes",
+    adapter_bug: "standard output uses the locale's encoding, as Java's `System.out` does, \
+                  instead of UTF-8 or `\\u` escapes",
     node_bug: Some("changes characters outside ASCII (MGP1-JSN-001)"),
     section: "stdio",
 };
@@ -160,7 +161,7 @@ pub(super) const ENCODING: Rule = Rule {
 pub(super) const INPUT: Rule = Rule {
     statement: "every field of a request reaches the node, including each parameter of chapter 11 in \
                 `config`",
-    usual_cause: "the adapter copies only some fields, such as those for which the node has a flag, or \
+    adapter_bug: "the adapter copies only some fields, such as those for which the node has a flag, or \
                   converts a time to the wrong unit",
     node_bug: Some("does not apply that field"),
     section: "core",
@@ -168,14 +169,14 @@ pub(super) const INPUT: Rule = Rule {
 
 pub(super) const SEPARATE_NODES: Rule = Rule {
     statement: "an adapter holds several independent nodes at once",
-    usual_cause: "the adapter keeps only the last node, or its nodes share a fake socket",
+    adapter_bug: "the adapter keeps only the last node, or its nodes share a fake socket",
     node_bug: Some("keeps its state in global variables"),
     section: "core",
 };
 
 pub(super) const AFTER_LEAVE: Rule = Rule {
     statement: "a node that has left still gets `tick`, `datagram` and `state`, until `destroy`",
-    usual_cause: "the adapter forgets the node, or delivers to a fake socket that the node has closed",
+    adapter_bug: "the adapter forgets the node, or delivers to a fake socket that the node has closed",
     node_bug: Some("crashes or hangs after it has left"),
     section: "after leave",
 };
