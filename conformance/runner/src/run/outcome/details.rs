@@ -19,6 +19,9 @@ pub struct Details {
     /// What the implementation did.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub actual: Option<String>,
+    /// How the expectation follows from the inputs and the parameters, if the check can say.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
     /// What led to the violation, one line for each step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
@@ -56,6 +59,7 @@ impl Details {
                 details.broken = Some(failure.requirement.to_string());
                 details.expected = Some(failure.expected.clone());
                 details.actual = Some(failure.actual.clone());
+                details.why.clone_from(&failure.why);
                 details.steps = notation::lines(&failure.trace);
             }
             Verdict::ClusterFailed(summary) => {
