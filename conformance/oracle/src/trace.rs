@@ -48,6 +48,8 @@ pub struct Step {
     pub kind: StepKind,
     pub text: String,
     pub brief: Brief,
+    /// The keys of the entries that the step gives to the node, writes or deletes.
+    pub keys: Vec<String>,
 }
 
 /// What a step is.
@@ -100,7 +102,7 @@ pub enum Brief {
 impl Step {
     /// A step without a time.
     pub fn new(kind: StepKind, text: impl Into<String>) -> Self {
-        Self { at: None, kind, text: text.into(), brief: Brief::Same }
+        Self { at: None, kind, text: text.into(), brief: Brief::Same, keys: Vec::new() }
     }
 
     pub fn setup(text: impl Into<String>) -> Self {
@@ -123,6 +125,18 @@ impl Step {
     #[must_use]
     pub fn at_ms(self, ms: impl Into<Option<u64>>) -> Self {
         Self { at: ms.into().map(Moment::at), ..self }
+    }
+
+    /// Names the keys that the step is about.
+    #[must_use]
+    pub fn with_keys<'a>(self, keys: impl IntoIterator<Item = &'a String>) -> Self {
+        Self { keys: keys.into_iter().cloned().collect(), ..self }
+    }
+
+    /// Names the keys of the entries in the `data` of the step's message.
+    #[must_use]
+    pub fn with_entries_of(self, data: &serde_json::Value) -> Self {
+        self.with_keys(data["localData"].as_object().into_iter().flat_map(|entries| entries.keys()))
     }
 
     /// Marks a step that only says what is usual.

@@ -137,12 +137,13 @@ impl<'a> Senders<'a> {
         self.has_omitted_envelope = true;
         let sender = self.name(input.from, peer.map_or(&id, |(name, _)| name));
         let kind = kind.as_str().unwrap_or_default();
-        let data = self.describe_data(&data);
+        let shown = self.describe_data(&data);
         // A shortened script can keep such a line without the line of its message.
         for detail in &mut self.details {
             *detail = format!("  in a {kind} of {sender}: {detail}");
         }
-        step(Some(kind.to_owned()), format!("{sender} sends{to} {kind} {data}{}", remarks.concat()))
+        let text = format!("{sender} sends{to} {kind} {shown}{}", remarks.concat());
+        step(Some(kind.to_owned()), text).with_entries_of(&data)
     }
 
     /// Returns the lines that continue the last sentence.

@@ -58,16 +58,18 @@ impl Narrator<'_> {
 
         let mut commands = Vec::new();
         if !self.is_over_udp() {
-            commands.extend(set.iter().map(|set| format!("the node {}", write(set))));
+            let step = |set| Step::action(format!("the node {}", write(set)));
+            commands.extend(set.iter().map(|set| step(set).with_keys([&set.key])));
         }
-        commands.extend(
-            delete.iter().map(|it| format!("the node deletes {}", values::string(&it.key))),
-        );
-        commands.extend(stop.then(|| self.stop()));
-        commands.extend(leave.then(|| self.leave(index)));
+        commands.extend(delete.iter().map(|it| {
+            let text = format!("the node deletes {}", values::string(&it.key));
+            Step::action(text).with_keys([&it.key])
+        }));
+        commands.extend(stop.then(|| Step::action(self.stop())));
+        commands.extend(leave.then(|| Step::action(self.leave(index))));
 
         let arrivals = receive.iter().map(|arrival| self.arrival(arrival));
-        let to_node = arrivals.chain(commands.into_iter().map(Step::action));
+        let to_node = arrivals.chain(commands);
         sentences.into_iter().map(Step::action).chain(to_node.take(calls)).collect()
     }
 
@@ -116,9 +118,10 @@ impl Narrator<'_> {
     }
 
     fn arrival(&self, arrival: &Arrival) -> Step {
-        let message_type = arrival.message.as_ref().and_then(|message| message["type"].as_str());
-        let message_type = message_type.map(str::to_owned);
-        Step::new(StepKind::Input { from: Some(arrival.from), message_type }, self.sending(arrival))
+        let message = arrival.message.as_ref().unwrap_or(&Value::Null);
+        let message_type = message["type"].as_str().map(str::to_owned);
+        let kind = StepKind::Input { from: Some(arrival.from), message_type };
+        Step::new(kind, self.sending(arrival)).with_entries_of(&message["data"])
     }
 
     fn sending(&self, arrival: &Arrival) -> String {

@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
-
 use crate::trace::{Mark, Moment, Step, StepKind};
 use crate::verdict::Topic;
 
@@ -220,13 +218,13 @@ fn without_common_steps<'a>(
     [kept, last].concat()
 }
 
-/// Returns whether a step is an input from the peer, or quotes the key.
+/// Returns whether a step is an input from the peer, or changes the key.
 fn is_about(step: &Step, topic: &Topic) -> bool {
     match topic {
         Topic::Peer(peer) => {
             matches!(step.kind, StepKind::Input { from, .. } if from == Some(*peer))
         }
-        Topic::Key(key) => step.text.contains(&Value::from(key.as_str()).to_string()),
+        Topic::Key(key) => step.keys.contains(key),
     }
 }
 
@@ -258,7 +256,8 @@ mod tests {
     #[test]
     fn the_last_step_that_names_the_key_of_the_failure_remains() {
         let keys = ('a'..='z').chain('A'..='Z');
-        let steps = Vec::from_iter(keys.map(|key| Step::action(format!("p1 writes \"{key}\""))));
+        let write = |key: String| Step::action(format!("p1 writes \"{key}\"")).with_keys([&key]);
+        let steps = Vec::from_iter(keys.map(String::from).map(write));
 
         let topic = Topic::Key("z".to_owned());
         let text = step_lines(&shorten(&steps, Some(&topic), "`explain` shows")).join("\n");
