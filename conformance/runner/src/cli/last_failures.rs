@@ -68,6 +68,8 @@ pub(super) struct Extent {
     pub(super) selection: Patterns,
     /// Whether `--failed` has left out some of the selected cases.
     pub(super) is_narrowed: bool,
+    /// Whether the run is one of `--failed`, which must have a result for each recorded failure.
+    pub(super) is_rerun: bool,
 }
 
 /// The record of one implementation in the user's cache directory.
@@ -106,11 +108,16 @@ impl LastFailures {
             }
             let has_run_causes =
                 has_run_selection && extent.selection.include_possible_causes(&failure.selection);
+            let has_run_same = has_run_selection && extent.selection.include(&failure.selection);
             match outcomes.get(id) {
                 Some(outcome) if is_failure(outcome) || is_missed(outcome) => false,
+                // An ordinary run shows that the user has dropped what the case needs.
+                Some(outcome) if outcome.status() == OutcomeStatus::Skipped => {
+                    has_run_same && !extent.is_rerun
+                }
                 Some(_) => failure.repeats == Repeats::Alone || has_run_causes,
                 // The case no longer exists, or no longer applies.
-                None => has_run_selection && extent.selection.include(&failure.selection),
+                None => has_run_same,
             }
         };
         self.failures.retain(|id, failure| !is_refuted(id, failure));
@@ -222,7 +229,7 @@ mod tests {
     }
 
     fn whole() -> Extent {
-        Extent { selection: Patterns::default(), is_narrowed: false }
+        Extent { selection: Patterns::default(), is_narrowed: false, is_rerun: false }
     }
 
     #[test]
@@ -252,6 +259,18 @@ mod tests {
 
         assert!(is_forgotten(&DependsOn::Alone, None, SEED, &whole()));
         assert!(!is_forgotten(&DependsOn::Alone, Some(blocked), SEED, &whole()));
+    }
+
+    #[test]
+    fn a_skip_clears_a_failure_only_in_a_whole_run_that_is_no_rerun() {
+        let skip = || Some(Verdict::Skipped(String::new()).into());
+        let mut selected = whole();
+        selected.selection.cases.insert("one".to_owned());
+
+        assert!(is_forgotten(&DependsOn::Alone, skip(), SEED, &whole()));
+        for other in [selected, Extent { is_rerun: true, ..whole() }] {
+            assert!(!is_forgotten(&DependsOn::Alone, skip(), SEED, &other));
+        }
     }
 
     #[test]

@@ -88,7 +88,11 @@ impl CaseOptions {
     fn extent(&self) -> Extent {
         let cases = self.cases.iter().cloned().collect();
         let skipped = self.skipped.iter().cloned().collect();
-        Extent { selection: Patterns { cases, skipped }, is_narrowed: !self.failures.is_empty() }
+        Extent {
+            selection: Patterns { cases, skipped },
+            is_narrowed: !self.failures.is_empty(),
+            is_rerun: !self.recorded.is_empty(),
+        }
     }
 
     fn named_patterns(&self) -> Vec<NamedPattern> {
@@ -318,21 +322,24 @@ impl Selection {
         Ok(results)
     }
 
-    /// Returns what must have a result. `--failed` chooses among the named cases, and may leave
-    /// none of a pattern or a node, so it names the recorded failures of each node instead.
+    /// Returns what must have a result, which includes the recorded failures of each node. If
+    /// `--failed` runs only those failures, it may leave none of a pattern's or a node's cases.
     fn named(&self, implementations: &[Implementation]) -> Vec<Named> {
-        if self.cases.failures.is_empty() {
+        let only = &self.cases.failures;
+        let mut named = Vec::new();
+        if only.is_empty() {
             let nodes = self.tests.implementations.named_among(implementations);
-            return vec![Named { nodes, patterns: self.cases.named_patterns() }];
+            named.push(Named { nodes, patterns: self.cases.named_patterns() });
         }
 
-        let name = |RecordedCase { node, id }: &RecordedCase| {
-            let pattern =
-                NamedPattern { option: format!("the recorded failure {id}"), ids: id.clone() };
-            Named { nodes: vec![node.clone()], patterns: vec![pattern] }
-        };
-        let rerun = self.recorded_cases.iter().filter(|it| self.cases.failures.contains(&it.id));
-        rerun.map(name).collect()
+        for RecordedCase { node, id } in &self.recorded_cases {
+            if only.is_empty() || only.contains(id) {
+                let option = format!("the recorded failure {id}");
+                let patterns = vec![NamedPattern { option, ids: id.clone() }];
+                named.push(Named { nodes: vec![node.clone()], patterns });
+            }
+        }
+        named
     }
 
     /// Runs the planned test cases. If a signal ends the run, records, prints and saves its results.

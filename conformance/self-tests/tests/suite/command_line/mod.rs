@@ -732,6 +732,10 @@ fn a_rerun_of_a_python_node_that_skips_its_failure_is_incomplete_even_if_another
     let rerun = expect(job.careless(&["--failed"]).args(with_cluster), EXIT_ERROR);
     assert!(rerun.contains(&format!("failure {NEEDS_CLUSTER} gave no result")), "{rerun}");
     assert!(rerun.contains("\n3 passed, "), "{rerun}");
+
+    // The record remains, and also counts if another random seed makes all selected cases run.
+    let pattern = ["--case", "MGP1-ENV-004/*s"];
+    expect(job.careless(&["--failed", "--seed", "2"]).args(pattern), EXIT_ERROR);
 }
 
 #[test]
