@@ -146,7 +146,10 @@ def change(it):
     project.run("--fail-on-retry --bundle bundles --case MGP1-LIV-001/plain-ping");
     std::fs::remove_file(file("persists")).unwrap();
     std::fs::remove_file(file("shown")).unwrap();
-    assert_eq!(project.suite("replay bundles").output().unwrap().status.code(), Some(1));
+    let replay = project.suite("replay bundles").output().unwrap();
+    let text = String::from_utf8_lossy(&replay.stdout);
+    assert_eq!(replay.status.code(), Some(1), "{text}");
+    assert!(text.contains(" passed, 0 failed, "), "{text}");
 }
 
 #[test]
