@@ -15,6 +15,11 @@ use crate::assert_none;
 
 const CASE: &str = "MGP1-STO-006/busy-node";
 
+/// How often a fault may be played until its own check finds it. Every play must fail the node, but
+/// in real time another check can be first. For example, `DIS-007/stays-dead` needs a PING to the
+/// DEAD member before the wrong GOSSIP, and `LIV-010/late` does not.
+const PLAYS: usize = 3;
+
 /// Each check, and the name of a fault that it must find.
 const FAULTS: [(&str, &str); 18] = [
     ("DIS-002/only-recent", "never stops repeating a recent entry"),
@@ -67,11 +72,18 @@ fn every_check_finds_its_fault_in_the_python_node() {
     let miss = |(check, name): &(&str, &str)| {
         let fault = faults.iter().find(|fault| fault.name == *name);
         let node = Copy::new(&checkout().unwrap(), fault).unwrap();
-        let (verdict, checks) = play(&node);
-        if matches!(verdict, Verdict::Fail(_)) && checks.contains(check) {
-            return None;
+        let mut found_by = Vec::new();
+        for _ in 0..PLAYS {
+            let (verdict, checks) = play(&node);
+            if !matches!(verdict, Verdict::Fail(_)) {
+                return Some(format!("{check}: `{name}` has the verdict {verdict:?}"));
+            }
+            if checks.contains(check) {
+                return None;
+            }
+            found_by.push(checks);
         }
-        Some(format!("{check}: `{name}` is found by {checks:?}, with the verdict {verdict:?}"))
+        Some(format!("{check}: `{name}` is found only by {found_by:?}"))
     };
 
     let misses = Vec::from_iter(in_parallel(&FAULTS, 3, miss).into_iter().flatten());
