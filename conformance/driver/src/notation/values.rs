@@ -125,8 +125,8 @@ fn plain_datagram(bytes: &[u8]) -> String {
 
 /// Says what a zlib stream that receivers reject inflates to, and how it ends.
 fn rejected_zlib(bytes: &[u8]) -> String {
-    /// The most bytes to inflate. At twice the longest valid text, a report can distinguish a text
-    /// that is slightly too long from a decompression bomb.
+    /// The maximum number of bytes to inflate. It is twice the protocol's limit, so that a report
+    /// can distinguish a slightly oversized message from a decompression bomb.
     const MAX_SALVAGED: usize = 2 * frame::MAX_TEXT_SIZE;
 
     let frame::Salvage { text, trailing_bytes } = frame::salvage(bytes, MAX_SALVAGED);

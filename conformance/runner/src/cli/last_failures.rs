@@ -68,7 +68,7 @@ pub(super) struct Extent {
     pub(super) selection: Patterns,
     /// Whether `--failed` has left out some of the selected cases.
     pub(super) is_narrowed: bool,
-    /// Whether the run is one of `--failed`, which must have a result for each recorded failure.
+    /// Whether `--failed` has started the run, which then needs a result for each recorded failure.
     pub(super) is_rerun: bool,
 }
 
@@ -111,7 +111,7 @@ impl LastFailures {
             let has_run_same = has_run_selection && extent.selection.include(&failure.selection);
             match outcomes.get(id) {
                 Some(outcome) if is_failure(outcome) || is_missed(outcome) => false,
-                // An ordinary run shows that the user has dropped what the case needs.
+                // Without `--failed`, a skip can mean that the user has removed a placeholder.
                 Some(outcome) if outcome.status() == OutcomeStatus::Skipped => {
                     has_run_same && !extent.is_rerun
                 }

@@ -323,7 +323,7 @@ impl Selection {
     }
 
     /// Returns what must have a result, which includes the recorded failures of each node. If
-    /// `--failed` runs only those failures, it may leave none of a pattern's or a node's cases.
+    /// `--failed` runs only those failures, a pattern or a node may have no case to run.
     fn named(&self, implementations: &[Implementation]) -> Vec<Named> {
         let only = &self.cases.failures;
         let mut named = Vec::new();

@@ -126,7 +126,7 @@ pub(super) fn form(bytes: &[u8]) -> String {
     }
 }
 
-/// Formats a text as one line, and escapes the bytes that are not UTF-8. A line break is shown as
+/// Formats a datagram's content as one line, and escapes invalid UTF-8. A line break is shown as
 /// its code point, because `\n` would look like a valid JSON escape.
 fn one_line(text: &[u8]) -> String {
     let chunks = text
