@@ -26,7 +26,8 @@ pub(crate) fn in_own_process(test: impl AsyncFnOnce()) {
     let output = child.env(IS_CHILD, "1").current_dir(&directory).output().unwrap();
 
     let report = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{report}");
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{}\n{report}\n{errors}", output.status);
     assert!(report.contains("1 passed"), "{report}");
 }
 
