@@ -14,6 +14,11 @@ use crate::{config, soon, start, start_with_silent_seed, until};
 
 /// Runs the current test again in a child process, in an empty directory, and runs `test` there.
 pub(crate) fn in_own_process(test: impl AsyncFnOnce()) {
+    in_own_process_with(&[], test);
+}
+
+/// Like [`in_own_process`], but sets these environment variables for the child process.
+pub(crate) fn in_own_process_with(variables: &[(&str, &str)], test: impl AsyncFnOnce()) {
     const IS_CHILD: &str = "LIBRARY_TEST_CHILD";
     if env::var_os(IS_CHILD).is_some() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
@@ -23,6 +28,7 @@ pub(crate) fn in_own_process(test: impl AsyncFnOnce()) {
     let directory = tempfile::tempdir().unwrap();
     let mut child = Command::new(env::current_exe().unwrap());
     child.args(["--exact", thread::current().name().unwrap()]);
+    child.envs(variables.iter().copied());
     let output = child.env(IS_CHILD, "1").current_dir(&directory).output().unwrap();
 
     let report = String::from_utf8_lossy(&output.stdout);

@@ -1,27 +1,34 @@
 //! A node in a process that cannot start more threads.
 
-use std::fs;
 use std::net::UdpSocket;
-use std::sync::mpsc;
-use std::thread::{self, JoinHandle};
+use std::{fs, thread};
 
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::{Node, StartError};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::json;
 
-use crate::process::{in_own_process, with_files};
+use crate::process::{in_own_process_with, with_files};
 use crate::{config, soon, start, until};
 
-/// The bytes that the process can still map: enough for a node, but not for a stack of 2 MiB.
-const HEADROOM: u64 = 3 << 19;
+/// The bytes of each thread's stack. This is more than the 40 MiB of stacks that glibc keeps for
+/// reuse, so every new thread must map its own.
+const STACK_SIZE: u64 = 64 << 20;
+/// The bytes that the process can still map: plenty for a node, but too few for a stack.
+const HEADROOM: u64 = STACK_SIZE / 2;
+
+/// Runs `test` in a process of its own, in which only a new stack exceeds [`HEADROOM`].
+fn with_large_stacks(test: impl AsyncFnOnce()) {
+    let stack_size = STACK_SIZE.to_string();
+    // With more arenas, a thread that is still starting could map 64 MiB for its own arena after
+    // the shortage has measured the process. The next allocation would then abort the process.
+    in_own_process_with(&[("RUST_MIN_STACK", &stack_size), ("MALLOC_ARENA_MAX", "1")], test);
+}
 
 /// Makes the system refuse threads until it is dropped. It limits the address space, because the
 /// limit on threads does not apply to root.
 struct Shortage {
     previous: Rlimit,
-    /// These threads occupy the stacks that the C library has kept from earlier threads.
-    holders: Vec<(mpsc::Sender<()>, JoinHandle<()>)>,
 }
 
 impl Shortage {
@@ -34,28 +41,20 @@ impl Shortage {
         let current = Some(1024 * kibibytes + HEADROOM);
         setrlimit(Resource::As, Rlimit { current, ..previous }).unwrap();
 
-        let hold = || {
-            let (release, released) = mpsc::channel();
-            let holder = thread::Builder::new().spawn(move || released.recv().unwrap()).ok()?;
-            Some((release, holder))
-        };
-        Self { previous, holders: std::iter::from_fn(hold).take(100).collect() }
+        thread::Builder::new().spawn(|| ()).expect_err("the system still allows threads");
+        Self { previous }
     }
 }
 
 impl Drop for Shortage {
     fn drop(&mut self) {
         setrlimit(Resource::As, self.previous).unwrap();
-        for (release, holder) in self.holders.drain(..) {
-            release.send(()).unwrap();
-            holder.join().unwrap();
-        }
     }
 }
 
 #[test]
 fn a_start_without_a_thread_for_the_state_fails_and_leaves_nothing_open() {
-    in_own_process(async || {
+    with_large_stacks(async || {
         let address = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         let builder = with_files().listen(address);
 
@@ -71,7 +70,7 @@ fn a_start_without_a_thread_for_the_state_fails_and_leaves_nothing_open() {
 
 #[test]
 fn seed_names_are_resolved_once_a_thread_is_available() {
-    in_own_process(async || {
+    with_large_stacks(async || {
         let seed = start().await;
         let name = format!("localhost:{}", seed.local_addr().port());
 
@@ -85,7 +84,7 @@ fn seed_names_are_resolved_once_a_thread_is_available() {
 
 #[test]
 fn a_key_file_is_followed_once_a_thread_is_available() {
-    in_own_process(async || {
+    with_large_stacks(async || {
         fs::write("keys", "1".repeat(64)).unwrap();
         let mut first = config("a");
         first.keyring = Some(Keyring::from_file("keys").unwrap());
@@ -105,7 +104,7 @@ fn a_key_file_is_followed_once_a_thread_is_available() {
 
 #[test]
 fn a_stop_saves_the_state_without_a_new_thread() {
-    in_own_process(async || {
+    with_large_stacks(async || {
         let node = with_files().start().await.unwrap();
 
         let _shortage = Shortage::begin();
@@ -117,7 +116,7 @@ fn a_stop_saves_the_state_without_a_new_thread() {
 
 #[test]
 fn a_node_that_is_dropped_without_a_thread_leaves_on_its_runtime() {
-    in_own_process(async || {
+    with_large_stacks(async || {
         let peer = start().await;
         let node = Node::builder(config("b")).seed(peer.local_addr().to_string());
         let node = node.start().await.unwrap();
