@@ -20,9 +20,15 @@ const HEADROOM: u64 = STACK_SIZE / 2;
 /// Runs `test` in a process of its own, in which only a new stack exceeds [`HEADROOM`].
 fn with_large_stacks(test: impl AsyncFnOnce()) {
     let stack_size = STACK_SIZE.to_string();
-    // With more arenas, a thread that is still starting could map 64 MiB for its own arena after
-    // the shortage has measured the process. The next allocation would then abort the process.
-    in_own_process_with(&[("RUST_MIN_STACK", &stack_size), ("MALLOC_ARENA_MAX", "1")], test);
+    let variables = [
+        ("RUST_MIN_STACK", stack_size.as_str()),
+        // With more arenas, a thread that is still starting could map 64 MiB for its own arena
+        // after the shortage has measured the process. The next allocation would then abort.
+        ("MALLOC_ARENA_MAX", "1"),
+        // A backtrace needs more memory than the shortage leaves, so a failing test would hang.
+        ("RUST_BACKTRACE", "0"),
+    ];
+    in_own_process_with(&variables, test);
 }
 
 /// Makes the system refuse threads until it is dropped. It limits the address space, because the
