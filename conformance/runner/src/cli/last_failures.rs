@@ -111,13 +111,12 @@ impl LastFailures {
             let has_run_same = has_run_selection && extent.selection.include(&failure.selection);
             match outcomes.get(id) {
                 Some(outcome) if is_failure(outcome) || is_missed(outcome) => false,
-                // Without `--failed`, a skip can mean that the user has removed a placeholder.
-                Some(outcome) if outcome.status() == OutcomeStatus::Skipped => {
-                    has_run_same && !extent.is_rerun
+                Some(outcome) if outcome.status() != OutcomeStatus::Skipped => {
+                    failure.repeats == Repeats::Alone || has_run_causes
                 }
-                Some(_) => failure.repeats == Repeats::Alone || has_run_causes,
-                // The case no longer exists, or no longer applies.
-                None => has_run_same,
+                // The case no longer exists or applies, as after the user has removed a profile or
+                // a placeholder. A rerun must keep the failure, or the next rerun would pass.
+                _ => has_run_same && !extent.is_rerun,
             }
         };
         self.failures.retain(|id, failure| !is_refuted(id, failure));
@@ -253,23 +252,24 @@ mod tests {
     }
 
     #[test]
-    fn a_whole_run_forgets_a_case_that_is_gone_but_not_a_case_that_was_blocked() {
+    fn a_whole_run_keeps_the_failure_of_a_case_that_was_blocked() {
         let skipped = Verdict::Skipped(String::new()).into();
         let blocked = Outcome { omission: Some(Omission::Blocked), ..skipped };
 
-        assert!(is_forgotten(&DependsOn::Alone, None, SEED, &whole()));
         assert!(!is_forgotten(&DependsOn::Alone, Some(blocked), SEED, &whole()));
     }
 
     #[test]
-    fn a_skip_clears_a_failure_only_in_a_whole_run_that_is_no_rerun() {
-        let skip = || Some(Verdict::Skipped(String::new()).into());
+    fn a_skipped_or_absent_case_clears_its_failure_only_in_a_whole_run_that_is_no_rerun() {
+        let rerun = Extent { is_rerun: true, ..whole() };
         let mut selected = whole();
         selected.selection.cases.insert("one".to_owned());
 
-        assert!(is_forgotten(&DependsOn::Alone, skip(), SEED, &whole()));
-        for other in [selected, Extent { is_rerun: true, ..whole() }] {
-            assert!(!is_forgotten(&DependsOn::Alone, skip(), SEED, &other));
+        for later in [Some(Outcome::from(Verdict::Skipped(String::new()))), None] {
+            assert!(is_forgotten(&DependsOn::Alone, later.clone(), SEED, &whole()));
+            for other in [&selected, &rerun] {
+                assert!(!is_forgotten(&DependsOn::Alone, later.clone(), SEED, other));
+            }
         }
     }
 
