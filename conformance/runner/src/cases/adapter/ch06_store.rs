@@ -206,7 +206,7 @@ fn wait_until_hidden(cluster: &mut Cluster<'_>, writer: usize, key: &str) -> Res
         Ok(true)
     })?;
 
-    let expected = "other nodes stop showing the registration of a writer that is cut off";
+    let expected = "other nodes stop showing the registration of an absent writer";
     cluster.expect_that(hidden_after.is_some(), "MGP1-STO-014", expected, "still visible")
 }
 
