@@ -10,7 +10,7 @@ use super::participants::Participants;
 use super::seal::Seal;
 use crate::notation::values;
 use crate::oracle::frame::{self, Frame};
-use crate::oracle::sealed;
+use crate::oracle::{self, sealed};
 use crate::trace::{Step, StepKind};
 
 /// The characters of `data` beyond which its entries get lines of their own. A report cuts a line
@@ -44,7 +44,7 @@ pub(super) struct Senders<'a> {
     has_omitted_envelope: bool,
     has_shown_updated: bool,
     /// The lines that continue the last sentence.
-    details: Vec<String>,
+    details: Vec<Step>,
 }
 
 impl<'a> Senders<'a> {
@@ -96,7 +96,9 @@ impl<'a> Senders<'a> {
             let sender =
                 peer.map_or(input.from.to_string(), |(name, _)| self.name(input.from, name));
             let datagram = values::datagram(&input.bytes, None, None);
-            return step(None, format!("{sender} sends{to} {datagram}"));
+            let decoded = oracle::decode(&sealed::readable(&input.bytes));
+            let data = decoded.message().map_or(&Value::Null, |message| &message["data"]);
+            return step(None, format!("{sender} sends{to} {datagram}")).with_entries_of(data);
         };
 
         let claimed_id = message.get("senderId").and_then(Value::as_str).unwrap_or_default();
@@ -140,14 +142,14 @@ impl<'a> Senders<'a> {
         let shown = self.describe_data(&data);
         // A shortened script can keep such a line without the line of its message.
         for detail in &mut self.details {
-            *detail = format!("  in a {kind} of {sender}: {detail}");
+            detail.text = format!("  in a {kind} of {sender}: {}", detail.text);
         }
         let text = format!("{sender} sends{to} {kind} {shown}{}", remarks.concat());
         step(Some(kind.to_owned()), text).with_entries_of(&data)
     }
 
     /// Returns the lines that continue the last sentence.
-    pub(super) fn take_details(&mut self) -> Vec<String> {
+    pub(super) fn take_details(&mut self) -> Vec<Step> {
         std::mem::take(&mut self.details)
     }
 
@@ -166,7 +168,8 @@ impl<'a> Senders<'a> {
 
         self.details = Vec::from_iter(groups.into_iter().map(|(entry, keys)| {
             let each = if keys.len() > 1 { "each of " } else { "" };
-            format!("{each}{}:{entry}", keys.join(","))
+            let quoted = Vec::from_iter(keys.iter().map(|key| json!(key).to_string()));
+            Step::remark(format!("{each}{}:{entry}", quoted.join(","))).with_keys(keys)
         }));
         let placeholder = format!("«{} entries, in further lines»", entries.len());
         text.replacen(&data["localData"].to_string(), &placeholder, 1)
@@ -179,9 +182,9 @@ impl<'a> Senders<'a> {
     }
 }
 
-/// Returns the text of each different entry with its quoted keys. Filler counts only by its length.
-fn group_entries(entries: &Map<String, Value>) -> BTreeMap<String, Vec<String>> {
-    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
+/// Returns the text of each different entry with its keys. Filler counts only by its length.
+fn group_entries(entries: &Map<String, Value>) -> BTreeMap<String, Vec<&String>> {
+    let mut groups: BTreeMap<String, Vec<&String>> = BTreeMap::new();
     for (key, entry) in entries {
         let mut text = entry.to_string();
         // With escapes or other scripts, the number of characters would not give the size.
@@ -192,7 +195,7 @@ fn group_entries(entries: &Map<String, Value>) -> BTreeMap<String, Vec<String>> 
         {
             text = text.replacen(value, &format!("«{} varied ASCII characters»", value.len()), 1);
         }
-        groups.entry(text).or_default().push(json!(key).to_string());
+        groups.entry(text).or_default().push(key);
     }
     groups
 }
@@ -218,14 +221,18 @@ mod tests {
     use super::*;
     use crate::journal::participants::tests::node;
     use crate::journal::{Node, Peer};
-    use crate::spec::message::{envelope, with};
+    use crate::spec::message::{entry, envelope, with};
 
-    fn sentence(text: &str) -> String {
+    fn step(text: &str) -> Step {
         let address = SocketAddr::from(([127, 0, 0, 1], 9_001));
         let mut participants = Participants::default();
         participants.add_peer(Peer { id: "a".to_owned(), address, updated: 1, node: address });
         let input = Input { from: address, to: None, wall: 7, bytes: text.into() };
-        Senders::new(&participants, None, 0).step(&input).text
+        Senders::new(&participants, None, 0).step(&input)
+    }
+
+    fn sentence(text: &str) -> String {
+        step(text).text
     }
 
     fn ping() -> Value {
@@ -266,11 +273,20 @@ mod tests {
         let participants = Participants::default();
         let mut senders = Senders::new(&participants, None, 0);
         assert_eq!(senders.describe_data(&data), r#"{"localData":«3 entries, in further lines»}"#);
-        let expected = [
-            r#"each of "a","c":{"value":"«100 varied ASCII characters»"}"#,
-            r#""b":{"value":"«150 varied ASCII characters»"}"#,
-        ];
-        assert_eq!(senders.take_details(), expected);
+        let [alike, other]: [Step; 2] = senders.take_details().try_into().unwrap();
+        assert_eq!(alike.text, r#"each of "a","c":{"value":"«100 varied ASCII characters»"}"#);
+        assert_eq!(alike.keys, ["a", "c"]);
+        assert_eq!(other.text, r#""b":{"value":"«150 varied ASCII characters»"}"#);
+    }
+
+    #[test]
+    fn a_step_has_the_keys_of_its_entries_in_any_spelling() {
+        let data = json!({"localData": {"k": entry(json!(1), 7, "a")}});
+        let gossip = envelope("GOSSIP", "a", ([127, 0, 0, 1], 9_001).into(), 1, 7, data);
+
+        for text in [format!("{gossip}"), format!("{gossip:#}")] {
+            assert_eq!(step(&text).keys, ["k"], "{text}");
+        }
     }
 
     #[test]

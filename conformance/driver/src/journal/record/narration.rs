@@ -162,7 +162,7 @@ impl Record {
             let Some(step) = event.step(&run.participants, senders) else { continue };
             let step = step.at_ms(*at_ms);
             let details = senders.take_details().into_iter();
-            let details = Vec::from_iter(details.map(|text| Step::remark(text).at_ms(*at_ms)));
+            let details = Vec::from_iter(details.map(|detail| detail.at_ms(*at_ms)));
             steps.push(step);
             steps.extend(details);
         }
