@@ -223,6 +223,42 @@ fn a_failure_of_a_python_node_shows_its_settings_its_peers_and_their_inputs() {
     }
 }
 
+/// Drops the datagram that follows a failed send.
+const GIVES_UP: &str = "
+import socket
+send, has_failed = socket.socket.sendto, False
+def change(it): return it
+def sendto(self, *arguments):
+    global has_failed
+    is_dropped, has_failed = has_failed, False
+    try:
+        return 0 if is_dropped else send(self, *arguments)
+    except OSError:
+        has_failed = True
+        raise
+socket.socket.sendto = sendto
+";
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn the_report_on_the_send_errors_of_a_python_node_says_how_the_control_run_ended() {
+    const CASE: &str = "MGP1-ERR-004/send-errors";
+    let failure_of = |bugs: &str| {
+        let (_, outcomes) = Project::with_node(bugs).run(&format!("--case {CASE}"));
+        outcomes.into_iter().find(|outcome| outcome["case"] == CASE).unwrap()
+    };
+
+    let one_bug = failure_of(GIVES_UP);
+    assert_eq!(one_bug["broken"], "MGP1-ERR-004");
+    assert!(one_bug["why"].as_str().unwrap().contains("passed this check in a control run"));
+
+    let ignores_heartbeats = "def change(it): return it.replace(b'heartbeats', b'ignored')";
+    let two_bugs = failure_of(&format!("{GIVES_UP}{ignores_heartbeats}"));
+    assert_eq!(two_bugs["broken"], "MGP1-LIV-014");
+    let steps = steps_of(&two_bugs);
+    assert!(steps.contains("these addresses, the node violated MGP1-LIV-015"), "{steps}");
+}
+
 #[test]
 fn a_verbose_run_of_a_python_node_shows_signals_and_announces_only_the_selected_case() {
     let options = "--verbose --case MGP1-LIV-019/sigterm --profile core,membership --json -";

@@ -197,16 +197,23 @@ fn blame_send_errors(
         Err(error) => return Err(error),
     };
 
+    let [one, other] = UNREACHABLE;
     // The steps must end at the neglected duty, and not after the control run.
     harness.journal().explain(&mut duty);
     match harness.control_run(without_errors) {
         Ok(()) => {}
-        // The duty holds with or without errors, so the node has violated its own requirement.
-        Err(CaseError::Violated(_)) => return Err(CaseError::Violated(duty)),
+        // The duty applies with or without errors, so its own requirement is still violated.
+        Err(CaseError::Violated(in_control)) => {
+            duty.trace.notes.push(format!(
+                "a send to {one} or {other} can fail; in a control run without these addresses, \
+                 the node violated {}",
+                in_control.requirement
+            ));
+            return Err(CaseError::Violated(duty));
+        }
         Err(error) => return Err(error),
     }
 
-    let [one, other] = UNREACHABLE;
     keeps_working.that_or(false, |violation| {
         let why = format!(
             "a send to {one} or {other} can fail, which must not affect other datagrams; the node \
