@@ -39,11 +39,12 @@ pub fn verdict(
 
     // Blame the rule of the expected reason, or else of the reason that the node gave.
     if let Some(code) = reason.or(actual) {
+        let is_accepted_through_nat = source != from && reason.is_none();
         let name = match code {
             "version.unsupported" => "ENV-003/rejects",
             "cluster.mismatch" => "ENV-004/rejects",
             "sender.self" => "ENV-006/rejects",
-            UNSOLICITED if source != from && reason.is_none() => "NET-002/answer",
+            UNSOLICITED if is_accepted_through_nat => "NET-002/answer",
             UNSOLICITED => "LIV-004/rejects",
             _ if reason.is_none() && has_invalid_items(read) => "MSG-002/skips",
             _ => "ERR-001/reason",
@@ -53,7 +54,10 @@ pub fn verdict(
         let is_about_probe = actual != reason && code == UNSOLICITED;
         match read {
             Ok(pong) if is_about_probe && pong.kind == MessageType::Pong => {
-                let probe = node.probes.explain(&node.me, pong, source);
+                let mut probe = node.probes.explain(&node.me, pong, source);
+                if is_accepted_through_nat {
+                    probe += "; the PONG's `address` counts as its source (MGP1-NET-002)";
+                }
                 require!(ledger, name => actual == reason,
                     expected "the reason for rejection {wanted}", got "{verdict}",
                     because "{probe}");

@@ -159,6 +159,27 @@ fn a_node_that_ignores_run_violates_networks_and_not_core() {
     assert_eq!(played.findings[0].check.requirement(), "MGP1-NET-002");
 }
 
+#[test]
+fn the_finding_for_a_rejected_answer_through_nat_says_why_it_counts() {
+    let garbles_ping_id: Change = |request| {
+        let Some(datagram) = request["datagram"].as_str() else { return };
+        let mut message: Value = serde_json::from_slice(&hex::decode(datagram).unwrap()).unwrap();
+        if message["type"] == "PONG" && message["address"] != request["from"] {
+            message["data"]["pingId"] = json!("unknown");
+            request["datagram"] = json!(hex::encode(message.to_string()));
+        }
+    };
+    let mut sequence = with_one_peer(vec![json!({"do": "join", "peer": 0})]);
+    sequence["peers"][0]["is_behind_nat"] = json!(true);
+    let sequence = serde_json::from_value(sequence).unwrap();
+
+    let mut adapter = altered(garbles_ping_id, |_| ());
+    let played = Subject::new(&mut adapter).unwrap().play(&sequence, Detail::None).unwrap();
+    let why = played.findings[0].why.as_deref().unwrap();
+    assert!(why.contains("went to 10.0.0.8:9000 0 ms ago"), "{why}");
+    assert!(why.contains("`address` counts as its source"), "{why}");
+}
+
 /// Removes fields from the envelope of the datagram in a request.
 fn hide(request: &mut Value, fields: &[&str]) {
     let Some(datagram) = request["datagram"].as_str() else { return };
