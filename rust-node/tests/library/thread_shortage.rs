@@ -12,7 +12,7 @@ use crate::process::{in_own_process_with, with_files};
 use crate::{config, soon, start, until};
 
 /// The bytes of each thread's stack. This is more than the 40 MiB of stacks that glibc keeps for
-/// reuse, so every new thread must map its own.
+/// reuse, so a joined thread leaves no stack for a new thread.
 const STACK_SIZE: u64 = 64 << 20;
 /// The bytes that the process can still map: plenty for a node, but too few for a stack.
 const HEADROOM: u64 = STACK_SIZE / 2;
