@@ -152,7 +152,8 @@ fn ppp(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
 
 /// Skips the MPLS labels. The last label has the lowest bit of its third byte set.
 fn mpls(data: &[u8]) -> Option<LaxSlicedPacket<'_>> {
-    let last = data.chunks_exact(4).position(|label| label[2] & 1 == 1)?;
+    let (labels, _) = data.as_chunks::<4>();
+    let last = labels.iter().position(|label| label[2] & 1 == 1)?;
     let content = &data[4 * (last + 1)..];
     let ip_version = content.first()? >> 4;
     match ip_version {

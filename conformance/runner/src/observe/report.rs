@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::time::Duration;
 
-use chrono::{DateTime, Utc};
 use comfy_table::{CellAlignment, Table, presets};
+use jiff::Timestamp;
 
 use super::capture::{Capture, Omitted};
 use super::{Observation, ObservedNode, ObservedViolation};
@@ -81,7 +81,10 @@ fn summarize(capture: &Capture, observation: &Observation, text: &mut String) {
 
     let datagrams: u64 = observation.nodes.iter().map(|node| node.datagrams).sum();
     let seconds = capture.end.saturating_sub(capture.start).as_secs_f64();
-    let start = (DateTime::<Utc>::UNIX_EPOCH + capture.start).format("%Y-%m-%d %H:%M:%S UTC");
+    let start = match Timestamp::UNIX_EPOCH.checked_add(capture.start) {
+        Ok(start) => start.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
+        Err(_) => "a time after the year 9999".to_owned(),
+    };
     let verdict = match observation.findings.len() {
         0 if observation.nodes.is_empty() => "no node".to_owned(),
         0 if capture.has_unread_rest => "no finding before the damage".to_owned(),

@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::implementation::jdk::Jdk;
@@ -41,7 +41,7 @@ impl About {
     pub fn this_process(seed: u64, started: SystemTime, arguments: Vec<String>) -> Self {
         About {
             suite_version: SUITE_VERSION.to_owned(),
-            started: DateTime::<Utc>::from(started).to_rfc3339_opts(SecondsFormat::Secs, true),
+            started: format!("{:.0}", Timestamp::try_from(started).unwrap_or_default()),
             seed,
             arguments,
             platform: format!("{} {}", std::env::consts::OS, std::env::consts::ARCH),
@@ -51,7 +51,7 @@ impl About {
     }
 }
 
-/// What the `release` file of the Java installation says, such as `17.0.15 (Debian)`.
+/// What the `release` file of the Java installation says, such as `25.0.3 (Debian)`.
 fn jdk() -> Option<String> {
     let jdk = Jdk::find().ok()?;
     let version = jdk.release("JAVA_RUNTIME_VERSION").or_else(|| jdk.release("JAVA_VERSION"))?;

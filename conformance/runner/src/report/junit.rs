@@ -17,7 +17,6 @@
 
 use std::collections::BTreeMap;
 
-use chrono::DateTime;
 use quick_junit::{
     NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString,
 };
@@ -208,7 +207,7 @@ fn suite(name: &str, about: &About) -> TestSuite {
     ] {
         suite.add_property((key, value));
     }
-    if let Ok(started) = DateTime::parse_from_rfc3339(&about.started) {
+    if let Ok(started) = about.started.parse() {
         suite.set_timestamp(started);
     }
     suite

@@ -8,9 +8,10 @@
 use std::sync::{Arc, LazyLock};
 
 use minijinja::machinery::{
-    Instruction, Instructions, Vm, get_compiled_template, make_string_output,
+    Instruction, Instructions, eval, get_compiled_template, make_string_output,
 };
-use minijinja::value::{Enumerator, Object, ObjectRepr, Rest, ValueKind};
+use minijinja::syntax::SyntaxConfig;
+use minijinja::value::{Enumerator, Object, ObjectRepr, Rest, ValueKind, ValueOrKwargs};
 use minijinja::{
     AutoEscape, Environment, Error, ErrorKind, State, UndefinedBehavior, Value, context, filters,
 };
@@ -52,6 +53,9 @@ static STRICT: LazyLock<Environment<'static>> = LazyLock::new(|| {
     environment
 });
 
+/// The arguments of a filter, including its keyword arguments, which `Rest<Value>` would refuse.
+type Arguments = Rest<ValueOrKwargs>;
+
 /// A compiled template.
 pub(super) struct Program(Environment<'static>);
 
@@ -59,17 +63,19 @@ impl Program {
     pub(super) fn compile(source: String) -> Result<Self, Error> {
         let mut environment = Environment::new();
         environment.set_auto_escape_callback(|_| AutoEscape::None);
-        environment.set_keep_trailing_newline(true);
-        environment.set_trim_blocks(true);
-        environment.set_lstrip_blocks(true);
+        let mut syntax = SyntaxConfig::builder();
+        syntax.keep_trailing_newline(true).trim_blocks(true).lstrip_blocks(true);
+        environment.set_syntax(syntax.build()?);
 
         for name in CONVERTING_FILTERS {
-            environment.add_filter(name, move |arguments: Rest<Value>| {
-                unless_gap(arguments.iter(), || STRICT.empty_state().apply_filter(name, &arguments))
+            environment.add_filter(name, move |arguments: Arguments| {
+                let arguments = arguments.into_values();
+                unless_gap(&arguments, || STRICT.empty_state().apply_filter(name, &arguments))
             });
         }
         for (name, filter) in list_filters() {
-            environment.add_filter(name, move |state: &State, arguments: Rest<Value>| {
+            environment.add_filter(name, move |state: &mut State, arguments: Arguments| {
+                let arguments = arguments.into_values();
                 let result = filter.call(state, &arguments)?;
                 if arguments.first().is_some_and(is_gap) { as_gap(&result) } else { Ok(result) }
             });
@@ -85,12 +91,7 @@ impl Program {
             unless_gap([&value], || Ok(slug(&value.to_string()).into()))
         });
         environment.add_filter("raw", |value: Value| value);
-        // JSON has `null` for none, but nothing for an undefined value.
-        environment.add_filter("tojson", |arguments: Rest<Value>| match arguments.first() {
-            Some(value) if value.is_undefined() => Ok(value.clone()),
-            Some(value) if has_undefined(value) => Ok(Value::UNDEFINED),
-            _ => STRICT.empty_state().apply_filter("tojson", &arguments),
-        });
+        environment.add_filter("tojson", to_json);
 
         environment.add_template_owned(NAME, source)?;
         Ok(Self(environment))
@@ -100,7 +101,7 @@ impl Program {
     pub(super) fn without_trusted_text(&self) -> Self {
         let mut environment = self.0.clone();
         for name in TRUSTED_FILTERS {
-            environment.add_filter(name, move |_: Rest<Value>| name);
+            environment.add_filter(name, move |_: Arguments| name);
         }
         Self(environment)
     }
@@ -132,7 +133,7 @@ impl Program {
         let instructions = rewritten(&compiled.instructions, &reader);
 
         let mut environment = self.0.clone();
-        environment.set_formatter(move |output, _: &State, value| {
+        environment.set_formatter(move |output, _: &mut State, value| {
             if has_gap(value) {
                 let advice = "cannot print an undefined value or none; test it with `if`, or add \
                               `default(VALUE)`, which needs a second argument `true` for none";
@@ -145,13 +146,7 @@ impl Program {
 
         let mut text = String::new();
         let output = &mut make_string_output(&mut text);
-        Vm::new(&environment).eval(
-            &instructions,
-            variables,
-            &compiled.blocks,
-            output,
-            AutoEscape::None,
-        )?;
+        eval(&environment, &instructions, variables, &compiled.blocks, output, AutoEscape::None)?;
         Ok(text)
     }
 }
@@ -187,7 +182,7 @@ fn slice(value: Value, start: Value, stop: Value, step: Value) -> Result<Value, 
         return Ok(Value::UNDEFINED);
     }
     let expression = STRICT.compile_expression("value[start:stop:step]")?;
-    let part = expression.eval(context! { value, start, stop, step })?;
+    let part = expression.eval(context! { value => value.clone(), start, stop, step })?;
     if is_gap(&value) { as_gap(&part) } else { Ok(part) }
 }
 
@@ -234,13 +229,24 @@ impl Object for GapList {
 }
 
 /// The built-in filter, which here also replaces a list that was made of a gap.
-fn default(state: &State, Rest(mut arguments): Rest<Value>) -> Result<Value, Error> {
+fn default(state: &mut State, arguments: Arguments) -> Result<Value, Error> {
+    let mut arguments = arguments.into_values();
     if let Some(value) = arguments.first_mut()
         && value.downcast_object_ref::<GapList>().is_some()
     {
         *value = Value::UNDEFINED;
     }
     Value::from_function(filters::default).call(state, &arguments)
+}
+
+/// The built-in filter. JSON has `null` for none, but nothing for an undefined value.
+fn to_json(arguments: Arguments) -> Result<Value, Error> {
+    let arguments = arguments.into_values();
+    match arguments.first() {
+        Some(value) if value.is_undefined() => Ok(value.clone()),
+        Some(value) if has_undefined(value) => Ok(Value::UNDEFINED),
+        _ => STRICT.empty_state().apply_filter("tojson", &arguments),
+    }
 }
 
 /// Makes the result of an operation on a gap unprintable.

@@ -203,7 +203,7 @@ impl Template {
             input.all.iter().filter_map(|item| item.address.as_deref()).collect();
         let addresses: Value = addresses.into_iter().collect();
 
-        let variables = context! { prefix => self.prefix, entries, addresses };
+        let variables = context! { prefix => self.prefix.as_str(), entries, addresses };
         let text = program.run(variables, reader.clone());
         let trace = mem::take(&mut *reader.trace());
         Evaluation { text, trace }

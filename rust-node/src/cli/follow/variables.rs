@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use minijinja::Value;
-use minijinja::value::{Enumerator, Object, ObjectRepr, ValueKind};
+use minijinja::value::{Enumerator, Object, ObjectRepr, Serde, ValueKind};
 use serde_json::Value as Json;
 
 use super::injection::{Printed, Specials, is_harmless, mask};
@@ -76,7 +76,7 @@ impl Reader {
                     Structure { json: json.clone(), is_whole_value, reader: self.clone() };
                 Value::from_object(structure)
             }
-            _ => Value::from_serialize(json),
+            _ => Serde(json).into(),
         }
     }
 }

@@ -109,7 +109,7 @@ impl Checks {
     pub(super) async fn run(&self, published: &watch::Sender<Condition>) -> Infallible {
         if self.check.is_empty() && self.check_tcp.is_empty() && self.check_command.is_empty() {
             published.send_replace(Condition::Healthy);
-            return std::future::pending().await;
+            std::future::pending::<()>().await;
         }
 
         let mut health = Health::new(self.check_rise, self.check_fall);

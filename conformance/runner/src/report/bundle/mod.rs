@@ -284,7 +284,7 @@ fn write(place: &Path, bundle: &Bundle, outcome: &Outcome) -> Result<(), String>
         .iter()
         .map(|logged| format!("{}\n", json!(DatagramRecord::of(logged, usize::MAX))));
     write("datagrams.ndjson", lines.collect::<String>().as_bytes())?;
-    let began = chrono::DateTime::parse_from_rfc3339(&bundle.run.started)
-        .map_or(0, |at| u64::try_from(at.timestamp_millis()).unwrap_or(0));
+    let started = bundle.run.started.parse::<jiff::Timestamp>();
+    let began = started.map_or(0, |at| u64::try_from(at.as_millisecond()).unwrap_or(0));
     write("datagrams.pcap", &pcap(&outcome.datagrams, began))
 }
