@@ -6,7 +6,7 @@ use std::process::Command;
 use super::command::spawn;
 
 /// The oldest release of Java that can build and run the node.
-const OLDEST_RELEASE: u32 = 17;
+const OLDEST_RELEASE: u32 = 25;
 
 /// The variables through which users pass options to every Java virtual machine.
 const OPTION_VARIABLES: [&str; 3] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "_JAVA_OPTIONS"];
@@ -23,8 +23,8 @@ pub struct Jdk {
 /// Why the suite found no usable Java, and what to install.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the Java node needs JDK {OLDEST_RELEASE} or newer, but {0}. Install a JDK (on Debian: \
-     apt-get install default-jdk-headless; with Homebrew: brew install openjdk) and point \
+    "the Java node needs JDK {OLDEST_RELEASE} or newer, but {0}. Install a JDK (on Debian 13: \
+     apt-get install openjdk-25-jdk-headless; with Homebrew: brew install openjdk) and point \
      JAVA_HOME to it (with Homebrew: export JAVA_HOME=$(brew --prefix openjdk))"
 )]
 pub struct NoJdk(String);
@@ -88,7 +88,7 @@ impl Jdk {
         Some(Self { home: home.to_owned(), libjvm })
     }
 
-    /// Returns a value from the `release` file, such as `17.0.15` for `JAVA_VERSION`.
+    /// Returns a value from the `release` file, such as `25.0.3` for `JAVA_VERSION`.
     pub fn release(&self, name: &str) -> Option<String> {
         let release = std::fs::read_to_string(self.home.join("release")).ok()?;
         let mut values =
@@ -141,7 +141,7 @@ pub(super) fn fast_start_options() -> Vec<&'static str> {
     options
 }
 
-/// Returns 17 for `17.0.15`, and 8 for `1.8.0_402`.
+/// Returns 17 for `25.0.3`, and 8 for `1.8.0_402`.
 fn feature_release(version: &str) -> Option<u32> {
     let version = version.strip_prefix("1.").unwrap_or(version);
     version.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()

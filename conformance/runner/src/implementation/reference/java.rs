@@ -12,8 +12,8 @@ use crate::implementation::command::{CommandLine, spawn};
 use crate::implementation::jdk::Jdk;
 use crate::oracle::source_files::is_hidden;
 
-/// The oldest Maven that the plugins in `pom.xml` support.
-const OLDEST_MAVEN: [u32; 3] = [3, 6, 3];
+/// The oldest Maven that the project supports.
+const OLDEST_MAVEN: [u32; 3] = [3, 10, 0];
 
 /// How many lines of warnings, and how many lines of errors, a failed build shows.
 const SHOWN_LINES: usize = 12;
@@ -151,8 +151,8 @@ fn check_maven(jdk: &Jdk, project: &Path) -> Result<(), String> {
         },
     };
     Err(format!(
-        "the Java node needs Maven {} or newer, but {problem}. Install Maven (on Debian: \
-         apt-get install maven; with Homebrew: brew install maven)",
+        "the Java node needs Maven {} or newer, but {problem}. Install Maven (from \
+         https://maven.apache.org; with Homebrew: brew install maven)",
         dotted(OLDEST_MAVEN)
     ))
 }

@@ -40,25 +40,26 @@ final class EventLogger {
 
     /** Returns the log message of an event, or null if the event is not logged. */
     private static @Nullable String describe(Event event) {
-        if (event instanceof Event.EntryChanged changed) {
-            return "entry \"" + escape(changed.key()) + "\" was " + (changed.deleted() ? "deleted" : "changed");
-        } else if (event instanceof Event.MemberChanged changed) {
-            String member = "member " + changed.id() + " at " + changed.address();
-            return changed.to() == null ? member + " was removed from the list" : member + " is " + changed.to();
-        } else if (event instanceof Event.Restarted restarted) {
-            return "member " + restarted.id() + " at " + restarted.address() + " has restarted";
-        } else if (event instanceof Event.IdConflict conflict) {
-            return "another node has this node's id; give each node a unique id (the node at " + conflict.address()
-                    + " has the same id)";
-        } else if (event instanceof Event.ClockSkew clock) {
-            return describeSkew(clock);
-        } else if (event instanceof Event.SeedSilent seed) {
-            return "no answer from " + seed.address() + ": check that a node is running there, "
-                    + "has the same cluster name and keys, and can reach this node";
-        } else if (event instanceof Event.NetworkWarning warning) {
-            return warning.text();
-        }
-        return event instanceof Event.Synchronized ? "synchronized" : null;
+        return switch (event) {
+            case Event.EntryChanged changed ->
+                "entry \"" + escape(changed.key()) + "\" was " + (changed.deleted() ? "deleted" : "changed");
+            case Event.MemberChanged changed -> {
+                String member = "member " + changed.id() + " at " + changed.address();
+                yield changed.to() == null ? member + " was removed from the list" : member + " is " + changed.to();
+            }
+            case Event.Restarted restarted ->
+                "member " + restarted.id() + " at " + restarted.address() + " has restarted";
+            case Event.IdConflict conflict ->
+                "another node has this node's id; give each node a unique id (the node at " + conflict.address()
+                        + " has the same id)";
+            case Event.ClockSkew clock -> describeSkew(clock);
+            case Event.SeedSilent seed ->
+                "no answer from " + seed.address() + ": check that a node is running there, "
+                        + "has the same cluster name and keys, and can reach this node";
+            case Event.NetworkWarning warning -> warning.text();
+            case Event.Synchronized _ -> "synchronized";
+            default -> null;
+        };
     }
 
     private static String describeSkew(Event.ClockSkew clock) {

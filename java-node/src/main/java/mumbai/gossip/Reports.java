@@ -79,7 +79,7 @@ final class Reports {
     static Map<String, MumbaiNode> membersById(List<MemberStatus> listed) {
         Comparator<MemberStatus> deadLast = Comparator.comparing(member -> member.state() == State.DEAD);
         Comparator<MemberStatus> preferredFirst =
-                deadLast.thenComparing(MemberStatus::updated).thenComparing(MemberStatus::address);
+                deadLast.thenComparingLong(MemberStatus::updated).thenComparing(MemberStatus::address);
 
         Map<String, MumbaiNode> members = new TreeMap<>();
         for (MemberStatus member : listed.stream().sorted(preferredFirst).toList()) {

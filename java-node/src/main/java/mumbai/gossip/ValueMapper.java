@@ -64,20 +64,8 @@ final class ValueMapper {
         static final ObjectReader TREES = reader(JsonNode.class);
         static final ObjectReader UNTYPED = reader(Object.class);
 
-        /**
-         * Jackson takes a lock to prepare a type, so this happens once and inside a monitor. {@link
-         * mumbai.gossip.runtime.UdpNode#call} explains why virtual threads need that.
-         */
         static ObjectReader reader(java.lang.reflect.Type type) {
-            JavaType resolved = MAPPER.constructType(type);
-            ObjectReader reader = READERS.get(resolved);
-            if (reader == null) {
-                synchronized (READERS) {
-                    reader = MAPPER.readerFor(resolved);
-                }
-                READERS.put(resolved, reader);
-            }
-            return reader;
+            return READERS.computeIfAbsent(MAPPER.constructType(type), MAPPER::readerFor);
         }
     }
 
@@ -100,7 +88,7 @@ final class ValueMapper {
             }
 
             if (Double.toString(number.doubleValue()).equals(text)) {
-                // Before JDK 19, a double can print with more digits than its canonical form has.
+                // A double such as 4.9E-324 prints with more digits than its canonical form has.
                 writeNumber(number.doubleValue());
             } else if (number.scale() == 0) {
                 writeNumber(number.unscaledValue());

@@ -131,8 +131,9 @@ class MumbaiGossipProtocolTest {
         }
 
         Map<String, Object> metadata = Map.of("id", Long.MAX_VALUE);
-        assertThrows(IllegalArgumentException.class, () -> node("b", 0, fast().metadata(metadata))
-                .start());
+        assertThrows(
+                IllegalArgumentException.class,
+                () -> node("b", 0, fast().metadata(metadata)).start());
 
         node.setLocalData("exact", List.of(1_000_000_000_000_000_000L, -1, 1e300, BigInteger.TEN.pow(21)));
 

@@ -7,8 +7,6 @@ import java.util.ArrayList;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.concurrent.Callable;
-import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Flow;
@@ -36,7 +34,7 @@ final class VirtualThreadsProgram {
     /** A call of each other public method, by signature. */
     static final Map<String, Use> OTHERS = others();
 
-    private final ExecutorService virtual;
+    private final ExecutorService virtual = Executors.newVirtualThreadPerTaskExecutor();
     private final MumbaiGossipProtocol peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0);
     private final MumbaiGossipProtocol node;
 
@@ -47,11 +45,7 @@ final class VirtualThreadsProgram {
         void on(MumbaiGossipProtocol node) throws Exception;
     }
 
-    private VirtualThreadsProgram() throws ReflectiveOperationException, IOException {
-        // Reflection lets this class compile for JDK 17.
-        virtual = (ExecutorService)
-                Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
-
+    private VirtualThreadsProgram() throws IOException {
         peer.start();
         GossipConfig config = GossipConfig.builder()
                 .seed("127.0.0.1", peer.getLocalAddress().getPort())
@@ -108,8 +102,8 @@ final class VirtualThreadsProgram {
                 "watchKeys(String, TypeReference, ChangeListener)",
                 node -> end(node.watchKeys("many", PRICES, change -> {})));
         uses.put("watchMembers(ChangeListener)", node -> end(node.watchMembers(change -> {})));
-        uses.put("keyChanges(String)", node -> node.keyChanges("").subscribe(new FirstChange(() -> null)));
-        uses.put("memberChanges()", node -> node.memberChanges().subscribe(new FirstChange(() -> null)));
+        uses.put("keyChanges(String)", node -> node.keyChanges("").subscribe(new FirstChange()));
+        uses.put("memberChanges()", node -> node.memberChanges().subscribe(new FirstChange()));
         return uses;
     }
 
@@ -142,14 +136,9 @@ final class VirtualThreadsProgram {
         subscription.close();
     }
 
-    /** Runs an action for the first change, and then cancels its subscription. */
+    /** Cancels its subscription at the first change. */
     private static final class FirstChange implements Flow.Subscriber<Object> {
-        private final Callable<?> action;
         private Flow.Subscription subscription;
-
-        FirstChange(Callable<?> action) {
-            this.action = action;
-        }
 
         @Override
         public void onSubscribe(Flow.Subscription given) {
@@ -160,11 +149,6 @@ final class VirtualThreadsProgram {
         @Override
         public void onNext(Object change) {
             subscription.cancel();
-            try {
-                action.call();
-            } catch (Exception e) {
-                throw new IllegalStateException(e);
-            }
         }
 
         @Override
@@ -222,31 +206,9 @@ final class VirtualThreadsProgram {
         });
     }
 
-    /** Lets more subscribers than there are carriers wait for each other. */
-    private void blockSubscribers() throws InterruptedException {
-        CountDownLatch called = new CountDownLatch(CARRIERS + 1);
-        for (int i = 0; i <= CARRIERS; i++) {
-            node.keyChanges("").subscribe(new FirstChange(() -> {
-                called.countDown();
-                called.await();
-                return null;
-            }));
-        }
-
-        node.setLocalData("k", 1);
-        if (!called.await(DEADLINE_SECONDS, TimeUnit.SECONDS)) {
-            throw new IllegalStateException("the subscribers that wait have kept their carriers");
-        }
-    }
-
     public static void main(String[] arguments) {
         try {
-            VirtualThreadsProgram program = new VirtualThreadsProgram();
-            switch (arguments[0]) {
-                case "call-everything" -> program.callEverything();
-                case "block-subscribers" -> program.blockSubscribers();
-                default -> throw new IllegalArgumentException(arguments[0]);
-            }
+            new VirtualThreadsProgram().callEverything();
             Runtime.getRuntime().halt(0);
         } catch (Throwable e) {
             e.printStackTrace();

@@ -2,7 +2,6 @@ package mumbai.gossip;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
-import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
@@ -16,7 +15,6 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** Only JDK 21 to 23 can show these deadlocks. Later JDKs let a virtual thread leave its carrier in a monitor. */
 class VirtualThreadsTest {
     @TempDir
     private Path folder;
@@ -42,16 +40,6 @@ class VirtualThreadsTest {
 
     @Test
     void virtualThreadsCanCallTheWholeApiInsideAndOutsideMonitors() throws Exception {
-        assertFinishes("call-everything");
-    }
-
-    @Test
-    void aSubscriberThatWaitsGivesUpItsCarrier() throws Exception {
-        assertFinishes("block-subscribers");
-    }
-
-    private void assertFinishes(String scenario) throws Exception {
-        assumeTrue(Runtime.version().feature() >= 21, "this JDK has no virtual threads");
         Path output = folder.resolve("output");
         Process process = new ProcessBuilder(
                         Path.of(System.getProperty("java.home"), "bin", "java").toString(),
@@ -60,8 +48,7 @@ class VirtualThreadsTest {
                         "-Djdk.virtualThreadScheduler.maxPoolSize=" + VirtualThreadsProgram.CARRIERS,
                         "-cp",
                         System.getProperty("java.class.path"),
-                        VirtualThreadsProgram.class.getName(),
-                        scenario)
+                        VirtualThreadsProgram.class.getName())
                 .redirectErrorStream(true)
                 .redirectOutput(output.toFile())
                 .start();

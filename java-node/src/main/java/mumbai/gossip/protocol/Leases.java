@@ -2,6 +2,7 @@ package mumbai.gossip.protocol;
 
 import static java.util.Objects.requireNonNull;
 
+import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -216,7 +217,7 @@ final class Leases {
                 described.put(id, new Lease(left, from.millis()));
             }
         }
-        return described;
+        return Collections.unmodifiableMap(described);
     }
 
     /** Returns how long each writer's registrations would stay visible if the writer were gone. */

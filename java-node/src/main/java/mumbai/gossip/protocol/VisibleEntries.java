@@ -90,8 +90,8 @@ final class VisibleEntries {
     }
 
     /** Applies the result of {@link Leases#visibleFrom}, and reports what appears or disappears. */
+    @SuppressWarnings("ReferenceEquality") // The leases return the same object until something changes.
     void setVisibleFrom(Map<String, Wall> visibleFrom) {
-        // The leases return the same object until something changes.
         if (visibleFrom == writers) {
             return;
         }

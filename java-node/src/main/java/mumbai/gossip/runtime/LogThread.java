@@ -4,10 +4,7 @@ import java.util.ArrayDeque;
 import java.util.Queue;
 import java.util.concurrent.TimeUnit;
 
-/**
- * Writes queued log lines in order, on a thread that exits when there is nothing to write. It is not an executor,
- * because callers may wait only for monitors (see {@link UdpNode#call}).
- */
+/** Writes queued log lines in order, on a thread that exits when there is nothing to write. */
 final class LogThread {
     private static final int CAPACITY = 10_000;
     private static final long IDLE_MILLIS = 20;

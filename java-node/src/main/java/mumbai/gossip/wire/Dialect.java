@@ -77,12 +77,11 @@ public enum Dialect {
         Codec.check(isValid, Reason.LEGACY_INVALID);
 
         List<Skip> skipped = new ArrayList<>();
-        Body body =
-                switch (named) {
-                    case PING -> ping(data);
-                    case GOSSIP -> gossip(data, skipped);
-                    default -> Body.EMPTY;
-                };
+        Body body = switch (named) {
+            case PING -> ping(data);
+            case GOSSIP -> gossip(data, skipped);
+            default -> Body.EMPTY;
+        };
 
         Message message =
                 new Message(this, /* cluster= */ "", named, sender, source, /* updated= */ 0, timestamp, body);

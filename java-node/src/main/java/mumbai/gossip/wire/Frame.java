@@ -14,10 +14,7 @@ final class Frame {
 
     private static final int MAX_IDLE = 8;
 
-    /**
-     * The pool of instances. A ThreadLocal would pin the class loader to every thread that has written a key. Its
-     * monitor guards it, because a blocking queue's lock can deadlock virtual threads before JDK 24.
-     */
+    /** The pool of instances. A ThreadLocal would pin the class loader to every thread that has written a key. */
     private static final Queue<Frame> IDLE = new ArrayDeque<>();
 
     private final Inflater inflater = new Inflater();

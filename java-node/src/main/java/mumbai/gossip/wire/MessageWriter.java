@@ -45,10 +45,11 @@ final class MessageWriter {
         if (message.lease() > 0) {
             json.put("lease", message.lease());
         }
-        message.leases().forEach((id, lease) -> json.withObjectProperty("leases")
-                .putArray(id)
-                .add(lease.remaining())
-                .add(lease.visibleFrom()));
+        message.leases()
+                .forEach((id, lease) -> json.withObjectProperty("leases")
+                        .putArray(id)
+                        .add(lease.remaining())
+                        .add(lease.visibleFrom()));
     }
 
     private static ObjectNode bodyJson(Type type, Body body, Form form) {

@@ -69,13 +69,12 @@ public final class Adapter {
 
     private static ObjectNode result(Request request) throws AdapterException {
         String op = request.text("op");
-        ObjectNode result =
-                switch (op) {
-                    case "hello" -> hello();
-                    case "decode" -> decode(request);
-                    case "encode" -> encode(request);
-                    default -> CORE.handle(op, request);
-                };
+        ObjectNode result = switch (op) {
+            case "hello" -> hello();
+            case "decode" -> decode(request);
+            case "encode" -> encode(request);
+            default -> CORE.handle(op, request);
+        };
         if (result == null) {
             throw new AdapterException("unknown-op", "unknown operation " + op);
         }
