@@ -10,7 +10,7 @@ import os
 import sys
 from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING, Any, BinaryIO
+from typing import Any, BinaryIO
 
 from mumbai_gossip import __version__
 from mumbai_gossip._cli.decode import describe, verdict
@@ -24,9 +24,7 @@ from mumbai_gossip._wire.message import Skip, encode, read
 from mumbai_gossip.errors import Refused, Rejected
 from mumbai_gossip.events import EntryChanged, Event, MemberChanged, SeedsSilent
 from mumbai_gossip.parameters import ConfigError, Parameters, wire_name
-
-if TYPE_CHECKING:
-    from mumbai_gossip._wire.sealed import Keyring
+lazy from mumbai_gossip._wire.sealed import Keyring
 
 PROFILES = ("core", "membership", "anti-entropy", "legacy", "sealed", "recovery", "networks", "leases", "archive")
 
@@ -238,8 +236,6 @@ def _member(request: Object, name: str, kind: type, default: Any = None) -> Any:
 def _keyring(request: Object) -> Keyring | None:
     if "keys" not in request:
         return None
-    from mumbai_gossip._wire.sealed import Keyring
-
     return Keyring(_member(request, "keys", str), _member(request, "plain", str, "refuse"))
 
 

@@ -355,8 +355,6 @@ def arguments() -> Namespace:
 
 
 def main() -> None:
-    if sys.version_info < (3, 11):
-        sys.exit("measure.py needs Python 3.11 or newer")
     options = arguments()
     try:
         if INSIDE in os.environ:

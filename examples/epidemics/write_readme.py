@@ -5,7 +5,7 @@
     python3 examples/epidemics/write_readme.py --check    change nothing; status 1 if something is out of date
 
 Every block of the page that starts with `cargo run -p models --` is run, and a `console` block gets the output. A
-picture that follows a block is written to charts/. Python 3.11, standard library only.
+picture that follows a block is written to charts/. Standard library only.
 """
 
 import pathlib

@@ -107,7 +107,6 @@ class Usage(unittest.TestCase):
         self.assertEqual(got.returncode, 0)
 
 
-@unittest.skipIf(sys.version_info < (3, 11), "tomllib needs Python 3.11")
 class MisplacedSettings(unittest.TestCase):
     def file(self, text: str) -> str:
         folder = tempfile.TemporaryDirectory()
@@ -283,7 +282,6 @@ class Run(unittest.TestCase):
             metadata = here.get_cluster_status()["cluster_nodes"]["there"]["metadata"]
             self.assertEqual(json.dumps(metadata), '{"b": true, "n": 5, "t": "x", "v": "1.10"}')
 
-    @unittest.skipIf(sys.version_info < (3, 11), "reading TOML needs Python 3.11")
     def test_flags_override_the_file(self) -> None:
         here = ProductionGossipProtocol("here", "127.0.0.1", 0, cluster="c")
         with tempfile.TemporaryDirectory() as folder, here:

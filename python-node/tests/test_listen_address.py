@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -58,7 +57,6 @@ def test_the_commands_refuse_an_exposed_node(command: str) -> None:
     )
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="reading TOML needs Python 3.11")
 def test_the_opt_out_is_a_flag_and_a_setting_of_the_file(tmp_path: Path) -> None:
     (tmp_path / "node.toml").write_text("allow_unencrypted = true")
     for opt_out in ("--allow-unencrypted", f"--config={tmp_path / 'node.toml'}"):

@@ -48,7 +48,7 @@ class Level(int, enum.Enum):
     HIGH = 3
 
 
-class Zone(str, enum.Enum):
+class Zone(str, enum.Enum):  # noqa: UP042 - unlike a StrEnum, it prints its name.
     WEST = "west"
 
 

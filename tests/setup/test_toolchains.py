@@ -190,11 +190,11 @@ def test_many_failures_end_with_the_first_of_them(tmp_path):
 
 def test_an_old_jdk_is_named_once_and_the_other_nodes_are_still_tested(tmp_path):
     script(tmp_path / "lib/server/libjvm.so", "")
-    (tmp_path / "release").write_text('JAVA_VERSION="11.0.22"\n')
+    (tmp_path / "release").write_text('JAVA_VERSION="21.0.8"\n')
     status, output = run_suite(*CODEC_CASE, JAVA_HOME=str(tmp_path))
     assert status == 3
-    assert output.count("needs JDK 17 or newer") == 1
-    assert "is version 11.0.22" in output
+    assert output.count("needs JDK 25 or newer") == 1
+    assert "is version 21.0.8" in output
     assert "--impl rust --impl python" in output
     assert "2 passed, 0 failed" in output
 
@@ -202,7 +202,7 @@ def test_an_old_jdk_is_named_once_and_the_other_nodes_are_still_tested(tmp_path)
 def test_a_missing_python_is_named_once_with_the_version_that_is_needed(tmp_path):
     status, output = run_suite("--impl", "rust", "--impl", "python", *CODEC_CASE, PATH=str(tmp_path))
     assert status == 3
-    assert output.count("needs Python 3.10 or newer") == 1
+    assert output.count("needs Python 3.15 or newer") == 1
     assert "1 passed, 0 failed" in output
 
 

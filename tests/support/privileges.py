@@ -34,7 +34,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call() -> Generator[None, None, None]:
+def pytest_runtest_call() -> Generator[None]:
     yield
     if _current.is_marked and not _current.needs_privileges:
         pytest.fail("this test calls neither `run_isolated` nor `require_root`; remove its marker", pytrace=False)

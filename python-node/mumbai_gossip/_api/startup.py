@@ -6,7 +6,7 @@ import contextlib
 import os
 import random
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._protocol.config import Config
 from .._protocol.machine import Machine, Snapshot
@@ -19,10 +19,8 @@ from ..parameters import ConfigError, Parameters
 from . import arguments
 from .queued_writes import QueuedWrites
 from .tuning import Tuning
-
-if TYPE_CHECKING:
-    from .._runtime.key_file import KeyFile
-    from .._runtime.state_file import StateFile
+lazy from .._runtime.key_file import KeyFile
+lazy from .._runtime.state_file import StateFile
 
 
 class Startup:
@@ -155,15 +153,11 @@ class Startup:
             if self._plain is not None:
                 raise ConfigError("`plain` needs a key file")
             return None
-        from .._runtime.key_file import KeyFile
-
         return KeyFile(path, self._plain or "refuse", event_log.warn)
 
     def _open_state_file(self, directory: str | None, event_log: EventLog) -> StateFile | None:
         if directory is None:
             return None
-        from .._runtime.state_file import StateFile
-
         return StateFile(directory, self._options["cluster"], event_log.warn)
 
     def _has_other_seed(self, advertised: str, port: int) -> bool:

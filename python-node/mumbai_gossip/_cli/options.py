@@ -5,11 +5,11 @@ from __future__ import annotations
 import argparse
 import os
 import re
-import sys
 from collections.abc import Callable, Iterator
 from datetime import date, time
 from math import isfinite
 from typing import Any, NamedTuple
+lazy import tomllib
 
 from .._runtime import text_file
 from .._runtime.literal_path import shell_advice
@@ -178,10 +178,6 @@ def nearly_json(options: dict[str, Any]) -> Iterator[str]:
 
 
 def _read_file(path: str) -> dict[str, Any]:
-    if sys.version_info < (3, 11):
-        raise ValueError(f"cannot read {path}: TOML needs Python 3.11 or newer")
-    import tomllib
-
     try:
         text = text_file.read(path).decode("utf-8-sig")
         settings = tomllib.loads(text)

@@ -10,17 +10,15 @@ import contextlib
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
-
-_T = TypeVar("_T")
+from typing import Any
 
 
-class Call(Generic[_T]):
+class Call[T]:
     """One call. Unlike a `Future`, it stays usable if the waiting thread is interrupted."""
 
-    _result: _T
+    _result: T
 
-    def __init__(self, function: Callable[[], _T], done: threading.Lock) -> None:
+    def __init__(self, function: Callable[[], T], done: threading.Lock) -> None:
         self._function = function
         self._error: BaseException | None = None
         self._done = done
@@ -34,7 +32,7 @@ class Call(Generic[_T]):
             self._error = error
         self._done.release()
 
-    def result(self) -> _T:
+    def result(self) -> T:
         """Waits for the function, and returns its result or raises its exception."""
         self._done.acquire()
         if self._error is not None:
@@ -56,7 +54,7 @@ class CallQueue:
         # Released to wake the serving thread.
         self._idle = self._new_lock()
 
-    def submit(self, function: Callable[[], _T]) -> Call[_T]:
+    def submit[T](self, function: Callable[[], T]) -> Call[T]:
         """Queues a call. The queue must not be closed."""
         call = Call(function, self._new_lock())
         self._put(call)

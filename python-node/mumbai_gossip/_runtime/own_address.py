@@ -37,7 +37,7 @@ def _has_local_route(host: str) -> bool:
         address = int.from_bytes(socket.inet_pton(socket.AF_INET6, host), "big")
         with open(_ROUTES, "rb") as routes:
             return any(_is_local_route_to(address, route.split()) for route in islice(routes, _MAX_ROUTES))
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return False
 
 

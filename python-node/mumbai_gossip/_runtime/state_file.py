@@ -65,7 +65,7 @@ def _parse(data: bytes) -> dict[str, Any]:
     """The fields of a file, in which single values may break the rules of chapter 3; empty if it is not an object."""
     try:
         found = _DECODER.decode(data.decode("utf-8-sig"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {}
     return found if type(found) is dict else {}
 

@@ -57,7 +57,7 @@ def _is_address(text: str) -> bool:
         return False
     try:
         v6 = inet_pton(AF_INET6, host[1:-1])
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     # Neither ::, nor a multicast address, nor an IPv4 address in disguise.
     if not any(v6) or v6[0] == 0xFF or v6.startswith(_MAPPED):

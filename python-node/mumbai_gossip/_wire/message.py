@@ -7,7 +7,7 @@ import zlib
 from collections.abc import Callable, Iterable
 from json import JSONEncoder
 from operator import attrgetter
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from .._time import Millis, Wall
 from ..errors import Refused, Rejected
@@ -25,8 +25,6 @@ _DIGEST = re.compile(r"[0-9a-f]{16}").fullmatch
 _key = attrgetter("key")
 # Written in C, and exact for ASCII names with ASCII texts or integers.
 _plain = JSONEncoder(sort_keys=True, separators=(",", ":")).encode
-
-_T = TypeVar("_T")
 
 
 class Skip(NamedTuple):
@@ -177,7 +175,7 @@ def _read_body(kind: str, data: Object, skipped: list[Skip]) -> dict[str, Any]:
     return body
 
 
-def read_items(section: Object | None, item: Callable[[str, Any], _T], skipped: list[Skip]) -> dict[str, _T] | None:
+def read_items[T](section: Object | None, item: Callable[[str, Any], T], skipped: list[Skip]) -> dict[str, T] | None:
     """The valid items of a section; the others are skipped one by one (MGP1-MSG-002)."""
     if section is None:
         return None

@@ -14,7 +14,7 @@ use crate::implementation::build::{self, BuildError};
 use crate::implementation::cargo;
 use crate::implementation::command::{CommandLine, spawn};
 
-const OLDEST_VERSION: (u32, u32) = (3, 10);
+const OLDEST_VERSION: (u32, u32) = (3, 15);
 
 /// The names that usually stand for the user's chosen interpreter.
 const USUAL_NAMES: [&str; 3] = ["python3", "python", "py"];
@@ -150,8 +150,8 @@ fn find() -> Result<InterpreterInfo, String> {
     let problem = too_old.unwrap_or_else(|| "there is no working `python3` on PATH".to_owned());
     let (major, minor) = OLDEST_VERSION;
     Err(format!(
-        "the Python node needs Python {major}.{minor} or newer, but {problem}. Install Python (on \
-         Debian: apt-get install python3 python3-venv; with Homebrew: brew install python)"
+        "the Python node needs Python {major}.{minor} or newer, but {problem}. Install Python \
+         (from https://www.python.org; with Homebrew: brew install python)"
     ))
 }
 

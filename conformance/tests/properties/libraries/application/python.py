@@ -262,7 +262,7 @@ def scribble(value: object) -> None:
         value.clear()
 
 
-class Color(str, enum.Enum):
+class Color(str, enum.Enum):  # noqa: UP042 - unlike a StrEnum, it prints its name.
     RED = "RED"
 
 
