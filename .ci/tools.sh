@@ -8,8 +8,7 @@ if [[ $TARGET != "$(pwd -P)/target" ]]; then export MUMBAI_CONFORMANCE_CHECKOUT=
 TOOLS=$TARGET/tools
 PATH=$TOOLS:$PATH:/usr/sbin
 
-OLDEST_JDK=17
-OLDEST_PYTHON=3.10
+OLDEST_JDK=25
 # The exit status with which a step reports that it cannot run on this machine.
 SKIPPED=77
 
@@ -64,7 +63,6 @@ unpack_binary() {
 }
 
 use_python_tools() {
-  install_missing python3:python3-venv
   if ! cmp -s .ci/requirements.txt "$TARGET/venv/requirements.txt"; then
     echo "installing the Python tools into $TARGET/venv"
     python3 -m venv "$TARGET/venv"
@@ -77,7 +75,6 @@ use_python_tools() {
 
 # Puts a `python3` without any packages on PATH, because a user's Python lacks those of this machine.
 use_bare_python() {
-  install_missing python3:python3-venv
   python3 -m venv --clear --without-pip "$TARGET/bare-python"
   PATH=$TARGET/bare-python/bin:$PATH
   unset PYTHONPATH
@@ -85,7 +82,6 @@ use_bare_python() {
 
 # Sets JAVA_HOME, and makes sure that a step uses no other JDK and nothing that another JDK has built.
 use_jdk() {
-  install_missing javac:default-jdk-headless mvn:maven
   if [[ -z ${JAVA_HOME:-} ]]; then
     JAVA_HOME=$(java -XshowSettings:properties -version 2>&1 | sed -n 's/^ *java\.home = //p')
   fi
@@ -134,17 +130,7 @@ use_gradle() {
   PATH=$TARGET/gradle/bin:$PATH
 }
 
-# Prints the oldest and the newest supported Python among those on PATH and those of pyenv.
-oldest_and_newest_python() {
-  local python
-  for python in python3 python3.{10..19} "${PYENV_ROOT:-$HOME/.pyenv}"/versions/*/bin/python3; do
-    "$python" -c "import sys
-if sys.version_info >= (${OLDEST_PYTHON/./, }): print('%d.%d' % sys.version_info[:2], sys.executable)" 2>/dev/null || true
-  done | sort --version-sort --unique --key 1,1 | sed -n '1p; 1!{$p}' | cut -d ' ' -f 2-
-}
-
 use_go() {
-  install_missing go:golang
   # Distributions often package an older Go.
   local wanted found
   wanted=$(awk '$1 == "go" { print $2 }' benchmarks/processes/memberlist/go.mod)
@@ -155,7 +141,7 @@ use_go() {
 
 # Provides Rust's standard library for other targets, from conda-forge if micromamba is installed, or else from rustup.
 use_rust_targets() {
-  # conda-forge has no standard library for macOS in version 1.95.
+  # This is the newest version that conda-forge is known to have for both targets.
   local version=1.96.0 target packages=()
   if ! command -v micromamba >/dev/null; then
     rustup target add "$@"
@@ -198,7 +184,7 @@ use_podman() {
 use_actionlint() {
   install_missing shellcheck:shellcheck
   command -v actionlint >/dev/null && return
-  local version=1.7.9
+  local version=1.7.12
   if command -v micromamba >/dev/null; then
     micromamba create --quiet --yes --prefix "$TARGET/actionlint" --override-channels --channel conda-forge \
       "actionlint=$version"

@@ -7,13 +7,13 @@ inputs:
     default: ""
   rust:
     description: The Rust toolchain, by its name in rustup.
-    default: "1.95"
+    default: "1.100"
   jdk:
     description: The version of the JDK. Leave it empty for a job that does not use Java.
-    default: "17"
+    default: "25"
   python:
     description: The version of Python.
-    default: "3.11"
+    default: "3.15"
 
 runs:
   using: composite

@@ -48,7 +48,7 @@ jobs:
       fail-fast: false
       matrix:
         step: [java, suite, self-tests, slow-tests, reports]
-        jdk: ["17", "21", "25"]
+        jdk: ["25", "27"]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
@@ -58,7 +58,6 @@ jobs:
           cache: ${{ matrix.step != 'java' && matrix.step || '' }}
       - run: .ci/run ${{ matrix.step }}
 
-  # The `newest-python` step is not used here, because this matrix gives each version a job of its own.
   python:
     name: python ${{ matrix.python }}
     runs-on: ubuntu-24.04
@@ -67,14 +66,13 @@ jobs:
       fail-fast: false
       matrix:
         # The oldest supported version, and the newest release.
-        python: ["3.10", "3.x"]
+        python: ["3.15", "3.x"]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
       - uses: ./.github/set-up
         with: { jdk: "", python: "${{ matrix.python }}" }
       - run: .ci/run python
-        env: { PYTHONS: python3 }
 
   compatibility:
     uses: ./.github/workflows/compatibility.yml
@@ -91,7 +89,7 @@ jobs:
         with: { persist-credentials: false, ref: "${{ github.sha }}", path: mumbai-gossip }
       - name: Rust, and a node
         run: |
-          rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+          rustup toolchain install 1.100 --profile minimal && rustup default 1.100
           go build -C mumbai-gossip/examples/minimal-node -o "$PWD/my-node"
       - uses: ./mumbai-gossip
         with:

@@ -19,7 +19,7 @@ permissions:
   contents: read
 
 env:
-  MATURIN: maturin==1.16.0
+  MATURIN: maturin==1.17.3
   TWINE: twine==6.2.0
 
 jobs:
@@ -45,10 +45,10 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: { python-version: "3.11" }
+        with: { python-version: "3.15" }
       - name: Rust
         run: |
-          rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+          rustup toolchain install 1.100 --profile minimal && rustup default 1.100
           rustup target add ${{ matrix.target }}
       - name: Build the wheel
         run: |
@@ -80,9 +80,9 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
       - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
-        with: { distribution: temurin, java-version: "17", cache: maven }
+        with: { distribution: temurin, java-version: "25", cache: maven }
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: { python-version: "3.11" }
+        with: { python-version: "3.15" }
       - name: The tag is the version of all packages
         if: startsWith(github.ref, 'refs/tags/')
         run: |
@@ -92,9 +92,9 @@ jobs:
           grep -Fx "__version__ = \"$version\"" python-node/mumbai_gossip/__init__.py
       - name: Rust, Java and Python
         run: |
-          rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+          rustup toolchain install 1.100 --profile minimal && rustup default 1.100
           # Distributions since 2014 have this version of glibc.
-          pip install cargo-zigbuild==0.24.1 ziglang==0.17.1 "$MATURIN" build
+          pip install cargo-zigbuild==0.25.1 ziglang==0.17.1 "$MATURIN" build
           cargo-zigbuild zigbuild --profile dist --locked -p mumbai-gossip --target x86_64-unknown-linux-gnu.2.17
           mvn -q -B -f java-node/pom.xml -P release -Dgpg.skip package
           python -m build --outdir dist ./python-node
