@@ -12,6 +12,12 @@ starts two nodes on free ports, and replicates a write:
 blue
 """
 
+import sys
+
+# A run from a clone bypasses pip's check, and would otherwise end in a SyntaxError.
+if sys.version_info < (3, 15):  # noqa: UP036
+    raise ImportError(f"mumbai_gossip needs Python 3.15 or newer, but {sys.executable} is older; use python3.15")
+
 from ._api.metrics import Metric
 from ._api.node import ProductionGossipProtocol
 from ._api.status import EntryStatus, EntryUpdate, MemberStatus
