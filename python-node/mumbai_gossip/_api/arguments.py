@@ -8,6 +8,7 @@ import threading
 from collections.abc import Iterable
 from datetime import timedelta
 from typing import Any, SupportsIndex
+lazy import inspect
 
 from ..errors import Refused
 from ..parameters import ConfigError
@@ -134,9 +135,6 @@ def seconds(timeout: float | timedelta) -> float:
 
 def check_listener(name: str, listener: object) -> None:
     """Raises TypeError unless calling `listener` runs its code."""
-    # Imported here because it is slow to load, and many programs have no listener.
-    import inspect
-
     if not callable(listener):
         raise TypeError(f"{name} must be callable, not {listener!r}")
     if inspect.iscoroutinefunction(listener) or inspect.iscoroutinefunction(type(listener).__call__):

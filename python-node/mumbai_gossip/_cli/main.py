@@ -21,6 +21,7 @@ from .output import write_line
 from .run import run
 from .secrets import hide_secrets
 from .validate import validate
+lazy from .._wire.sealed import new_key
 
 
 class _Parser(argparse.ArgumentParser):
@@ -64,8 +65,6 @@ def _run_command(options: dict[str, Any]) -> None:
     elif command == "validate":
         validate(options)
     elif command == "keygen":
-        from .._wire.sealed import new_key
-
         write_line(new_key(), sys.stdout)
     elif command == "decode":
         # A stream is None if the process started without it.

@@ -25,6 +25,7 @@ from ..errors import Refused, StopError
 from ..parameters import ConfigError
 from .options import gather, nearly_json, with_flags
 from .output import write_line
+lazy from .._runtime.state_file import inspect
 
 _log = logging.getLogger("mumbai_gossip")
 _LEVELS = {
@@ -50,8 +51,6 @@ class StandaloneNode(ProductionGossipProtocol):
 
     def check(self) -> None:
         """Takes the steps of `start`, with their errors and warnings, but opens no port and changes no file."""
-        from .._runtime.state_file import inspect
-
         key_path = anchored(self._key_file)
         state_path = anchored(self._state_dir)
         with contextlib.closing(EventLog(self.node_id, names_flags=True)) as event_log:

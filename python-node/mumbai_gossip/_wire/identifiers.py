@@ -6,6 +6,7 @@ import re
 from functools import lru_cache
 from socket import AF_INET6, inet_ntop, inet_pton
 from typing import TypeGuard
+lazy from ipaddress import IPv6Address
 
 MAX_INTEGER = 2**53 - 1
 
@@ -66,8 +67,6 @@ def _is_address(text: str) -> bool:
     if any(v6[:12]):
         return inet_ntop(AF_INET6, v6) == host[1:-1]
     # `inet_ntop` writes ::102:304 as ::1.2.3.4.
-    from ipaddress import IPv6Address
-
     return str(IPv6Address(v6)) == host[1:-1]
 
 
