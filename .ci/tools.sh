@@ -65,7 +65,7 @@ unpack_binary() {
 use_python_tools() {
   if ! cmp -s .ci/requirements.txt "$TARGET/venv/requirements.txt"; then
     echo "installing the Python tools into $TARGET/venv"
-    python3 -m venv "$TARGET/venv"
+    python3 -m venv --clear "$TARGET/venv"
     # Most modules are never imported, so compiling all of them would waste time.
     "$TARGET/venv/bin/pip" install --quiet --disable-pip-version-check --no-compile -r .ci/requirements.txt
     cp .ci/requirements.txt "$TARGET/venv"

@@ -141,7 +141,7 @@ pub(super) fn fast_start_options() -> Vec<&'static str> {
     options
 }
 
-/// Returns 17 for `25.0.3`, and 8 for `1.8.0_402`.
+/// Returns 25 for `25.0.3`, and 8 for `1.8.0_402`.
 fn feature_release(version: &str) -> Option<u32> {
     let version = version.strip_prefix("1.").unwrap_or(version);
     version.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()

@@ -230,11 +230,11 @@ mod tests {
     #[test]
     fn interpreters_of_any_supported_version_are_tried_newest_first() {
         let directory = tempfile::tempdir().unwrap();
-        for name in ["python3.9", "python3.10", "python3.27", "python3.12-config", "python3"] {
+        for name in ["python3.9", "python3.15", "python3.27", "python3.16-config", "python3"] {
             std::fs::write(directory.path().join(name), "").unwrap();
         }
         let path = std::env::join_paths([Path::new("/missing"), directory.path()]).unwrap();
-        let expected = ["python3.27", "python3.10"].map(|name| directory.path().join(name));
+        let expected = ["python3.27", "python3.15"].map(|name| directory.path().join(name));
         assert_eq!(versioned_interpreters(&path), expected);
     }
 }
