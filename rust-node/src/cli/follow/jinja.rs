@@ -45,6 +45,8 @@ const CONVERTING_FILTERS: [&str; 16] = [
     "trim",
     "upper",
 ];
+/// The built-in filters that refuse none, but would treat an undefined value as empty.
+const COLLECTION_FILTERS: [&str; 3] = ["count", "items", "length"];
 
 /// Has the original filters, and tells an undefined value from an inline `if` without `else`.
 static STRICT: LazyLock<Environment<'static>> = LazyLock::new(|| {
@@ -80,6 +82,11 @@ impl Program {
                 if arguments.first().is_some_and(is_gap) { as_gap(&result) } else { Ok(result) }
             });
         }
+        for name in COLLECTION_FILTERS {
+            environment.add_filter(name, move |value: Value| apply_if_defined(name, value));
+        }
+        // The built-in test holds for an undefined value, which a template could then not print.
+        environment.add_test("sequence", |value: Value| value.kind() == ValueKind::Seq);
         for name in ["d", "default"] {
             environment.add_filter(name, default);
         }
@@ -226,6 +233,15 @@ impl Object for GapList {
     fn enumerate(self: &Arc<Self>) -> Enumerator {
         Enumerator::Seq(self.0.len())
     }
+}
+
+/// Applies a built-in filter, or fails. An undefined result would make `x | length == 0` false.
+fn apply_if_defined(filter: &str, value: Value) -> Result<Value, Error> {
+    if value.is_undefined() {
+        let advice = format!("`{filter}` got an undefined value; add `default` before it");
+        return Err(Error::new(ErrorKind::UndefinedError, advice));
+    }
+    STRICT.empty_state().apply_filter(filter, &[value])
 }
 
 /// The built-in filter, which here also replaces a list that was made of a gap.

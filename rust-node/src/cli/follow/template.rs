@@ -408,12 +408,22 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_collection_has_no_length_and_no_items() {
+        for filters in ["length", "count", "items | list"] {
+            let body = format!("{{{{ entry.value.tags | {filters} }}}}");
+            let error = setting(&body, json!({})).expect_err(filters);
+            assert!(error.contains("got an undefined value"), "{filters}: {error}");
+        }
+    }
+
+    #[test]
     fn a_filtered_missing_list_is_empty_in_loops_and_tests() {
         for (body, expected) in [
             ("{% for tag in x | sort %}{{ tag }}{% else %}none{% endfor %}", "[none]"),
             ("{{ 1 if x | select | list else 2 }}", "[2]"),
             ("{{ 1 if x | list | length == 0 and x | list == [] }}", "[1]"),
             ("{{ 1 if 'a' not in x | map('lower') }}", "[1]"),
+            ("{{ 1 if x is not sequence and [] is sequence }}", "[1]"),
             ("{{ x | default([]) | sort | join }}{{ x | sum | default(0) }}", "[0]"),
             ("{{ ['b c', 'a'] | sort(reverse=true) | map('slug') | join }}", "[b-ca]"),
             ("{{ x | sort | default([]) | join }}{{ none | default(1, true) }}", "[1]"),
