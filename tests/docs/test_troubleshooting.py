@@ -78,7 +78,7 @@ def test_a_cause_in_the_checklist_leads_to_its_message(message, tmp_path):
 
 
 # This function of the Rust node stands in for the reader's `handle_datagram`.
-FUNCTION = "mumbai_gossip_proto::wire::decode_extended"
+FUNCTION = "wire::decode_extended"
 
 
 def recipe(pattern):
@@ -99,8 +99,8 @@ def working_gdb():
 @pytest.mark.usefixtures("working_gdb")
 def test_gdb_logs_stack_traces_at_the_breakpoint_while_the_case_passes(tmp_path):
     (tmp_path / "my-node").symlink_to(built(NODE))
-    # `rbreak` takes a pattern, because a Rust symbol ends in a hash.
-    script = recipe(r"```gdb\n([^`]*)```").replace("break handle_datagram", f"rbreak ^{FUNCTION}")
+    # `rbreak` takes a pattern, because a Rust symbol has a hash after the name of its crate.
+    script = recipe(r"```gdb\n([^`]*)```").replace("break handle_datagram", f"rbreak {FUNCTION}$")
     (tmp_path / "trace.gdb").write_text(script)
     command = recipe(r"mumbai-conformance (run .* -- gdb .*)").replace("./my-node", "./my-node run")
 
