@@ -264,8 +264,19 @@ fn one_hang_of_a_python_node_fails_the_run_but_a_stall_does_not() {
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn one_hang_of_a_python_node_fails_an_interop_scenario() {
-    let arguments = "interop --start-timeout 15 --impl rust --scenario join";
-    let report = report(&blocks_once("GOSSIP", 3_600), "", arguments, 1);
+    // A hang before the suite has its first answer would count as a failed start.
+    let bug = "
+first_pings, has_started = [], False
+def sent(it):
+    global has_started
+    has_started |= it['type'] == 'PONG' and it['data']['pingId'] in first_pings
+def got(it):
+    if b'\"probe\"' in it: first_pings.append(json.loads(it)['data']['pingId'])
+    if b'GOSSIP' in it and not has_started: return b''
+    if b'GOSSIP' in it and once(): time.sleep(3600)
+    return it
+";
+    let report = report(bug, "", "interop --start-timeout 15 --impl rust --scenario join", 1);
     assert_eq!(report["cells"][0]["findings"][0]["requirement"], "MGP1-ERR-004");
 }
 
