@@ -31,7 +31,7 @@ def node_with_adapter(context: Path) -> Path:
     """Prepares an image whose entry point runs a node, or an adapter if its argument is `adapter`."""
     root = context / "root"
     run("go", "build", "-o", root / "minimal-node", cwd=ROOT / "examples/minimal-node", CGO_ENABLED="0")
-    library = Path(sysconfig.get_path("stdlib"))
+    library = Path(sysconfig.get_path("stdlib")).resolve()
     shutil.copytree(library, _inside(root, library), ignore=_UNUSED)
     for binary in (Path("/bin/sh"), PYTHON):
         _copy(binary, root)
@@ -58,6 +58,8 @@ def deployment(context: Path) -> Path:
 def _copy_libraries(root: Path, *binaries: Path) -> None:
     for library in set(re.findall(r"(/\S+) \(0x", run("ldd", *binaries, status=None).stdout)):
         _copy(Path(library), root)
+    # Without its cache, the loader misses libraries outside the standard directories, such as those of a newer GCC.
+    _copy(Path("/etc/ld.so.cache"), root)
 
 
 def _copy(file: Path, root: Path) -> None:
