@@ -58,7 +58,8 @@ def deployment(context: Path) -> Path:
 def _copy_libraries(root: Path, *binaries: Path) -> None:
     for library in set(re.findall(r"(/\S+) \(0x", run("ldd", *binaries, status=None).stdout)):
         _copy(Path(library), root)
-    # Without its cache, the loader misses libraries outside the standard directories, such as those of a newer GCC.
+    # Without its cache, the loader misses libraries outside the standard directories, such as
+    # those of a newer GCC.
     _copy(Path("/etc/ld.so.cache"), root)
 
 

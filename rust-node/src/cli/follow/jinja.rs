@@ -45,7 +45,7 @@ const CONVERTING_FILTERS: [&str; 16] = [
     "trim",
     "upper",
 ];
-/// The built-in filters that refuse none, but would treat an undefined value as empty.
+/// The built-in filters that would treat an undefined value as an empty collection.
 const COLLECTION_FILTERS: [&str; 3] = ["count", "items", "length"];
 
 /// Has the original filters, and tells an undefined value from an inline `if` without `else`.

@@ -18,8 +18,8 @@ import org.jspecify.annotations.Nullable;
  * changes are merged into {@link DroppedChanges} instead, and it is told how many.
  *
  * <p>At most one delivery task runs at a time. It reports missed changes first, then delivers the
- * requested changes, and reports a failure last. No monitor is held while the listener runs, because the
- * listener may block.
+ * requested changes, and reports a failure last. No monitor is held while the listener runs,
+ * because the listener may block.
  */
 final class ChangeQueue<T> {
     static final int CAPACITY = 10_000;

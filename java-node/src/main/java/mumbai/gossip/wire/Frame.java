@@ -14,7 +14,10 @@ final class Frame {
 
     private static final int MAX_IDLE = 8;
 
-    /** The pool of instances. A ThreadLocal would pin the class loader to every thread that has written a key. */
+    /**
+     * The pool of instances. A ThreadLocal would pin the class loader to every thread that has
+     * written a key.
+     */
     private static final Queue<Frame> IDLE = new ArrayDeque<>();
 
     private final Inflater inflater = new Inflater();
