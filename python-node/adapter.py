@@ -3,8 +3,6 @@
 Reads one request per line from standard input; writes one response per line to standard output.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys
@@ -288,12 +286,14 @@ def _effects(machine: Machine) -> Object:
 
 
 def _event(event: Event) -> Object:
-    if isinstance(event, MemberChanged):
-        return {"event": "member", "id": event.id, "address": event.address, "from": event.before, "to": event.after}
-    if isinstance(event, EntryChanged):
-        return {"event": "entry", "key": event.key, "deleted": event.deleted}
-    name = type(event).__name__
-    return {"event": name[0].lower() + name[1:], **event._asdict()}
+    match event:
+        case MemberChanged(id=member, address=address, before=before, after=after):
+            return {"event": "member", "id": member, "address": address, "from": before, "to": after}
+        case EntryChanged(key=key, deleted=deleted):
+            return {"event": "entry", "key": key, "deleted": deleted}
+        case _:
+            name = type(event).__name__
+            return {"event": name[0].lower() + name[1:], **event._asdict()}
 
 
 def _shown(entry: Any) -> Object | None:

@@ -1,7 +1,5 @@
 """The figure `full-store` of measure.py: what a large store costs to sync and to save."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import string

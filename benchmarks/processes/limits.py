@@ -6,8 +6,6 @@ The arguments are the node's command without `run`. The node loads its state fil
 With `--archive` before the command, this measures how much a full archive adds to a node with one entry.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

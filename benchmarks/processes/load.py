@@ -4,8 +4,6 @@ A write is *delivered* to a peer that sees its value. Its *lag* is the time unti
 that value or a later value of the same key.
 """
 
-from __future__ import annotations
-
 import bisect
 import gc
 import math

@@ -1,7 +1,5 @@
 """Draws the results of `measure.py load`. No other module needs matplotlib."""
 
-from __future__ import annotations
-
 import math
 from pathlib import Path
 from typing import NamedTuple

@@ -1,8 +1,6 @@
 #!/usr/bin/env python3
 """Measures an agent's CPU time per DNS query, for a service with 30, 300 and 3,000 instances. Needs Linux."""
 
-from __future__ import annotations
-
 import argparse
 import http.client
 import json

@@ -5,8 +5,6 @@ A step is one datagram, tick or call, during which a node answers no probe. The 
 in virtual time, and this script plays all peers. It needs Linux, which reports the CPU time of each thread.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

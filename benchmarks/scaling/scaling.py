@@ -7,8 +7,6 @@ Nodes run in one process and in virtual time. The sizes take turns, and each res
 Scaling.java measures the same for the Java node.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable

@@ -14,8 +14,6 @@ Annotations, decorators, assertions, strings and the code for log warnings are l
 dropped, because a missing field only crashes the node.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import sys

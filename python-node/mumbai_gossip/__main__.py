@@ -1,7 +1,5 @@
 """`python -m mumbai_gossip`."""
 
-from __future__ import annotations
-
 import sys
 
 from ._cli.main import main

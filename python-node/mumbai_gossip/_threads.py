@@ -1,7 +1,5 @@
 """Starts the threads of a node."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -4,12 +4,10 @@ At run time all three are plain `int`, so they cost nothing. A type checker sees
 and rejects code that compares a wall time with a monotonic time or uses an instant as a duration.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple, Self, overload
 
 # A duration.
-Millis = int
+type Millis = int
 
 if TYPE_CHECKING:
 

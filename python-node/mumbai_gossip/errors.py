@@ -1,7 +1,5 @@
 """The exceptions of this package. `ConfigError` is in `parameters`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -1,9 +1,7 @@
 """The events that a node reports. Member states are `ALIVE`, `SUSPECT` and `DEAD`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Any, NamedTuple, Union
+from typing import Any, NamedTuple
 
 
 class MemberChanged(NamedTuple):
@@ -74,5 +72,6 @@ class Missed(NamedTuple):
     events: int
 
 
-Event = Union[MemberChanged, Restarted, EntryChanged, IdConflict, ClockSkew, Synchronized, SeedsSilent, Missed]
-Report = Callable[[Event], None]
+# Not a `type` statement, so that applications can pass `Event` to `isinstance`.
+Event = MemberChanged | Restarted | EntryChanged | IdConflict | ClockSkew | Synchronized | SeedsSilent | Missed
+type Report = Callable[[Event], None]

@@ -1,7 +1,5 @@
 """A node's timeouts, intervals and limits (chapter 11)."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, NamedTuple
 
 from .errors import GossipError

@@ -1,7 +1,5 @@
 """An adapter around a node that has a loop, a socket and clocks of its own (docs/adapter.md)."""
 
-from __future__ import annotations
-
 import json
 import random
 import sys

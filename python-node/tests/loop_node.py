@@ -1,7 +1,5 @@
 """A node as many authors write it: one loop, with a socket, clocks and random numbers of its own."""
 
-from __future__ import annotations
-
 import random
 import socket
 import time

@@ -1,7 +1,5 @@
 """Nodes as child processes: this package, and other nodes that the environment names."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The path to the package, the golden vectors, and waiting for events."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time
@@ -17,7 +15,7 @@ if str(NODE) not in sys.path:
 def vectors(kind: str) -> Iterator[dict[str, Any]]:
     """All golden vectors of a kind, file by file."""
     for file in sorted((NODE.parent / "fixtures" / "v1" / kind).glob("*.json")):
-        yield from json.loads(file.read_text("utf-8"))["vectors"]
+        yield from json.loads(file.read_text())["vectors"]
 
 
 def eventually(condition: Callable[[], object], what: str, deadline: float = 20.0) -> None:

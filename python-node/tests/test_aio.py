@@ -1,7 +1,5 @@
 """The node for asyncio, and metrics."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import threading
@@ -103,7 +101,7 @@ class Metrics(unittest.TestCase):
     def test_the_documented_collector_works(self) -> None:
         from prometheus_client import generate_latest
 
-        example = re.search("```python\n(from prometheus_client.*?)```", (NODE / "README.md").read_text("utf-8"), re.S)
+        example = re.search("```python\n(from prometheus_client.*?)```", (NODE / "README.md").read_text(), re.S)
         assert example is not None
 
         with ProductionGossipProtocol("a", "127.0.0.1", 0) as node:

@@ -1,7 +1,5 @@
 """Deletions whose tombstones have expired (chapter 21). The suite's timelines check the requirements themselves."""
 
-from __future__ import annotations
-
 import json
 
 from virtual import WALL, Cluster, address

@@ -3,8 +3,6 @@
 `Parameters` has its timeouts and intervals in milliseconds, whereas `node.config` has them in seconds.
 """
 
-from __future__ import annotations
-
 import copy
 import errno
 import inspect

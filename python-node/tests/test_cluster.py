@@ -1,7 +1,5 @@
 """Clusters in virtual time."""
 
-from __future__ import annotations
-
 import time
 import unittest
 from typing import Any

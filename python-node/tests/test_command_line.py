@@ -1,7 +1,5 @@
 """The commands `run` and `decode`, their errors, and the adapter."""
 
-from __future__ import annotations
-
 import json
 import logging
 import signal

@@ -1,7 +1,5 @@
 """A program that ends without a stop still hands off its writes and saves its state."""
 
-from __future__ import annotations
-
 import multiprocessing
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The node in a process whose standard library gevent has patched, such as a gunicorn worker."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from importlib.util import find_spec

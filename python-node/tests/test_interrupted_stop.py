@@ -1,7 +1,5 @@
 """An interrupted stop still leaves the cluster, and warns about unconfirmed writes."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import subprocess

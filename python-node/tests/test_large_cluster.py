@@ -1,7 +1,5 @@
 """One node among many scripted peers, in virtual time."""
 
-from __future__ import annotations
-
 import unittest
 from random import Random
 from typing import Any

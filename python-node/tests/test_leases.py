@@ -1,7 +1,5 @@
 """Leases (chapter 18), in virtual time."""
 
-from __future__ import annotations
-
 import unittest
 
 from virtual import Cluster, address

@@ -1,7 +1,5 @@
 """Beyond loopback, a node needs an encryption key or an explicit opt-out. These tests bind no such address."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

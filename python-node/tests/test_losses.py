@@ -4,8 +4,6 @@ Each situation runs in virtual time with a few random seeds. Set `LOSS_SEEDS=500
 The verdicts read the nodes' stores, not their bookkeeping.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 from collections.abc import Iterable

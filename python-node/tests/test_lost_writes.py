@@ -1,7 +1,5 @@
 """How the library and the command report lost writes, on real sockets. `test_losses.py` has the rules."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import signal

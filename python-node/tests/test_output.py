@@ -1,7 +1,5 @@
 """What the commands write to standard output and standard error."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import socket

@@ -1,7 +1,5 @@
 """A node that receives more than it can handle."""
 
-from __future__ import annotations
-
 import socket
 import sys
 import zlib

@@ -1,7 +1,5 @@
 """The wheel, installed into a new environment."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The published class over loopback UDP."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

@@ -1,7 +1,5 @@
 """What a node holds when it becomes ready while its peers restart, in virtual time."""
 
-from __future__ import annotations
-
 import unittest
 from functools import partial
 

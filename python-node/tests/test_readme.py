@@ -20,7 +20,7 @@ FAST = Parameters(gossip_interval=50, verify_timeout=200)
 
 def example(heading: str) -> str:
     """Returns the first Python block below a heading of the README."""
-    section = (NODE / "README.md").read_text("utf-8").split(f"\n## {heading}\n")[1]
+    section = (NODE / "README.md").read_text().split(f"\n## {heading}\n")[1]
     return section.split("```python\n")[1].split("```")[0]
 
 

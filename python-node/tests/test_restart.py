@@ -1,7 +1,5 @@
 """Nodes that continue after a restart."""
 
-from __future__ import annotations
-
 import errno
 import json
 import multiprocessing

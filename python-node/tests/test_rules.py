@@ -1,7 +1,5 @@
 """Single rules of the state machine, in virtual time."""
 
-from __future__ import annotations
-
 import unittest
 from random import Random
 

@@ -1,7 +1,5 @@
 """Keys: their file, their replacement in a running cluster, and nodes without them."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -1,7 +1,5 @@
 """The initial sync over a link of limited rate, in virtual time."""
 
-from __future__ import annotations
-
 import unittest
 from importlib.util import find_spec
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The options that a node sets on its sockets."""
 
-from __future__ import annotations
-
 import socket
 from unittest import mock
 

@@ -4,8 +4,6 @@ If a node leaves without a warning, a peer must have held each of its entries. T
 not the node's bookkeeping. Only the clock, the network and CPU time are simulated.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import json

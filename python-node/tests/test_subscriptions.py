@@ -1,7 +1,5 @@
 """Subscriptions, and their independence of each other."""
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import threading

@@ -1,7 +1,5 @@
 """Which SYNC requests a node sends, and how it fills a response."""
 
-from __future__ import annotations
-
 import unittest
 from random import Random
 

@@ -1,7 +1,5 @@
 """A node in a process that cannot start more threads."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

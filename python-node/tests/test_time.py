@@ -1,7 +1,5 @@
 """The time types. mypy checks this file too, and reports a `type: ignore` that is not needed."""
 
-from __future__ import annotations
-
 import unittest
 
 import support  # noqa: F401

@@ -1,7 +1,5 @@
 """Checking settings without starting a node."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """A value is stored exactly, or refused with a message that names the key and the problem."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import decimal

@@ -1,7 +1,5 @@
 """How many SYNC requests an exchange keeps open at once."""
 
-from __future__ import annotations
-
 import unittest
 
 import support  # noqa: F401

@@ -1,7 +1,5 @@
 """Which messages prove that a peer holds an entry."""
 
-from __future__ import annotations
-
 import json
 import unittest
 from typing import Any

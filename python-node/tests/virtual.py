@@ -1,7 +1,5 @@
 """A cluster in virtual time, over a network that delays and loses datagrams."""
 
-from __future__ import annotations
-
 import heapq
 import json
 from collections.abc import Callable

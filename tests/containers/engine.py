@@ -1,7 +1,5 @@
 """A Podman installation of one test's own, with its own storage, networks and firewall rules."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
@@ -75,7 +73,7 @@ class Engine:
 
 def manual(page: str, words: str) -> str:
     """Returns the one shell block of a page that contains these words."""
-    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
+    blocks = re.findall(r"```sh\n(.*?)```", (ROOT / page).read_text(), re.DOTALL)
     [block] = [block for block in blocks if words in block]
     return str(block).strip()
 

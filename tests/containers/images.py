@@ -1,7 +1,5 @@
 """Build contexts for images that start from `scratch`, so that no test needs a registry."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys
@@ -50,7 +48,7 @@ def deployment(context: Path) -> Path:
     (context / "build/state").mkdir(parents=True)
     shutil.copy(built(NODE), context / "build/mumbai-gossip")
     _copy_libraries(context / "libraries", NODE)
-    _, stage, rest = (ROOT / "deploy/Containerfile").read_text("utf-8").partition("\nFROM scratch\n")
+    _, stage, rest = (ROOT / "deploy/Containerfile").read_text().partition("\nFROM scratch\n")
     (context / "Containerfile").write_text(f"FROM scratch AS build\nCOPY build /{stage}COPY libraries /\n{rest}")
     return context
 

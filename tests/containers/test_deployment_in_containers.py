@@ -138,7 +138,7 @@ def wait_for_cluster(engine: Engine, key: str) -> None:
 
 def copy_compose_file_and_create_key(engine: Engine) -> None:
     """Runs the first commands of the file's comment, in a copy that keeps the key out of the checkout."""
-    text = (ROOT / "deploy/compose.yaml").read_text("utf-8")
+    text = (ROOT / "deploy/compose.yaml").read_text()
     (engine.directory / "deploy").mkdir()
     (engine.directory / "deploy/compose.yaml").write_text(text)
     engine.shell("\n".join(re.findall(r"^#   (?:sudo )?(.*deploy/keys.*)", text, re.MULTILINE)))

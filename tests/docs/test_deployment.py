@@ -7,12 +7,12 @@ import pytest
 
 from support import NODE, ROOT, built, run
 
-UNIT = (ROOT / "deploy/systemd/mumbai-gossip.service").read_text("utf-8")
+UNIT = (ROOT / "deploy/systemd/mumbai-gossip.service").read_text()
 
 
 def command(page, start):
     """The first command on a page that starts with these words."""
-    text = (ROOT / page).read_text("utf-8").replace("\\\n", "")
+    text = (ROOT / page).read_text().replace("\\\n", "")
     return next(line for line in text.splitlines() if line.startswith(start))
 
 
@@ -35,9 +35,9 @@ def test_a_container_gets_as_much_time_to_stop_as_the_systemd_unit():
 
 
 def test_the_unit_and_the_manifest_have_the_stop_timeout_that_the_manual_recommends():
-    page = (ROOT / "docs/stopping.md").read_text("utf-8")
+    page = (ROOT / "docs/stopping.md").read_text()
     [seconds] = re.findall(r"stop timeout to (\d+) seconds plus `--http-drain`", page)
-    manifest = (ROOT / "deploy/kubernetes/mumbai-gossip.yaml").read_text("utf-8")
+    manifest = (ROOT / "deploy/kubernetes/mumbai-gossip.yaml").read_text()
     [drain] = re.findall(r"--http-drain=(\d+)", manifest)
 
     assert f"\nTimeoutStopSec={seconds}\n" in UNIT
@@ -46,9 +46,9 @@ def test_the_unit_and_the_manifest_have_the_stop_timeout_that_the_manual_recomme
 
 @pytest.mark.binaries
 def test_the_timeouts_against_flapping_are_valid_and_agree_with_the_java_readme():
-    [options] = re.findall(r"`(--suspect-timeout-ms .+?)`", (ROOT / "docs/troubleshooting.md").read_text("utf-8"))
+    [options] = re.findall(r"`(--suspect-timeout-ms .+?)`", (ROOT / "docs/troubleshooting.md").read_text())
     settings = json.loads(run(built(NODE), "validate", "--id=a", *options.split()).stdout)
 
-    java_page = (ROOT / "java-node/README.md").read_text("utf-8")
+    java_page = (ROOT / "java-node/README.md").read_text()
     seconds = re.findall(r"FAILURE_TIMEOUT, Duration.ofSeconds\((\d+)\)", java_page)[0]
     assert settings["failure_timeout_ms"] == 1_000 * int(seconds)

@@ -57,8 +57,8 @@ def unquoted(block: Block, quotations: list[str]) -> Iterator[str]:
             yield sentence[0]
 
 
-BLOCKS = [block for page in PAGES for block in blocks_of(page.stem, page.read_text("utf-8"))]
-FILES = [tomllib.loads(file.read_text("utf-8")) for file in sorted(VARIANTS.glob("*.toml"))]
+BLOCKS = [block for page in PAGES for block in blocks_of(page.stem, page.read_text())]
+FILES = [tomllib.loads(file.read_text()) for file in sorted(VARIANTS.glob("*.toml"))]
 LISTED = [variant for file in FILES for variant in file.get("variant", ())]
 EXEMPTIONS = [exemption for file in FILES for exemption in file.get("exemption", ())]
 ALLOWING = [unwrap(quotation) for variant in LISTED for quotation in variant["allowed_by"]]

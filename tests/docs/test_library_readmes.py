@@ -9,7 +9,7 @@ from support import ROOT
 
 
 def sections(language):
-    page = (ROOT / f"{language}-node/README.md").read_text("utf-8")
+    page = (ROOT / f"{language}-node/README.md").read_text()
     return re.findall(r"^## (.+)$", FENCED.sub("", page), re.MULTILINE)
 
 

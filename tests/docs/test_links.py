@@ -20,7 +20,7 @@ def anchors(text):
 
 
 def broken_links(page):
-    prose = re.sub(r"`[^`\n]*`", "", FENCED.sub("", page.read_text("utf-8")))
+    prose = re.sub(r"`[^`\n]*`", "", FENCED.sub("", page.read_text()))
     for link in re.findall(r"\]\(([^)\s]+)\)", prose):
         if re.match(r"[a-z]+:", link):
             continue
@@ -28,7 +28,7 @@ def broken_links(page):
         target = page.parent / path if path else page
         if not target.exists():
             yield f"{link}: no such file"
-        elif anchor and target.suffix == ".md" and anchor not in anchors(target.read_text("utf-8")):
+        elif anchor and target.suffix == ".md" and anchor not in anchors(target.read_text()):
             yield f"{link}: no such heading"
 
 
@@ -52,6 +52,6 @@ def test_missing_files_and_headings_are_found(tmp_path):
 
 
 def test_the_index_lists_every_page_of_the_manual():
-    index = (ROOT / "docs/README.md").read_text("utf-8")
+    index = (ROOT / "docs/README.md").read_text()
     manual = [page.removeprefix("docs/") for page in pages() if page.startswith("docs/") and page != "docs/README.md"]
     assert [page for page in manual if f"]({page})" not in index] == []

@@ -51,7 +51,7 @@ def test_no_command_has_a_comment_a_glob_or_a_history_reference() -> None:
     found = [
         f"{page}: {command}"
         for page in pages()
-        for command in commands(page, (ROOT / page).read_text("utf-8"))
+        for command in commands(page, (ROOT / page).read_text())
         if has_hazard(command)
     ]
 

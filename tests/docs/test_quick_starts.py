@@ -30,7 +30,7 @@ STAND_INS = {
 
 def steps(page, heading):
     """The commands in the section with this heading, each with the output that the page shows for it."""
-    section = (ROOT / page).read_text("utf-8").split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = (ROOT / page).read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
     found = []
     for language, block in re.findall(r"```(sh|console)\n(.*?)```", section.replace("\\\n", ""), re.DOTALL):
         if language == "sh":

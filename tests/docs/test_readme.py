@@ -12,7 +12,7 @@ from support import ROOT, SUITE, built, run
 from support.releases import CHECKOUT
 from support.samples import DUPLICATE_NAMES, is_shown, write_broken_node
 
-README = (ROOT / "README.md").read_text("utf-8")
+README = (ROOT / "README.md").read_text()
 
 
 def suite(*arguments, **options):
@@ -44,7 +44,7 @@ def test_a_broken_node_prints_the_failure_that_the_page_shows(tmp_path, page, fa
     node = tmp_path / "my-node"
     node.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m mumbai_gossip run "$@"\n')
     node.chmod(0o755)
-    [(shown, case)] = re.findall(r"```text\n(FAIL my-node (\S+).*?)```", (ROOT / page).read_text("utf-8"), re.DOTALL)
+    [(shown, case)] = re.findall(r"```text\n(FAIL my-node (\S+).*?)```", (ROOT / page).read_text(), re.DOTALL)
 
     command = ["./my-node", "--id", "{id}", "--port", "{port}", "--seed", "{seed}"]
     printed = suite("run", "--case", case, "--", *command, status=1, cwd=tmp_path)

@@ -21,7 +21,7 @@ ABORT = """import os; os.write(2, b"fatal: duplicate field 'type'\\n"); os.abort
 
 def block(page, language, text):
     """Returns the page's only code block in this language that contains the text."""
-    markdown = (ROOT / "docs" / page).read_text("utf-8")
+    markdown = (ROOT / "docs" / page).read_text()
     blocks = re.findall(rf"```{language}\n(.*?)^ *```", markdown, re.DOTALL | re.MULTILINE)
     [found] = [textwrap.dedent(block) for block in blocks if text in block]
     return found
@@ -40,7 +40,7 @@ def shell(tmp_path):
 def test_a_node_that_aborts_prints_the_crash(shell, tmp_path):
     package = shutil.copytree(ROOT / "python-node/mumbai_gossip", tmp_path / "mumbai_gossip")
     parser = package / "_wire/json_text.py"
-    parser.write_text(parser.read_text("utf-8").replace('raise Rejected("json.duplicate")', ABORT), "utf-8")
+    parser.write_text(parser.read_text().replace('raise Rejected("json.duplicate")', ABORT))
 
     command, shown = block("retries.md", "console", "SIGABRT").removeprefix("$ ").split("\n", 1)
     printed = shell(f"ulimit -c 0; {command}", status=1).stdout
@@ -76,7 +76,7 @@ def test_the_strictest_check_accepts_only_conformant_profiles_without_warnings(s
     assert shell(f"{command} --case MGP1-LIV-001/plain-ping", status=None).returncode != 0
 
     file = tmp_path / "report.json"
-    report = json.loads(file.read_text("utf-8"))
+    report = json.loads(file.read_text())
     for label, change, status in [
         ("no warning", {}, 0),
         ("a warning about the run", {"warnings": ["a warning"]}, 1),

@@ -95,7 +95,7 @@ async fn main() {
 
 @pytest.mark.binaries
 def test_rust_log_selects_what_the_page_says(tmp_path):
-    section = (ROOT / PAGE).read_text("utf-8").split("\n## Logging\n")[1].split("\n## ")[0]
+    section = (ROOT / PAGE).read_text().split("\n## Logging\n")[1].split("\n## ")[0]
     [dependency] = re.findall(r"`(tracing-subscriber = .+?)`", section)
     [call] = re.findall(r"`(tracing_subscriber::.+?)`", section)
     [setting] = re.findall(r"`RUST_LOG=(.+?)`", section)

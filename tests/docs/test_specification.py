@@ -17,7 +17,7 @@ START = 1795420800000
 def examples(chapter):
     """The type, the stated size and the text of each example in a chapter."""
     [page] = (ROOT / "spec/v1").glob(f"{chapter}-*.md")
-    found = EXAMPLE.findall(page.read_text("utf-8"))
+    found = EXAMPLE.findall(page.read_text())
     assert found, f"chapter {chapter} has no examples"
     return [(kind, int(size), text.replace("\n", "")) for _, _, kind, size, text in found]
 
@@ -137,8 +137,8 @@ def requirement_ids(cell):
 
 
 def test_each_overridden_requirement_points_to_the_rule_that_overrides_it():
-    table = (ROOT / "spec/README.md").read_text("utf-8").split("### Overrides")[1]
-    chapters = "".join(page.read_text("utf-8") for page in (ROOT / "spec/v1").glob("*.md"))
+    table = (ROOT / "spec/README.md").read_text().split("### Overrides")[1]
+    chapters = "".join(page.read_text() for page in (ROOT / "spec/v1").glob("*.md"))
     notes = dict(re.findall(r"^- \*\*(MGP1-[A-Z]{3}-\d{3})\*\*.*\n((?:  .*\n)*)", chapters, re.MULTILINE))
     overrides = [
         (earlier, later)

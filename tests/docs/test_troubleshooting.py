@@ -9,7 +9,7 @@ import pytest
 
 from support import JAR, NODE, PATIENCE, ROOT, SUITE, built, free_port, require, run
 
-PAGE = (ROOT / "docs/troubleshooting.md").read_text("utf-8")
+PAGE = (ROOT / "docs/troubleshooting.md").read_text()
 QUOTED = [line for block in re.findall(r"```log\n(.*?)```", PAGE, re.DOTALL) for line in block.splitlines()]
 
 
@@ -17,8 +17,8 @@ QUOTED = [line for block in re.findall(r"```log\n(.*?)```", PAGE, re.DOTALL) for
 def source():
     """The node's source code, with continued string literals joined and options translated as in the binary's log."""
     files = sorted((ROOT / "rust-node").glob("**/src/**/*.rs"))
-    text = re.sub(r"\\\n\s*", "", "\n".join(file.read_text("utf-8") for file in files))
-    table = (ROOT / "rust-node/src/cli/flag_names.rs").read_text("utf-8")
+    text = re.sub(r"\\\n\s*", "", "\n".join(file.read_text() for file in files))
+    table = (ROOT / "rust-node/src/cli/flag_names.rs").read_text()
     for option, flag in re.findall(r'\("(`.+`)", "(--.+)"\)', table):
         text = text.replace(option, flag)
     return text
@@ -35,7 +35,7 @@ def test_a_quoted_log_line_exists(source, line):
     assert exists, "no such message in rust-node/src; update docs/troubleshooting.md"
 
 
-SUITE_PAGE = (ROOT / "docs/suite-troubleshooting.md").read_text("utf-8")
+SUITE_PAGE = (ROOT / "docs/suite-troubleshooting.md").read_text()
 CHECKLIST = SUITE_PAGE.partition("## The node does not start")[2].partition("\n## ")[0]
 
 # This node answers each PING with a PONG in which its last argument replaces some fields.

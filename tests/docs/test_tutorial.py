@@ -21,7 +21,7 @@ import pytest
 from support import NODE, ROOT, SUITE, built, run
 from support.samples import is_shown
 
-PAGE = (ROOT / "docs/test-your-node.md").read_text("utf-8")
+PAGE = (ROOT / "docs/test-your-node.md").read_text()
 ADAPTER = "import adapter, sys; adapter.PROFILES = {profiles}; adapter.serve(sys.stdin.buffer, sys.stdout.buffer)"
 
 
@@ -80,7 +80,7 @@ def test_the_tutorial_leads_from_partial_to_conformant(tmp_path):
 def test_a_node_without_sync_fails_only_a_basic_case_among_the_cases_about_members(tmp_path):
     package = shutil.copytree(ROOT / "python-node/mumbai_gossip", tmp_path / "mumbai_gossip")
     receive = package / "_protocol/machine/receive.py"
-    receive.write_text(receive.read_text("utf-8").replace('if m.type == "SYNC":', "if False:"), "utf-8")
+    receive.write_text(receive.read_text().replace('if m.type == "SYNC":', "if False:"))
     file = read_stages()[0].file
     wire = file["wire"].replace("./my-node", f"{shlex.quote(sys.executable)} -m mumbai_gossip run")
     (tmp_path / "my-node.toml").write_text(f'name = "my-node"\nprofiles = ["core"]\nwire = {json.dumps(wire)}\n')
@@ -101,7 +101,7 @@ def test_missing_and_reordered_lines_are_noticed():
     assert not is_shown("c\na\n", "a\nc\n")
 
 
-FILE_PAGE = (ROOT / "docs/implementation-file.md").read_text("utf-8")
+FILE_PAGE = (ROOT / "docs/implementation-file.md").read_text()
 
 # Each of these nodes records its settings in `started`, and passes them on to the Rust node as flags.
 NODE_WITH_VARIABLES = """#!/bin/sh

@@ -52,7 +52,7 @@ def test_the_matrix_links_a_failure_to_its_logs_and_shows_them_as_text(report, b
 
 def test_the_json_report_matches_its_schema(report):
     validator = strict_validator("interop.schema.json")
-    results = json.loads(report.with_name("report.json").read_text("utf-8"))
+    results = json.loads(report.with_name("report.json").read_text())
     validator.validate(results)
     results["cells"][1]["firstAttemptCell"]["status"] = "perhaps"
     assert not validator.is_valid(results)

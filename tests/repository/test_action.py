@@ -5,7 +5,7 @@ import yaml
 
 from support import ROOT, run
 
-STEPS = yaml.safe_load((ROOT / "action.yml").read_text("utf-8"))["runs"]["steps"]
+STEPS = yaml.safe_load((ROOT / "action.yml").read_text())["runs"]["steps"]
 UPLOADS = [step for step in STEPS if step.get("uses", "").startswith("actions/upload-artifact@")]
 
 

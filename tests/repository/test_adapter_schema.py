@@ -7,7 +7,7 @@ from jsonschema import Draft202012Validator
 
 from support import ROOT
 
-SCHEMA = json.loads((ROOT / "conformance/adapter.schema.json").read_text("utf-8"))
+SCHEMA = json.loads((ROOT / "conformance/adapter.schema.json").read_text())
 MALFORMED = [
     ("ok.decode", {"verdict": "rejected"}),
     ("ok.tick", {"sent": [], "events": []}),

@@ -10,7 +10,7 @@ MEBIBYTES = {"Mi": 1, "Gi": 1024}
 
 
 def stateful_set():
-    documents = yaml.safe_load_all((ROOT / "deploy/kubernetes/mumbai-gossip.yaml").read_text("utf-8"))
+    documents = yaml.safe_load_all((ROOT / "deploy/kubernetes/mumbai-gossip.yaml").read_text())
     return next(document["spec"] for document in documents if document["kind"] == "StatefulSet")
 
 
@@ -26,7 +26,7 @@ def test_no_pod_waits_for_another_pod_to_be_created():
 
 
 def test_the_memory_limit_exceeds_the_manuals_figure_for_the_size_limits():
-    page = (ROOT / "docs/guarantees.md").read_text("utf-8")
+    page = (ROOT / "docs/guarantees.md").read_text()
     [(store, archive)] = re.findall(r"^\| Rust \| (\d+) MiB \| (\d+) MiB \|$", page, re.MULTILINE)
     [container] = stateful_set()["template"]["spec"]["containers"]
     limit = container["resources"]["limits"]["memory"]

@@ -107,7 +107,7 @@ def test_no_command_fetches_a_name_that_a_stranger_could_own() -> None:
     problems = []
     for file in listed.split("\0")[:-1]:
         try:
-            text = (ROOT / file).read_text("utf-8")
+            text = (ROOT / file).read_text()
         except UnicodeDecodeError:
             continue
         for position, command, name in findings(text):

@@ -7,7 +7,7 @@ from support import ROOT, TEST_PORTS
 
 
 def rust_range(file, name):
-    source = (ROOT / file).read_text("utf-8")
+    source = (ROOT / file).read_text()
     [(start, end)] = re.findall(rf"^const {name}: Range<u16> = (\w+)\.\.(\w+);", source, re.MULTILINE)
     return range(int(start), int(end))
 

@@ -7,7 +7,7 @@ import pytest
 
 from support import ROOT
 
-VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text("utf-8"))["workspace"]["package"]["version"]
+VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 
 # The suite's wheel takes its version from Cargo, and the Python node's wheel from `__version__`.
 PLACES = {
@@ -23,9 +23,9 @@ PLACES = {
 
 @pytest.mark.parametrize("file", PLACES)
 def test_the_file_names_the_version_of_the_workspace(file):
-    assert re.findall(PLACES[file], (ROOT / file).read_text("utf-8"), re.MULTILINE) == [VERSION]
+    assert re.findall(PLACES[file], (ROOT / file).read_text(), re.MULTILINE) == [VERSION]
 
 
 def test_every_crate_has_the_version_of_the_workspace():
-    crates = tomllib.loads((ROOT / "Cargo.lock").read_text("utf-8"))["package"]
+    crates = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
     assert {crate["version"] for crate in crates if "source" not in crate} == {VERSION}

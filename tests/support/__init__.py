@@ -1,7 +1,5 @@
 """What the system tests share: the binaries under test, ports, waiting, and the reasons to skip a test."""
 
-from __future__ import annotations
-
 import os
 import random
 import shlex

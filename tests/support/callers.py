@@ -1,7 +1,5 @@
 """Clients that send requests at a fixed rate while a test disturbs the agents."""
 
-from __future__ import annotations
-
 import json
 import random
 import threading

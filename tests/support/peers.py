@@ -1,7 +1,5 @@
 """Nodes of any language and version that a test can tell what to write and ask what they know."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import select

@@ -3,8 +3,6 @@
 Without this check, a test that lacks the marker would be skipped on a machine that refuses user namespaces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A Cargo project that depends on the checkout's Rust library in the way that a version's README shows."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from pathlib import Path

@@ -13,7 +13,7 @@ def strict_validator(name: str) -> Draft202012Validator:
 
     The published schemas allow such fields, so that a reader keeps working when a release adds one.
     """
-    return Draft202012Validator(json.loads((ROOT / "conformance" / name).read_text("utf-8"), object_hook=_closed))
+    return Draft202012Validator(json.loads((ROOT / "conformance" / name).read_text(), object_hook=_closed))
 
 
 def _closed(schema: dict[str, Any]) -> dict[str, Any]:

@@ -13,12 +13,12 @@ DUPLICATE_NAMES = "uses the last of two fields with the same name"
 def write_broken_node(directory: Path, fault_name: str = DUPLICATE_NAMES) -> None:
     """Copies the Python node, and plants one of the audit's faults in the copy."""
     files = (ROOT / "conformance/audit/faults").glob("*.toml")
-    faults = [fault for file in files for fault in tomllib.loads(file.read_text("utf-8"))["fault"]]
+    faults = [fault for file in files for fault in tomllib.loads(file.read_text())["fault"]]
     [fault] = [fault for fault in faults if fault["name"] == fault_name]
 
     package = shutil.copytree(ROOT / "python-node/mumbai_gossip", directory / "mumbai_gossip")
     module = package / fault["file"]
-    module.write_text(module.read_text("utf-8").replace(fault["old"], fault["new"]), "utf-8")
+    module.write_text(module.read_text().replace(fault["old"], fault["new"]))
 
 
 def is_shown(shown: str, printed: str) -> bool:

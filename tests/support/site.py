@@ -1,7 +1,5 @@
 """Agents, registered services and proxies as processes on loopback."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

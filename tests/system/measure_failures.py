@@ -6,8 +6,6 @@ Each run starts five agents with default timeouts on loopback, registers one ser
 another agent's catalog every 50 ms.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess
@@ -26,7 +24,7 @@ AGENTS = 5
 OBSERVER, HOST = 0, 1
 
 # A failure yields the name of each step, and the condition that completes the step.
-Steps = Iterator[tuple[str, Callable[[], bool]]]
+type Steps = Iterator[tuple[str, Callable[[], bool]]]
 
 
 def shows(site: Site, **fields: object) -> Callable[[], bool]:

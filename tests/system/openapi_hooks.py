@@ -1,7 +1,5 @@
 """Tells Schemathesis a limit of the API that JSON Schema cannot express."""
 
-from __future__ import annotations
-
 import schemathesis
 
 

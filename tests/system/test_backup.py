@@ -1,7 +1,5 @@
 """Runs the backup and restore commands of docs/deploy.md."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Runs the shipped recipes for proxies and resolvers against the real programs."""
 
-from __future__ import annotations
-
 import ctypes
 import json
 import re
@@ -25,8 +23,8 @@ from support.callers import RATE
 from support.site import HAPROXY, NGINX_TEMPORARY_FILES, Site
 
 # A consumer starts its program, and returns a function that sends one request and gives the hosts in the response.
-Request = Callable[[], set[str]]
-Consumer = Callable[[Site], Request]
+type Request = Callable[[], set[str]]
+type Consumer = Callable[[Site], Request]
 
 FIRST, SECOND, THIRD = "127.20.0.1", "127.20.0.2", "127.20.0.3"
 # Makes the file of any proxy invalid if it is printed bare.
@@ -260,7 +258,7 @@ def test_the_tutorials_queries_find_a_service_of_another_agent(site: Site) -> No
         port = {"@127.0.0.1 -p 5300": site.dns[1], "@192.0.2.11": forwarder}[server]
         return run("dig", "@127.0.0.1", "-p", port, *query.split(), status=None).stdout
 
-    page = (ROOT / "docs/services.md").read_text("utf-8")
+    page = (ROOT / "docs/services.md").read_text()
     shown = re.findall(r"^\$ dig (@\S+(?: -p \d+)?) (.+)\n(.+\n)", page, re.MULTILINE)
     assert len(shown) == page.count("$ dig") > 0
     answers = [answer for _, _, answer in shown]

@@ -1,7 +1,5 @@
 """Runs `register`, `follow` and `watch` in the conditions of a container: as PID 1, and with unusual mounts."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests the DNS server with real clients: HAProxy with a large service, and unbound in strict mode."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Which host an instance belongs to when agents fail, and when hosts are retired and replaced."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

@@ -1,7 +1,5 @@
 """Runs clusters in small networks of namespaces: NAT, published ports, several addresses and small packets."""
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess
@@ -401,7 +399,7 @@ NETWORKS = (
 )  # fmt: skip
 
 
-Network = Callable[[Cluster, list[str]], list[str]]
+type Network = Callable[[Cluster, list[str]], list[str]]
 
 
 def run_network(network: Network, programs: dict[str, list[str]], languages: list[str], directory: Path) -> None:

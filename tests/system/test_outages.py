@@ -3,8 +3,6 @@
 Agents 0 and 1 have two services each, and the proxies use only other agents. No request may fail.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Tests the shipped alerts, and lets Prometheus discover agents through `GET /targets` and through `follow`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import urllib.request

@@ -3,8 +3,6 @@
 An agent on loopback lists the services. No request to a service may fail, even just after it has left the list.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -4,8 +4,6 @@ Two agents run on loopback. `mumbai-gossip register` runs the services, and `mum
 lists of the proxies. No request may fail.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

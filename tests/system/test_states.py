@@ -3,8 +3,6 @@
 Each pair has its own service, so all pairs run at the same time. No instance publishes its status.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import signal

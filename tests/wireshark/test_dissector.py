@@ -16,8 +16,8 @@ import pytest
 from support import ROOT, SUITE, built, require, run
 
 DISSECTOR = "spec/wireshark/mumbai-gossip.lua"
-MANUAL = (ROOT / "docs/observe.md").read_text("utf-8").partition("## Read a capture in Wireshark")[2].split("\n## ")[0]
-REFERENCE = (ROOT / "spec/wireshark/README.md").read_text("utf-8")
+MANUAL = (ROOT / "docs/observe.md").read_text().partition("## Read a capture in Wireshark")[2].split("\n## ")[0]
+REFERENCE = (ROOT / "spec/wireshark/README.md").read_text()
 NOW_MS = 1_760_000_000_000
 PORT = 9100
 DECODE_AS = ("-d", f"udp.port=={PORT},mgp")
@@ -97,7 +97,7 @@ def message(**fields):
 
 def vectors(*patterns):
     files = sorted(file for pattern in patterns for file in (ROOT / "fixtures/v1").glob(pattern))
-    return [vector for file in files for vector in json.loads(file.read_text("utf-8"))["vectors"]]
+    return [vector for file in files for vector in json.loads(file.read_text())["vectors"]]
 
 
 def printable(text):

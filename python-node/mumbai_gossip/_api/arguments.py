@@ -1,7 +1,5 @@
 """Checks arguments at the call, so that a mistake is reported where it was made."""
 
-from __future__ import annotations
-
 import os
 import re
 import threading

@@ -1,7 +1,5 @@
 """Continues a node's `on_event` from one run to the next."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

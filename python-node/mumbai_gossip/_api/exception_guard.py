@@ -1,7 +1,5 @@
 """Keeps a StopError from replacing another exception. The node has logged the loss in any case."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 

@@ -1,7 +1,5 @@
 """A node's metrics, for the application to export."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import NamedTuple
 

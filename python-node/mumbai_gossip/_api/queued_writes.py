@@ -1,7 +1,5 @@
 """Writes that wait for the first start of a node."""
 
-from __future__ import annotations
-
 from .._protocol.machine import Machine
 from .._runtime.loop import read_clocks
 from .._wire.entry import Entry

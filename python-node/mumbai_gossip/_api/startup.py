@@ -1,7 +1,5 @@
 """Turns the arguments of a node into open sockets, open files and a state machine."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

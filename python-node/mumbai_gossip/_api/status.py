@@ -1,7 +1,5 @@
 """What a node reports about members and entries."""
 
-from __future__ import annotations
-
 import copy
 import time
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A node's parameters, and `node.config`, the published class's way to read and set a few of them."""
 
-from __future__ import annotations
-
 from ..parameters import RANGES, ConfigError, Parameters
 
 # The items of `config`, and the factor that converts each to the unit of its parameter.

@@ -1,7 +1,5 @@
 """Converts an application's values to plain JSON, or explains why that would lose something."""
 
-from __future__ import annotations
-
 import json
 import time
 from math import isfinite

@@ -1,7 +1,5 @@
 """Stands in for `atexit` in `multiprocessing` workers, which skip the library's handler if they were forked."""
 
-from __future__ import annotations
-
 import functools
 import sys
 import threading

@@ -1,7 +1,5 @@
 """Decodes datagrams without a cluster, a clock or state (chapter 10)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import BinaryIO

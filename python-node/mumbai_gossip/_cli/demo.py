@@ -1,7 +1,5 @@
 """The published demonstration: five nodes, of which two stop."""
 
-from __future__ import annotations
-
 import random
 import sys
 import time

@@ -3,8 +3,6 @@
 Exit status: 0 for success, 1 for an error of this host or lost writes, 2 for wrong usage. Errors are one line.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

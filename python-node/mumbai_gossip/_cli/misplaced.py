@@ -1,12 +1,10 @@
 """Finds settings that stand below a `[section]`, where TOML takes them for data, or in a comment."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Container, Iterator
 from typing import Any, NamedTuple
 
-_Parser = Callable[[str], dict[str, Any]]
+type _Parser = Callable[[str], dict[str, Any]]
 # The start of a line that assigns to a key, which may be quoted or dotted.
 _ASSIGNMENT = re.compile(r"""[ \t]*(["']?)(?P<key>[\w-]+)\1[ \t]*[=.]""")
 

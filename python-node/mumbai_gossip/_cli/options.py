@@ -1,7 +1,5 @@
 """The settings of `run`: flags and the keys of its file."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -1,7 +1,5 @@
 """The output of the commands."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Iterator

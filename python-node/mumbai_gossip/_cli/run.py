@@ -1,7 +1,5 @@
 """`run`: a node as a process."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

@@ -1,7 +1,5 @@
 """Keeps secrets out of errors, which quote the argument that caused them."""
 
-from __future__ import annotations
-
 import re
 
 _HIDDEN = "<hidden>"

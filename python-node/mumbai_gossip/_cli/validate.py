@@ -1,7 +1,5 @@
 """`validate`: checks the settings of `run` without opening a port or changing a file."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -1,7 +1,5 @@
 """Tombstones that have expired, but still win against older entries (chapter 21)."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterator
 

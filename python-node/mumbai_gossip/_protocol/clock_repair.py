@@ -3,8 +3,6 @@
 Every node skips entries dated after its *horizon*, which is its wall clock plus `maxFutureSkew`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, auto
 

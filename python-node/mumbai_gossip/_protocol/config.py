@@ -1,7 +1,5 @@
 """The configuration of a node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 

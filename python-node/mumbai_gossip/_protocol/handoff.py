@@ -1,7 +1,5 @@
 """The rounds in which a leaving node repeats its writes (chapter 16)."""
 
-from __future__ import annotations
-
 from collections import deque
 
 from .._time import Millis, Mono

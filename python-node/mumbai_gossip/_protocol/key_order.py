@@ -1,7 +1,5 @@
 """Finds the entries whose keys start with a prefix, without visiting the others."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable
 from itertools import filterfalse

@@ -13,8 +13,6 @@ sign of life, which is an answer, another message, or a heartbeat that a peer pa
 The addresses of DEAD and removed members are *lost*, and are still probed from time to time.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections.abc import Iterator
 from random import Random

@@ -1,7 +1,5 @@
 """Whether a datagram really comes from the address that it names (chapter 17)."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from .._wire.message import Message

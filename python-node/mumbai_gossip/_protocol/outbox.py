@@ -1,7 +1,5 @@
 """Encodes this node's messages, and queues their datagrams for the runtime."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from .._time import Wall

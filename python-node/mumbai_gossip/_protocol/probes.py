@@ -1,7 +1,5 @@
 """Probes, and the addresses that other nodes named (chapter 7)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from random import Random
 

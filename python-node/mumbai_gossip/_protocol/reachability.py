@@ -1,7 +1,5 @@
 """Detects that the network is keeping this node out of its cluster."""
 
-from __future__ import annotations
-
 from .._time import Millis, Mono
 from ..parameters import Parameters
 from .warnings import WarningKind

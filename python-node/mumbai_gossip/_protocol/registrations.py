@@ -1,7 +1,5 @@
 """Entries that belong to their writer (chapter 6)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from .._time import NEVER, Millis, Mono, Wall

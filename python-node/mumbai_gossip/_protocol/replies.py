@@ -1,7 +1,5 @@
 """Limits the replies with archived tombstones (MGP1-ARC-002), and finds the members that ignore them."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from .._time import Mono

@@ -1,7 +1,5 @@
 """Which entries readers see, and the events that tell them about changes."""
 
-from __future__ import annotations
-
 from .._time import Wall
 from .._wire.entry import Entry
 from ..events import EntryChanged, Report

@@ -1,7 +1,5 @@
 """Rate-limited warnings for the operator."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 from .._time import Mono

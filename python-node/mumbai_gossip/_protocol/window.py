@@ -5,8 +5,6 @@ for all open requests, every request is repeated, which slows the link or partne
 number of responses in the last quarter interval, which leaves room for the rate to halve.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections import deque
 

@@ -4,8 +4,6 @@ Python runs signal handlers on the main thread, between any two bytecodes. An ex
 handler, such as KeyboardInterrupt, would leave the state machine half updated.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections import deque

@@ -5,8 +5,6 @@ would see only old signs of life, and mark healthy members DEAD. So once a datag
 long, the node is behind until its inbox is empty. It then handles datagrams by their `Priority`.
 """
 
-from __future__ import annotations
-
 import bisect
 from collections import deque
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The file with the keys of a node, which can change while the node runs (chapter 15)."""
 
-from __future__ import annotations
-
 import codecs
 import os
 import re

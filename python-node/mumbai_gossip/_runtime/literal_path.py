@@ -1,7 +1,5 @@
 """Recognizes paths that were written for a shell."""
 
-from __future__ import annotations
-
 import re
 
 

@@ -1,7 +1,5 @@
 """Finds out whether this host has an address, without sending anything."""
 
-from __future__ import annotations
-
 import socket
 from itertools import islice
 

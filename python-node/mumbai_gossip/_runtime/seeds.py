@@ -1,7 +1,5 @@
 """The seed nodes through which a node joins. Their names can resolve to other addresses at any time."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Callable, Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """The UDP sockets of a node."""
 
-from __future__ import annotations
-
 import contextlib
 import selectors
 import socket

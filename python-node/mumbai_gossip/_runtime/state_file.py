@@ -7,8 +7,6 @@ A state directory holds these files:
 - `lock` keeps other nodes out.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import itertools

@@ -3,8 +3,6 @@
 Its modification time shows when a node last ran. The system releases the lock when the process exits.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

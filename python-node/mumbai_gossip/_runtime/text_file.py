@@ -1,7 +1,5 @@
 """Reads the small files that configure a node."""
 
-from __future__ import annotations
-
 import errno
 import os
 

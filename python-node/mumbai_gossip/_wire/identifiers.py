@@ -1,7 +1,5 @@
 """Node ids and addresses (chapters 1 and 4)."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from socket import AF_INET6, inet_ntop, inet_pton

@@ -3,8 +3,6 @@
 The C scanner of the standard library parses. Hooks and searches refuse what it accepts wrongly.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from math import inf, isfinite
@@ -12,7 +10,7 @@ from typing import Any, NoReturn
 
 from ..errors import Rejected
 
-Object = dict[str, Any]
+type Object = dict[str, Any]
 
 NOT_JSON = (ValueError, TypeError, OverflowError, RecursionError)
 """The errors that `canonical` raises for a value that is not JSON."""

@@ -1,7 +1,5 @@
 """The two formats that were published before version 1 (chapter 9)."""
 
-from __future__ import annotations
-
 import zlib
 from math import isfinite
 from typing import Any

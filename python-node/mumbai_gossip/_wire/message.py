@@ -1,7 +1,5 @@
 """Reading and writing messages (chapters 2, 4, 5 and 8)."""
 
-from __future__ import annotations
-
 import re
 import zlib
 from collections.abc import Callable, Iterable

@@ -11,8 +11,6 @@ last 12 bytes, from offset 9.
 Needs the package `cryptography`, so only nodes with keys import this module.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import secrets

@@ -1,7 +1,5 @@
 """Anti-entropy exchanges (chapter 8), and the rules of chapter 16 that depend on them."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import partial
 

@@ -1,7 +1,5 @@
 """PROBE of chapter 1, and the sending of all other messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """Local writes, and the upkeep of this node's registrations (chapter 6)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ..._time import Clocks, Wall

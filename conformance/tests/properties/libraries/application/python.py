@@ -1,7 +1,5 @@
 """The application that embeds the Python library. `Call` in mod.rs describes its methods."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import datetime
@@ -32,7 +30,7 @@ from mumbai_gossip import (
 )
 from mumbai_gossip.aio import AsyncNode
 
-Json = dict[str, Any]
+type Json = dict[str, Any]
 HOST = "127.0.0.1"
 
 
