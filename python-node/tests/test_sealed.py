@@ -11,7 +11,7 @@ import unittest
 from collections import Counter
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 from unittest import mock
 
 from process import COMMAND, OTHERS, NodeProcess, run
@@ -19,12 +19,11 @@ from support import eventually
 from virtual import WALL, Cluster, address
 
 from mumbai_gossip import ConfigError, ProductionGossipProtocol
+from mumbai_gossip._runtime.key_file import KeyFile
 from mumbai_gossip._wire.message import inflate
+from mumbai_gossip._wire.sealed import Keyring
 
 HAS_LIBRARY = find_spec("cryptography") is not None
-if HAS_LIBRARY or TYPE_CHECKING:
-    from mumbai_gossip._runtime.key_file import KeyFile
-    from mumbai_gossip._wire.sealed import Keyring
 
 # Two keys, and their ids.
 OLD = "00" * 32
@@ -55,6 +54,18 @@ class WithoutTheLibrary(unittest.TestCase):
         for arguments in (["keygen"], ["run", "--id", "a", "--key-file", "/none"]):
             got = run(*arguments, command=[sys.executable, "-c", code])
             assert_usage_error(self, got, "pip install 'cryptography>=42'")
+
+    def test_every_name_in_every_module_can_be_read(self) -> None:
+        # Tools such as freezegun read all names of all loaded modules, which runs their lazy imports.
+        code = """
+import importlib, inspect, pkgutil, sys
+sys.modules["cryptography"] = None
+import mumbai_gossip
+for module in pkgutil.walk_packages(mumbai_gossip.__path__, "mumbai_gossip."):
+    inspect.getmembers(importlib.import_module(module.name))
+"""
+        got = run(command=[sys.executable, "-c", code])
+        self.assertEqual(got.returncode, 0, got.stderr)
 
 
 @unittest.skipUnless(HAS_LIBRARY, "the package cryptography is not installed")

@@ -2,19 +2,16 @@
 
 import unittest
 from importlib.util import find_spec
-from typing import TYPE_CHECKING
 
 from virtual import Cluster
 
-HAS_LIBRARY = find_spec("cryptography") is not None
-if HAS_LIBRARY or TYPE_CHECKING:
-    from mumbai_gossip._wire.sealed import Keyring
+from mumbai_gossip._wire.sealed import Keyring
 
 KEY = "00" * 32
 ENTRIES = 1_000
 
 
-@unittest.skipUnless(HAS_LIBRARY, "the package cryptography is not installed")
+@unittest.skipUnless(find_spec("cryptography"), "the package cryptography is not installed")
 class SlowLink(unittest.TestCase):
     def test_repeated_requests_do_not_clog_a_slow_link(self) -> None:
         cluster = Cluster(0)

@@ -1,7 +1,7 @@
 """The configuration of a node."""
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from .._time import Millis
 from .._wire.identifiers import host_of, is_address, is_cluster, is_id, is_integer
@@ -9,9 +9,7 @@ from .._wire.json_text import NOT_JSON, Object, canonical, changed_integer, pars
 from .._wire.message import MAX_METADATA
 from ..errors import Rejected
 from ..parameters import ConfigError, Parameters
-
-if TYPE_CHECKING:
-    from .._wire.sealed import Keyring
+lazy from .._wire.sealed import Keyring
 
 
 class Config:

@@ -6,7 +6,7 @@ import re
 import stat
 from collections.abc import Callable
 
-from .._wire.sealed import Keyring
+from .._wire.sealed import Keyring, require_cryptography
 from ..parameters import ConfigError
 from . import text_file
 from .literal_path import shell_advice
@@ -26,6 +26,7 @@ class KeyFile:
 
         `warn` gets one line for each later problem.
         """
+        require_cryptography()
         if re.search("[0-9a-fA-F]{32}", os.path.basename(path)) and not os.path.exists(path):
             # The message must not show the key.
             raise ConfigError("the key file's path looks like a key; save the key in a file, and pass that file's path")

@@ -8,7 +8,8 @@ An encrypted datagram is a header of 21 bytes, the encrypted frame, and a tag of
 Each datagram has its own AES-GCM key, which is the keyed hash of its header. The nonce is the header's
 last 12 bytes, from offset 9.
 
-Needs the package `cryptography`, so only nodes with keys import this module.
+Keys need the optional package `cryptography`. This module must load without it, because this module is
+imported lazily, and any tool that reads the names of the importing module runs that import.
 """
 
 import hmac
@@ -24,7 +25,9 @@ try:
     from cryptography.exceptions import InvalidTag
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 except ImportError as why:
-    raise ConfigError("encryption needs the `cryptography` package; run `pip install 'cryptography>=42'`") from why
+    _import_error: ImportError | None = why
+else:
+    _import_error = None
 
 _PLAIN = ("send", "accept", "refuse")
 """What a node with keys does with plain datagrams. All but `refuse` are for changing a cluster."""
@@ -34,6 +37,14 @@ _MARKER = b"\xe1"
 _OVERHEAD = 37
 _MAX_KEYS = 8
 _KEY = re.compile(r"[0-9a-fA-F]{64}").fullmatch
+
+
+def require_cryptography() -> None:
+    """Raises ConfigError if the package `cryptography` could not be imported."""
+    if _import_error is not None:
+        raise ConfigError(
+            "encryption needs the `cryptography` package; run `pip install 'cryptography>=42'`"
+        ) from _import_error
 
 
 class _Key:
@@ -70,6 +81,7 @@ class Keyring:
 
     def __init__(self, text: str, plain: str = "refuse", source: str = "keys") -> None:
         """Takes the text of the key file `source`; raises ConfigError with the line that is invalid."""
+        require_cryptography()
         if plain not in _PLAIN:
             raise ConfigError(f"`plain` must be send, accept or refuse, not {plain!r}")
         self.plain = plain
@@ -155,5 +167,6 @@ class Keyring:
 
 def new_key() -> str:
     """A line for a key file: a random key and, as a comment, its id."""
+    require_cryptography()
     digits = secrets.token_hex(32)
     return f"{digits} # {_Key(digits).id.hex()}"
