@@ -18,9 +18,6 @@ const MAX_FILE: u64 = 1 << 16;
 /// A path with this many hex digits in a row may be a key that was passed in place of a path.
 const KEY_LIKE_DIGITS: usize = 32;
 
-/// The absolute path of a key file. The alias keeps the standard library out of other modules.
-pub(crate) type KeyFilePath = PathBuf;
-
 /// The reason why a key file cannot be used.
 #[derive(Debug, Error)]
 pub enum KeyFileError {

@@ -1,9 +1,10 @@
 //! The state machine and wire format of the Mumbai Gossip Protocol. Depend on `mumbai-gossip`, which
 //! re-exports these modules and runs them on a socket.
 //!
-//! The crate is `no_std`, so the compiler keeps sockets, files, clocks and threads out of it. Two
-//! modules link the standard library for themselves: `wire::frame` for a thread-local buffer, and
-//! `key_file` for [`Keyring::from_file`](sealed::Keyring::from_file), which the protocol never calls.
+//! The crate is `no_std`, so the compiler keeps sockets, files, clocks and threads out of it. Three
+//! modules link the standard library for themselves: `wire::frame` for a thread-local buffer,
+//! `path` for a type, and `key_file` for [`Keyring::from_file`](sealed::Keyring::from_file), which
+//! the protocol never calls.
 //!
 //! # Specification
 //!
@@ -38,6 +39,13 @@ pub mod internal {
     pub fn is_node_id(text: &str) -> bool {
         crate::wire::is_node_id(text)
     }
+}
+
+/// Lets a module hold a path without linking the rest of the standard library.
+mod path {
+    extern crate std;
+
+    pub(crate) use std::path::PathBuf;
 }
 
 /// The part of the standard prelude that a `no_std` crate lacks.

@@ -17,7 +17,7 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 use thiserror::Error;
 
-use crate::key_file::KeyFilePath;
+use crate::path::PathBuf;
 use crate::prelude::*;
 use crate::wire::{self, Extensions, Message, Reason, SizeLimits, TooLarge};
 
@@ -104,7 +104,7 @@ impl Key {
 pub struct Keyring {
     keys: Vec<Key>,
     /// The file that a node reloads. `None` for keys that were parsed from a string.
-    pub(crate) file: Option<KeyFilePath>,
+    pub(crate) file: Option<PathBuf>,
 }
 
 impl fmt::Debug for Keyring {
