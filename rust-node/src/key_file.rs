@@ -67,7 +67,7 @@ pub(crate) fn follow(followed: &Followed, worker: &Worker) {
 }
 
 /// Logs the warnings that [`follow`] would log about a valid file.
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 pub(crate) fn inspect(path: &Path) {
     let mut file = KeyFile::new(path.to_owned());
     // Only the second read parses the file.

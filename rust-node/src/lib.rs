@@ -139,16 +139,20 @@
 //! repository's `spec/v1` directory. `mumbai-conformance spec MGP1-REC-002` prints a requirement.
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
+// Without the agent, parts of the shared modules have no caller. The default build finds dead code.
+#![cfg_attr(all(feature = "node-cli", not(feature = "cli")), allow(dead_code, unused_imports))]
 
 // The agent's modules use the library through its public paths, as any application would. The
 // exceptions are atomic steps on the node's task, and the hidden items of `mumbai-gossip-proto`.
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 extern crate self as mumbai_gossip;
 
+#[cfg(feature = "node-cli")]
+mod address;
 mod atomic_file;
 // The command line is in the library so that the conformance suite can embed the reference node.
 // It is not part of the supported API.
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 #[doc(hidden)]
 pub mod cli;
 #[cfg(feature = "cli")]
@@ -162,16 +166,16 @@ mod key_file;
 mod open_files;
 mod runtime;
 pub mod sealed;
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 mod secrets;
 #[cfg(feature = "cli")]
 mod services;
 mod state_file;
 mod state_format;
 mod state_lock;
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 mod terminal;
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 mod text;
 #[cfg(feature = "cli")]
 mod token;

@@ -332,7 +332,7 @@ impl StateFile {
 }
 
 /// The state with which a node would start. Neither changes nor locks the directory.
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 pub(crate) fn inspect(
     directory: &Path,
     cluster: &str,
@@ -371,7 +371,7 @@ pub(crate) fn inspect(
 }
 
 /// Checks that the directory, or else its nearest existing parent, is a writable directory.
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 fn check_writable(directory: &Path) -> io::Result<()> {
     match directory.ancestors().find(|part| part.symlink_metadata().is_ok()) {
         Some(existing) if existing.is_dir() => check_access(&existing.join(".")),
@@ -381,7 +381,7 @@ fn check_writable(directory: &Path) -> io::Result<()> {
 }
 
 /// Fails if the path exists and is not writable. Only Unix can tell without writing.
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 #[cfg_attr(not(unix), allow(unused_variables))]
 fn check_access(path: &Path) -> io::Result<()> {
     #[cfg(unix)]

@@ -5,7 +5,7 @@ use std::fmt;
 use std::fs::File;
 use std::io::Read;
 
-use crate::services::Address;
+use crate::address::Address;
 use crate::terminal::report;
 use mumbai_gossip::wire::{CanonicalJson, changed_integer};
 use mumbai_gossip_proto::internal::shell_advice;

@@ -117,6 +117,12 @@ impl Server {
     }
 }
 
+impl From<ClientError> for CliError {
+    fn from(error: ClientError) -> Self {
+        Self::failure(error)
+    }
+}
+
 pub(super) fn commands() -> Vec<Command> {
     let all = Action::augment_subcommands(Command::new(""));
     all.get_subcommands().cloned().map(Server::augment_args).collect()

@@ -2,8 +2,6 @@
 
 use std::process::ExitStatus;
 
-use crate::client::ClientError;
-
 /// The exit status of a command that has failed, and the line for standard error.
 #[derive(Debug)]
 pub(super) struct CliError {
@@ -41,11 +39,5 @@ impl CliError {
             0 => Ok(()),
             status => Err(Self::silent(status)),
         }
-    }
-}
-
-impl From<ClientError> for CliError {
-    fn from(error: ClientError) -> Self {
-        Self::failure(error)
     }
 }

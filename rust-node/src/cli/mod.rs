@@ -4,31 +4,39 @@
 //! such as a port in use, a full disk or a failed name lookup. An error is one line on standard
 //! error.
 
+#[cfg_attr(not(feature = "cli"), path = "no_agent.rs")]
+mod agent;
 mod arguments;
+#[cfg(feature = "cli")]
 mod commands;
 pub mod completions;
 mod decode;
 mod error;
 mod flag_names;
+#[cfg(feature = "cli")]
 mod follow;
-#[cfg(unix)]
+#[cfg(all(unix, feature = "cli"))]
 mod init;
 mod log;
+#[cfg(feature = "cli")]
 mod register;
 mod run;
 pub mod sections;
 mod settings;
+#[cfg(feature = "cli")]
 mod shell;
 mod signals;
 mod systemd;
+#[cfg(feature = "cli")]
 mod table;
 #[cfg(unix)]
 mod tty;
 mod validate;
+#[cfg(feature = "cli")]
 mod watch;
 
 use std::ffi::OsString;
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
@@ -37,7 +45,6 @@ use clap_complete::Shell;
 
 use crate::secrets;
 use crate::terminal::report;
-use crate::token;
 use error::CliError;
 use mumbai_gossip::sealed::new_key;
 use settings::Settings;
@@ -73,10 +80,6 @@ fn command() -> Command {
         .required(true)
         .value_parser(value_parser!(Shell))
         .help("Shell to generate the script for");
-    let from = Arg::new("from")
-        .long("from")
-        .value_name("FILE")
-        .help("Print the token that clients read from this file, instead of a new token");
 
     Command::new(NAME)
         .version(env!("CARGO_PKG_VERSION"))
@@ -96,13 +99,12 @@ fn command() -> Command {
             Command::new("keygen")
                 .about("Print a new encryption key, as a line for `run --key-file`"),
         )
-        .subcommand(Command::new("token").about("Print a new token for the HTTP API").arg(from))
         .subcommand(
             Command::new("decode")
                 .about("Read one hexadecimal datagram per line, and print each as JSON")
                 .arg(legacy),
         )
-        .subcommands(commands::commands())
+        .subcommands(agent::commands())
         .subcommand(Command::new("completions").about("Print a shell completion script").arg(shell))
 }
 
@@ -119,9 +121,6 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
             decode::run(io::stdin().lock(), output, arguments.get_flag("legacy"))
         }
         Some(("keygen", _)) => writeln!(output, "{}", new_key()).and_then(|()| output.flush()),
-        Some(("token", arguments)) => {
-            write!(output, "{}", token_text(arguments)?).and_then(|()| output.flush())
-        }
         Some(("completions", arguments)) => {
             let shell = arguments.get_one::<Shell>("shell");
             let script = shell.map(|shell| completions::script(*shell, command()));
@@ -135,7 +134,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
             let effective = validate::validate(&settings(arguments)?)?;
             writeln!(output, "{effective:#}").and_then(|()| output.flush())
         }
-        _ => commands::run(&matches, output)?,
+        _ => agent::run_command(&matches, output)?,
     };
     check_output(written)
 }
@@ -146,17 +145,6 @@ fn check_output(written: io::Result<()>) -> Result<(), CliError> {
         Err(why) if why.kind() != io::ErrorKind::BrokenPipe => Err(CliError::failure(why)),
         _ => Ok(()),
     }
-}
-
-/// The output of `token`.
-fn token_text(arguments: &ArgMatches) -> Result<String, CliError> {
-    // Scripts store this output as a secret, and a line feed would end up in the clients' header.
-    let end = if io::stdout().is_terminal() { "\n" } else { "" };
-    let token = match arguments.get_one::<String>("from") {
-        Some(path) => token::first_in(path).map_err(CliError::usage)?,
-        None => hex::encode(rand::random::<[u8; 32]>()),
-    };
-    Ok(format!("{token}{end}"))
 }
 
 fn settings(arguments: &ArgMatches) -> Result<Settings, CliError> {

@@ -3,17 +3,14 @@
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::io::{self, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
+use super::agent::Listeners;
 use super::error::CliError;
 use super::log::{Log, warn};
 use super::settings::{Settings, with_flags};
 use super::{flag_names, signals, systemd};
-use crate::dns::Sockets;
-use crate::http::{Access, Server};
-use crate::services::{Directory, Timeouts};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::sealed::Plain;
 use mumbai_gossip::wire::Reason;
@@ -68,14 +65,13 @@ pub(super) fn check_key_count(settings: &Settings, max_entries: u64) -> Result<(
 
 async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Result<(), CliError> {
     // Bind first, so that a port in use is reported before the node joins the cluster.
-    let listeners = Listeners::bind(settings).await?;
+    let listeners = Listeners::bind(settings, &config).await?;
     let shutdown = signals::shutdown().map_err(CliError::failure)?;
 
     let id = config.node_id.clone();
     let encryption = describe_encryption(&config);
-    let timeouts = Timeouts::new(settings.isolation_timeout(), &config.parameters);
     let node = Arc::new(start(settings, listen, config).await?);
-    let (server, addresses) = listeners.serve(&node, &id, timeouts, settings.lease()).await?;
+    let (agent, addresses) = listeners.serve(&node, &id, settings).await?;
     tracing::info!("{encryption}");
     // The node keeps running if standard output is closed.
     let _ =
@@ -88,34 +84,12 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     }
 
     systemd::report_stop();
-    let stopped = match server {
-        Some(server) => stop_agent(&node, server, settings.http_drain()).await,
-        None => node.stop().await,
-    };
-    match stopped {
+    match agent.stop(&node).await {
         // MGP1-LIV-020 requires status 0, unless the disk has failed.
         Err(loss @ StopError::Unconfirmed { .. }) => warn(&loss.to_string()),
         stopped => stopped.map_err(CliError::failure)?,
     }
     Ok(())
-}
-
-/// Stops a node and its HTTP server. `http_drain` is the value of `--http-drain`.
-async fn stop_agent(
-    node: &Node,
-    server: Server,
-    http_drain: Option<Duration>,
-) -> Result<(), StopError> {
-    if http_drain.is_none() {
-        server.await_deregistrations().await;
-    }
-    server.drain();
-    drain(node, http_drain.unwrap_or_default()).await;
-
-    // Peers learn of the shutdown before any client does.
-    let stopped = node.stop_as_agent().await;
-    server.stop().await;
-    stopped
 }
 
 pub(super) fn describe_encryption(config: &Config) -> &'static str {
@@ -126,72 +100,6 @@ pub(super) fn describe_encryption(config: &Config) -> &'static str {
         Plain::Send => "gossip is not encrypted, because `plain` is `send`",
         Plain::Accept => "gossip is encrypted, but plaintext is accepted too",
         Plain::Refuse => "gossip is encrypted",
-    }
-}
-
-/// The sockets of the optional servers.
-struct Listeners {
-    http: Option<(TcpListener, Access)>,
-    dns: Option<Sockets>,
-}
-
-impl Listeners {
-    async fn bind(settings: &Settings) -> Result<Self, CliError> {
-        let mut listeners = Self { http: None, dns: None };
-        if let Some((address, access)) = settings.http()? {
-            let failure =
-                |error| CliError::failure(format!("cannot serve HTTP at {address}: {error}"));
-            listeners.http = Some((bind_tcp(address).map_err(failure)?, access));
-        }
-        if let Some(address) = settings.dns()? {
-            let failure =
-                |error| CliError::failure(format!("cannot serve DNS at {address}: {error}"));
-            listeners.dns = Some(Sockets::bind(address).await.map_err(failure)?);
-        }
-        Ok(listeners)
-    }
-
-    /// Starts the servers. Returns the HTTP server, and the lines that announce their addresses.
-    async fn serve(
-        self,
-        node: &Arc<Node>,
-        id: &str,
-        timeouts: Timeouts,
-        lease: Duration,
-    ) -> Result<(Option<Server>, String), CliError> {
-        let mut server = None;
-        let mut lines = String::new();
-        if self.http.is_none() && self.dns.is_none() {
-            return Ok((server, lines));
-        }
-
-        let directory = Directory::start(Arc::clone(node), id, timeouts);
-        if let Some((listener, access)) = self.http {
-            access.follow_files(warn);
-            let started =
-                Server::start(listener, Arc::clone(node), directory.clone(), access, lease);
-            let started = started.await.map_err(CliError::failure)?;
-            lines += &format!("serving http://{}\n", started.address());
-            server = Some(started);
-        }
-
-        if let Some(sockets) = self.dns {
-            let address = sockets.address().map_err(CliError::failure)?;
-            lines += &format!("answering DNS queries at {address}\n");
-            tokio::spawn(sockets.serve(directory));
-        }
-        Ok((server, lines))
-    }
-}
-
-/// Binds `[::]` as `0.0.0.0` on a host without IPv6.
-fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
-    let is_any_ipv6 = address.is_ipv6() && address.ip().is_unspecified();
-    match TcpListener::bind(address) {
-        Err(error) if is_any_ipv6 && error.kind() != io::ErrorKind::AddrInUse => {
-            TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port()))
-        }
-        result => result,
     }
 }
 
@@ -240,24 +148,6 @@ pub(super) fn start_error(error: StartError) -> CliError {
             CliError::usage(error)
         }
         StartError::Bind { .. } | StartError::State(_) => CliError::failure(error),
-    }
-}
-
-/// Waits for load balancers to notice the shutdown, unless a second signal arrives.
-async fn drain(node: &Node, time: Duration) {
-    let second_signal = async {
-        // Some supervisors send the first signal twice.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        match signals::shutdown() {
-            Ok(signal) => signal.await,
-            Err(_) => pending().await,
-        }
-    };
-
-    tokio::select! {
-        () = tokio::time::sleep(time) => {}
-        () = node.stopped() => {}
-        _ = second_signal => {}
     }
 }
 

@@ -2,9 +2,11 @@
 
 use std::io;
 
+#[cfg(feature = "cli")]
+pub(super) use system::die_of;
 #[cfg(unix)]
 pub(super) use system::hangup;
-pub(super) use system::{Signal, Signals, die_of, stop_signal};
+pub(super) use system::{Signal, Signals, stop_signal};
 
 /// Returns a future that completes with the signal's name when the process is asked to exit.
 /// Signals are caught from this call on.
@@ -113,6 +115,7 @@ mod system {
 
     /// Exits as if the signal had not been caught. Supervisors treat that differently from an
     /// exit status.
+    #[cfg(feature = "cli")]
     pub(in crate::cli) fn die_of(signal: Signal) -> ! {
         let _ = signal_hook::low_level::emulate_default_handler(signal.as_raw());
         std::process::exit(128 + signal.as_raw())

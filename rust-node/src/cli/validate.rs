@@ -5,6 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
+use super::agent;
 use super::error::CliError;
 use super::log::warn;
 use super::run::{
@@ -26,8 +27,7 @@ pub(super) fn validate(settings: &Settings) -> Result<Value, CliError> {
 }
 
 fn check(settings: &Settings, listen: SocketAddr, config: &Config) -> Result<(), CliError> {
-    settings.http()?;
-    settings.dns()?;
+    agent::check(settings)?;
     let builder = builder(settings, listen, config.clone());
     let (config, seed_names) = builder.checked_config().map_err(start_error)?;
 

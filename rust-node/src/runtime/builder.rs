@@ -179,7 +179,7 @@ impl NodeBuilder {
     }
 
     /// Creates the machine with which the node would start. Opens no port, and changes no file.
-    #[cfg(feature = "cli")]
+    #[cfg(feature = "node-cli")]
     pub(crate) fn dry_run(&self, now: crate::protocol::Now) -> Result<Machine, StartError> {
         let (config, names) = self.checked_config()?;
         let mut earlier = None;

@@ -16,10 +16,10 @@ mod task;
 mod traffic;
 mod workers;
 
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 pub(crate) use error::{Attempt, explain as explain_refusal};
 pub(crate) use rate_limit::Interval;
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 pub(crate) use seeds::{check_seed_names, is_host_name};
 pub(crate) use workers::Worker;
 

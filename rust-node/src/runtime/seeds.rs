@@ -175,7 +175,7 @@ pub(super) fn has_other(
 }
 
 /// Looks up each name once, and warns about the names that do not resolve.
-#[cfg(feature = "cli")]
+#[cfg(feature = "node-cli")]
 pub(crate) fn check_seed_names(names: Vec<(String, u16)>, ipv6: bool) {
     let mut seeds = Seeds::new(Vec::new(), names.clone(), resolve, ipv6);
     for name in &names {

@@ -4,6 +4,8 @@ mod ambiguous_name;
 mod effective;
 mod file;
 mod misplaced;
+#[cfg(feature = "cli")]
+mod servers;
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
@@ -15,14 +17,10 @@ use serde_json::{Map, Value};
 use tracing::level_filters::LevelFilter;
 
 use self::misplaced::find_misplaced;
-use super::arguments::host_and_port;
 use super::error::CliError;
-use super::log::{Format, warn};
-use crate::client::is_https;
-use crate::http::Access;
+use super::log::Format;
 use crate::runtime::is_host_name;
 use crate::text::json_or_text;
-use crate::token::{READ_VARIABLE, Token, TokenFormat, VARIABLE};
 use mumbai_gossip::protocol::{Config, ParameterError, Parameters};
 use mumbai_gossip::sealed::Keyring;
 use mumbai_gossip::wire::CanonicalJson;
@@ -261,33 +259,6 @@ impl Settings {
         })
     }
 
-    /// Where to serve HTTP, and to whom; `None` without `--http`.
-    pub(super) fn http(&self) -> Result<Option<(SocketAddr, Access)>, CliError> {
-        let Some(http) = &self.http else {
-            return Ok(None);
-        };
-
-        let format = match self.http_strict_tokens {
-            Some(true) | None => TokenFormat::Generated,
-            Some(false) => TokenFormat::Any,
-        };
-        let token = Token::read(self.http_token_file.as_deref(), VARIABLE, format, warn)
-            .map_err(CliError::usage)?;
-        let address = listen_address(http)?;
-
-        if token.is_none() && !address.ip().is_loopback() {
-            return Err(CliError::usage(format!(
-                "other hosts can connect to {address}; set a token with --http-token-file"
-            )));
-        }
-
-        let read_only =
-            Token::read(self.http_read_token_file.as_deref(), READ_VARIABLE, format, warn)
-                .map_err(CliError::usage)?;
-        let access = Access::new(token.as_ref(), read_only.as_ref()).map_err(CliError::usage)?;
-        Ok(Some((address, access)))
-    }
-
     pub(super) fn allows_unencrypted(&self) -> bool {
         self.allow_unencrypted.unwrap_or(false)
     }
@@ -300,20 +271,13 @@ impl Settings {
         Duration::from_secs(self.isolation_timeout.unwrap_or(3_600).into())
     }
 
+    pub(super) fn has_servers(&self) -> bool {
+        self.http.is_some() || self.dns.is_some()
+    }
+
     pub(super) fn lease(&self) -> Duration {
         let default = if self.http.is_some() { AGENT_LEASE } else { Duration::ZERO };
         self.lease_ms.map_or(default, Duration::from_millis)
-    }
-
-    /// Where to answer DNS queries; `None` without `--dns`.
-    pub(super) fn dns(&self) -> Result<Option<SocketAddr>, CliError> {
-        let address = self.dns.as_deref().map(listen_address).transpose()?;
-        match address {
-            Some(address) if !address.ip().is_loopback() => Err(CliError::usage(format!(
-                "--dns must be a loopback address, not {address}, because DNS queries are not authenticated"
-            ))),
-            _ => Ok(address),
-        }
     }
 
     pub(super) fn log_format(&self) -> Result<Format, CliError> {
@@ -403,16 +367,6 @@ fn pair(text: &str) -> Result<(String, Value), String> {
 /// Reads a table of the file as the pairs that the repeated flag would give.
 fn table<'de, D: serde::Deserializer<'de>>(source: D) -> Result<Vec<(String, Value)>, D::Error> {
     Map::deserialize(source).map(|table| table.into_iter().collect())
-}
-
-/// The address for a server: a port of 127.0.0.1, or HOST:PORT.
-fn listen_address(text: &str) -> Result<SocketAddr, CliError> {
-    if is_https(text) {
-        return Err(CliError::usage(format!(
-            "cannot serve `{text}`; write HOST:PORT, and leave TLS to a proxy"
-        )));
-    }
-    resolve_with_port(&host_and_port(text).map_err(CliError::usage)?)
 }
 
 /// An address with or without a port. Kubernetes gives a pod's address without a port.

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// The longest DNS name and label, in bytes.
 const MAX_NAME: usize = 253;
-pub(super) const MAX_LABEL: usize = 63;
+pub(crate) const MAX_LABEL: usize = 63;
 
 /// A valid `HOST:PORT`. Its text is safe to put into the configuration of another application.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
