@@ -9,7 +9,7 @@ inputs:
     description: The Rust toolchain, by its name in rustup.
     default: "1.100"
   jdk:
-    description: The version of the JDK. Leave it empty for a job that does not use Java.
+    description: The version of the JDK. Leave it empty for a job that uses neither Java nor Maven.
     default: "25"
   python:
     description: The version of Python.
@@ -24,6 +24,9 @@ runs:
         distribution: temurin
         java-version: ${{ inputs.jdk }}
         cache: maven
+    - if: inputs.jdk != ''
+      shell: bash
+      run: bash "$GITHUB_ACTION_PATH/maven.sh"
     - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
       with:
         python-version: ${{ inputs.python }}

@@ -81,6 +81,7 @@ jobs:
         with: { persist-credentials: false }
       - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
         with: { distribution: temurin, java-version: "25", cache: maven }
+      - run: bash .github/set-up/maven.sh
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with: { python-version: "3.15" }
       - name: The tag is the version of all packages
