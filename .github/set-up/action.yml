@@ -19,7 +19,7 @@ runs:
   using: composite
   steps:
     - if: inputs.jdk != ''
-      uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
+      uses: actions/setup-java@d1374f8ac74474200d16ef8ecee22c7ae7a51880 # v6.3.0
       with:
         distribution: temurin
         java-version: ${{ inputs.jdk }}
@@ -27,10 +27,10 @@ runs:
     - if: inputs.jdk != ''
       shell: bash
       run: bash "$GITHUB_ACTION_PATH/maven.sh"
-    - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+    - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       with:
         python-version: ${{ inputs.python }}
-    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+    - uses: actions/setup-go@d8cbb8045d7f43706b9177cceb36c1f91a6644d5 # v7.1.0
       with:
         go-version-file: benchmarks/processes/memberlist/go.mod
         cache: false
@@ -40,7 +40,7 @@ runs:
         TOOLCHAIN: ${{ inputs.rust }}
       run: rustup toolchain install "$TOOLCHAIN" --profile minimal --component rustfmt,clippy && rustup default "$TOOLCHAIN"
     - if: inputs.cache != ''
-      uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+      uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
       with:
         path: |
           ~/.cargo/registry

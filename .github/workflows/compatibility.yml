@@ -17,7 +17,7 @@ jobs:
         with: { persist-credentials: false, fetch-depth: 0 }
       - uses: ./.github/set-up
         with: { cache: compat }
-      - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
+      - uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           path: ~/.cache/mumbai-compatibility
           key: previous-release-${{ runner.os }}-${{ hashFiles('tests/compatibility/previous-release') }}

@@ -20,7 +20,7 @@ permissions:
 
 env:
   MATURIN: maturin==1.17.3
-  TWINE: twine==6.2.0
+  TWINE: twine==7.0.0
 
 jobs:
   suite:
@@ -44,7 +44,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
-      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with: { python-version: "3.15" }
       - name: Rust
         run: |
@@ -68,7 +68,7 @@ jobs:
           cd python-node
           mumbai-conformance run --profile core,membership --case 'MGP1-FRM-*' --case 'MGP1-LIV-00*' -- \
             python -m mumbai_gossip run --id '{id}' --host '{host}' --port '{port}' --seed '{seed}'
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: suite-${{ matrix.target }}
           path: dist/*
@@ -79,10 +79,10 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
-      - uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
+      - uses: actions/setup-java@d1374f8ac74474200d16ef8ecee22c7ae7a51880 # v6.3.0
         with: { distribution: temurin, java-version: "25", cache: maven }
       - run: bash .github/set-up/maven.sh
-      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
         with: { python-version: "3.15" }
       - name: The tag is the version of all packages
         if: startsWith(github.ref, 'refs/tags/')
@@ -110,7 +110,7 @@ jobs:
           maturin sdist --out dist
       - name: Specification and vectors
         run: tar -czf dist/spec-and-fixtures.tar.gz spec fixtures
-      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+      - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: nodes
           path: dist/*
@@ -128,7 +128,7 @@ jobs:
       # PyPI trusts this workflow: no token is stored.
       id-token: write
     steps:
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+      - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
         with: { path: assets, merge-multiple: true }
       - name: PyPI
         run: pipx run "$TWINE" upload --non-interactive --skip-existing assets/mumbai_conformance-*

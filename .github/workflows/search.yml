@@ -32,7 +32,7 @@ jobs:
         run: cargo test -p conformance-self-tests --test suite -- --ignored --nocapture planted
       - name: Keep the scenario or the sequence of a finding
         if: failure()
-        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         with:
           name: found
           path: found
