@@ -17,7 +17,9 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lint, rust, portability, docs, interop, search, audit, system, install, install-programs, containers, platforms]
+        step:
+          [lint, rust, portability, docs, interop, timelines, search, audit, system, install, install-programs,
+          containers, platforms]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { persist-credentials: false }
