@@ -86,9 +86,9 @@ public final class Scaling {
         for (int i = 0; i < SETTLE_STEPS; i++) {
             step();
         }
-        double idle = microseconds(IDLE_SECONDS * 1_000 / STEP_MS, number -> step()) * 1_000 / STEP_MS;
-        double load = microseconds(1, number -> load()) / size;
-        double join = microseconds(JOINS, number -> add());
+        double idle = microseconds(IDLE_SECONDS * 1_000 / STEP_MS, _ -> step()) * 1_000 / STEP_MS;
+        double load = microseconds(1, _ -> load()) / size;
+        double join = microseconds(JOINS, _ -> add());
         if (writer.status().members().size() != 1 + JOINS) {
             throw new IllegalStateException("some nodes did not join");
         }

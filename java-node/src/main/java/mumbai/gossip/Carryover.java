@@ -41,11 +41,22 @@ final class Carryover {
 
     /** Returns the events that tell listeners of an event of the current run. */
     synchronized List<Event> continueWith(Event event) {
-        if (event instanceof Event.KeyChanged change) {
-            Entry known = registrations.remove(change.key());
-            return List.of(known == null ? event : new Event.KeyChanged(change.key(), known, change.after()));
-        }
-        return event instanceof Event.MemberChanged change ? continueMember(change) : List.of(event);
+        return switch (event) {
+            case Event.KeyChanged change -> List.of(continueKey(change));
+            case Event.MemberChanged change -> continueMember(change);
+            case Event.Restarted _,
+                    Event.EntryChanged _,
+                    Event.IdConflict _,
+                    Event.ClockSkew _,
+                    Event.SeedSilent _,
+                    Event.NetworkWarning _,
+                    Event.Synchronized _ -> List.of(event);
+        };
+    }
+
+    private Event continueKey(Event.KeyChanged change) {
+        Entry known = registrations.remove(change.key());
+        return known == null ? change : new Event.KeyChanged(change.key(), known, change.after());
     }
 
     private List<Event> continueMember(Event.MemberChanged change) {

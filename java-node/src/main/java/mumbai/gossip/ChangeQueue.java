@@ -30,7 +30,7 @@ final class ChangeQueue<T> {
     private final Executor executor;
     private final ChangeListener<? super T> listener;
     private final Function<Event, T> convert;
-    private final Queue<Event> waiting = new ArrayDeque<>();
+    private final Queue<Event.Change> waiting = new ArrayDeque<>();
     private final DroppedChanges dropped = new DroppedChanges();
     private final Runnable starting = this::startIfDue;
 
@@ -75,8 +75,7 @@ final class ChangeQueue<T> {
         this.convert = convert;
     }
 
-    /** Adds a change to a key or a member. */
-    synchronized void add(Event change) {
+    synchronized void add(Event.Change change) {
         if (waiting.size() == CAPACITY) {
             dropped.add(waiting.remove());
             missed++;
@@ -185,7 +184,7 @@ final class ChangeQueue<T> {
         try {
             executor.execute(this::deliver);
             return true;
-        } catch (OutOfMemoryError e) {
+        } catch (OutOfMemoryError _) {
             return false;
         }
     }
@@ -232,7 +231,7 @@ final class ChangeQueue<T> {
     private static void reportSkipped(Throwable cause) {
         try {
             LOGGER.log(System.Logger.Level.ERROR, "a listener could not handle a change; skipping the change", cause);
-        } catch (Throwable unreported) {
+        } catch (Throwable _) {
             // The application's log handler has failed too, for example because it was refused a thread.
         }
     }

@@ -1,9 +1,8 @@
 package mumbai.gossip;
 
-import java.util.Iterator;
 import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.Map;
+import java.util.SequencedMap;
 import mumbai.gossip.protocol.Event;
 import mumbai.gossip.protocol.State;
 
@@ -15,13 +14,12 @@ final class DroppedChanges {
      */
     private static final int MAX_WITH_CANCELLED = 100_000;
 
-    private final Map<List<String>, Event> bySubject = new LinkedHashMap<>();
+    private final SequencedMap<List<String>, Event.Change> bySubject = new LinkedHashMap<>();
 
-    /** Adds a change to a key or a member. */
-    void add(Event change) {
+    void add(Event.Change change) {
         List<String> subject = subject(change);
-        Event earlier = bySubject.remove(subject);
-        Event merged = earlier == null ? change : merge(earlier, change);
+        Event.Change earlier = bySubject.remove(subject);
+        Event.Change merged = earlier == null ? change : merge(earlier, change);
         if (!cancelsOut(merged) || bySubject.size() < MAX_WITH_CANCELLED) {
             bySubject.put(subject, merged);
         }
@@ -32,40 +30,36 @@ final class DroppedChanges {
     }
 
     /** Removes and returns the oldest change. */
-    Event remove() {
-        Iterator<Event> changes = bySubject.values().iterator();
-        Event oldest = changes.next();
-        changes.remove();
-        return oldest;
+    Event.Change remove() {
+        return bySubject.sequencedValues().removeFirst();
     }
 
     void clear() {
         bySubject.clear();
     }
 
-    private static List<String> subject(Event change) {
-        if (change instanceof Event.MemberChanged member) {
-            return List.of(member.id(), member.address());
-        }
-        return List.of(((Event.KeyChanged) change).key());
+    private static List<String> subject(Event.Change change) {
+        return switch (change) {
+            case Event.MemberChanged member -> List.of(member.id(), member.address());
+            case Event.KeyChanged key -> List.of(key.key());
+        };
     }
 
-    private static Event merge(Event earlier, Event later) {
-        if (later instanceof Event.MemberChanged member) {
-            State from = ((Event.MemberChanged) earlier).from();
-            return new Event.MemberChanged(member.id(), member.address(), from, member.to());
-        }
-
-        Event.KeyChanged key = (Event.KeyChanged) later;
-        return new Event.KeyChanged(key.key(), ((Event.KeyChanged) earlier).before(), key.after());
+    private static Event.Change merge(Event.Change earlier, Event.Change later) {
+        return switch (later) {
+            case Event.MemberChanged member -> {
+                State from = ((Event.MemberChanged) earlier).from();
+                yield new Event.MemberChanged(member.id(), member.address(), from, member.to());
+            }
+            case Event.KeyChanged key ->
+                new Event.KeyChanged(key.key(), ((Event.KeyChanged) earlier).before(), key.after());
+        };
     }
 
-    private static boolean cancelsOut(Event change) {
-        if (change instanceof Event.MemberChanged member) {
-            return member.from() == null && member.to() == null;
-        }
-
-        Event.KeyChanged key = (Event.KeyChanged) change;
-        return key.before() == null && key.after() == null;
+    private static boolean cancelsOut(Event.Change change) {
+        return switch (change) {
+            case Event.MemberChanged member -> member.from() == null && member.to() == null;
+            case Event.KeyChanged key -> key.before() == null && key.after() == null;
+        };
     }
 }

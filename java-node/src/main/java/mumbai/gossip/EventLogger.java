@@ -27,15 +27,13 @@ final class EventLogger {
     }
 
     private static System.Logger.Level level(Event event) {
-        if (event instanceof Event.EntryChanged) {
-            return System.Logger.Level.DEBUG;
-        }
-
-        boolean isProblem = event instanceof Event.IdConflict
-                || event instanceof Event.ClockSkew
-                || event instanceof Event.SeedSilent
-                || event instanceof Event.NetworkWarning;
-        return isProblem ? System.Logger.Level.WARNING : System.Logger.Level.INFO;
+        return switch (event) {
+            case Event.EntryChanged _ -> System.Logger.Level.DEBUG;
+            case Event.MemberChanged _, Event.Restarted _, Event.KeyChanged _, Event.Synchronized _ ->
+                System.Logger.Level.INFO;
+            case Event.IdConflict _, Event.ClockSkew _, Event.SeedSilent _, Event.NetworkWarning _ ->
+                System.Logger.Level.WARNING;
+        };
     }
 
     /** Returns the log message of an event, or null if the event is not logged. */
@@ -58,7 +56,7 @@ final class EventLogger {
                         + "has the same cluster name and keys, and can reach this node";
             case Event.NetworkWarning warning -> warning.text();
             case Event.Synchronized _ -> "synchronized";
-            default -> null;
+            case Event.KeyChanged _ -> null;
         };
     }
 

@@ -54,7 +54,7 @@ final class ExitHook {
     void add() {
         try {
             Runtime.getRuntime().addShutdownHook(thread);
-        } catch (IllegalStateException e) {
+        } catch (IllegalStateException _) {
             // The node was started during the exit, so all its writes are late.
             isExiting = true;
         }
@@ -63,7 +63,7 @@ final class ExitHook {
     void remove() {
         try {
             Runtime.getRuntime().removeShutdownHook(thread);
-        } catch (IllegalStateException e) {
+        } catch (IllegalStateException _) {
             // The hook is already running, and returns because the run has ended.
         }
     }
@@ -128,7 +128,7 @@ final class ExitHook {
 
     private boolean isDelivered() {
         return run.call(
-                (machine, now) -> machine.areEntriesConfirmed() || (hasBegunHandoff && !machine.hasUnsentEntries()));
+                (machine, _) -> machine.areEntriesConfirmed() || (hasBegunHandoff && !machine.hasUnsentEntries()));
     }
 
     private void save() {
@@ -141,7 +141,7 @@ final class ExitHook {
 
     /** A stop has its own warning. */
     private void warnIfUnconfirmed() {
-        if (!hasWarned && !run.isStopping() && run.call((machine, now) -> machine.mayLoseWrites())) {
+        if (!hasWarned && !run.isStopping() && run.call((machine, _) -> machine.mayLoseWrites())) {
             hasWarned = true;
             EventLogger.log(nodeId, StopEvents.UNCONFIRMED);
             BackgroundLogger.flush();

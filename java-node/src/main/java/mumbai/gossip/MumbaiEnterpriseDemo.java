@@ -70,7 +70,7 @@ final class MumbaiEnterpriseDemo {
         for (int i = 0; i < OFFICES.length; i++) {
             MumbaiGossipProtocol node = new MumbaiGossipProtocol(OFFICES[i], "127.0.0.1", 0);
             if (i > 0) {
-                int seedPort = nodes.get(0).getLocalAddress().getPort();
+                int seedPort = nodes.getFirst().getLocalAddress().getPort();
                 node.addNode(OFFICES[0], "127.0.0.1", seedPort);
             }
 

@@ -142,7 +142,7 @@ final class NodeLifecycle {
     private @Nullable Snapshot earlierSnapshot(@Nullable UdpNode previous, @Nullable StateFile stateFile)
             throws IOException {
         if (previous != null) {
-            return previous.call((machine, now) -> machine.snapshot());
+            return previous.call((machine, _) -> machine.snapshot());
         }
         if (stateFile == null) {
             return null;
@@ -169,7 +169,7 @@ final class NodeLifecycle {
                     Machine machine = new Machine(machineConfig(port, keyFile), now, from.snapshot(), from.seen());
                     machine.inheritRegistrations(config.leaseMs);
                     if (previous != null) {
-                        machine.inheritWrites(previous.call((ended, then) -> ended));
+                        machine.inheritWrites(previous.call((ended, _) -> ended));
                     }
                     queued.applyTo(machine, now);
                     return machine;
@@ -240,9 +240,9 @@ final class NodeLifecycle {
     }
 
     private void reportLoss(UdpNode stopped) {
-        List<String> lost = stopped.call((machine, now) -> machine.lostWrites());
+        List<String> lost = stopped.call((machine, _) -> machine.lostWrites());
         Throwable saveFailure = stopped.lastSaveFailure();
-        if (saveFailure != null && !stopped.call((machine, now) -> machine.areEntriesConfirmed())) {
+        if (saveFailure != null && !stopped.call((machine, _) -> machine.areEntriesConfirmed())) {
             throw StopException.unsaved(lost, saveFailure);
         }
         if (config.stateDir == null && !lost.isEmpty()) {
@@ -304,7 +304,7 @@ final class NodeLifecycle {
                         "node " + nodeId + " is not running; call start() before awaitLoaded()");
             }
 
-            if (current.call((machine, now) -> machine.isLoaded())) {
+            if (current.call((machine, _) -> machine.isLoaded())) {
                 return true;
             }
             if (System.nanoTime() - begin >= limit) {

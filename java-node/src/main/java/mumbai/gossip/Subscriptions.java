@@ -26,8 +26,8 @@ final class Subscriptions {
 
     private record Subscriber<T>(ChangeQueue<T> queue, Selection<T> selection) {
         void offer(Event event) {
-            if (selection.matches().test(event)) {
-                queue.add(event);
+            if (event instanceof Event.Change change && selection.matches().test(change)) {
+                queue.add(change);
             }
         }
     }

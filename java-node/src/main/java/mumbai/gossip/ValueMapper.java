@@ -81,7 +81,7 @@ final class ValueMapper {
             BigDecimal number;
             try {
                 number = new BigDecimal(text);
-            } catch (NumberFormatException e) {
+            } catch (NumberFormatException _) {
                 // Such as NaN, which is refused later.
                 super.writeNumber(text);
                 return;
@@ -150,7 +150,7 @@ final class ValueMapper {
             throw refusal(type + " is not JSON serializable; " + remedy, e);
         } catch (IOException e) {
             throw refusal(value.getClass().getName() + " is not JSON serializable: " + describe(e), e);
-        } catch (StackOverflowError e) {
+        } catch (StackOverflowError _) {
             throw refusal(value.getClass().getName() + " contains itself or is nested too deeply");
         }
     }
@@ -249,7 +249,7 @@ final class ValueMapper {
     static <T> @Nullable T readOrNull(@Nullable Entry entry, Function<Entry, @Nullable T> reader) {
         try {
             return entry == null ? null : reader.apply(entry);
-        } catch (ValueTypeException e) {
+        } catch (ValueTypeException _) {
             return null;
         }
     }

@@ -27,7 +27,7 @@ class ChangeQueueTest {
     private final BlockingQueue<String> calls = new LinkedBlockingQueue<>();
 
     /** Returns a change to the key with this number. */
-    private static Event numbered(int number) {
+    private static Event.Change numbered(int number) {
         return new Event.KeyChanged(Integer.toString(number), null, null);
     }
 
@@ -50,7 +50,7 @@ class ChangeQueueTest {
                 calls.add("changed " + change);
                 try {
                     slow.await();
-                } catch (InterruptedException e) {
+                } catch (InterruptedException _) {
                     Thread.currentThread().interrupt();
                 }
             }
@@ -129,14 +129,14 @@ class ChangeQueueTest {
     @Test
     void aSubscriberThatThrowsACheckedExceptionIsUnsubscribed() throws Exception {
         ChangeQueue.ForSubscriber<Integer> subscription =
-                subscribe(change -> throwUndeclared(new IOException("thrown by a test")));
+                subscribe(_ -> throwUndeclared(new IOException("thrown by a test")));
         subscription.queue().add(numbered(1));
         assertCalls("unsubscribed");
     }
 
     @Test
     void anInterruptDoesNotReachTheNextCallback() throws Exception {
-        ChangeListener<Integer> listener = change -> {
+        ChangeListener<Integer> listener = _ -> {
             calls.add("interrupted " + Thread.currentThread().isInterrupted());
             Thread.currentThread().interrupt();
         };

@@ -326,7 +326,7 @@ class LifecycleTest {
     @Test
     void invalidArgumentsAreRefusedAtTheCall() {
         MumbaiGossipProtocol node = node();
-        assertThrows(NullPointerException.class, () -> node.watchKeys(null, change -> {}));
+        assertThrows(NullPointerException.class, () -> node.watchKeys(null, _ -> {}));
         assertThrows(NullPointerException.class, () -> node.watchKeys("", null));
         assertThrows(NullPointerException.class, () -> node.watchMembers(null));
         assertThrows(NullPointerException.class, () -> node.keyChanges(null));
@@ -344,7 +344,7 @@ class LifecycleTest {
         try {
             MumbaiGossipProtocol node = node(GossipConfig.builder().executor(executor));
             BlockingQueue<String> threads = new LinkedBlockingQueue<>();
-            node.watchKeys("", change -> threads.add(Thread.currentThread().getName()));
+            node.watchKeys("", _ -> threads.add(Thread.currentThread().getName()));
             node.stop();
             node.start();
 
@@ -362,7 +362,7 @@ class LifecycleTest {
     void aListenerCanStopTheNodeEvenOnADirectExecutor() throws Exception {
         MumbaiGossipProtocol node = node(GossipConfig.builder().executor(Runnable::run));
         CountDownLatch stopped = new CountDownLatch(1);
-        node.watchKeys("", change -> {
+        node.watchKeys("", _ -> {
             node.stop();
             stopped.countDown();
         });
@@ -393,7 +393,7 @@ class LifecycleTest {
         Set<Thread> before = libraryThreads();
         MumbaiGossipProtocol node = node(GossipConfig.builder().stateDir(folder));
         CountDownLatch called = new CountDownLatch(1);
-        node.watchKeys("", change -> called.countDown());
+        node.watchKeys("", _ -> called.countDown());
         node.start();
         node.setLocalData("k", 1);
         called.await();

@@ -245,7 +245,7 @@ class MumbaiGossipProtocolTest {
         await(() -> b.getClusterData("k") != null);
 
         try (RecordedLog log = new RecordedLog(ChangeListener.class)) {
-            a.watchMembers(change -> {});
+            a.watchMembers(_ -> {});
             // The node writes its metadata when it answers.
             metadata.failNext(1);
             await(() -> !a.isRunning());
@@ -351,14 +351,14 @@ class MumbaiGossipProtocolTest {
             blocked.countDown();
             try {
                 end.await();
-            } catch (InterruptedException e) {
+            } catch (InterruptedException _) {
                 Thread.currentThread().interrupt();
             }
         };
 
         try (RecordedLog log = new RecordedLog(MumbaiGossipProtocol.class, block)) {
             MumbaiGossipProtocol a = node("a", 0);
-            a.watchMembers(change -> block.run());
+            a.watchMembers(_ -> block.run());
             a.start();
             MumbaiGossipProtocol b = started("b");
             blocked.await();

@@ -374,9 +374,9 @@ class ReadmeTest {
     /** Returns a new port below the ephemeral range, so that no socket on port 0 takes it before the example does. */
     private int freePort() throws IOException {
         while (nextPort < 20_000) {
-            try (DatagramSocket socket = new DatagramSocket(nextPort++, InetAddress.getByName("127.0.0.1"))) {
+            try (DatagramSocket socket = new DatagramSocket(nextPort++, InetAddress.ofLiteral("127.0.0.1"))) {
                 return socket.getLocalPort();
-            } catch (BindException taken) {
+            } catch (BindException _) {
                 // Try the next port.
             }
         }

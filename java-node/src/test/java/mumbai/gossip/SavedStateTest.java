@@ -38,7 +38,7 @@ public class SavedStateTest {
         while (true) {
             try {
                 return Files.createDirectory(directory.resolve("state.json.new"));
-            } catch (FileAlreadyExistsException e) {
+            } catch (FileAlreadyExistsException _) {
                 // A save is in progress.
             }
         }
@@ -125,7 +125,7 @@ public class SavedStateTest {
     void aStateStaysDamagedAcrossRestartsUntilTheNodeHasSynced() throws Exception {
         damageState();
         MumbaiGossipProtocol emptyPeer = node(0, GossipConfig.builder());
-        try (DatagramSocket silent = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"))) {
+        try (DatagramSocket silent = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"))) {
             for (int run = 0; run < 2; run++) {
                 MumbaiGossipProtocol node = node(0, saving().seed("127.0.0.1", silent.getLocalPort()));
                 node.start();
@@ -191,7 +191,7 @@ public class SavedStateTest {
         node.start();
         node.setLocalData("deleted", 2);
         node.deleteLocalData("deleted");
-        Thread.sleep(RETENTION.toMillis() + 1);
+        Thread.sleep(RETENTION.plusMillis(1));
 
         for (int restart = 0; restart < 2; restart++) {
             node.stop();

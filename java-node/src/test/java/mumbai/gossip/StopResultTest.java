@@ -51,7 +51,7 @@ class StopResultTest {
 
     @Test
     void aStopThatLosesWritesFailsOnceAndTheNextRunDeliversThem() throws Exception {
-        try (var silent = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"));
+        try (var silent = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"));
                 var peer = new MumbaiGossipProtocol("peer", "127.0.0.1", 0);
                 var node = new MumbaiGossipProtocol("node", "127.0.0.1", 0)) {
             node.addNode("silent", "127.0.0.1", silent.getLocalPort());
@@ -76,7 +76,7 @@ class StopResultTest {
 
     @Test
     void theErrorOfAStopDoesNotReplaceTheExceptionOfATryBlock() throws Exception {
-        try (var silent = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"))) {
+        try (var silent = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"))) {
             GossipConfig config = GossipConfig.builder()
                     .seed("127.0.0.1", silent.getLocalPort())
                     .set(Parameter.GOSSIP_INTERVAL, 20)

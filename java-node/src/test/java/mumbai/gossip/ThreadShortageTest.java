@@ -225,7 +225,7 @@ class ThreadShortageTest {
             limit.allow(room);
             try {
                 node.start();
-            } catch (OutOfMemoryError refusal) {
+            } catch (OutOfMemoryError _) {
                 assertFalse(node.isRunning());
                 limit.lift();
                 await(() -> newLibraryThreads().isEmpty());

@@ -94,14 +94,12 @@ final class VirtualThreadsProgram {
         uses.put("failedSaves()", MumbaiGossipProtocol::failedSaves);
         uses.put("getClusterStatus()", MumbaiGossipProtocol::getClusterStatus);
 
-        uses.put("watchKeys(String, ChangeListener)", node -> end(node.watchKeys("", change -> {})));
-        uses.put(
-                "watchKeys(String, Class, ChangeListener)",
-                node -> end(node.watchKeys("one", Price.class, change -> {})));
+        uses.put("watchKeys(String, ChangeListener)", node -> end(node.watchKeys("", _ -> {})));
+        uses.put("watchKeys(String, Class, ChangeListener)", node -> end(node.watchKeys("one", Price.class, _ -> {})));
         uses.put(
                 "watchKeys(String, TypeReference, ChangeListener)",
-                node -> end(node.watchKeys("many", PRICES, change -> {})));
-        uses.put("watchMembers(ChangeListener)", node -> end(node.watchMembers(change -> {})));
+                node -> end(node.watchKeys("many", PRICES, _ -> {})));
+        uses.put("watchMembers(ChangeListener)", node -> end(node.watchMembers(_ -> {})));
         uses.put("keyChanges(String)", node -> node.keyChanges("").subscribe(new FirstChange()));
         uses.put("memberChanges()", node -> node.memberChanges().subscribe(new FirstChange()));
         return uses;
@@ -111,7 +109,7 @@ final class VirtualThreadsProgram {
         return node -> {
             try {
                 stop.on(node);
-            } catch (StopException lost) {
+            } catch (StopException _) {
                 // A stop with a timeout of zero leaves before the peer can confirm the last writes.
             }
         };
@@ -121,7 +119,7 @@ final class VirtualThreadsProgram {
         return node -> {
             try {
                 use.on(node);
-            } catch (IllegalStateException stopped) {
+            } catch (IllegalStateException _) {
                 // Another thread is restarting the node.
             }
         };
@@ -166,7 +164,7 @@ final class VirtualThreadsProgram {
         LIBRARY_LOG.setUseParentHandlers(false);
         LIBRARY_LOG.addHandler(new RecordedLog(MumbaiGossipProtocol.class, () -> node.pingNode("peer")));
         node.watchKeys("one", change -> node.setLocalData("echo", change.deleted()));
-        node.watchKeys("", change -> node.pingNode("peer"));
+        node.watchKeys("", _ -> node.pingNode("peer"));
 
         List<Future<?>> callers = new ArrayList<>();
         for (Object monitor : List.of(node, new Object())) {

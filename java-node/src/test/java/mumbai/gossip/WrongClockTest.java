@@ -36,8 +36,8 @@ class WrongClockTest {
     @Test
     void mostClocksRefuseWritesAndDeletionsButNotRegistrations() throws Exception {
         node.start();
-        try (var first = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"));
-                var second = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"))) {
+        try (var first = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"));
+                var second = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"))) {
             joinWithSlowClock(first);
             node.setLocalData("k", 1);
 

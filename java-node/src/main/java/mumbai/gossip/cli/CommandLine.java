@@ -71,7 +71,7 @@ public final class CommandLine {
         } catch (IOException e) {
             report(e.getMessage(), err);
             return FAILURE;
-        } catch (InterruptedException e) {
+        } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
             return FAILURE;
         }
@@ -83,14 +83,14 @@ public final class CommandLine {
 
     private static void dispatch(List<String> arguments, InputStream in, PrintStream out)
             throws UsageException, IOException, InterruptedException {
-        String first = arguments.isEmpty() ? "" : arguments.get(0);
+        String first = arguments.isEmpty() ? "" : arguments.getFirst();
         String command = wantsHelp(arguments) ? "--help" : first;
         List<String> rest = arguments.isEmpty() ? arguments : arguments.subList(1, arguments.size());
         boolean legacy = command.equals("decode") && rest.equals(List.of("--legacy"));
 
         boolean takesNoFlags = List.of("decode", "keygen", "demo", "--version").contains(command);
         if (takesNoFlags && !rest.isEmpty() && !legacy) {
-            throw Options.unexpected(rest.get(0), " for " + command);
+            throw Options.unexpected(rest.getFirst(), " for " + command);
         }
 
         switch (command) {
@@ -127,7 +127,7 @@ public final class CommandLine {
             try {
                 byte[] datagram = HexFormat.of().parseHex(line);
                 out.write(CanonicalJson.bytes(codec.answer(datagram)));
-            } catch (IllegalArgumentException e) {
+            } catch (IllegalArgumentException _) {
                 String error = "{\"error\":\"line " + number + " is not hexadecimal\"}";
                 out.write(error.getBytes(StandardCharsets.US_ASCII));
             }

@@ -56,7 +56,7 @@ final class ConfigFile {
             return file;
         } catch (JsonProcessingException e) {
             throw syntaxError(path, text, e);
-        } catch (CharacterCodingException e) {
+        } catch (CharacterCodingException _) {
             throw new UsageException(path + " is not UTF-8; save it as UTF-8");
         } catch (IllegalArgumentException e) {
             throw new UsageException(path + ": " + e.getMessage());
@@ -145,7 +145,7 @@ final class ConfigFile {
             throw new UsageException(places.get(name) + " must be a quoted string");
         }
 
-        values.computeIfAbsent(name, any -> new ArrayList<>()).add(value.asText());
+        values.computeIfAbsent(name, _ -> new ArrayList<>()).add(value.asText());
     }
 
     /** Returns whether a value is or contains a date, or a number that is not finite. */

@@ -177,7 +177,7 @@ final class Options {
     }
 
     private void add(String name, String value) {
-        values.computeIfAbsent(name, any -> new ArrayList<>()).add(value);
+        values.computeIfAbsent(name, _ -> new ArrayList<>()).add(value);
     }
 
     /** The keys of the file that look like settings but are in a table. */
@@ -197,14 +197,14 @@ final class Options {
     /** Returns the last value of a setting. */
     String text(String name, String otherwise) {
         List<String> given = all(name);
-        return given.isEmpty() ? otherwise : given.get(given.size() - 1);
+        return given.isEmpty() ? otherwise : given.getLast();
     }
 
     long number(String name, long otherwise) throws UsageException {
         String text = text(name, Long.toString(otherwise));
         try {
             return Long.parseLong(text);
-        } catch (NumberFormatException e) {
+        } catch (NumberFormatException _) {
             throw new UsageException(places.getOrDefault(name, "--" + name) + " must be a number, not " + text);
         }
     }

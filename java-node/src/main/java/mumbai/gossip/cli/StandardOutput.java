@@ -38,7 +38,7 @@ final class StandardOutput extends OutputStream {
         try {
             out.getChannel().position();
             return true;
-        } catch (IOException e) {
+        } catch (IOException _) {
             return false;
         }
     }
@@ -47,7 +47,7 @@ final class StandardOutput extends OutputStream {
     private static boolean wasClosedAtStart() {
         try {
             return new FileInputStream(FileDescriptor.out).read() >= 0;
-        } catch (IOException e) {
+        } catch (IOException _) {
             return false;
         }
     }

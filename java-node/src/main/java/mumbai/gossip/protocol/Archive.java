@@ -2,7 +2,7 @@ package mumbai.gossip.protocol;
 
 import java.util.Collection;
 import java.util.LinkedHashMap;
-import java.util.Map;
+import java.util.SequencedMap;
 import mumbai.gossip.wire.Entry;
 import org.jspecify.annotations.Nullable;
 
@@ -15,7 +15,7 @@ final class Archive {
     private static final int MAX_ARCHIVED = 65_536;
 
     /** In the order in which they were archived. */
-    private final Map<String, Entry> tombstones = new LinkedHashMap<>();
+    private final SequencedMap<String, Entry> tombstones = new LinkedHashMap<>();
 
     private long revision;
 
@@ -38,7 +38,7 @@ final class Archive {
     void add(Entry tombstone) {
         tombstones.put(tombstone.key(), tombstone);
         if (tombstones.size() > MAX_ARCHIVED) {
-            tombstones.remove(tombstones.keySet().iterator().next());
+            tombstones.pollFirstEntry();
         }
         revision++;
     }

@@ -97,8 +97,8 @@ final class CleanStop {
     }
 
     private boolean needsRound() {
-        return node.shutdown instanceof Shutdown.HandingOff state
-                && (state.handoff().isRunning() || awaitsWitness());
+        return node.shutdown instanceof Shutdown.HandingOff(Handoff handoff)
+                && (handoff.isRunning() || awaitsWitness());
     }
 
     /** Returns whether a staying member has yet to confirm an entry. It may never do so, so a stop can give up. */
@@ -109,7 +109,7 @@ final class CleanStop {
 
     /** Queues the pending writes for a broadcast, if a round is due. */
     void beginHandoffRound() {
-        if (!(node.shutdown instanceof Shutdown.HandingOff state)) {
+        if (!(node.shutdown instanceof Shutdown.HandingOff(Handoff handoff))) {
             return;
         }
 
@@ -118,9 +118,9 @@ final class CleanStop {
             return;
         }
 
-        if (state.handoff().isRoundDue(node.mono())) {
-            state.handoff().beginRound();
-            for (Entry entry : entriesToRepeat(state.handoff())) {
+        if (handoff.isRoundDue(node.mono())) {
+            handoff.beginRound();
+            for (Entry entry : entriesToRepeat(handoff)) {
                 if (entry.equals(node.store.get(entry.key()))) {
                     node.broadcast.add(entry, Source.GOSSIP, node.mono());
                 }
@@ -146,15 +146,15 @@ final class CleanStop {
 
     /** Probes members once a round's broadcast is out. Their answers acknowledge the round. */
     void endHandoffRound() {
-        if (!(node.shutdown instanceof Shutdown.HandingOff state)) {
+        if (!(node.shutdown instanceof Shutdown.HandingOff(Handoff handoff))) {
             return;
         }
         if (ticker.isBroadcastScheduled() || node.members.isAlone()) {
             return;
         }
 
-        if (state.handoff().isBroadcasting()) {
-            state.handoff().endRound(node.mono());
+        if (handoff.isBroadcasting()) {
+            handoff.endRound(node.mono());
             List<Entry> sample = node.witnesses.sample();
             node.members.handoffTargets(node.mono()).forEach(member -> node.sender.probeWith(member, sample));
         }
@@ -170,11 +170,11 @@ final class CleanStop {
     void onAnswer(Message answer, Mono probeSent) {
         node.pendingWrites.acknowledge(probeSent);
         node.witnesses.onAnswer(answer, node.horizon());
-        if (!(node.shutdown instanceof Shutdown.HandingOff state)) {
+        if (!(node.shutdown instanceof Shutdown.HandingOff(Handoff handoff))) {
             return;
         }
 
-        boolean isFirst = state.handoff().answered(probeSent);
+        boolean isFirst = handoff.answered(probeSent);
         if (awaitsWitness() && node.members.isLive(answer.address())) {
             node.witnesses.beginComparison(answer);
             if (isFirst) {

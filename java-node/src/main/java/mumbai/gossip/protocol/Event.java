@@ -5,12 +5,15 @@ import org.jspecify.annotations.Nullable;
 
 /** What a node reports. */
 public sealed interface Event {
+    /** An event that listeners can subscribe to. */
+    sealed interface Change extends Event {}
+
     /** A member is new ({@code from} is null), changed, or was removed ({@code to} is null). */
     record MemberChanged(
             String id,
             String address,
             @Nullable State from,
-            @Nullable State to) implements Event {}
+            @Nullable State to) implements Change {}
 
     /** A member's answer shows that it has restarted or changed its metadata. */
     record Restarted(String id, String address) implements Event {}
@@ -20,7 +23,7 @@ public sealed interface Event {
 
     /** Readers see a new value for a key. An entry is null if the key was or is not visible. */
     record KeyChanged(
-            String key, @Nullable Entry before, @Nullable Entry after) implements Event {}
+            String key, @Nullable Entry before, @Nullable Entry after) implements Change {}
 
     /** A member at another address has the id of this node. */
     record IdConflict(String address) implements Event {}

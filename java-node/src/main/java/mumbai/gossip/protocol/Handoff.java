@@ -34,7 +34,7 @@ final class Handoff {
     }
 
     boolean isRoundDue(Mono now) {
-        return round instanceof Round.Due due && now.hasReached(due.at());
+        return round instanceof Round.Due(Mono at) && now.hasReached(at);
     }
 
     /** Begins the round that is due. The caller then broadcasts the pending writes. */

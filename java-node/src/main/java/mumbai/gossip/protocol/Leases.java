@@ -191,7 +191,7 @@ final class Leases {
     /** Extends all leases by the time for which this node was paused (MGP1-LIV-013). */
     void postpone(long pause) {
         inheritedUntil = inheritedUntil.plus(pause);
-        remainders.replaceAll((id, remainder) -> new Remainder(remainder.until().plus(pause), remainder.visibleFrom()));
+        remainders.replaceAll((_, remainder) -> new Remainder(remainder.until().plus(pause), remainder.visibleFrom()));
     }
 
     /**
@@ -247,7 +247,7 @@ final class Leases {
         Predicate<Writer> isLiveWriter =
                 writer -> writer.isLive() && writer.id().equals(id);
         if (writers.values().stream().anyMatch(isLiveWriter)) {
-            writers.replaceAll((address, writer) -> isLiveWriter.test(writer) ? writer.alsoVisibleFrom(from) : writer);
+            writers.replaceAll((_, writer) -> isLiveWriter.test(writer) ? writer.alsoVisibleFrom(from) : writer);
         } else if (hasRoom()) {
             remainders.putIfAbsent(id, remainder(lease.remaining(), from, now));
         }

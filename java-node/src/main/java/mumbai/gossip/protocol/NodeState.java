@@ -194,7 +194,7 @@ final class NodeState {
 
     /** Returns the handoff, while the node is shutting down. */
     Optional<Handoff> handoff() {
-        return shutdown instanceof Shutdown.HandingOff state ? Optional.of(state.handoff()) : Optional.empty();
+        return shutdown instanceof Shutdown.HandingOff(Handoff handoff) ? Optional.of(handoff) : Optional.empty();
     }
 
     boolean hasLeft() {

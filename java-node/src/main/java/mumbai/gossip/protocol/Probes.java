@@ -118,10 +118,10 @@ final class Probes {
      * accepted the node. Its next GOSSIP then repeats the entries.
      */
     boolean isJoining(Mono now) {
-        if (join instanceof Join.Accepted accepted) {
-            return now.since(accepted.since()) < 2 * config.get(Parameter.GOSSIP_INTERVAL);
-        }
-        return true;
+        return switch (join) {
+            case Join.Probing _ -> true;
+            case Join.Accepted(Mono since) -> now.since(since) < 2 * config.get(Parameter.GOSSIP_INTERVAL);
+        };
     }
 
     /** Probes silent and unverified members (MGP1-LIV-012), seeds (MGP1-LIV-014) and candidates. */

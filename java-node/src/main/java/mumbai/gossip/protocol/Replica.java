@@ -66,7 +66,7 @@ final class Replica {
         boolean isLossReported = node.witnesses.unshared().contains(entry.key());
         try {
             written(node.store.writeAgain(entry, node.wall()), isLossReported);
-        } catch (RefusedException e) {
+        } catch (RefusedException _) {
             // The counters are only for received datagrams and their items (MGP1-ERR-003).
         }
     }

@@ -15,7 +15,7 @@ public final class StopEvents {
     public static String describeLostWrites(List<String> keys, String retry) {
         return "writes may be lost: no peer confirmed " + keys.size()
                 + " of this node's writes before it stopped, such as "
-                + CanonicalJson.printable(TextNode.valueOf(keys.get(0)))
+                + CanonicalJson.printable(TextNode.valueOf(keys.getFirst()))
                 + "; check that a peer is running and reachable, with the same cluster name and encryption key, and then "
                 + retry;
     }

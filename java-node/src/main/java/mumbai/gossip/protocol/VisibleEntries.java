@@ -59,7 +59,7 @@ final class VisibleEntries {
 
     private void addRegistration(Entry registration) {
         registrations
-                .computeIfAbsent(registration.sourceNode(), writer -> new HashMap<>())
+                .computeIfAbsent(registration.sourceNode(), _ -> new HashMap<>())
                 .put(registration.key(), registration);
         if (!isShown(registration, writers)) {
             hiddenRegistrations++;

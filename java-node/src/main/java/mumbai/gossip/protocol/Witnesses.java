@@ -296,7 +296,7 @@ final class Witnesses {
         });
 
         Shown shown = new Shown(keys, peer.latest);
-        peer.shown = peer.shown.isEmpty() ? List.of(shown) : List.of(shown, peer.shown.get(0));
+        peer.shown = peer.shown.isEmpty() ? List.of(shown) : List.of(shown, peer.shown.getFirst());
     }
 
     /**
@@ -443,12 +443,12 @@ final class Witnesses {
 
     /** Returns what is known about the entry of a key. The first call dates its arrival. */
     private Tracked track(String key) {
-        return trackedByKey.computeIfAbsent(key, absent -> new Tracked(firstRequests.size(), new Witness[MAX_HOLDERS]));
+        return trackedByKey.computeIfAbsent(key, _ -> new Tracked(firstRequests.size(), new Witness[MAX_HOLDERS]));
     }
 
     /** Returns the sender of a message, and records the message's timestamp and whether the sender is junior. */
     private Witness sender(Message message) {
-        Witness peer = peers.computeIfAbsent(new Peer(message.address(), message.updated()), run -> new Witness());
+        Witness peer = peers.computeIfAbsent(new Peer(message.address(), message.updated()), _ -> new Witness());
         peer.latest = Math.max(peer.latest, message.timestamp());
 
         Set<String> confirming = unconfirmed.isEmpty() ? Set.of() : seniors.get();

@@ -26,7 +26,7 @@ public final class AdvertisedName {
                     .map(InetAddress::getHostAddress)
                     .distinct()
                     .toList();
-        } catch (UnknownHostException e) {
+        } catch (UnknownHostException _) {
             return Optional.empty();
         }
 

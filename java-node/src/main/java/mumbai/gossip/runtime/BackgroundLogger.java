@@ -42,7 +42,7 @@ public final class BackgroundLogger implements System.Logger {
         try {
             THREAD.awaitWritten();
             THREAD.awaitExit();
-        } catch (InterruptedException e) {
+        } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
         }
     }
@@ -76,7 +76,7 @@ public final class BackgroundLogger implements System.Logger {
         if (caller == Caller.WAITS) {
             try {
                 THREAD.awaitWritten();
-            } catch (InterruptedException e) {
+            } catch (InterruptedException _) {
                 Thread.currentThread().interrupt();
             }
         }

@@ -82,7 +82,7 @@ public final class Hosts {
 
         try {
             return !Address.isValid(Address.of(InetAddress.getByName(host), port));
-        } catch (UnknownHostException e) {
+        } catch (UnknownHostException _) {
             return true;
         }
     }

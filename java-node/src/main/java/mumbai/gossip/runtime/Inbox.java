@@ -8,7 +8,7 @@ import java.util.Comparator;
 import java.util.Deque;
 import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.Map;
+import java.util.SequencedMap;
 import java.util.concurrent.TimeUnit;
 import java.util.function.LongSupplier;
 import mumbai.gossip.wire.Codec;
@@ -107,14 +107,14 @@ final class Inbox {
     /** A queue for each sender. Senders take turns, so that a busy sender cannot hide a quiet one. */
     private static final class Turns {
         /** Each queue is ordered by arrival, and is not empty. */
-        final Map<String, List<Queued>> queues = new LinkedHashMap<>();
+        final SequencedMap<String, List<Queued>> queues = new LinkedHashMap<>();
 
         boolean isEmpty() {
             return queues.isEmpty();
         }
 
         void add(Queued queued) {
-            List<Queued> queue = queues.computeIfAbsent(queued.sender(), absent -> new ArrayList<>());
+            List<Queued> queue = queues.computeIfAbsent(queued.sender(), _ -> new ArrayList<>());
             // The numbers are unique, so the search fails, and returns the insertion point.
             int notFound = Collections.binarySearch(queue, queued, Comparator.comparingLong(Queued::number));
             queue.add(-notFound - 1, queued);
@@ -122,7 +122,7 @@ final class Inbox {
 
         /** Returns the sender whose turn it is. There must be a queue. */
         String nextSender() {
-            String sender = queues.keySet().iterator().next();
+            String sender = queues.firstEntry().getKey();
             queues.put(sender, queues.remove(sender));
             return sender;
         }
@@ -134,7 +134,7 @@ final class Inbox {
             if (queue.size() == 1) {
                 queues.remove(sender);
             }
-            return queue.remove(queue.size() - 1);
+            return queue.removeLast();
         }
     }
 
@@ -209,7 +209,7 @@ final class Inbox {
         backlog.forEach(turns -> queues.addAll(turns.queues.values()));
         while (size > CAPACITY) {
             List<Queued> longest = Collections.max(queues, Comparator.comparingInt(List::size));
-            size -= sizeOf(longest.remove(0).datagram());
+            size -= sizeOf(longest.removeFirst().datagram());
             dropped++;
         }
         removeEmptyQueues();
@@ -219,8 +219,8 @@ final class Inbox {
     private int expire(Turns turns, long now) {
         int expired = 0;
         for (List<Queued> queue : turns.queues.values()) {
-            while (!queue.isEmpty() && now - queue.get(0).datagram().arrived() > EXPIRY_NANOS) {
-                size -= sizeOf(queue.remove(0).datagram());
+            while (!queue.isEmpty() && now - queue.getFirst().datagram().arrived() > EXPIRY_NANOS) {
+                size -= sizeOf(queue.removeFirst().datagram());
                 expired++;
             }
         }
@@ -282,13 +282,14 @@ final class Inbox {
         for (Turns turns : List.of(deferred, unexamined)) {
             for (String sender : List.of(next, NON_MEMBERS)) {
                 List<Queued> queue = turns.queues.get(sender);
-                if (queue != null && queue.get(0).number() < oldest.get(0).number()) {
+                if (queue != null
+                        && queue.getFirst().number() < oldest.getFirst().number()) {
                     oldest = queue;
                 }
             }
         }
 
-        Datagram datagram = oldest.remove(0).datagram();
+        Datagram datagram = oldest.removeFirst().datagram();
         removeEmptyQueues();
         return datagram;
     }

@@ -61,7 +61,7 @@ final class Intake implements Inbox.Triage {
                     : keyring.open(payload, /* wall= */ 0, /* window= */ Long.MAX_VALUE)
                             .frame();
             return Priority.of(frame, machine.verifiedRun(datagram.source()), machine.isLoaded());
-        } catch (RefusedException e) {
+        } catch (RefusedException _) {
             return Priority.DEFERRED;
         } finally {
             nonMembers.spend(nonMember ? System.nanoTime() - begin : 0);

@@ -106,7 +106,7 @@ public final class KeyFile {
      * (MGP1-SEA-017).
      */
     void reportOtherSeals(Map<String, Long> accepted) {
-        String first = keyring.ids().get(0);
+        String first = keyring.ids().getFirst();
         // Before the first key changed, the other nodes were right to use the old one.
         boolean hasFirstChanged = reportedFirst != null && !reportedFirst.equals(first);
         reportedFirst = first;

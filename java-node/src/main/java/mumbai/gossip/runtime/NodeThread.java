@@ -19,7 +19,7 @@ final class NodeThread extends Thread {
         while (isAlive()) {
             try {
                 join();
-            } catch (InterruptedException e) {
+            } catch (InterruptedException _) {
                 interrupted = true;
             }
         }
@@ -32,7 +32,7 @@ final class NodeThread extends Thread {
     static void pauseAfterError() {
         try {
             Thread.sleep(PAUSE_AFTER_ERROR_MILLIS);
-        } catch (InterruptedException e) {
+        } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
         }
     }

@@ -37,7 +37,7 @@ final class OwnAddress {
             probe.bind(address instanceof Inet4Address ? new InetSocketAddress(address, 0) : null);
             probe.connect(new InetSocketAddress(address, probe.socket().getLocalPort()));
             return ((InetSocketAddress) probe.getLocalAddress()).getAddress().equals(address);
-        } catch (IOException | UnsupportedOperationException e) {
+        } catch (IOException | UnsupportedOperationException _) {
             return false;
         }
     }
@@ -49,7 +49,7 @@ final class OwnAddress {
             probe.bind(new InetSocketAddress(address, 0));
             BigInteger bits = new BigInteger(1, address.getAddress());
             return routes.limit(MAX_ROUTES).anyMatch(route -> isLocalRouteTo(bits, route.split(" ", -1)));
-        } catch (IOException | RuntimeException e) {
+        } catch (IOException | RuntimeException _) {
             return false;
         }
     }

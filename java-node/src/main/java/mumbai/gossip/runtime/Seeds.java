@@ -81,7 +81,7 @@ public final class Seeds {
 
     /** Looks up each seed once, and warns about the seeds that do not resolve. */
     public void check() {
-        resolve((found, isComplete) -> {});
+        resolve((_, _) -> {});
     }
 
     /**
@@ -142,7 +142,7 @@ public final class Seeds {
                     found.add(address);
                 }
             }
-        } catch (UnknownHostException e) {
+        } catch (UnknownHostException _) {
             error = "unknown host";
         }
 
@@ -154,7 +154,7 @@ public final class Seeds {
     }
 
     private void warnUnresolved(InetSocketAddress seed, String reason) {
-        RateLimitedLog log = warnings.computeIfAbsent(seed, any -> new RateLimitedLog(LOGGER, /* pauseSeconds= */ 60));
+        RateLimitedLog log = warnings.computeIfAbsent(seed, _ -> new RateLimitedLog(LOGGER, /* pauseSeconds= */ 60));
         log.warn(() ->
                 "cannot resolve seed " + seed.getHostString() + ":" + seed.getPort() + ": " + reason + "; retrying");
     }

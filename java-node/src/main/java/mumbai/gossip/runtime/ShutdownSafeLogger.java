@@ -110,9 +110,9 @@ public final class ShutdownSafeLogger implements System.Logger {
             // A running thread is not a waiting hook, so this removes nothing.
             Runtime.getRuntime().removeShutdownHook(Thread.currentThread());
             return false;
-        } catch (IllegalStateException e) {
+        } catch (IllegalStateException _) {
             return true;
-        } catch (SecurityException e) {
+        } catch (SecurityException _) {
             return false;
         }
     }

@@ -108,7 +108,7 @@ final class Sockets implements Closeable {
             setPortUse(second, PortUse.EXCLUSIVE);
             second.register(selector, SelectionKey.OP_READ);
             advertised = second;
-        } catch (IOException | UnsupportedOperationException e) {
+        } catch (IOException | UnsupportedOperationException _) {
             if (second != null) {
                 second.close();
             }
@@ -170,7 +170,7 @@ final class Sockets implements Closeable {
         if (canUseAdvertised && !address.equals(replyFromMainTo)) {
             try {
                 return advertised.send(ByteBuffer.wrap(datagram), to);
-            } catch (IOException e) {
+            } catch (IOException _) {
                 // If the advertised address has left the host or has no route, any source beats silence.
             }
         }

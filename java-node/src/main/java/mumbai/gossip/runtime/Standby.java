@@ -70,7 +70,7 @@ public final class Standby {
         try {
             start.run();
             return true;
-        } catch (OutOfMemoryError e) {
+        } catch (OutOfMemoryError _) {
             return false;
         }
     }
@@ -89,7 +89,7 @@ public final class Standby {
 
         try {
             thread.join(EXIT_GRACE_MILLIS);
-        } catch (InterruptedException e) {
+        } catch (InterruptedException _) {
             Thread.currentThread().interrupt();
         }
     }

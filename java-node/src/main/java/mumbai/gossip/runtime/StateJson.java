@@ -56,7 +56,7 @@ final class StateJson {
 
             List<String> members = validMembers(json.path("members"), skipped);
             return new Snapshot(json.path("updated").longValue(), members, List.copyOf(entries.values()));
-        } catch (CharacterCodingException e) {
+        } catch (CharacterCodingException _) {
             throw new RefusedException(Reason.JSON_ENCODING, "it is not UTF-8");
         } catch (IOException e) {
             throw new IOException("cannot read " + e.getMessage() + "; check its owner and mode", e);

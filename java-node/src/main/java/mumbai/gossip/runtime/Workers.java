@@ -102,7 +102,7 @@ final class Workers {
             for (Thread thread : threads) {
                 thread.join(WORKER_GRACE_MILLIS);
             }
-        } catch (InterruptedException e) {
+        } catch (InterruptedException _) {
             interrupted = true;
         }
         if (interrupted) {
@@ -145,7 +145,7 @@ final class Workers {
         } catch (Throwable e) {
             try {
                 failures.warn(() -> describe(e, name) + effect);
-            } catch (Throwable unreported) {
+            } catch (Throwable _) {
                 // Such as a second OutOfMemoryError.
             }
             NodeThread.pauseAfterError();
@@ -207,7 +207,7 @@ final class Workers {
             stateFile.saveIfChanged(state);
         } finally {
             long pause = STATE_PAUSE_FACTOR * (System.nanoTime() - begin) / 1_000_000;
-            statePause = Math.min(LONGEST_STATE_PAUSE, Math.max(SHORTEST_STATE_PAUSE, pause));
+            statePause = Math.clamp(pause, SHORTEST_STATE_PAUSE, LONGEST_STATE_PAUSE);
         }
     }
 }

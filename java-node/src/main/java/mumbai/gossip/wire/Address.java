@@ -3,7 +3,6 @@ package mumbai.gossip.wire;
 import java.net.Inet4Address;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
-import java.net.UnknownHostException;
 
 /**
  * Addresses such as {@code 127.0.0.1:9100} and {@code [::1]:9100}. Each address has exactly one
@@ -79,11 +78,7 @@ public final class Address {
 
     /** Converts a valid address to a socket address, without a DNS lookup. */
     public static InetSocketAddress socket(String address) {
-        try {
-            return new InetSocketAddress(InetAddress.getByName(host(address)), port(address));
-        } catch (UnknownHostException e) {
-            throw new IllegalArgumentException("no address: " + address, e);
-        }
+        return new InetSocketAddress(InetAddress.ofLiteral(host(address)), port(address));
     }
 
     /** Parses a port or an octet. Returns -1 unless the range has one to five digits without a leading zero. */

@@ -41,7 +41,7 @@ final class CanonicalEntries {
         String text = new String(utf8, StandardCharsets.UTF_8);
         try {
             return text.indexOf(REPLACEMENT) < 0 ? new CanonicalEntries(text, held).readMessage() : null;
-        } catch (RefusedException e) {
+        } catch (RefusedException _) {
             return null;
         }
     }

@@ -128,7 +128,7 @@ final class Frame {
                     throw new RefusedException(Reason.INFLATE_INVALID);
                 }
             }
-        } catch (DataFormatException e) {
+        } catch (DataFormatException _) {
             throw new RefusedException(Reason.INFLATE_INVALID);
         }
 

@@ -92,7 +92,7 @@ record Request(ObjectNode json) {
     byte[] hex(String name) throws AdapterException {
         try {
             return HexFormat.of().parseHex(text(name));
-        } catch (IllegalArgumentException e) {
+        } catch (IllegalArgumentException _) {
             throw AdapterException.badRequest(name + " is not hexadecimal");
         }
     }

@@ -45,20 +45,27 @@ final class ToJson {
     /** The event, or null if the adapter protocol has none like it. */
     static ObjectNode of(Event event) {
         ObjectNode json = JsonNodeFactory.instance.objectNode();
-        if (event instanceof Event.MemberChanged changed) {
-            json.put("event", "member").put("id", changed.id()).put("address", changed.address());
-            return json.put("from", name(changed.from())).put("to", name(changed.to()));
-        } else if (event instanceof Event.Restarted restarted) {
-            return json.put("event", "restarted").put("id", restarted.id()).put("address", restarted.address());
-        } else if (event instanceof Event.EntryChanged changed) {
-            return json.put("event", "entry").put("key", changed.key()).put("deleted", changed.deleted());
-        } else if (event instanceof Event.IdConflict conflict) {
-            return json.put("event", "idConflict").put("address", conflict.address());
-        } else if (event instanceof Event.ClockSkew clock) {
-            json.put("event", "clockSkew").put("id", clock.id()).put("address", clock.address());
-            return json.put("difference", clock.difference());
-        }
-        return event instanceof Event.Synchronized ? json.put("event", "synchronized") : null;
+        return switch (event) {
+            case Event.MemberChanged(String id, String address, State from, State to) ->
+                json.put("event", "member")
+                        .put("id", id)
+                        .put("address", address)
+                        .put("from", name(from))
+                        .put("to", name(to));
+            case Event.Restarted(String id, String address) ->
+                json.put("event", "restarted").put("id", id).put("address", address);
+            case Event.EntryChanged(String key, boolean deleted) ->
+                json.put("event", "entry").put("key", key).put("deleted", deleted);
+            case Event.IdConflict(String address) ->
+                json.put("event", "idConflict").put("address", address);
+            case Event.ClockSkew(String id, String address, long difference) ->
+                json.put("event", "clockSkew")
+                        .put("id", id)
+                        .put("address", address)
+                        .put("difference", difference);
+            case Event.Synchronized _ -> json.put("event", "synchronized");
+            case Event.KeyChanged _, Event.SeedSilent _, Event.NetworkWarning _ -> null;
+        };
     }
 
     private static String name(State state) {

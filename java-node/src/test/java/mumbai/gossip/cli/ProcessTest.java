@@ -171,7 +171,7 @@ class ProcessTest {
 
     @Test
     void aLostWriteWithoutAStateDirectoryIsLoggedAndGivesStatus0() throws Exception {
-        try (DatagramSocket silent = new DatagramSocket(0, InetAddress.getByName("127.0.0.1"))) {
+        try (DatagramSocket silent = new DatagramSocket(0, InetAddress.ofLiteral("127.0.0.1"))) {
             Process there = run("there", "--seed", "127.0.0.1:" + silent.getLocalPort(), "--set", "k=1");
             there.toHandle().destroy();
             assertEquals(0, there.waitFor(), this::logText);

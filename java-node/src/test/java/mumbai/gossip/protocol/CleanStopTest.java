@@ -63,7 +63,7 @@ class CleanStopTest {
         Node returned = network.start("n1", Simulation.address(1), Simulation.address(0));
         network.run(3_000);
 
-        network.cut = (from, to) -> to.equals(returned.address);
+        network.cut = (_, to) -> to.equals(returned.address);
         nodes.get(0).write("k", 1);
         assertEquals(5_000, nodes.get(0).stop());
     }
@@ -330,12 +330,12 @@ class CleanStopTest {
     @Test
     void aNodeHandsOffTheWritesOfAPeerThatHasLeft() throws RefusedException {
         List<Node> nodes = joined(3);
-        network.cut = (from, to) -> to.equals(nodes.get(2).address);
+        network.cut = (_, to) -> to.equals(nodes.get(2).address);
         write(nodes.get(0), 100, 250);
         nodes.get(0).stop();
         network.run(50);
 
-        network.cut = (from, to) -> false;
+        network.cut = (_, _) -> false;
         assertEquals(Outcome.CLEAN, stopFirst(nodes.subList(1, 3)));
     }
 
@@ -549,7 +549,7 @@ class CleanStopTest {
     @Test
     void anEntryThatNoPeerConfirmsKeepsTheNodeForFiveSeconds() {
         List<Node> nodes = joined(3);
-        network.cut = (from, to) -> to.equals(nodes.get(2).address);
+        network.cut = (_, to) -> to.equals(nodes.get(2).address);
         nodes.get(1).write("k", 1);
         nodes.get(1).stop();
         network.run(50);
@@ -562,11 +562,11 @@ class CleanStopTest {
     void aWriteThatThePeerHoldsButNeverSentBackDoesNotDelayTheStop() {
         network.parameters.put(Parameter.SYNC_INTERVAL, 600_000L);
         List<Node> nodes = joined(2);
-        network.cut = (from, to) -> from.equals(nodes.get(1).address);
+        network.cut = (from, _) -> from.equals(nodes.get(1).address);
         nodes.get(0).write("k", 1);
         network.run(3_500);
 
-        network.cut = (from, to) -> false;
+        network.cut = (_, _) -> false;
         assertStopsQuietlyInLessThan(1_600, nodes.get(0));
     }
 

@@ -189,7 +189,7 @@ class ClusterTest {
         nodes.get(7).write("b", 2);
         network.run(5_000);
 
-        network.cut = (from, to) -> false;
+        network.cut = (_, _) -> false;
         assertWithin(12_000, this::areAllAlive);
         assertWithin(30_000, () -> allRead(nodes, "a", 1) && allRead(nodes, "b", 2));
     }
@@ -316,7 +316,7 @@ class ClusterTest {
         network.parameters.put(Parameter.MAX_ENTRIES, maxEntries);
         List<Node> nodes = joined(4);
 
-        network.cut = (from, to) -> true;
+        network.cut = (_, _) -> true;
         for (Node node : nodes) {
             for (int i = 0; i < maxEntries; i++) {
                 node.write("from-" + node.address + "-" + i, i);
@@ -324,7 +324,7 @@ class ClusterTest {
         }
         network.run(1_000);
 
-        network.cut = (from, to) -> false;
+        network.cut = (_, _) -> false;
         assertWithin(60_000, () -> haveEqualStores(nodes));
         // Local writes stop at the limit, but a store keeps received entries up to twice the limit.
         assertEquals(2 * maxEntries, nodes.get(0).machine.allEntries().size());

@@ -32,7 +32,7 @@ class DepartureCostTest {
         nodes.forEach(peer -> peer.write(peer.address, 1));
         network.run(4_000);
 
-        network.cut = (from, to) -> !to.equals(node.address);
+        network.cut = (_, to) -> !to.equals(node.address);
         for (int key = 0; key < KEYS; key++) {
             writer.write("k" + key, key);
         }

@@ -118,11 +118,11 @@ final class LossSearch {
         JOB_WRITES_WHILE_CUT_OFF(REPORTED, world -> afterPeers(world, world::cutOff)),
         JOB_WITH_A_FAST_CLOCK_UPDATES_AT_ONCE(REPORTED, world -> updateAtOnce(world, 1)),
         JOB_WITH_A_SLOW_CLOCK_UPDATES_AT_ONCE(REPORTED, world -> updateAtOnce(world, -1)),
-        TWO_JOBS(DELIVERED, world -> jobs(world, 2, jobs -> {})),
-        TWO_JOBS_WITH_LOSS(DELIVERED, world -> jobs(world, 2, jobs -> world.network.loss = 0.2)),
+        TWO_JOBS(DELIVERED, world -> jobs(world, 2, _ -> {})),
+        TWO_JOBS_WITH_LOSS(DELIVERED, world -> jobs(world, 2, _ -> world.network.loss = 0.2)),
         TWO_JOBS_CUT_OFF(REPORTED, world -> jobs(world, 2, world::cutOff)),
-        TWELVE_JOBS(DELIVERED, world -> jobs(world, 12, jobs -> {})),
-        TWELVE_JOBS_WITH_LOSS(DELIVERED, world -> jobs(world, 12, jobs -> world.network.loss = 0.2)),
+        TWELVE_JOBS(DELIVERED, world -> jobs(world, 12, _ -> {})),
+        TWELVE_JOBS_WITH_LOSS(DELIVERED, world -> jobs(world, 12, _ -> world.network.loss = 0.2)),
         TWELVE_JOBS_CUT_OFF(REPORTED, world -> jobs(world, 12, world::cutOff)),
         NEWCOMER_STOPS_AFTER_THE_OLD_NODES_LEAVE(DELIVERED, world -> {
             List<Node> old = world.settledCluster();

@@ -132,7 +132,7 @@ final class LossWorld {
 
     /** A write is lost if no other node has it. While some nodes stay, only they count. */
     void judgeStops(Counts counts) {
-        network.cut = (from, to) -> false;
+        network.cut = (_, _) -> false;
         network.loss = 0;
         network.run(3_000);
 

@@ -60,7 +60,7 @@ class LostWritesTest {
         List<Node> nodes = world.cluster(2);
         Node job = nodes.get(1);
         world.run(3_000);
-        world.cut = (from, to) -> to.equals(job.address);
+        world.cut = (_, to) -> to.equals(job.address);
 
         int writes = 3_000;
         writeLargeValues(job, writes);

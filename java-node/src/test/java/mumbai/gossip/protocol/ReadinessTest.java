@@ -164,11 +164,11 @@ class ReadinessTest {
     @Test
     void aShortOutageOfAllMembersDoesNotEndTheWait() {
         joinThrough(EMPTY_SEED);
-        network.cut = (from, to) -> to.equals(READER);
+        network.cut = (_, to) -> to.equals(READER);
         network.run(5_000);
         assertFalse(network.nodes.get(READER).machine.isLoaded());
 
-        network.cut = (from, to) -> false;
+        network.cut = (_, _) -> false;
         assertReadyWithin(5_000);
     }
 

@@ -28,7 +28,7 @@ class RulesTest {
         Node peer = nodes.get(1);
         network.run(2_000);
 
-        network.cut = (from, to) -> from.equals(owner.address);
+        network.cut = (from, _) -> from.equals(owner.address);
         owner.register("a", 1);
         long written = timestamp(owner, "a");
 
@@ -36,7 +36,7 @@ class RulesTest {
         receiveTombstone(owner, peer, written, "b", written + 2);
         receiveTombstone(owner, peer, written, "a", written + 1);
 
-        network.cut = (from, to) -> false;
+        network.cut = (_, _) -> false;
         network.run(5_000);
         nodes.forEach(node -> assertNull(node.read("a")));
     }

@@ -55,13 +55,13 @@ final class Simulation {
     /** If set, all datagrams queue for one link with this rate. */
     Long bitsPerSecond;
     /** Whether a datagram from one address to another gets lost. */
-    BiPredicate<String, String> cut = (from, to) -> false;
+    BiPredicate<String, String> cut = (_, _) -> false;
     /** If set, drops plaintext messages, to imitate a node that never sends them. */
     Predicate<Message> omits;
     /** If set, a plaintext message that it accepts arrives twice, and each copy takes up to three seconds. */
     Predicate<Message> straggles;
     /** Gets each datagram when a node sends it. */
-    Consumer<Effects.Outbound> observer = outbound -> {};
+    Consumer<Effects.Outbound> observer = _ -> {};
 
     /** The bytes that all nodes have sent, including the lost ones. */
     long bytes;
@@ -206,7 +206,7 @@ final class Simulation {
             try {
                 machine.checkClock(time());
                 return false;
-            } catch (RefusedException e) {
+            } catch (RefusedException _) {
                 return true;
             }
         }

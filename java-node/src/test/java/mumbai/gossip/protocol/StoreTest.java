@@ -15,8 +15,8 @@ class StoreTest {
         Config config = new ConfigBuilder("a", "127.0.0.1:9100")
                 .parameters(Map.of(Parameter.MAX_ENTRIES, 2L))
                 .build();
-        VisibleEntries visible = new VisibleEntries(Map.of(), event -> {}, Map.of());
-        Store store = new Store(config, new Counters(), visible, entry -> {});
+        VisibleEntries visible = new VisibleEntries(Map.of(), _ -> {}, Map.of());
+        Store store = new Store(config, new Counters(), visible, _ -> {});
         for (int n = 0; n < 12; n++) {
             store.restore(entry("key-" + n));
         }

@@ -97,7 +97,7 @@ class SeedsTest {
         seeds.setNeedsPeer(true);
 
         List<Boolean> reported = new ArrayList<>();
-        seeds.resolve((addresses, isComplete) -> reported.add(isComplete));
+        seeds.resolve((_, isComplete) -> reported.add(isComplete));
 
         assertEquals(List.of(false), reported);
     }

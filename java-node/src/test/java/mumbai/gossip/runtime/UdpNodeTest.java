@@ -49,7 +49,7 @@ class UdpNodeTest {
     }
 
     private static UdpNode start(Seeds seeds) throws IOException {
-        return start(ANY_PORT, event -> {}, seeds);
+        return start(ANY_PORT, _ -> {}, seeds);
     }
 
     private static UdpNode start(int wanted, Consumer<Event> events, Seeds seeds) throws IOException {
@@ -64,7 +64,7 @@ class UdpNodeTest {
     }
 
     private static Seeds noSeeds() {
-        return new Seeds(LOOPBACK, host -> null);
+        return new Seeds(LOOPBACK, _ -> null);
     }
 
     /** Returns a seed with a host name, and the port of a node. */
@@ -106,10 +106,10 @@ class UdpNodeTest {
     @Test
     void anErrorOfTheJvmEndsTheNodeAndNobodyWaitsForIt() throws Exception {
         CountDownLatch started = new CountDownLatch(1);
-        Consumer<Event> failing = event -> {
+        Consumer<Event> failing = _ -> {
             try {
                 started.await();
-            } catch (InterruptedException e) {
+            } catch (InterruptedException _) {
                 Thread.currentThread().interrupt();
             }
             throw new OutOfMemoryError("thrown by a test");
@@ -124,7 +124,7 @@ class UdpNodeTest {
 
         // The stop returns, and the port is free.
         node.stop(/* leave= */ true);
-        kill(start(node.localAddress().getPort(), event -> {}, noSeeds()));
+        kill(start(node.localAddress().getPort(), _ -> {}, noSeeds()));
     }
 
     private static void write(UdpNode node, String key) throws RefusedException {
@@ -146,7 +146,7 @@ class UdpNodeTest {
                 none,
                 /* keyFile= */ null,
                 new StateFile(folder, ""),
-                event -> {},
+                _ -> {},
                 /* daemon= */ false);
 
         value.failNext(2);
@@ -168,7 +168,7 @@ class UdpNodeTest {
     void seedsAreLookedUpAfterAnErrorOfTheJvm() throws Exception {
         UdpNode first = start();
         CountDownLatch errors = new CountDownLatch(1);
-        Seeds seeds = new Seeds(LOOPBACK, host -> {
+        Seeds seeds = new Seeds(LOOPBACK, _ -> {
             if (errors.getCount() > 0) {
                 errors.countDown();
                 throw new OutOfMemoryError("thrown by a test");
@@ -229,11 +229,11 @@ class UdpNodeTest {
     void aNodeWithOtherMembersSoonLooksUpADeadSeedAgain() throws Exception {
         UdpNode seed = start();
         Semaphore lookUps = new Semaphore(0);
-        UdpNode node = start(seedAt(seed, host -> {
+        UdpNode node = start(seedAt(seed, _ -> {
             lookUps.release();
             return new InetAddress[] {LOOPBACK};
         }));
-        UdpNode other = start(seedAt(node, host -> new InetAddress[] {LOOPBACK}));
+        UdpNode other = start(seedAt(node, _ -> new InetAddress[] {LOOPBACK}));
         awaitMembers(node, 2);
 
         lookUps.drainPermits();

@@ -42,7 +42,7 @@ public final class Application {
     public static byte[] handle(byte[] request) throws IOException, InterruptedException, ExecutionException {
         JsonNode parsed = JSON.readTree(request);
         long number = parsed.get("application").asLong();
-        Application application = BY_NUMBER.computeIfAbsent(number, absent -> new Application());
+        Application application = BY_NUMBER.computeIfAbsent(number, _ -> new Application());
 
         Future<Object> outcome = application.inNewThread(() -> application.outcome(parsed.get("call")));
         return JSON.writeValueAsBytes(outcome.get());

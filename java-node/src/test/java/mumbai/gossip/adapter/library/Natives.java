@@ -115,7 +115,7 @@ final class Natives {
         for (Class<?> type : NUMERIC) {
             try {
                 typed.put(type.getSimpleName(), node.get(key, type).toString());
-            } catch (ValueTypeException e) {
+            } catch (ValueTypeException _) {
                 typed.put(type.getSimpleName(), null);
             }
         }
