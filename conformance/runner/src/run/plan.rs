@@ -69,18 +69,20 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Leaves a timeline to the adapter if possible, because virtual time shows more, and sooner.
+    /// An adapter cannot show a bug in the socket layer, so a node plays a timeline both ways. Only
+    /// a reference node leaves it to the adapter, to keep the README's commands quick.
     fn select_udp_timelines(&mut self, implementation: &Implementation) {
         let has_virtual_time = implementation.offers(Needs::Core)
             && self.adapter.as_ref().is_none_or(|adapter| adapter.offers(Needs::Core));
+        let prefers_adapter = has_virtual_time && implementation.reference.is_some();
         let adapter_ids =
             BTreeSet::from_iter(self.adapter_cases.iter().map(|case| case.id.as_str()));
-        let adapter_plays = |id: &str| has_virtual_time && adapter_ids.contains(id);
+        let is_left_to_adapter = |id: &str| prefers_adapter && adapter_ids.contains(id);
 
         // Over UDP, each timeline needs a new node without keys.
         let can_play = implementation.target.is_none() && !implementation.options.is_sealed;
         self.udp_cases
-            .retain(|case| case.timeline().is_none_or(|id| can_play && !adapter_plays(id)));
+            .retain(|case| case.timeline().is_none_or(|id| can_play && !is_left_to_adapter(id)));
     }
 }
 

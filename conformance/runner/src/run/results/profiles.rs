@@ -295,9 +295,11 @@ fn completion_of(case: &Case, outcome: &Outcome) -> Option<Completion> {
     })
 }
 
+/// No verdict needs a timeline over UDP, so its warning counts like that of an optional case.
 fn is_about_a_must(case: &Case) -> bool {
     let own = requirements::find(&case.requirements[0]);
-    !case.is_optional && own.is_some_and(|requirement| requirement.keyword.is_absolute())
+    let is_needed = !case.is_optional && case.timeline().is_none();
+    is_needed && own.is_some_and(|requirement| requirement.keyword.is_absolute())
 }
 
 /// Explains why a test case has no outcome.

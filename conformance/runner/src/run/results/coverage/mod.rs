@@ -37,7 +37,7 @@ pub struct Coverage {
     pub need_node: usize,
     /// The test cases that should have run, but that the run never reached.
     pub not_started: usize,
-    /// The test cases of other profiles, and the timelines over UDP that the adapter has played.
+    /// The test cases of other profiles, and the timelines that the run does not play over UDP.
     pub not_applicable: usize,
     /// The number of timelines to play over UDP that the node and the machine support.
     pub timelines: usize,
