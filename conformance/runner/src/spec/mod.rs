@@ -4,5 +4,6 @@ pub use conformance_oracle::spec::{fixtures, groups, message, parameters, requir
 
 pub(crate) mod awkward;
 pub(crate) mod limits;
+pub(crate) mod profiles;
 pub(crate) mod settings;
 pub mod texts;

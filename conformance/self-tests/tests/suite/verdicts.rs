@@ -205,11 +205,33 @@ fn one_undecided_case_prevents_conformance_even_if_other_cases_check_its_require
 }
 
 #[test]
-fn leaving_out_one_case_prevents_conformance() {
-    let is_selected = |case: &Case| case.id != "MGP1-JSN-004/datagrams";
-    let mut results = results(&["core"], |case| is_selected(case).then_some(Verdict::Pass));
-    results.profiles = run::assess(&results, &*SUITE, is_selected);
-    assert_eq!(verdicts(&results), [Partial]);
+fn leaving_out_a_case_prevents_conformance_to_its_profile_and_to_those_that_build_on_it() {
+    let without = |pattern: &str| {
+        let is_selected = |case: &Case| !cases::glob::matches(pattern, &case.id);
+        let profiles = ["core", "membership", "anti-entropy", "recovery", "archive"];
+        let mut results = results(&profiles, |case| is_selected(case).then_some(Verdict::Pass));
+        results.profiles = run::assess(&results, &*SUITE, is_selected);
+        results.profiles.retain(|profile| profile.verdict == Conformant);
+        Vec::from_iter(results.profiles.into_iter().map(|profile| profile.profile))
+    };
+
+    assert_eq!(without("MGP1-JSN-004/datagrams"), [""; 0]);
+    assert_eq!(without("MGP1-ERR-004/sequences-archive"), [""; 0]);
+    assert_eq!(without("MGP1-LIV-016/remembered"), ["core", "anti-entropy"]);
+    assert_eq!(without("*/over-udp").len(), 5);
+}
+
+#[test]
+fn timelines_that_pass_over_udp_check_their_requirements_in_part() {
+    let profiles = ["core", "membership", "anti-entropy", "recovery", "archive"];
+    let mut results = results(&profiles, |case| case.timeline().map(|_| Verdict::Pass));
+    for outcome in &mut results.outcomes {
+        outcome.checked = CheckedRequirements::default();
+    }
+
+    let archive = assessed(results).profiles.pop().unwrap();
+    assert_eq!(archive.verdict, Partial);
+    assert!(archive.finding.ends_with("MUST requirements checked in part"), "{}", archive.finding);
 }
 
 #[test]

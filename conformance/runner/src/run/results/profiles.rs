@@ -17,12 +17,16 @@ use crate::run::outcome::part::Part;
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{Omission, Outcome};
 use crate::sequences;
+use crate::spec::profiles::bases_of;
 use crate::spec::requirements::{self, Requirement};
 use crate::text::clauses;
 use crate::verdict::{Verdict, WarningReason};
 
 /// The number of requirements that a verdict names. The JSON report lists all of them.
 const MAX_NAMED: usize = 3;
+
+/// The remedy for a profile that the user's selection has left incomplete.
+const RUN_ALL: &str = "a run of all test cases would cover the rest";
 
 /// The profiles that one implementation claims.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -147,15 +151,19 @@ impl Applied<'_> {
             && self.outcome.is_some_and(|outcome| outcome.checked.contains(&requirement.id))
     }
 
+    /// Returns whether the case passed and is mainly about the requirement, even if it earns no
+    /// credit.
+    fn has_checked_in_part(&self, requirement: &Requirement) -> bool {
+        self.completion == Completion::Passed && self.case.requirements[0] == requirement.id
+    }
+
     /// Returns whether the case should have played generated sequences, and did not play them all.
-    /// A user who selects the cases of one profile asks for a verdict from those cases alone.
     fn lacks_sequences(&self) -> bool {
         let has_finished = |outcome: &Outcome| {
             outcome.checked.model.shortfall.is_none()
                 && matches!(outcome.verdict, Verdict::Pass | Verdict::Fail(_))
         };
-        self.is_selected
-            && self.case.id.starts_with(sequences::CASE_PREFIX)
+        self.case.id.starts_with(sequences::CASE_PREFIX)
             && matches!(self.completion, Completion::Undecided(_))
             && !self.outcome.is_some_and(has_finished)
     }
@@ -311,9 +319,7 @@ fn explain_absence(case: &Case, is_selected: bool, claim: &Claim, results: &Resu
     });
     match not_run {
         Some(not_run) if !not_run.asked => Completion::Undecided(not_run.summary.clone()),
-        _ if !is_selected => {
-            Completion::Undecided("a run of all test cases would cover the rest".to_owned())
-        }
+        _ if !is_selected => Completion::Undecided(RUN_ALL.to_owned()),
         Some(_) => Completion::NotOffered(part),
         None => Completion::Undecided("the run stopped early (--max-failures)".to_owned()),
     }
@@ -331,6 +337,9 @@ fn assess_profile(
     let Evidence { testable, checked, unchecked, violations, incomplete, .. } = evidence;
 
     let remedy = match verdict {
+        Conformance::Partial if incomplete.is_empty() && unchecked.is_empty() => {
+            Remedy { means: None, obstacle: Some(RUN_ALL.to_owned()) }
+        }
         Conformance::Partial | Conformance::NotTested => Remedy::of(&incomplete, &unchecked),
         Conformance::Conformant | Conformance::Failed => Remedy::default(),
     };
@@ -394,6 +403,8 @@ struct Evidence<'a> {
     passed: Vec<&'a Applied<'a>>,
     /// How far the cases got that neither passed nor ended with a warning.
     incomplete: Vec<&'a Completion>,
+    /// The profiles on which this profile builds, and of which the user has left out test cases.
+    narrowed_bases: BTreeSet<&'static str>,
 }
 
 impl<'a> Evidence<'a> {
@@ -414,25 +425,50 @@ impl<'a> Evidence<'a> {
             .filter(|requirement| !violations.must.contains(requirement.id.as_str()))
             .partition(|requirement| passed.iter().any(|case| case.has_checked(requirement)));
 
-        Self { testable, checked, unchecked, violations, cases, passed, incomplete }
+        let left_out = applied.iter().filter(|case| !case.is_selected && case.outcome.is_none());
+        let mut narrowed_bases = bases_of(profile);
+        narrowed_bases.retain(|base| left_out.clone().any(|case| case.bears_on(base)));
+
+        Self { testable, checked, unchecked, violations, cases, passed, incomplete, narrowed_bases }
     }
 
     /// Returns the verdict, and the clause with which its explanation begins.
     fn verdict(&self) -> (Conformance, String) {
-        let Self { testable, checked, unchecked, violations, passed, incomplete, .. } = self;
+        let Self { testable, unchecked, violations, passed, incomplete, .. } = self;
         if !violations.must.is_empty() {
             let known = if violations.are_known { " (known)" } else { "" };
             (Conformance::Failed, format!("{}{known}", name_some(&violations.must)))
         } else if passed.is_empty() && violations.should.is_empty() {
             (Conformance::NotTested, String::new())
         } else if !unchecked.is_empty() {
-            let count =
-                format!("{} of {} MUST requirements checked", checked.len(), testable.len());
-            (Conformance::Partial, count)
+            (Conformance::Partial, self.describe_unchecked())
         } else if !incomplete.is_empty() {
             (Conformance::Partial, self.describe_incomplete())
+        } else if !self.narrowed_bases.is_empty() {
+            let bases = name_some(&self.narrowed_bases);
+            (
+                Conformance::Partial,
+                format!("it builds on {bases}, whose test cases did not all run"),
+            )
         } else {
             (Conformance::Conformant, format!("all {} MUST requirements checked", testable.len()))
+        }
+    }
+
+    /// Says how many of the testable MUSTs were checked, if not all were.
+    fn describe_unchecked(&self) -> String {
+        let is_checked_in_part = |requirement: &&&Requirement| {
+            self.passed.iter().any(|case| case.has_checked_in_part(requirement))
+        };
+        let in_part = self.unchecked.iter().filter(is_checked_in_part).count();
+        let all = self.testable.len();
+
+        match (self.checked.len(), in_part) {
+            (checked, 0) => format!("{checked} of {all} MUST requirements checked"),
+            (0, _) => format!("{in_part} of {all} MUST requirements checked in part"),
+            (checked, _) => {
+                format!("{checked} of {all} MUST requirements checked, and {in_part} in part")
+            }
         }
     }
 
