@@ -73,8 +73,9 @@ impl ListOptions {
 }
 
 fn list_cases(list: &ListOptions) -> Result<(), String> {
-    let mut suite = list.cases.suite()?;
-    suite.retain(|case| list.cases.selects(&case.id) && list.shows_case(case));
+    let mut options = list.cases.clone();
+    let mut suite = options.suite()?;
+    suite.retain(|case| options.selects(&case.id) && list.shows_case(case));
     if let Some(file) = &list.json {
         return write_json(file, &json!({"cases": Vec::from_iter(suite.iter().map(case_value))}));
     }

@@ -87,7 +87,8 @@ fn run(bundle: &Bundle) -> Result<Results, String> {
     match Cli::try_parse_from(words).map(|cli| cli.command) {
         Ok(Command::Run { mut selection, output }) => {
             selection.adapt_to(&output);
-            selection.run(&selection.cases.suite()?, drop)
+            let suite = selection.cases.suite()?;
+            selection.run(&suite, drop)
         }
         Ok(Command::Interop(interop)) => Ok(interop.run(interop.select()?, &Ticker::default())),
         _ => Err(format!(

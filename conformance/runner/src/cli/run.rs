@@ -21,6 +21,7 @@ use crate::run::{
     StaleFailure, stale_failures,
 };
 use crate::spec::requirements;
+use crate::text::counted;
 use crate::warnings::warn;
 
 /// Selects test cases and implementations.
@@ -63,10 +64,11 @@ struct RecordedCase {
 
 #[derive(Debug, Clone, clap::Args)]
 pub(super) struct CaseOptions {
-    /// Select test cases by id, or by a pattern such as 'MGP1-FRM-*' (repeatable)
+    /// Select test cases by id, by a pattern such as 'MGP1-FRM-*', or by a part of their ids
+    /// (repeatable)
     #[arg(long = "case", value_name = "PATTERN")]
     cases: Vec<String>,
-    /// Leave out test cases by id or pattern (repeatable)
+    /// Leave out test cases, which are named as for --case (repeatable)
     #[arg(long = "skip", value_name = "PATTERN")]
     skipped: Vec<String>,
     /// Set the random seed of the test cases; each failure shows its seed [default: 1]
@@ -108,8 +110,8 @@ impl CaseOptions {
         if is_whole { Focus::WholeRun } else { Focus::NamedCases }
     }
 
-    /// Returns all test cases, after checking that every pattern matches at least one.
-    pub(super) fn suite(&self) -> Result<Vec<Case>, String> {
+    /// Returns all test cases, after making sure that every pattern matches at least one.
+    pub(super) fn suite(&mut self) -> Result<Vec<Case>, String> {
         let mut suite = cases::all(self.seed());
         // Other cases send the same vectors, so a single vector joins the suite only by its full
         // id.
@@ -121,13 +123,9 @@ impl CaseOptions {
             );
         }
 
-        for (option, patterns) in [("--case", &self.cases), ("--skip", &self.skipped)] {
-            let is_unknown =
-                |pattern: &&String| !suite.iter().any(|case| matches(pattern, &case.id));
-            if let Some(unknown) = patterns.iter().find(is_unknown) {
-                return Err(format!(
-                    "{option} '{unknown}' matches no case; see `mumbai-conformance list`"
-                ));
+        for (option, patterns) in [("--case", &mut self.cases), ("--skip", &mut self.skipped)] {
+            for pattern in patterns {
+                *pattern = pattern_that_matches(option, pattern, &suite)?;
             }
         }
         Ok(suite)
@@ -159,6 +157,25 @@ impl CaseOptions {
             LazyLock::new(|| cases::single_vectors().into_iter().map(|vector| vector.id).collect());
         self.skipped.iter().any(|pattern| matches(pattern, id)) && !VECTORS.contains(id)
     }
+}
+
+/// Returns the pattern if it matches a test case, and otherwise a pattern for the ids that contain
+/// it.
+fn pattern_that_matches(option: &str, pattern: &str, suite: &[Case]) -> Result<String, String> {
+    let count = |pattern: &str| suite.iter().filter(|case| matches(pattern, &case.id)).count();
+    if count(pattern) > 0 {
+        return Ok(pattern.to_owned());
+    }
+
+    let substring = format!("*{pattern}*");
+    let found = count(&substring);
+    // An empty pattern usually comes from an unset variable, and must not stand for all cases.
+    if found == 0 || pattern.is_empty() {
+        return Err(format!("{option} '{pattern}' matches no case; see `mumbai-conformance list`"));
+    }
+    let cases = counted(found, "test case");
+    eprintln!("{option} '{pattern}' matches no whole id, so it selects by substring: {cases}");
+    Ok(substring)
 }
 
 pub(super) fn main(mut selection: Selection, output: &Output) -> Result<Conclusion, String> {

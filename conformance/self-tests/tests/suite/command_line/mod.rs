@@ -345,6 +345,21 @@ fn a_pattern_of_a_profile_that_is_not_claimed_has_no_skips_and_leaves_the_run_in
 }
 
 #[test]
+fn only_a_pattern_that_matches_no_whole_id_selects_by_substring() {
+    let job = Job::new();
+    let list = |pattern: &str, status| expect(&mut job.suite(&["list", "--case", pattern]), status);
+
+    let part = list("LIV-001/plain", 0);
+    assert!(part.contains("MGP1-LIV-001/plain-ping"), "{part}");
+    assert!(part.contains("selects by substring"), "{part}");
+    assert!(!list("MGP1-LIV-001", 0).contains("selects by substring"));
+
+    for unknown in ["no-such-case", ""] {
+        assert!(list(unknown, 2).contains("matches no case"));
+    }
+}
+
+#[test]
 fn an_unusable_temporary_directory_is_named_without_a_panic() {
     let job = Job::new();
     let wire = "sh node --id {id} --port {port} --key-file {key_file}";
