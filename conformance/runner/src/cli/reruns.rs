@@ -23,36 +23,40 @@ impl Rerun {
 }
 
 /// Returns the runs that repeat these failures. `given_seed` is the value of `--seed`.
+///
+/// The failures always run first, because that is quick. If their pass would prove nothing, all
+/// selected cases follow.
 pub(super) fn plan(failures: &[(String, Failure)], given_seed: Option<u64>) -> Vec<Rerun> {
-    if let Some(seed) = given_seed
-        && let Some((id, failure)) = failures.iter().find(|(_, failure)| failure.seed != seed)
-    {
-        let reason = format!("{id} failed with seed {}, which --seed overrides", failure.seed);
-        return vec![Rerun::of_all(seed, &reason)];
-    }
+    let seed_for = |failure: &Failure| given_seed.unwrap_or(failure.seed);
 
     let mut reruns = Vec::new();
-    for seed in BTreeSet::from_iter(failures.iter().map(|(_, failure)| failure.seed)) {
-        let group = Vec::from_iter(failures.iter().filter(|(_, failure)| failure.seed == seed));
-        let find = |repeats| group.iter().find(|(_, failure)| failure.repeats == repeats);
-        if let Some((id, _)) = find(Repeats::AfterOtherCases) {
-            reruns.push(Rerun::of_all(seed, &format!("{id} does not fail alone")));
-            continue;
-        }
-
-        let only = BTreeSet::from_iter(group.iter().map(|(id, _)| id.clone()));
+    for seed in BTreeSet::from_iter(failures.iter().map(|(_, failure)| seed_for(failure))) {
+        let mut group = failures.iter().filter(|(_, failure)| seed_for(failure) == seed);
+        let only = BTreeSet::from_iter(group.clone().map(|(id, _)| id.clone()));
         let explanation =
             format!("rerunning {} with seed {seed}", counted(only.len(), "test case"));
         reruns.push(Rerun { seed, only, explanation });
-        // Such a case most likely fails alone too, but its pass would prove nothing.
-        if let Some((id, _)) = find(Repeats::Unknown) {
-            reruns.push(Rerun::of_all(seed, &format!("{id} may fail only after other cases")));
+
+        if let Some(reason) = group.find_map(|(id, failure)| reason_to_run_all(id, failure, seed)) {
+            reruns.push(Rerun::of_all(seed, &reason));
         }
     }
 
     // The quick runs come first.
     reruns.sort_by_key(|rerun| rerun.only.is_empty());
     reruns
+}
+
+/// Says why a pass of the failed test case alone, with this seed, would prove nothing.
+fn reason_to_run_all(id: &str, failure: &Failure, seed: u64) -> Option<String> {
+    if failure.seed != seed {
+        return Some(format!("{id} failed with seed {}, which --seed overrides", failure.seed));
+    }
+    match failure.repeats {
+        Repeats::Alone => None,
+        Repeats::Unknown => Some(format!("{id} may fail only after other cases")),
+        Repeats::AfterOtherCases => Some(format!("{id} does not fail alone")),
+    }
 }
 
 #[cfg(test)]
@@ -76,13 +80,14 @@ mod tests {
     fn each_failure_is_rerun_with_its_own_seed_unless_the_user_gives_another() {
         let failures = [("a", 7, Alone), ("b", 1, Alone), ("c", 7, Alone)];
         assert_eq!(runs(&failures, None), ["1 b", "7 ac"]);
-        assert_eq!(runs(&failures, Some(7)), ["7 all"]);
+        assert_eq!(runs(&failures, Some(7)), ["7 abc", "7 all"]);
         assert_eq!(runs(&failures[..1], Some(7)), ["7 a"]);
     }
 
     #[test]
-    fn a_pass_needs_all_cases_unless_every_failure_is_known_to_repeat_alone() {
-        assert_eq!(runs(&[("a", 1, Alone), ("b", 1, AfterOtherCases)], None), ["1 all"]);
-        assert_eq!(runs(&[("a", 1, Alone), ("b", 1, Unknown)], None), ["1 ab", "1 all"]);
+    fn all_cases_follow_the_failures_unless_every_failure_is_known_to_repeat_alone() {
+        for repeats in [AfterOtherCases, Unknown] {
+            assert_eq!(runs(&[("a", 1, Alone), ("b", 1, repeats)], None), ["1 ab", "1 all"]);
+        }
     }
 }

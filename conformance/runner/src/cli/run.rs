@@ -30,7 +30,8 @@ pub(super) struct Selection {
     #[command(flatten)]
     pub(super) cases: CaseOptions,
     /// Rerun the selected test cases that failed when they last ran on this implementation, each with
-    /// its random seed. If there are none, or if a failure may need other cases, run all selected cases
+    /// its random seed. If they pass but may depend on other cases, or if there are none, run all
+    /// selected cases
     #[arg(long)]
     failed: bool,
     #[command(flatten)]
@@ -213,6 +214,7 @@ pub(super) fn main(mut selection: Selection, output: &Output) -> Result<Conclusi
             let focus = selection.cases.focus();
             return Ok(output.report(results, focus, &about, &suite, &implementations));
         }
+        eprintln!("--failed: {}", results.headline());
     }
 }
 
