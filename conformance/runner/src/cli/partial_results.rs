@@ -31,6 +31,14 @@ impl Progress for PartialResults {
         self.ticker.begin(implementation, transport, cases);
     }
 
+    fn enter(&self, implementation: &str, case: &str) {
+        self.ticker.enter(implementation, case);
+    }
+
+    fn leave(&self, implementation: &str, case: &str) {
+        self.ticker.leave(implementation, case);
+    }
+
     fn end(&self, outcome: &Outcome) {
         // Only the report of a problem needs its datagrams, which take most of the memory.
         let datagrams = if outcome.is_problem() { outcome.datagrams.clone() } else { Vec::new() };

@@ -19,6 +19,7 @@ mod matrix;
 mod progress;
 mod screen;
 mod standing;
+mod status_line;
 pub mod summary;
 pub mod timings;
 mod trace;

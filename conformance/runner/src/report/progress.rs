@@ -1,31 +1,21 @@
-//! The progress of a run on standard error: groups of cases, cases that did not pass, and counts.
-//!
-//! There is no estimate of the remaining time, because a few cases take most of it, and which ones
-//! depends on the node.
+//! The progress of a run on standard error: groups of cases, and cases that did not pass.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex};
 
 use super::crash::CrashKind;
 use super::description::{describe_on, heading};
 use super::facts::Depth;
+use super::status_line::StatusLine;
 use super::{Screen, adapter};
 use crate::lock;
 use crate::run::{NotRun, Outcome, OutcomeStatus, Progress, Results};
 use crate::text::{counted, shorten};
 
-/// Pause between two status lines in a log file. A terminal shows the status all the time.
-const LOG_INTERVAL: Duration = Duration::from_secs(30);
-
-/// From this time on, the status line warns against judging the remaining time by its counts.
-const LONG_RUN: Duration = Duration::from_secs(10);
-
 /// Writes progress to standard error.
 pub struct Ticker {
-    terminal: console::Term,
-    began: Instant,
-    running: Mutex<StatusLine>,
+    /// Its lock also keeps the lines of several threads apart.
+    status: Arc<Mutex<StatusLine>>,
     /// Whether the first failure of each implementation is described, and not only named.
     describes_failures: bool,
     /// The description of each implementation's first failure.
@@ -34,31 +24,17 @@ pub struct Ticker {
     crashes: Mutex<BTreeSet<CrashKind>>,
 }
 
-/// How far each implementation has got with all of its cases, including the groups yet to start.
-struct StatusLine {
-    counts: BTreeMap<String, CaseCount>,
-    printed: Instant,
-}
-
-struct CaseCount {
-    done: usize,
-    total: usize,
-}
-
 impl Default for Ticker {
     fn default() -> Self {
         Self {
-            terminal: console::Term::stderr(),
-            began: Instant::now(),
+            status: StatusLine::start(),
             describes_failures: false,
             announced: Mutex::default(),
             crashes: Mutex::default(),
-            running: Mutex::new(StatusLine { counts: BTreeMap::new(), printed: Instant::now() }),
         }
     }
 }
 
-// Write errors are ignored, because a run continues even if nobody reads its progress.
 impl Ticker {
     /// Creates a ticker that describes the first failure of each implementation at once.
     pub(crate) fn describing() -> Self {
@@ -72,8 +48,7 @@ impl Ticker {
 
     /// Reports a test case that the plan does not count.
     pub(crate) fn end_uncounted(&self, outcome: &Outcome) {
-        let _running = lock(&self.running);
-        self.print_lines(&self.announce(outcome));
+        lock(&self.status).print_above(&self.announce(outcome));
     }
 
     /// Returns the lines to print about an outcome.
@@ -103,61 +78,43 @@ impl Ticker {
     }
 
     fn print(&self, text: &str) {
-        self.print_lines(&Screen::stderr().fill("", text));
-    }
-
-    /// Replaces the status line with lines that stay.
-    fn print_lines(&self, lines: &str) {
-        if self.terminal.is_term() {
-            let _ = self.terminal.clear_line();
-        }
-        let _ = self.terminal.write_str(lines);
+        lock(&self.status).print_above(&Screen::stderr().fill("", text));
     }
 }
 
 impl Progress for Ticker {
     fn plan(&self, implementation: &str, cases: usize) {
-        let count = CaseCount { done: 0, total: cases };
-        lock(&self.running).counts.insert(implementation.to_owned(), count);
+        lock(&self.status).plan(implementation, cases);
     }
 
     fn begin(&self, implementation: &str, transport: &str, cases: usize) {
-        let _running = lock(&self.running);
         self.print(&format!("{implementation}, {transport}: {}", counted(cases, "case")));
     }
 
     fn cannot_run(&self, NotRun { implementation, what, why, .. }: &NotRun) {
-        let _running = lock(&self.running);
         self.print(&format!("  NOT RUN {implementation} {what}: {}", shorten(why, 8_000)));
     }
 
     fn finish(&self, implementation: &str, results: &Results) {
-        let mut running = lock(&self.running);
-        running.counts.remove(implementation);
+        lock(&self.status).remove(implementation);
         if !results.outcomes.is_empty() {
             self.print(&format!("{implementation} finished: {}", tally(results)));
         }
     }
 
-    fn end(&self, outcome: &Outcome) {
-        let mut running = lock(&self.running);
-        if let Some(count) = running.counts.get_mut(&outcome.implementation) {
-            count.done += 1;
-        }
-        self.print_lines(&self.announce(outcome));
+    fn enter(&self, implementation: &str, case: &str) {
+        lock(&self.status).enter(implementation, case);
+    }
 
-        let Some(status) = running.status(self.began.elapsed()) else {
-            return;
-        };
-        if self.terminal.is_term() {
-            // Clearing a line that has wrapped would leave its first row behind.
-            let (_, columns) = self.terminal.size();
-            let width = usize::from(columns).saturating_sub(1).max(1);
-            let _ = self.terminal.write_str(&console::truncate_str(&status, width, "…"));
-        } else if running.printed.elapsed() >= LOG_INTERVAL {
-            running.printed = Instant::now();
-            let _ = self.terminal.write_line(&status);
-        }
+    fn leave(&self, implementation: &str, case: &str) {
+        lock(&self.status).leave(implementation, case);
+    }
+
+    fn end(&self, outcome: &Outcome) {
+        let mut status = lock(&self.status);
+        status.count_finished(&outcome.implementation);
+        status.print_above(&self.announce(outcome));
+        status.show();
     }
 }
 
@@ -175,22 +132,6 @@ fn tally(results: &Results) -> String {
     parts.join(", ")
 }
 
-impl StatusLine {
-    /// Returns a line such as `  java 31/1816, python 1200/1816`, without the implementations that
-    /// have finished.
-    fn status(&self, elapsed: Duration) -> Option<String> {
-        let unfinished = self.counts.iter().filter(|(_, count)| count.done < count.total);
-        let counts: Vec<String> = unfinished
-            .map(|(name, count)| format!("{name} {}/{}", count.done, count.total))
-            .collect();
-        if counts.is_empty() {
-            return None;
-        }
-        let caveat = if elapsed >= LONG_RUN { "; the last cases are the slowest" } else { "" };
-        Some(format!("  {}{caveat}", counts.join(", ")))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -206,25 +147,5 @@ mod tests {
 
         results.not_run.push(NotRun::failed("java", Part::Udp, "no JDK".to_owned()));
         assert_eq!(tally(&results), "pass 2, skipped 1, but some cases could not run");
-    }
-
-    #[test]
-    fn the_status_line_counts_all_planned_cases_of_the_unfinished_implementations() {
-        let ticker = Ticker::default();
-        let status = || lock(&ticker.running).status(Duration::ZERO);
-        let pass = |name: &str| {
-            ticker.end(&Outcome { implementation: name.to_owned(), ..Verdict::Pass.into() });
-        };
-        ticker.plan("java", 2);
-        ticker.plan("rust", 1);
-
-        pass("java");
-        assert_eq!(status().as_deref(), Some("  java 1/2, rust 0/1"));
-
-        pass("rust");
-        assert_eq!(status().as_deref(), Some("  java 1/2"));
-
-        pass("java");
-        assert_eq!(status(), None);
     }
 }

@@ -14,6 +14,10 @@ pub trait Progress: Sync {
     }
     /// Reports that a group of test cases starts.
     fn begin(&self, implementation: &str, transport: &str, cases: usize);
+    /// Reports that the suite begins to work on a test case, or to wait for it.
+    fn enter(&self, _implementation: &str, _case: &str) {}
+    /// Reports the end of what [`Self::enter`] has reported.
+    fn leave(&self, _implementation: &str, _case: &str) {}
     /// Reports that a test case has finished.
     fn end(&self, outcome: &Outcome);
     /// Reports that test cases cannot run, if other cases will delay the final report.
@@ -27,5 +31,20 @@ pub trait Progress: Sync {
     /// Returns whether this outcome of an adapter case makes the remaining adapter cases needless.
     fn stops_after(&self, _outcome: &Outcome) -> bool {
         false
+    }
+}
+
+impl dyn Progress + '_ {
+    /// Reports that the suite is busy with a test case while `work` runs.
+    pub(crate) fn during<T>(
+        &self,
+        implementation: &str,
+        case: &str,
+        work: impl FnOnce() -> T,
+    ) -> T {
+        self.enter(implementation, case);
+        let result = work();
+        self.leave(implementation, case);
+        result
     }
 }

@@ -257,7 +257,9 @@ impl AdapterRun<'_> {
                 return;
             }
 
-            let (mut outcome, breakdown) = self.run_one(&mut worker.open, index);
+            let run = || self.run_one(&mut worker.open, index);
+            let (mut outcome, breakdown) =
+                self.progress.during(&self.implementation.name, &self.cases[index].id, run);
             // The message about a crash or a hang already names the adapter.
             let is_responsive = matches!(breakdown, None | Some(AdapterError::OutOfTime { .. }));
             if outcome.is_problem() && is_responsive {

@@ -18,6 +18,7 @@ use crate::run::outcome::Script;
 use crate::run::outcome::attempt::VoidReason;
 use crate::run::outcome::status::OutcomeStatus;
 use crate::run::outcome::{CHECKED_REPLAYS, DependsOn, Outcome};
+use crate::run::progress::Progress;
 use crate::run::retry::capacity::is_memory_tight;
 use crate::run::triage::attempt::{Circumstances, judge};
 use crate::run::triage::precondition::blame_dependent;
@@ -32,7 +33,8 @@ use crate::verdict::{CaseError, Verdict};
 pub fn run_udp_case(implementation: &Implementation, case: &Case, nodes: &Nodes) -> Outcome {
     let runner = CaseRunner::new(implementation, nodes);
     let mut outcome = runner.run(case);
-    runner.silent_nodes.report_hangs(implementation, &[case], std::slice::from_mut(&mut outcome));
+    let outcomes = std::slice::from_mut(&mut outcome);
+    runner.silent_nodes.report_hangs(implementation, &[case], outcomes, None);
     // No other outcome is at hand that could explain the crash of a shared node.
     if !outcome.has_crashed()
         && let Some(crashed) = seen_crash(&outcome).cloned()
@@ -129,7 +131,7 @@ impl<'a> CaseRunner<'a> {
 
     /// Stops the shared nodes. Then fails a test case for each hang, crash or failed shutdown that
     /// no outcome shows.
-    pub(super) fn finish(&self, cases: &[&Case], outcomes: &mut [Outcome]) {
+    pub(super) fn finish(&self, cases: &[&Case], outcomes: &mut [Outcome], progress: &dyn Progress) {
         self.nodes.finish();
         for node in self.nodes.shared_so_far() {
             if node.silence().is_some() && !self.silent_nodes.contains(&node) {
@@ -139,7 +141,7 @@ impl<'a> CaseRunner<'a> {
                 self.silent_nodes.add(&node, &last_user.or(any_case).unwrap_or_default());
             }
         }
-        self.silent_nodes.report_hangs(self.implementation, cases, outcomes);
+        self.silent_nodes.report_hangs(self.implementation, cases, outcomes, Some(progress));
 
         let launcher = self.nodes.launcher();
         for exit in launcher.crashes() {

@@ -9,6 +9,7 @@ use crate::implementation::node::silence::Hang;
 use crate::lock;
 use crate::run::case::complete;
 use crate::run::outcome::{Crash, Outcome};
+use crate::run::progress::Progress;
 use crate::spec::requirements;
 use crate::trace::Trace;
 use crate::udp::Node;
@@ -58,6 +59,7 @@ impl SilentNodes {
         implementation: &Implementation,
         cases: &[&Case],
         outcomes: &mut [Outcome],
+        progress: Option<&dyn Progress>,
     ) {
         let mut nodes = std::mem::take(&mut *lock(&self.0));
         // A case whose own node has hung also explains the hang of a node that it has shared.
@@ -69,7 +71,13 @@ impl SilentNodes {
             if outcomes.iter().any(|it| it.has_crashed() && witnesses.contains(&it.case)) {
                 silence.dismiss();
             }
-            let Some(hang) = silence.hang() else { continue };
+            let hang = match progress {
+                Some(progress) => {
+                    progress.during(&implementation.name, &witnesses[0], || silence.hang())
+                }
+                None => silence.hang(),
+            };
+            let Some(hang) = hang else { continue };
             let requirement = &hang.violation.requirement;
             if requirements::reason_not_to_judge(requirement, &implementation.profiles).is_none() {
                 report_hang(hang, witnesses, implementation, cases, outcomes);

@@ -197,7 +197,7 @@ impl<'a> UdpSession<'a> {
             runner.check_replays(cases, &mut outcomes);
         }
 
-        runner.finish(cases, &mut outcomes);
+        runner.finish(cases, &mut outcomes, progress);
         outcomes
     }
 
@@ -333,7 +333,7 @@ impl Batch<'_> {
                 Some(blocked) => run_case(implementation, case, || blocked),
                 None => {
                     let _job = self.jobs.acquire();
-                    self.runner.run(case)
+                    progress.during(&implementation.name, &case.id, || self.runner.run(case))
                 }
             };
             self.session.note(case, &outcome);
@@ -368,7 +368,8 @@ impl TimelineRun for Batch<'_> {
         options: &mut PlayOptions,
         start: Permit<'_>,
     ) -> (Outcome, Circumstances) {
-        self.runner.play(case, options, start)
+        let UdpSession { implementation, progress, .. } = *self.session;
+        progress.during(&implementation.name, &case.id, || self.runner.play(case, options, start))
     }
 
     fn exemption(&self) -> Option<Outcome> {
