@@ -11,6 +11,7 @@ pub(crate) mod memory;
 pub(crate) mod misplaced;
 pub mod node;
 mod options;
+mod processor;
 pub mod reference;
 pub(crate) mod shortage;
 pub mod smoke_steps;
@@ -38,6 +39,7 @@ pub use built_in::{Absent, absent, built_in, names};
 pub use file::{Mistake, read, template};
 pub use node::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing};
 pub use options::{CaseLimit, DEFAULT_SEED, Limits, RunOptions, Shutdown};
+pub use processor::processor_share;
 pub use source::{NodeSource, Source};
 
 /// The profiles that are tested if neither the user nor an adapter names any.

@@ -35,4 +35,4 @@ pub use nodes::{Node, Nodes};
 pub use pacer::Pacer;
 pub use peer::{Behaviour, LOCALHOST, ReceivedDatagram, UdpPeer};
 pub(crate) use probe_types::{PROBE_TYPES_CASE, check_probe_types, excused_if_members_get_pings};
-pub use timeouts::{Timeout, processor_share, slowdown};
+pub use timeouts::{Timeout, slowdown};

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
+use crate::implementation::processor_share;
 use crate::lock;
 
 /// How long the thread that observes the scheduler sleeps at a time. If that thread wakes late,
@@ -96,27 +97,6 @@ pub fn slowdown() -> u64 {
     let share = processor_share();
     // A node that shares its processor is late now and then, so it gets twice the time.
     if share > 0.9 { 1 } else { SLOWEST.min((2.0 / share).ceil() as u64) }
-}
-
-/// Measures the share of a CPU that this thread gets. The measurement takes a while, because
-/// schedulers favor a thread that has just started.
-pub fn processor_share() -> f64 {
-    const MEASURED: Duration = Duration::from_millis(300);
-    // A longer gap between two readings of the clock means that the thread was not running. Counting
-    // loop iterations instead would not work, because the speed of an idle CPU varies.
-    const GAP: Duration = Duration::from_micros(200);
-
-    let started = Instant::now();
-    let mut passed = Duration::ZERO;
-    let mut ran = Duration::ZERO;
-    while passed < MEASURED {
-        let step = started.elapsed().saturating_sub(passed);
-        passed += step;
-        if step < GAP {
-            ran += step;
-        }
-    }
-    ran.div_duration_f64(passed)
 }
 
 #[cfg(test)]

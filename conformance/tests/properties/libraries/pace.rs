@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use conformance_runner::udp::processor_share;
+use conformance_runner::implementation::processor_share;
 
 use super::failure::{Failure, Rule};
 
