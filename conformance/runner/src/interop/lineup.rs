@@ -123,13 +123,15 @@ impl<'a> Lineup<'a> {
         }
 
         for (attempt, silent) in attempts {
-            let Some(finding) = silent.iter().find_map(SilentNode::hang) else { continue };
-            let verdict = Verdict::ClusterFailed(format!("{} hung", finding.node));
+            let Some((verdict, finding)) = silent.iter().find_map(SilentNode::hang) else {
+                continue;
+            };
+            let crash = finding.is_some().then(Crash::default);
             let mut cluster = attempt.cluster.clone().unwrap_or_default();
-            cluster.findings = vec![finding];
+            cluster.findings = Vec::from_iter(finding);
             let mut hung = Outcome {
                 verdict,
-                crash: Some(Crash::default()),
+                crash,
                 cluster: Some(cluster),
                 further_proofs: Vec::new(),
                 took: outcome.took,

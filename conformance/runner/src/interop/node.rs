@@ -11,12 +11,12 @@ use super::observer::{Observer, Unreadable};
 use super::relay::{Relay, Role};
 use super::{Blame, NodeLog, Participant};
 use crate::implementation::node::process::free_port;
-use crate::implementation::node::silence::Silence;
+use crate::implementation::node::silence::{Silence, SilentProcess};
 use crate::implementation::{NodeProcess, NodeSettings, Timing};
 use crate::oracle::is_name;
 use crate::run::wrong_exit_status;
 use crate::udp::{LOCALHOST, stays_silent};
-use crate::verdict::Violation;
+use crate::verdict::{Verdict, Violation};
 
 /// `deadRetention` in gossip rounds. It is short so that a partition can outlast it.
 const DEAD_RETENTION_ROUNDS: u32 = 5;
@@ -144,7 +144,9 @@ impl<'a> ProcessNode<'a> {
         let is_stopping = Arc::new(AtomicBool::new(is_stopping));
         let settings = NodeSettings { is_stopping, ..self.settings.clone() };
         let launcher = Arc::clone(&self.participant.launcher);
-        self.silences.push(Silence::watch(Arc::new(Mutex::new(process)), settings, launcher));
+        let process = Arc::new(Mutex::new(process));
+        let silent = SilentProcess { process, settings, launcher, peers: Vec::new() };
+        self.silences.push(Silence::watch(silent));
     }
 
     /// Stops the node's process with `stop`, and keeps its output.
@@ -180,10 +182,16 @@ impl SilentNode {
         node.silences.drain(..).map(silent).collect()
     }
 
-    /// Waits until the process has answered, exited or hung.
-    pub(super) fn hang(&self) -> Option<Blame> {
-        let hang = self.silence.hang()?;
-        Some(Blame::new(&self.implementation, &self.id, hang.violation.clone()))
+    /// Waits until the process has answered, exited or hung. Unless it has answered or exited,
+    /// returns the verdict of its scenario, with the finding if there is one.
+    pub(super) fn hang(&self) -> Option<(Verdict, Option<Blame>)> {
+        Some(match self.silence.hang()?.verdict.clone() {
+            Verdict::Fail(violation) => {
+                let finding = Blame::new(&self.implementation, &self.id, *violation);
+                (Verdict::ClusterFailed(format!("{} hung", finding.node)), Some(finding))
+            }
+            inconclusive => (inconclusive, None),
+        })
     }
 }
 

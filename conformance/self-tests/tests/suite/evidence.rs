@@ -263,6 +263,37 @@ fn one_hang_of_a_python_node_fails_the_run_but_a_stall_does_not() {
 
 #[test]
 #[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
+fn a_hang_of_a_python_node_ends_the_long_wait_of_a_case_but_a_backlog_does_not() {
+    const STREAM: &str = "MGP1-ERR-004/stream-of-entries";
+    let options = "--start-timeout 15";
+    let [hung] = fails_with(&blocks_once("stream-5", 3_600), "", options, [STREAM]);
+    assert!(hung["actual"].as_str().unwrap().starts_with("a hang"), "{hung}");
+    assert_eq!(hung["attempts"], Value::Null, "a hang needs no retry");
+
+    // The node needs longer than the start timeout to get through the first PINGs of the stream.
+    let lags = r#"
+delays = [4] * 6
+def got(it):
+    if b'"pingId":"stream-' in it and delays: time.sleep(delays.pop())
+    return it
+"#;
+    report(lags, "", &format!("run {options} --case {STREAM}"), 0);
+}
+
+#[test]
+fn an_adapter_does_not_hide_a_bug_in_the_socket_layer_of_a_python_node() {
+    let forges_its_id = "def sent(it):\n  if it['type'] == 'MEMBERSHIP': it['senderId'] = 'other'";
+    let adapter = python(&in_checkout("python-node/adapter.py"));
+    let arguments = format!("run --adapter \"{adapter}\" --case MGP1-LIV-019/leave");
+
+    let report = report(forges_its_id, "", &arguments, 1);
+    let cases = report["outcomes"].as_array().unwrap();
+    let failed = cases.iter().filter(|case| case["verdict"] == "fail");
+    assert_eq!(Vec::from_iter(failed.map(|case| &case["case"])), [LEAVE]);
+}
+
+#[test]
+#[ignore = "slow; add `-- --ignored` and its name, or run `.ci/run slow-tests`"]
 fn one_hang_of_a_python_node_fails_an_interop_scenario() {
     // A hang before the suite has its first answer would count as a failed start.
     let bug = "

@@ -25,8 +25,8 @@ const ENTRIES_PER_GOSSIP: u32 = 10;
 const GOSSIPS_PER_PING: u32 = 20;
 /// The node's `gossipInterval` and `syncInterval`, so that its timers often run beside a datagram.
 const INTERVAL: u64 = 20;
-/// A slow node may have queued the whole stream. A deadlocked node misses any deadline, so a long
-/// one hides no bug.
+/// A slow node may have queued the whole stream. A node that answers nothing at all counts as hung
+/// before this time is over.
 const RECOVERY_TIME: Duration = Duration::from_secs(120);
 /// After this many milliseconds, a node that reads nothing has long marked its member DEAD.
 const SETTLING_TIME: u64 = 30_000;
@@ -109,8 +109,9 @@ fn wait_for_recovery(
     let late = wall_ms() + SETTLING_TIME;
     let mut has_recovered = false;
     harness.wait_longer(RECOVERY_TIME, || {
-        has_recovered = check();
-        Ok(has_recovered || !node.process().is_running())
+        await_any_answer(harness, node, member);
+        has_recovered = node.is_usable() && check();
+        Ok(has_recovered || !node.is_usable())
     })?;
 
     if !has_recovered {
@@ -120,6 +121,17 @@ fn wait_for_recovery(
         harness.set_hung(!member.all_received().iter().any(is_work));
     }
     Ok(has_recovered)
+}
+
+/// Waits until the node answers any PING, including one from its backlog, or has hung.
+fn await_any_answer(harness: &UdpHarness<'_>, node: &Node, member: &UdpPeer) {
+    let seen = member.received_count();
+    node.set_aside_if_hung(|| {
+        // A busy node may drop the PINGs of a stranger.
+        member.send_probe("PING", json!({}));
+        let has_answered = member.received_since(seen).iter().any(|reply| reply.kind() == "PONG");
+        has_answered || harness.blocker().is_some()
+    });
 }
 
 /// The short timers can take all of a slow node's time, so a retry has them only to repeat a hang.

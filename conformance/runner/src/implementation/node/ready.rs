@@ -241,6 +241,22 @@ impl Received {
     }
 }
 
+/// Reads what has arrived at a socket, and returns whether the node's answer to a probe is among it.
+pub(super) fn has_unread_answer(socket: &UdpSocket, settings: &NodeSettings) -> bool {
+    if socket.set_nonblocking(true).is_err() {
+        return false;
+    }
+
+    let mut buffer = vec![0; BUFFER_SIZE];
+    while let Ok((length, from)) = socket.recv_from(&mut buffer) {
+        let received = Received::of(&buffer[..length], &settings.id);
+        if from == settings.address() && matches!(received, Received::Answer(_)) {
+            return true;
+        }
+    }
+    false
+}
+
 /// The advice for a node that keeps running after the suite has signaled its process.
 pub(crate) const NO_SIGNAL: &str =
     "start the node itself, because `go run` and scripts without `exec` do not pass signals on";

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::crashes::{charge, report_crash, report_failed_shutdown, seen_crash};
-use super::hangs::SilentNodes;
+use super::hangs::{SilentNodes, outcome_of_hang};
 use super::transcript;
 use crate::cases::{Case, Level, Procedure};
 use crate::implementation::Implementation;
@@ -68,13 +68,33 @@ impl<'a> CaseRunner<'a> {
 
     /// Runs a Rust case, with the retries that the policy of the nodes allows.
     pub(super) fn run(&self, case: &Case) -> Outcome {
+        let mut first_problem = None;
         let outcome = self.nodes.retries.run(self.nodes.slowdown(), 1, |slowdown| {
             let slower = slowdown.map(|factor| self.nodes.slower(factor));
             let nodes = slower.as_ref().unwrap_or(self.nodes);
-            self.complete(case, || self.attempt(case, nodes))
+            let (outcome, circumstances) = self.complete(case, || self.attempt(case, nodes));
+            if outcome.is_proven() || outcome.is_blocked() {
+                return (outcome, circumstances);
+            }
+
+            // No further attempt could undo a hang.
+            if outcome.is_problem() {
+                first_problem.get_or_insert_with(|| outcome.clone());
+            }
+            match self.hang_so_far(case, first_problem.as_ref().unwrap_or(&outcome)) {
+                Some(hung) => (hung, Circumstances::default()),
+                None => (outcome, circumstances),
+            }
         });
         self.note_result(&outcome);
         outcome
+    }
+
+    /// Returns the outcome of a case whose node has turned out to hang.
+    fn hang_so_far(&self, case: &Case, witness: &Outcome) -> Option<Outcome> {
+        let hang = self.silent_nodes.hang_so_far(&case.id)?;
+        let hung = outcome_of_hang(&hang, witness, self.implementation, case)?;
+        Some(Outcome { depends_on: witness.depends_on.clone(), ..hung })
     }
 
     /// Makes one attempt at a timeline, and adds what it has learned about the node's clock to
@@ -131,7 +151,12 @@ impl<'a> CaseRunner<'a> {
 
     /// Stops the shared nodes. Then fails a test case for each hang, crash or failed shutdown that
     /// no outcome shows.
-    pub(super) fn finish(&self, cases: &[&Case], outcomes: &mut [Outcome], progress: &dyn Progress) {
+    pub(super) fn finish(
+        &self,
+        cases: &[&Case],
+        outcomes: &mut [Outcome],
+        progress: &dyn Progress,
+    ) {
         self.nodes.finish();
         for node in self.nodes.shared_so_far() {
             if node.silence().is_some() && !self.silent_nodes.contains(&node) {

@@ -53,6 +53,13 @@ impl SilentNodes {
         }
     }
 
+    /// Returns the latest hang so far of a node that only this test case has found silent.
+    pub(super) fn hang_so_far(&self, case: &str) -> Option<Hang> {
+        let nodes = lock(&self.0);
+        let mut own = nodes.iter().rev().filter(|silent| silent.witnesses == [case]);
+        own.find_map(|silent| silent.node.silence()?.hang_so_far().cloned())
+    }
+
     /// Waits until each node has answered or hung, and fails a test case for each hang.
     pub(super) fn report_hangs(
         &self,
@@ -77,9 +84,7 @@ impl SilentNodes {
                 }
                 None => silence.hang(),
             };
-            let Some(hang) = hang else { continue };
-            let requirement = &hang.violation.requirement;
-            if requirements::reason_not_to_judge(requirement, &implementation.profiles).is_none() {
+            if let Some(hang) = hang {
                 report_hang(hang, witnesses, implementation, cases, outcomes);
             }
         }
@@ -106,26 +111,50 @@ fn report_hang(
     let Some(case) = cases.iter().find(|case| case.id == outcome.case) else { return };
 
     let witness = outcome.first_attempt.as_deref().unwrap_or(outcome);
-    let mut violation = hang.violation.clone();
-    if let Verdict::Fail(symptom) = &witness.verdict {
-        violation.evidence.clone_from(&symptom.evidence);
-        // The hang has the log of its own process.
-        violation.trace = Trace { log: Vec::new(), ..symptom.trace.clone() };
+    let Some(mut hung) = outcome_of_hang(hang, witness, implementation, case) else { return };
+    // An inconclusive silence only spoils a pass.
+    if !hung.has_crashed() && outcome.is_problem() {
+        return;
     }
-    let hung = Outcome {
-        datagrams: witness.datagrams.clone(),
-        took: outcome.took,
-        log: hang.log.clone(),
-        crash: Some(Crash::default()),
-        attribution: (witnesses.len() > 1)
-            .then_some("several cases shared the node that hung, so another may be the cause"),
-        ..Verdict::Fail(Box::new(violation)).into()
-    };
-    let hung = complete(implementation, case, hung);
+    hung.took = outcome.took;
+    if witnesses.len() > 1 {
+        hung.attribution =
+            Some("several cases shared the silent node, so another may be the cause");
+    }
 
     // The hang explains a missing reply, even if the hang is a known failure.
     if outcome.is_problem() && !outcome.is_proven() {
         outcome.known_failure.clone_from(&hung.known_failure);
     }
     charge(outcome, hung);
+}
+
+/// Returns the outcome of a test case whose node has stayed silent, with the evidence of the attempt
+/// that is its `witness`. Returns `None` if the node need not answer.
+pub(super) fn outcome_of_hang(
+    hang: &Hang,
+    witness: &Outcome,
+    implementation: &Implementation,
+    case: &Case,
+) -> Option<Outcome> {
+    let mut hung = Outcome {
+        datagrams: witness.datagrams.clone(),
+        took: witness.took,
+        log: hang.log.clone(),
+        ..hang.verdict.clone().into()
+    };
+
+    if let Verdict::Fail(violation) = &mut hung.verdict {
+        let profiles = &implementation.profiles;
+        if requirements::reason_not_to_judge(&violation.requirement, profiles).is_some() {
+            return None;
+        }
+        if let Verdict::Fail(symptom) = &witness.verdict {
+            violation.evidence.clone_from(&symptom.evidence);
+            // The hang has the log of its own process.
+            violation.trace = Trace { log: Vec::new(), ..symptom.trace.clone() };
+        }
+        hung.crash = Some(Crash::default());
+    }
+    Some(complete(implementation, case, hung))
 }

@@ -215,7 +215,8 @@ impl<'a> UdpHarness<'a> {
         self.ignores_stalls.store(true, Ordering::Relaxed);
     }
 
-    /// Records whether the case's node hangs or is only slow. Load does not explain a hang.
+    /// Records whether a part of the case's node is stuck, or the node is only slow. Load does not
+    /// explain a stuck node.
     pub(crate) fn set_hung(&self, has_hung: bool) {
         let mut cases = lock(&self.nodes.hung_cases);
         if has_hung {

@@ -103,6 +103,7 @@ impl UdpHarness<'_> {
         let mut peer = bound.map_err(|error| no_socket(&error))?;
 
         if let Some(node) = lock(&self.used).iter().rfind(|used| used.address == node) {
+            node.note_peer(peer.address());
             peer.stop_waiting_after_exit_of(node);
             peer.configure(|behaviour| behaviour.cluster.clone_from(&node.settings().cluster));
         }

@@ -20,7 +20,7 @@ use crate::implementation::command::tail::LineCounter;
 use crate::implementation::node::key_file::KeyFile;
 use crate::implementation::node::process::free_port;
 use crate::implementation::node::ready::answers_now;
-use crate::implementation::node::silence::{SharedProcess, Silence};
+use crate::implementation::node::silence::{SharedProcess, Silence, SilentProcess};
 use crate::implementation::node::start_limit::STARTS;
 use crate::implementation::{Launcher, NodeProcess, NodeSettings, NotLaunched, Timing, shortage};
 use crate::lock;
@@ -32,6 +32,8 @@ const DEFAULT_NODES: [&str; 2] = ["default", "vectors"];
 
 /// How long a node that has fallen silent gets to answer or exit before the suite sets it aside.
 const EXIT_TIME: Duration = Duration::from_secs(2);
+/// How many of a silent node's peers the suite listens for. Each takes a socket.
+const WATCHED_PEERS: usize = 16;
 
 /// A running node process.
 pub struct Node {
@@ -42,6 +44,8 @@ pub struct Node {
     exclusive: Arc<Mutex<()>>,
     /// The watch over the process, once the node has been set aside.
     silence: OnceLock<Silence>,
+    /// The addresses of its peers so far, oldest first.
+    peers: Mutex<Vec<SocketAddr>>,
     /// Where it listens.
     pub address: SocketAddr,
     /// Its times.
@@ -99,11 +103,29 @@ impl Node {
     /// Sets the node aside unless it answers a PING in time, so that no further case waits for it.
     pub(crate) fn set_aside_if_silent(&self, timeout: Duration) {
         if !answers_or_exits(&self.settings, timeout, || self.is_usable()) {
-            self.silence.get_or_init(|| {
-                let process = Arc::clone(&self.process);
-                Silence::watch(process, self.settings.clone(), Arc::clone(&self.launcher))
-            });
+            self.silence.get_or_init(|| Silence::watch(self.as_silent_process()));
         }
+    }
+
+    /// Waits until the node answers a PING or `is_over` returns true. Sets the node aside if it
+    /// hangs instead.
+    pub(crate) fn set_aside_if_hung(&self, is_over: impl Fn() -> bool) {
+        if let Some(silence) = Silence::await_hang(self.as_silent_process(), is_over) {
+            self.silence.get_or_init(|| silence);
+        }
+    }
+
+    fn as_silent_process(&self) -> SilentProcess {
+        SilentProcess {
+            process: Arc::clone(&self.process),
+            settings: self.settings.clone(),
+            launcher: Arc::clone(&self.launcher),
+            peers: lock(&self.peers).iter().rev().take(WATCHED_PEERS).copied().collect(),
+        }
+    }
+
+    pub(super) fn note_peer(&self, address: SocketAddr) {
+        lock(&self.peers).push(address);
     }
 
     /// Returns the watch over a node that is set aside.
@@ -342,6 +364,7 @@ impl Nodes {
             launcher: Arc::clone(&self.launcher),
             exclusive,
             silence: OnceLock::new(),
+            peers: Mutex::default(),
             address: settings.address(),
             timing,
             key_file: settings.key_file.clone(),
