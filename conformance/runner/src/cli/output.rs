@@ -11,7 +11,9 @@ use crate::implementation::{Implementation, RunOptions, Source};
 use crate::report::about::{About, suite_and_specification};
 use crate::report::console::{Focus, Layout};
 use crate::report::{Screen, bundle, html, json, junit, summary, timings};
-use crate::run::{Invocation, Mode, Results, Task, check_known_failures, write_known_failures};
+use crate::run::{
+    Changes, Invocation, Mode, Results, Task, check_known_failures, write_known_failures,
+};
 
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = "Reports")]
@@ -39,8 +41,9 @@ pub(super) struct Output {
     /// logs; `replay DIR` runs these cases again
     #[arg(long, value_name = "DIR")]
     bundle: Option<PathBuf>,
-    /// Add this run's failures to an implementation file, or create the file. A later run with
-    /// `--impl FILE` fails only if the failures change
+    /// Add this run's failures to an implementation file, or create the file, and remove the
+    /// entries whose cases have passed. A later run with `--impl FILE` fails only if the failures
+    /// change
     #[arg(long, value_name = "FILE")]
     write_known_failures: Option<PathBuf>,
     /// Exit with status 1 if an attempt failed, even if a retry passed, because that can be a sign of
@@ -258,8 +261,12 @@ impl Output {
                 sources: vec![Source::File(file.clone())],
                 options: RunOptions { seed: results.seed, ..implementation.options.clone() },
             };
-            announce(write_known_failures(file, implementation, &results.outcomes).map(|count| {
-                format!("added {count} known failures; next: mumbai-conformance {next}")
+            let written = write_known_failures(file, implementation, &results.outcomes, cases);
+            announce(written.map(|Changes { added, removed }| {
+                format!(
+                    "added {added} known failures and removed {removed}; next: mumbai-conformance \
+                     {next}"
+                )
             }));
         }
         is_written

@@ -44,7 +44,7 @@ pub use runner::run;
 pub use schedule::{Phase, Scheduler, in_parallel};
 pub use triage::attempt::{Circumstances, attempt_verdict};
 pub(crate) use triage::attempt::{crash, wrong_exit_status};
-pub use triage::known_failures::recording::{check_known_failures, write_known_failures};
+pub use triage::known_failures::recording::{Changes, check_known_failures, write_known_failures};
 pub use triage::known_failures::stale::{StaleFailure, stale_failures};
 pub use triage::known_failures::{apply_known_failures, settle_known_failures};
 pub use udp::case::run_udp_case;

@@ -1,10 +1,13 @@
-//! Adds known failures to the text of an implementation file, and keeps the rest of the text
-//! as it is.
+//! Adds and removes known failures in the text of an implementation file, and keeps the rest of the
+//! text as it is.
 //!
 //! A file has its entries either *inline*, as in `known_failures = [{ … }]`, or as
 //! `[[known_failures]]` tables.
 
+use std::ops::Range;
+
 use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
 use super::{Fields, Known};
 use crate::implementation::KnownFailure;
@@ -37,6 +40,43 @@ pub(crate) fn add_known_failures(text: &str, entries: &[KnownFailure]) -> Result
 
     // Never return a text that cannot be read back.
     fields_of(&changed).map(|_| changed)
+}
+
+/// Removes the known failures at these positions in the file's list, which must be in ascending
+/// order. Comments above and below an entry stay.
+pub(crate) fn remove_known_failures(text: &str, positions: &[usize]) -> Result<String, String> {
+    let file = DeTable::parse(text).map_err(|error| error.message().to_owned())?;
+    let list = file.get_ref().get("known_failures").and_then(|list| list.get_ref().as_array());
+
+    let mut changed = text.to_owned();
+    for entry in positions.iter().rev().filter_map(|position| list?.get(*position)) {
+        let extent = extent_of(entry, &changed);
+        changed.replace_range(with_own_lines(&changed, extent), "");
+    }
+    fields_of(&changed).map(|_| changed)
+}
+
+/// Returns the place of a table with all its fields, or of an inline entry with its comma.
+fn extent_of(entry: &Spanned<DeValue<'_>>, text: &str) -> Range<usize> {
+    let fields = entry.get_ref().as_table().into_iter().flat_map(DeTable::values);
+    let end = fields.map(|field| field.span().end).fold(entry.span().end, usize::max);
+
+    let after_comma = text[end..].trim_start().strip_prefix(',');
+    entry.span().start..after_comma.map_or(end, |rest| text.len() - rest.len())
+}
+
+/// Extends a place to whole lines, with one blank line above them, unless those lines have more than
+/// a comment beside it.
+fn with_own_lines(text: &str, place: Range<usize>) -> Range<usize> {
+    let above = text[..place.start].trim_end_matches([' ', '\t']);
+    let rest_of_line = text[place.end..].split_inclusive('\n').next().unwrap_or_default();
+    let is_last_in_line = rest_of_line.trim().is_empty() || rest_of_line.trim().starts_with('#');
+    let Some(without_break) = above.strip_suffix(newline(text)).filter(|_| is_last_in_line) else {
+        return place;
+    };
+
+    let start = if without_break.ends_with('\n') { without_break.len() } else { above.len() };
+    start..place.end + rest_of_line.len()
 }
 
 /// Inserts one line for each entry before the closing bracket of `list`.

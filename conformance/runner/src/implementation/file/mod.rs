@@ -18,7 +18,7 @@ use crate::implementation::command::{CommandLine, PROGRAM, quote};
 use crate::implementation::node::placeholders;
 use crate::spec::requirements;
 
-pub(crate) use editing::add_known_failures;
+pub(crate) use editing::{add_known_failures, remove_known_failures};
 
 /// Who has written a file. Only the files of this repository can use [`PROGRAM`], and transports
 /// other than stdio.

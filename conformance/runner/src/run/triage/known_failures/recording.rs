@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
+use crate::cases::Case;
 use crate::files;
 use crate::implementation::command::{CommandLine, quote, show};
 use crate::implementation::{self, Implementation, KnownFailure, file};
@@ -58,8 +59,16 @@ pub fn check_known_failures(path: &Path, implementation: &Implementation) -> Res
     files::check_writable(path).map_err(|error| format!("cannot write {}: {error}", path.display()))
 }
 
-/// Adds the failures of a run to the implementation file, or creates the file. Returns the number
-/// of added entries. An existing file keeps its comments, byte order mark and line endings.
+/// How many known failures [`write_known_failures`] has added and removed.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Changes {
+    pub added: usize,
+    pub removed: usize,
+}
+
+/// Adds the failures of a run to the implementation file, and removes the entries whose test cases
+/// have passed, or creates the file. An existing file keeps its comments, byte order mark and line
+/// endings. `suite` includes the test cases that the run has left out.
 ///
 /// # Errors
 /// A message that says why the file cannot be written. The file is then unchanged.
@@ -67,25 +76,63 @@ pub fn write_known_failures(
     path: &Path,
     implementation: &Implementation,
     outcomes: &[Outcome],
-) -> Result<usize, String> {
+    suite: &[Case],
+) -> Result<Changes, String> {
     check_known_failures(path, implementation)?;
-
-    let own = outcomes.iter().filter(|outcome| outcome.involves(&implementation.name));
-    let problems = Vec::from_iter(own.filter(|outcome| outcome.is_problem()));
-    let entries = new_entries(&problems, &implementation.known_failures);
-
     let cannot = |error: String| format!("cannot write {}: {error}", path.display());
-    let text = if path.exists() {
-        files::read_verbatim(path).map_err(|error| cannot(error.to_string()))?
+    let (text, listed) = if path.exists() {
+        let text = files::read_verbatim(path).map_err(|error| cannot(error.to_string()))?;
+        let existing = implementation::read(path).map_err(|mistake| mistake.to_string())?;
+        (text, existing.known_failures)
     } else {
-        new_file(path, implementation).map_err(cannot)?
+        (new_file(path, implementation).map_err(cannot)?, Vec::new())
     };
 
-    let changed = file::add_known_failures(&text, &entries).map_err(cannot)?;
+    let own =
+        Vec::from_iter(outcomes.iter().filter(|outcome| outcome.involves(&implementation.name)));
+    let problems = Vec::from_iter(own.iter().copied().filter(|outcome| outcome.is_problem()));
+    let entries = new_entries(&problems, &implementation.known_failures);
+    let is_fixed = |position: &usize| is_fixed(&listed[*position], &own, implementation, suite);
+    let fixed = Vec::from_iter((0..listed.len()).filter(is_fixed));
+
+    let pruned = file::remove_known_failures(&text, &fixed).map_err(cannot)?;
+    let changed = file::add_known_failures(&pruned, &entries).map_err(cannot)?;
     if changed != text || !path.exists() {
         files::write(path, changed.as_bytes()).map_err(|error| cannot(error.to_string()))?;
     }
-    Ok(entries.len())
+    Ok(Changes { added: entries.len(), removed: fixed.len() })
+}
+
+/// Returns whether the test cases of an entry have all run and passed, and no other failure needs
+/// the entry. A timeline over UDP need not have run if another case has.
+fn is_fixed(
+    entry: &KnownFailure,
+    outcomes: &[&Outcome],
+    implementation: &Implementation,
+    suite: &[Case],
+) -> bool {
+    let is_named = |outcome: &&&Outcome| entry.applies_to(outcome) && entry.names(&outcome.case);
+    let named = Vec::from_iter(outcomes.iter().filter(is_named));
+    let passed = named.iter().filter(|outcome| outcome.status() == OutcomeStatus::Pass);
+    let passed = BTreeSet::from_iter(passed.map(|outcome| &outcome.case));
+
+    let is_unchecked = |case: &Case| {
+        entry.names(&case.id)
+            && case.timeline().is_none()
+            && case.applies_to(&implementation.profiles)
+            && implementation.offers(case.needs)
+            && !passed.contains(&case.id)
+    };
+    let needs_entry = |outcome: &&Outcome| {
+        let mut proofs = outcome.further_proofs.iter();
+        entry.covers_history(outcome)
+            || proofs.any(|proof| proof.requirement == entry.own_requirement())
+    };
+
+    !passed.is_empty()
+        && !named.iter().any(|outcome| outcome.is_problem())
+        && !suite.iter().any(is_unchecked)
+        && !outcomes.iter().any(needs_entry)
 }
 
 /// Returns the entries that these problems need in addition to the `existing` entries.
@@ -185,7 +232,8 @@ mod tests {
 
         for (count, id) in IDS.iter().enumerate() {
             let outcomes = [outcome(id, Verdict::fail("MGP1-FRM-010", "\"x\"", "y"))];
-            assert_eq!(write_known_failures(&path, &implementation, &outcomes), Ok(1));
+            let changes = write_known_failures(&path, &implementation, &outcomes, &[]);
+            assert_eq!(changes, Ok(Changes { added: 1, removed: 0 }));
             let read = implementation::read(&path).unwrap();
             assert_eq!(read.known_failures.len(), count + 1);
             assert_eq!(read.known_failures[count].case, *id);
@@ -194,7 +242,7 @@ mod tests {
         }
 
         implementation.name = "other".to_owned();
-        let line = write_known_failures(&path, &implementation, &[]).unwrap_err();
+        let line = write_known_failures(&path, &implementation, &[], &[]).unwrap_err();
         assert!(line.contains("describes `n`"), "{line}");
     }
 
@@ -220,11 +268,8 @@ mod tests {
             for (mark, newline) in [("", "\n"), ("\u{feff}", "\r\n")] {
                 let before = format!("{mark}{head}{rest}").replace('\n', newline);
                 std::fs::write(&path, &before).unwrap();
-                assert_eq!(
-                    write_known_failures(&path, &implementation, &outcomes),
-                    Ok(2),
-                    "{rest}"
-                );
+                let changes = write_known_failures(&path, &implementation, &outcomes, &[]);
+                assert_eq!(changes, Ok(Changes { added: 2, removed: 0 }), "{rest}");
 
                 let after = std::fs::read_to_string(&path).unwrap();
                 assert_eq!(after.matches('\n').count(), after.matches(newline).count(), "{after}");
@@ -236,8 +281,40 @@ mod tests {
                 let read = implementation::read(&path).unwrap().known_failures;
                 assert_eq!(read.len(), entries + 2, "{after}");
                 assert_eq!(read[entries].requirement.as_deref(), Some("MGP1-FRM-010"));
+
+                // Once the cases pass, only the commas and line breaks of their entries may stay.
+                let passes = IDS.map(|id| outcome(id, Verdict::Pass));
+                let changes = write_known_failures(&path, &implementation, &passes, &[]);
+                assert_eq!(changes, Ok(Changes { added: 0, removed: 2 }), "{rest}");
+
+                let essence = |text: &str| text.replace([',', '\r', '\n'], "");
+                assert_eq!(essence(&std::fs::read_to_string(&path).unwrap()), essence(&before));
             }
         }
+    }
+
+    #[test]
+    fn an_entry_stays_until_all_of_its_cases_have_run_and_passed() {
+        let mut implementation = Implementation::named("n");
+        implementation.wire_command = Some(CommandLine::parse("n {id} {port}").unwrap());
+        let suite = IDS.map(|id| crate::cases::declare(id, "").over_udp(|_| Ok(())));
+        let entry = KnownFailure {
+            case: "MGP1-*".to_owned(),
+            reason: String::new(),
+            requirement: None,
+            crashes: false,
+            place: String::new(),
+        };
+        let is_fixed_by = |verdicts: &[Verdict]| {
+            let run = IDS.iter().zip(verdicts).map(|(id, verdict)| outcome(id, verdict.clone()));
+            let outcomes = Vec::from_iter(run);
+            is_fixed(&entry, &Vec::from_iter(&outcomes), &implementation, &suite)
+        };
+
+        assert!(is_fixed_by(&[Verdict::Pass, Verdict::Pass]));
+        assert!(!is_fixed_by(&[Verdict::Pass]));
+        assert!(!is_fixed_by(&[Verdict::Pass, Verdict::Skipped(String::new())]));
+        assert!(!is_fixed_by(&[Verdict::Pass, Verdict::fail("MGP1-FRM-010", "x", "y")]));
     }
 
     #[test]
