@@ -91,7 +91,7 @@ impl Writer {
         if self.output.has_old_contents() {
             self.template.check_not_empty().map_err(WriteError::Template)?;
         }
-        let Rendering { text, skipped } =
+        let Rendering { text, skipped, .. } =
             self.template.render(&items).map_err(WriteError::Template)?;
         self.skipped = skipped;
 
