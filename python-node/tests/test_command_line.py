@@ -136,6 +136,7 @@ class MisplacedSettings(unittest.TestCase):
             "# Example: key_file = 'k'\n# key_file = 'k'",
             "set.a = '''\n# endkey_file = 'k'\n'''",
             "port = 1\n[metadata]\nport = 2",
+            "[set]\na = { b = '}', # }\nlog = 1 }",
         ):
             self.assertEqual(self.misplaced(text), [])
 
@@ -306,6 +307,9 @@ class Run(unittest.TestCase):
                 ('key_file = "C:\\Users\\a"\n', "in single quotes"),
                 ("seed = 'x:1'", '`seed` must be a list such as ["HOST:PORT"]'),
                 ("#" * (2 << 20), "more than 1 MB"),
+                ("p\0o\0r\0t\0", "it is UTF-16"),
+                ("set.a = " + "[" * 2_000 + "]" * 2_000, "more than 80 levels deep"),
+                ("set" + ".a" * 900 + " = 1", "more than 80 levels deep"),
             ]:
                 file.write_text(text, encoding="cp1252")
                 got = run("run", "--id", "a", "--config", str(file))

@@ -26,6 +26,10 @@ pub(crate) fn read(path: &str) -> Result<String, String> {
     if bytes.len() as u64 > MAX_FILE {
         return Err(error(&"it is larger than 1 MiB; check the path"));
     }
+    // UTF-16 without a byte-order mark can be valid UTF-8.
+    if bytes.contains(&0) {
+        return Err(error(&"it has NUL bytes, as in UTF-16; save it as UTF-8"));
+    }
     let text = decode(&bytes).ok_or_else(|| error(&"it is not UTF-8; save it as UTF-8"))?;
     Ok(text.to_owned())
 }

@@ -7,6 +7,11 @@ from typing import Any, NamedTuple
 type _Parser = Callable[[str], dict[str, Any]]
 # The start of a line that assigns to a key, which may be quoted or dotted.
 _ASSIGNMENT = re.compile(r"""[ \t]*(["']?)(?P<key>[\w-]+)\1[ \t]*[=.]""")
+# The parts of valid TOML that decide what a line means: strings, comments, braces and line feeds.
+_TOKEN = re.compile(
+    r"""  "{3} (?:\\.|[^\\])*? "{3,5} | '{3} .*? '{3,5} | " (?:\\.|[^"\\])* " | ' [^']* ' | \# [^\n]* | [{}\n]  """,
+    re.DOTALL | re.VERBOSE,
+)
 
 
 class Misplaced(NamedTuple):
@@ -33,13 +38,40 @@ class Misplaced(NamedTuple):
 
 def find_misplaced(path: str, text: str, unset: Container[str], parse_toml: _Parser) -> list[Misplaced]:
     """The keys in sections and comments that look like one of the `unset` settings."""
-    found = _keys_in_sections(path, text, unset, parse_toml)
-    for line in _commented_key_files(text, parse_toml):
-        found.append(Misplaced(f"{path}: line {line}", "key_file", is_in_comment=True))
+    layout = _layout(text)
+    found = _keys_in_sections(path, text, unset, parse_toml, layout.statements)
+
+    last = text.rstrip().count("\n")
+    for index, comment in layout.comments.items():
+        if _has_appended_key_file(comment, is_last=index == last):
+            found.append(Misplaced(f"{path}: line {index + 1}", "key_file", is_in_comment=True))
     return found
 
 
-def _keys_in_sections(path: str, text: str, unset: Container[str], parse_toml: _Parser) -> list[Misplaced]:
+class _Layout(NamedTuple):
+    """What the parser does not report about the lines of a file, by their indices."""
+
+    statements: set[int]
+    """The lines that begin neither in a string nor in an inline table."""
+    comments: dict[int, str]
+
+
+def _layout(text: str) -> _Layout:
+    layout = _Layout({0}, {})
+    index = depth = 0
+    for token in _TOKEN.findall(text):
+        index += token.count("\n")
+        depth += (token == "{") - (token == "}")
+        if token == "\n" and depth == 0:
+            layout.statements.add(index)
+        elif token.startswith("#"):
+            layout.comments[index] = token
+    return layout
+
+
+def _keys_in_sections(
+    path: str, text: str, unset: Container[str], parse_toml: _Parser, statements: set[int]
+) -> list[Misplaced]:
     """The keys below a `[section]` that have the name of an `unset` setting.
 
     A key counts only if appending a line could have put it there. The parser reports no positions, so each candidate is
@@ -49,7 +81,7 @@ def _keys_in_sections(path: str, text: str, unset: Container[str], parse_toml: _
     candidates: dict[str, tuple[int, str]] = {}
     for index, line in enumerate(lines):
         assignment = _ASSIGNMENT.match(line)
-        if assignment and _setting_name(key := assignment["key"]) in unset:
+        if index in statements and assignment and _setting_name(key := assignment["key"]) in unset:
             marker = f"{key}--line-{index}"
             lines[index] = line.replace(key, marker, 1)
             candidates[marker] = index, key
@@ -62,7 +94,7 @@ def _keys_in_sections(path: str, text: str, unset: Container[str], parse_toml: _
     found = []
     for marker, (index, key) in candidates.items():
         section = sections.get(marker)
-        if section is None or _is_usual_data(section, key) or not _is_whole(lines[:index], parse_toml):
+        if section is None or _is_usual_data(section, key):
             continue
         if section in tls and _setting_name(key) == "key_file":
             continue
@@ -70,17 +102,11 @@ def _keys_in_sections(path: str, text: str, unset: Container[str], parse_toml: _
     return found
 
 
-def _commented_key_files(text: str, parse_toml: _Parser) -> Iterator[int]:
-    """The numbers of the lines in which `key_file` was appended to a comment that had no line break."""
-    lines = text.rstrip().split("\n")
-    for index, line in enumerate(lines):
-        # After a space, the setting is probably an example, unless it ends the file.
-        gap = r"\s*" if index == len(lines) - 1 else ""
-        if re.fullmatch(rf"""[^#]*#.*[^#_\s]{gap}key_file\s*=.*["']\s*""", line):
-            # Unlike a string, a comment can change without changing the parsed file.
-            renamed = [*lines[:index], line.replace("key_file", "key_file--renamed"), *lines[index + 1 :]]
-            if parse_toml("\n".join(renamed)) == parse_toml(text):
-                yield index + 1
+def _has_appended_key_file(comment: str, *, is_last: bool) -> bool:
+    """Whether `key_file` was appended to a comment that had no line break."""
+    # After a space, the setting is probably an example, unless it ends the file.
+    gap = r"\s*" if is_last else ""
+    return comment.rstrip().endswith(('"', "'")) and re.search(rf"[^#_\s]{gap}key_file\s*=", comment) is not None
 
 
 def _sections(value: Any, section: tuple[str, ...]) -> Iterator[tuple[str, tuple[str, ...]]]:
@@ -92,15 +118,6 @@ def _sections(value: Any, section: tuple[str, ...]) -> Iterator[tuple[str, tuple
     elif isinstance(value, list):
         for part in value:
             yield from _sections(part, section)
-
-
-def _is_whole(lines: list[str], parse_toml: _Parser) -> bool:
-    """False if the lines end within an inline table, which can span lines in TOML 1.1."""
-    try:
-        parse_toml("\n".join([*lines, ""]))
-    except ValueError:
-        return False
-    return True
 
 
 def _is_usual_data(section: tuple[str, ...], key: str) -> bool:

@@ -16,6 +16,8 @@ from ..errors import Rejected
 from ..parameters import RANGES, ConfigError, Parameters
 from .misplaced import find_misplaced
 
+# The most levels of tables and lists in a file. No node stores a value that is half as deep.
+_MAX_DEPTH = 80
 _KINDS = {
     str: "a string in quotes",
     int: "a number",
@@ -178,7 +180,13 @@ def nearly_json(options: dict[str, Any]) -> Iterator[str]:
 def _read_file(path: str) -> dict[str, Any]:
     try:
         text = text_file.read(path).decode("utf-8-sig")
+        # UTF-16 without a byte-order mark can be valid UTF-8.
+        if "\0" in text:
+            raise UnicodeError
         settings = tomllib.loads(text)
+        _check_depth(settings, _MAX_DEPTH)
+    except RecursionError:
+        raise ValueError(f"{path}: a value is nested more than {_MAX_DEPTH} levels deep; flatten it") from None
     except OSError as why:
         error = OSError if text_file.is_transient_error(path, why) else ValueError
         raise error(f"cannot read {path}: {why.strerror}{shell_advice(path)}") from None
@@ -193,6 +201,15 @@ def _read_file(path: str) -> dict[str, Any]:
     _check_settings(path, text, settings)
     unset = OPTIONS.keys() - settings.keys()
     return {**settings, "misplaced": find_misplaced(path, text, unset, tomllib.loads)}
+
+
+def _check_depth(value: Any, levels: int) -> None:
+    """Raises RecursionError if a value has more levels, as the parser does for much deeper values."""
+    if levels < 0:
+        raise RecursionError
+    if isinstance(value, dict | list):
+        for part in value.values() if isinstance(value, dict) else value:
+            _check_depth(part, levels - 1)
 
 
 def _check_settings(path: str, text: str, settings: dict[str, Any]) -> None:

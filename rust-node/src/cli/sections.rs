@@ -17,6 +17,7 @@ pub struct SectionKey<'a> {
 /// Such a key starts its line and is not in an inline table. `file` is the parsed `text`.
 pub fn section_keys<'a>(text: &str, file: &'a DeTable<'_>) -> Vec<SectionKey<'a>> {
     let mut found = Vec::new();
+    let line_ends: Vec<_> = text.match_indices('\n').map(|(at, _)| at).collect();
 
     // The values that have yet to be searched, each with the name of its section.
     let mut values: Vec<_> =
@@ -34,7 +35,7 @@ pub fn section_keys<'a>(text: &str, file: &'a DeTable<'_>) -> Vec<SectionKey<'a>
             let key = &**key.get_ref();
             if before.ends_with('\n') {
                 found.push(SectionKey {
-                    line: before.lines().count() + 1,
+                    line: line_ends.partition_point(|end| *end < before.len()) + 1,
                     section: section.clone(),
                     key,
                 });

@@ -1,14 +1,20 @@
 //! Parses a settings file, and says where its mistakes are.
 
 use clap::{Arg, Command};
+use toml_parser::Source;
+use toml_parser::lexer::TokenKind;
 
 use super::Settings;
 use crate::secrets::HIDDEN;
 use crate::text::check_integers;
 use mumbai_gossip::protocol::Parameters;
 
+/// The most levels of tables and lists in a value. No node stores a value that is half as deep.
+const MAX_DEPTH: usize = 80;
+
 impl Settings {
     pub(super) fn from_toml(text: &str) -> Result<Self, String> {
+        check_depth(text)?;
         check_keys(text)?;
         toml::from_str(text).map_err(|error| describe_error(text, &error))
     }
@@ -23,6 +29,35 @@ fn describe_error(text: &str, error: &toml::de::Error) -> String {
         _ => "",
     };
     format!("line {}: {}{remedy}", index + 1, error.message())
+}
+
+/// The parser limits brackets and the dots of a key separately, but their product can overflow the
+/// stack.
+fn check_depth(text: &str) -> Result<(), String> {
+    let mut depth = 0;
+    // The depth directly inside each open bracket.
+    let mut open = Vec::new();
+
+    for token in Source::new(text).lex() {
+        match token.kind() {
+            TokenKind::Dot => depth += 1,
+            TokenKind::LeftCurlyBracket | TokenKind::LeftSquareBracket => {
+                depth += 1;
+                open.push(depth);
+            }
+            TokenKind::RightCurlyBracket | TokenKind::RightSquareBracket => drop(open.pop()),
+            TokenKind::Comma | TokenKind::Newline => depth = open.last().copied().unwrap_or(0),
+            _ => {}
+        }
+
+        if depth > MAX_DEPTH {
+            let line = text[..token.span().start()].matches('\n').count() + 1;
+            return Err(format!(
+                "line {line}: a value is nested more than {MAX_DEPTH} levels deep; flatten it"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Reports the first key that is unknown or has an invalid value.
@@ -142,6 +177,7 @@ mod tests {
             ("set = ['a=1']", "`set` must be a table"),
             ("[set]\na = 1234567890123456789", "`a`: 1234567890123456789 has more digits"),
             ("[metadata]\na = [1234567890123456789]", "write it as a string"),
+            (&format!("set.a = {}1", "{a.a.a = ".repeat(30)), "more than 80 levels deep"),
             (r#"key_file = "C:\Users\a""#, "in single quotes"),
         ] {
             let error = Settings::from_toml(&format!("id = 'a'\n{line}")).unwrap_err();

@@ -1,7 +1,11 @@
 //! Finds settings that stand below a `[section]`, where TOML takes them for data, or in a comment.
 
+use std::collections::BTreeSet;
+
 use clap::{Arg, Command};
 use toml::de::DeTable;
+use toml_parser::Source;
+use toml_parser::lexer::TokenKind;
 
 use super::Settings;
 use crate::cli::sections::{SectionKey, section_keys};
@@ -62,15 +66,12 @@ fn is_usual_data(section: &[&str], key: &str) -> bool {
     }
 }
 
-/// Whether a key names the private key of a certificate in the same value.
-fn is_tls_key(key: &SectionKey<'_>, all: &[SectionKey<'_>]) -> bool {
-    let is_in_same_value =
-        |other: &&SectionKey<'_>| other.section.len() > 1 && other.section == key.section;
-    let has_certificate = all
-        .iter()
-        .filter(is_in_same_value)
-        .any(|field| field.key.to_ascii_lowercase().contains("cert"));
-    setting_name(key.key) == "key_file" && has_certificate
+/// The values that have a certificate, in which a `key_file` is that certificate's private key.
+fn values_with_certificates<'a>(keys: &'a [SectionKey<'a>]) -> BTreeSet<&'a [&'a str]> {
+    let is_certificate = |field: &&SectionKey<'_>| {
+        field.section.len() > 1 && field.key.to_ascii_lowercase().contains("cert")
+    };
+    keys.iter().filter(is_certificate).map(|field| &field.section[..]).collect()
 }
 
 /// Whether a line looks as if `key_file = "…"` was appended to a comment that had no line break.
@@ -88,19 +89,18 @@ fn has_appended_key_file(line: &str, is_last: bool) -> bool {
 
 /// The numbers of the lines in which a comment has swallowed `key_file`.
 fn commented_key_files(text: &str) -> Vec<usize> {
-    let lines: Vec<_> = text.trim_end().lines().collect();
-    let parse = |lines: &[&str]| lines.join("\n").parse::<toml::Table>().ok();
-    // Unlike a string, a comment can change without changing the parsed file.
-    let is_comment = |at: usize| {
-        let renamed = lines[at].replace("key_file", "key_file--renamed");
-        parse(&[&lines[..at], &[renamed.as_str()], &lines[at + 1..]].concat()) == parse(&lines)
-    };
+    // A line of a multi-line string can look like a comment, so ask the lexer.
+    let comments = Source::new(text).lex().filter(|token| token.kind() == TokenKind::Comment);
+    let comment_ends: BTreeSet<_> = comments.map(|comment| comment.span().end()).collect();
 
     let mut numbers = Vec::new();
-    for (at, line) in lines.iter().enumerate() {
-        let is_last = at + 1 == lines.len();
-        if has_appended_key_file(line, is_last) && is_comment(at) {
-            numbers.push(at + 1);
+    let mut start = 0;
+    for (number, line) in (1..).zip(text.split_inclusive('\n')) {
+        let end = start + line.trim_end_matches(['\r', '\n']).len();
+        start += line.len();
+        let is_last = || text[end..].trim_start().is_empty();
+        if comment_ends.contains(&end) && has_appended_key_file(line, is_last()) {
+            numbers.push(number);
         }
     }
     numbers
@@ -122,9 +122,11 @@ pub(super) fn find_misplaced(path: &str, text: &str) -> Vec<Misplaced> {
     let mut found = Vec::new();
 
     let keys = section_keys(text, file.get_ref());
+    let with_certificates = values_with_certificates(&keys);
     for key in &keys {
-        let is_unset = unset.contains(&setting_name(key.key));
-        if is_unset && !is_usual_data(&key.section, key.key) && !is_tls_key(key, &keys) {
+        let name = setting_name(key.key);
+        let is_tls_key = name == "key_file" && with_certificates.contains(&key.section[..]);
+        if unset.contains(&name) && !is_usual_data(&key.section, key.key) && !is_tls_key {
             found.push(misplaced(key.line, key.key));
         }
     }

@@ -72,6 +72,10 @@ final class ConfigFile {
     private static String readText(String path) throws IOException {
         ByteBuffer bytes = ByteBuffer.wrap(TextFile.read(path));
         String text = StandardCharsets.UTF_8.newDecoder().decode(bytes).toString();
+        // UTF-16 without a byte-order mark can be valid UTF-8.
+        if (text.indexOf(0) >= 0) {
+            throw new CharacterCodingException();
+        }
         return text.startsWith(TextFile.BYTE_ORDER_MARK) ? text.substring(1) : text;
     }
 
@@ -81,7 +85,9 @@ final class ConfigFile {
 
         String problem = cause.getOriginalMessage().lines().findFirst().orElse("not TOML");
         String advice = line.contains("\\") ? "; write a path with \\ in single quotes" : "";
-        return new UsageException(path + ": line " + number + ": " + problem + advice);
+        // The parser's limit on nesting comes without a line.
+        String place = number > 0 ? path + ": line " + number : path;
+        return new UsageException(place + ": " + problem + advice);
     }
 
     private void parse() throws UsageException, JsonProcessingException {

@@ -11,6 +11,7 @@ import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.function.Predicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -25,6 +26,8 @@ import java.util.stream.IntStream;
 record Misplaced(String place, String key, boolean isInComment) {
     /** Matches a key at the start of a line. Group 1 is its quote, if it has one, and group 2 is its name. */
     private static final Pattern KEY = Pattern.compile("[ \t]*([\"']?)([\\w-]+)\\1[ \t]*[=.]");
+
+    private static final Pattern KEY_FILE_MARKER = Pattern.compile("key_file--line-(\\d{1,9})-");
 
     private record Section(List<String> name, boolean hasCertificate) {}
 
@@ -70,23 +73,37 @@ record Misplaced(String place, String key, boolean isInComment) {
     private static List<Misplaced> commentedKeyFiles(String path, String text, TomlMapper toml)
             throws JsonProcessingException {
         String[] lines = text.stripTrailing().split("\n", -1);
-        List<Misplaced> found = new ArrayList<>();
+        Set<Integer> numbers = new TreeSet<>();
         for (int i = 0; i < lines.length; i++) {
-            // After a space, the setting is probably an example, unless it ends the file.
-            String gap = i == lines.length - 1 ? "\\s*" : "";
-            boolean looksCommented = lines[i].matches("[^#]*#.*[^#_\\s]" + gap + "key_file\\s*=.*[\"']\\s*");
-            if (!looksCommented) {
-                continue;
-            }
-
-            // Unlike a string, a comment can change without changing the parsed file.
-            String[] renamed = lines.clone();
-            renamed[i] = lines[i].replace("key_file", "key_file--renamed");
-            if (toml.readTree(String.join("\n", renamed)).equals(toml.readTree(text))) {
-                found.add(new Misplaced(path + ": line " + (i + 1), "key_file", /* isInComment= */ true));
+            if (hasAppendedKeyFile(lines[i], /* isLast= */ i == lines.length - 1)) {
+                numbers.add(i + 1);
+                int end = lines[i].lastIndexOf("key_file") + "key_file".length();
+                lines[i] = lines[i].substring(0, end) + "--line-" + (i + 1) + "-" + lines[i].substring(end);
             }
         }
-        return found;
+
+        // Unlike a string, a comment leaves no marker in the parsed file.
+        if (!numbers.isEmpty()) {
+            String parsed = toml.readTree(String.join("\n", lines)).toString();
+            KEY_FILE_MARKER
+                    .matcher(parsed)
+                    .results()
+                    .forEach(marker -> numbers.remove(Integer.valueOf(marker.group(1))));
+        }
+        return numbers.stream()
+                .map(number -> new Misplaced(path + ": line " + number, "key_file", /* isInComment= */ true))
+                .toList();
+    }
+
+    private static boolean hasAppendedKeyFile(String line, boolean isLast) {
+        int comment = line.indexOf('#');
+        String rest = comment < 0 ? "" : line.substring(comment).stripTrailing();
+        // After a space, the setting is probably an example, unless it ends the file.
+        String gap = isLast ? "\\s*" : "";
+        return (rest.endsWith("\"") || rest.endsWith("'"))
+                && Pattern.compile("[^#_\\s]" + gap + "key_file\\s*=")
+                        .matcher(rest)
+                        .find();
     }
 
     /** Adds each key in a value, with the section that holds it. */

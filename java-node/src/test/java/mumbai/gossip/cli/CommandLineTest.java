@@ -373,6 +373,12 @@ class CommandLineTest {
         Files.writeString(file, "# caf\u00e9", StandardCharsets.ISO_8859_1);
         assertAdvises("save it as UTF-8", "--config", file);
 
+        Files.writeString(file, "port = 1", StandardCharsets.UTF_16LE);
+        assertAdvises("save it as UTF-8", "--config", file);
+
+        Files.writeString(file, "set" + ".a".repeat(100_000) + " = 1");
+        assertAdvises("file: Document nesting depth", "--config", file);
+
         Files.writeString(file, Keyring.generate(), StandardCharsets.UTF_16);
         assertAdvises("save it as plain UTF-8", "--key-file", file);
         assertAdvises("save it as UTF-8", "--config", file);
