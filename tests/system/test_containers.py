@@ -43,7 +43,7 @@ def pid_1_exits_on_sigterm(site: Site) -> None:
 
 def pid_1_reaps_orphans_and_exits_like_the_service(site: Site) -> None:
     service = "orphan=$(sleep 0.1 >/dev/null & echo $!); while test -e /proc/$orphan; do sleep 0.1; done; exit 7"
-    site.start("register", *AS_PID_1, site.node, "register", "k", "a:1", "--", "sh", "-c", service)
+    site.start("register", *AS_PID_1, site.node, "register", "k", "a:1", "--no-check", "--", "sh", "-c", service)
     assert site.processes["register"].wait(PATIENCE) == 7
 
 

@@ -128,8 +128,13 @@ impl Agent {
         self.register_with(value, &[], script)
     }
 
+    /// Nothing listens at a made-up address such as `a:1`, so `register` must not wait for it.
     pub fn register_with(&self, value: &str, flags: &[&str], script: &str) -> Running {
-        let arguments = [&["api/1", value, "--ttl", "86400"], flags, &["--", "sh", "-c", script]];
+        let has_check = flags.iter().any(|flag| flag.starts_with("--check"));
+        let is_real = value.starts_with("127.0.0.1:");
+        let no_check: &[&str] = if has_check || is_real { &[] } else { &["--no-check"] };
+        let arguments =
+            [&["api/1", value, "--ttl", "86400"], no_check, flags, &["--", "sh", "-c", script]];
         Running::start(self.command("register", &arguments.concat()))
     }
 

@@ -139,7 +139,8 @@ fn a_chosen_host_is_not_sent_to_an_agent_with_another_name() {
 /// Runs `register` until the named site has got six requests for the key. Returns the log.
 #[cfg(unix)]
 fn register_behind(proxy: &Proxy) -> String {
-    let arguments = ["register", "k", "a:1", "--ttl", "3", "--http", &proxy.address, "--", "cat"];
+    let arguments =
+        ["register", "k", "a:1", "--no-check", "--ttl=3", "--http", &proxy.address, "--", "cat"];
     let mut command = program(&arguments);
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
 

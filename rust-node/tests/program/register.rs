@@ -145,6 +145,24 @@ async fn a_service_is_registered_only_while_its_port_is_open() {
 }
 
 #[tokio::test]
+async fn a_service_without_a_check_is_registered_after_it_has_accepted_one_connection() {
+    let [agent, service] = [(); 2].map(|()| Agent::new());
+    let _node = agent.start(&[]);
+    let register = agent.register(&service.address(), "exec cat");
+    register.told("--no-check");
+    until("the wait shows", async || agent.says("services", &[]).contains("failing")).await;
+    assert_eq!(agent.value(), "");
+
+    let listener = TcpListener::bind(service.address()).unwrap();
+    for _ in 0..3 {
+        until("it renews the key", async || agent.value() == service.address()).await;
+        agent.says("delete", &["api/1"]);
+    }
+    listener.set_nonblocking(true).unwrap();
+    assert_eq!(listener.incoming().map_while(Result::ok).count(), 1);
+}
+
+#[tokio::test]
 async fn a_check_command_that_hangs_fails_and_the_service_can_recover() {
     let agent = Agent::new();
     let directory = tempfile::tempdir().unwrap();
@@ -175,7 +193,7 @@ async fn the_stop_signal_can_be_chosen() {
 #[test]
 fn a_command_that_cannot_run_gives_the_status_that_a_shell_would() {
     for (command, status) in [("/nonexistent", 127), ("/dev/null", 126)] {
-        let output = Agent::new().command("register", &["k", "a:1", "--", command]).output();
+        let output = Agent::new().command("register", &["k", "x", "--", command]).output();
         assert_eq!(output.unwrap().status.code(), Some(status), "{command}");
     }
 }
@@ -336,7 +354,8 @@ async fn a_service_that_ignores_its_stop_signal_is_killed_after_the_stop_timeout
 fn a_key_that_dns_cannot_name_causes_a_warning() {
     let agent = Agent::new();
     let _node = agent.start(&[]);
-    let register = Running::start(agent.command("register", &["My.Api/1", "a:1", "--", "cat"]));
+    let register =
+        Running::start(agent.command("register", &["My.Api/1", "a:1", "--no-check", "--", "cat"]));
     register.told("\"My.Api\" cannot be part of a DNS name");
 }
 
@@ -362,8 +381,9 @@ async fn a_host_that_boots_alone_registers_and_renews_but_respects_a_maintenance
     let [agent, absent] = [(); 2].map(|()| Agent::new());
     let flags = ["--seed", &absent.address(), "--set=api/2=maintenance"];
     let node = agent.start(&flags);
-    let start =
-        |key, flag| Running::start(agent.command("register", &[key, "a:1", flag, "--", "cat"]));
+    let start = |key, flag| {
+        Running::start(agent.command("register", &[key, "a:1", "--no-check", flag, "--", "cat"]))
+    };
 
     let register = start("api/1", "--ttl=600");
     let in_maintenance = start("api/2", "--ttl=600");

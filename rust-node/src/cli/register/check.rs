@@ -8,17 +8,20 @@ use clap::{Args, ValueEnum, value_parser};
 use hyper::HeaderMap;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::headers::{HeaderFlag, Headers};
 use super::http_check::Url;
 use crate::cli::arguments::{host_and_port, positive_seconds};
 use crate::cli::shell::{self, Capture};
 use crate::services::Address;
-use crate::terminal::report;
+use crate::terminal::{Problem, report};
 
 /// A service that has not become healthy after this time is reported.
 const SLOW_START: Duration = Duration::from_secs(9);
+/// The pause between attempts to connect to a service that has no checks. A closed port refuses
+/// them without involving the service, so they can be frequent.
+const CONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// The minimum time between two publications that differ only in the check's output. Output often
 /// has a timestamp, and each publication is sent to the whole cluster.
 const OUTPUT_INTERVAL: Duration = Duration::from_secs(10);
@@ -83,6 +86,9 @@ pub(super) struct Checks {
     /// Check that this shell command exits with status 0; may be repeated
     #[arg(long, value_name = "COMMAND")]
     check_command: Vec<String>,
+    /// Register the service at once, without waiting until its address accepts a TCP connection
+    #[arg(long, conflicts_with_all = ["check", "check_tcp", "check_command"])]
+    no_check: bool,
     /// Discard the output of a failing check, log it, or also publish it with the status
     #[arg(long, value_name = "USE", default_value = "discard")]
     check_output: OutputUse,
@@ -105,9 +111,17 @@ impl Checks {
         self.check_output == OutputUse::Publish
     }
 
-    /// Checks the service forever, and publishes each change in its health.
-    pub(super) async fn run(&self, published: &watch::Sender<Condition>) -> Infallible {
+    /// Checks the service forever, and publishes each change in its health. `address` is the address
+    /// that is registered.
+    pub(super) async fn run(
+        &self,
+        address: Option<&Address>,
+        published: &watch::Sender<Condition>,
+    ) -> Infallible {
         if self.check.is_empty() && self.check_tcp.is_empty() && self.check_command.is_empty() {
+            if let Some(address) = address.filter(|_| !self.no_check) {
+                self.await_listener(address, published).await;
+            }
             published.send_replace(Condition::Healthy);
             std::future::pending::<()>().await;
         }
@@ -145,6 +159,25 @@ impl Checks {
         }
     }
 
+    /// Waits until the address has accepted one connection. No further connection follows, because
+    /// some servers log or block clients that send nothing.
+    async fn await_listener(&self, address: &Address, published: &watch::Sender<Condition>) {
+        let slow_start = Instant::now() + SLOW_START;
+        let mut waiting = Problem::default();
+        let mut pace = Pace::default();
+
+        while let Err(failure) = self.check_port(address).await {
+            waiting.report(format!(
+                "waiting until {address} accepts a TCP connection; pass --no-check if the service \
+                 uses UDP, or if this host cannot reach that address"
+            ));
+            if Instant::now() >= slow_start {
+                self.publish(&failure, &mut pace, published);
+            }
+            sleep(CONNECT_PAUSE).await;
+        }
+    }
+
     fn publish(&self, failure: &Failure, pace: &mut Pace, published: &watch::Sender<Condition>) {
         let status = failure.public_status();
         let output = if self.publishes_output() { failure.output_suffix() } else { String::new() };
@@ -163,10 +196,7 @@ impl Checks {
         }
 
         for address in &self.check_tcp {
-            let target = (address.host(), address.port());
-            let connect = async |_: Option<&mut Capture>| TcpStream::connect(target).await;
-            let name = format!("TCP port {address}");
-            self.check_one(name.clone(), name, connect).await?;
+            self.check_port(address).await?;
         }
 
         for (number, script) in (1..).zip(&self.check_command) {
@@ -174,6 +204,11 @@ impl Checks {
             self.check_one(format!("`{script}`"), format!("check command {number}"), run).await?;
         }
         Ok(())
+    }
+
+    async fn check_port(&self, address: &Address) -> Result<(), Failure> {
+        let name = format!("TCP port {address}");
+        self.check_one(name.clone(), name, async |_| connect(address).await).await
     }
 
     /// Runs a check within the timeout. The check gets a place for its output, unless that is discarded.
@@ -245,6 +280,16 @@ impl Health {
         }
         has_changed
     }
+}
+
+/// Fails unless the address accepts a connection.
+async fn connect(address: &Address) -> io::Result<()> {
+    let stream = TcpStream::connect((address.host(), address.port())).await?;
+    // A socket that happens to get the closed port as its own connects to itself.
+    if stream.peer_addr().ok() == Some(stream.local_addr()?) {
+        return Err(io::ErrorKind::ConnectionRefused.into());
+    }
+    Ok(())
 }
 
 fn tcp_address(text: &str) -> Result<Address, String> {

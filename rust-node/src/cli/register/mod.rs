@@ -61,7 +61,8 @@ pub(super) struct Options {
 /// Runs the service, and exits with the service's exit status.
 pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError> {
     let value = json_or_text(&options.value).map_err(CliError::usage)?;
-    if let Some(problem) = Address::of(&value).and_then(|address| address.problem()) {
+    let address = Address::of(&value);
+    if let Some(problem) = address.as_ref().and_then(Address::problem) {
         return Err(CliError::usage(format!("cannot register {}: {problem}", options.key)));
     }
 
@@ -77,7 +78,7 @@ pub(super) async fn run(client: Client, options: Options) -> Result<(), CliError
     let (health, health_changes) = watch::channel(Condition::Starting);
     let end = tokio::select! {
         end = service.run() => end,
-        never = options.checks.run(&health) => match never {},
+        never = options.checks.run(address.as_ref(), &health) => match never {},
         Err(refusal) = registration.maintain(health_changes) => {
             service.stop(Signal::TERM, options.stop_timeout).await.map_err(CliError::failure)?;
             return Err(refusal);
