@@ -59,6 +59,34 @@ async fn the_status_of_a_service_that_crashed_outlives_register() {
 }
 
 #[tokio::test]
+async fn a_service_that_crashed_during_its_maintenance_is_failing_afterward() {
+    let [observer, host] = [(); 2].map(|()| Agent::new());
+    let _nodes = (observer.start(&[]), host.start(&["--seed", &observer.address()]));
+
+    // Each row has a key, any flag of its maintenance value, and the exit statuses of its service.
+    let rows = [
+        ("api/1", None, &["3", "0"][..]),
+        ("api/2", Some("--ttl=600"), &["0", "3"]),
+        ("api/3", None, &["3"]),
+    ];
+    for (key, flag, statuses) in rows {
+        host.says("set", &[key, "a:1"]);
+        host.says("set", &[&[key, "maintenance"], flag.as_slice()].concat());
+        for status in statuses {
+            host.says("register", &[key, "a:1", "--no-check", "--", "sh", "-c", "exit $0", status]);
+        }
+        until(key, async || observer.says("services", &[key]).contains("maintenance")).await;
+        assert_eq!(observer.says("delete", &[key]), "");
+    }
+
+    for key in ["api/2", "api/3"] {
+        let crash = "the service exited with an error";
+        until(key, async || observer.says("services", &[key]).contains(crash)).await;
+    }
+    assert!(!observer.says("services", &["api/1"]).contains("failing"));
+}
+
+#[tokio::test]
 async fn a_crashed_host_a_deletion_and_a_typo_are_told_apart() {
     let agent = Agent::new();
     let mut node = agent.start(&[&FAST[..], &["--set=size=1"]].concat());

@@ -151,16 +151,21 @@ impl Registration {
 
         if self.claim == Claim::Registered {
             self.deregister(&query).await;
-        } else {
+        }
+        // Deregistering may have revealed that the key is in maintenance.
+        if self.claim != Claim::Registered {
             let _ = timeout(SIDE_REQUEST, self.tell_catalog(&query)).await;
         }
         self.claim = self.claim.withdrawn();
         had_callers
     }
 
-    /// Even without a key, the catalog must learn that a failure has begun or is over.
+    /// Even without a key, the catalog must learn that a failure has begun or is over. The address
+    /// in the query keeps the agent from ending a maintenance.
     async fn tell_catalog(&mut self, query: &str) {
-        if let Ok(Holder::Nobody) = self.read_if_ready().await {
+        let Ok(holder) = self.read_if_ready().await else { return };
+        let has_address = Address::of(&self.value).is_some();
+        if holder == Holder::Nobody || (holder == Holder::Operator && has_address) {
             let path = path(&self.key) + query;
             let _ = self.client.request(Method::DELETE, &path, "").await;
         }
@@ -187,11 +192,13 @@ impl Registration {
     }
 
     fn deletion_query(&self, ending: Ending) -> String {
-        match (ending, Address::of(&self.value)) {
-            (Ending::Stopped, _) => "?force&keep-maintenance".to_owned(),
-            (Ending::Failed(cause), Some(address)) => {
-                format!("?failed={}&address={}", cause.name(), encoded(&address.to_string()))
+        let address = Address::of(&self.value)
+            .map(|address| format!("&address={}", encoded(&address.to_string())));
+        match (ending, address) {
+            (Ending::Stopped, address) => {
+                format!("?force&keep-maintenance{}", address.unwrap_or_default())
             }
+            (Ending::Failed(cause), Some(address)) => format!("?failed={}{address}", cause.name()),
             (Ending::Failed(_), None) => String::new(),
         }
     }
