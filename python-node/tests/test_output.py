@@ -4,6 +4,7 @@ import os
 import shlex
 import socket
 import subprocess
+from pathlib import Path
 
 import pytest
 from process import COMMAND, ENVIRONMENT, run
@@ -68,3 +69,16 @@ def test_output_that_cannot_be_written_is_status_1(arguments: str, unbuffered: s
 @pytest.mark.parametrize("arguments", PRINTING)
 def test_a_closed_output_is_status_0(arguments: str) -> None:
     assert run_with_output(arguments, ">&-", unbuffered="").returncode == 0
+
+
+@pytest.mark.skipif(os.name != "posix", reason="needs file modes")
+@pytest.mark.parametrize(("contents", "mode"), [("", 0o600), ("# old\n", 0o644)])
+def test_a_new_key_is_private_and_a_file_that_is_appended_to_keeps_its_mode(
+    tmp_path: Path, contents: str, mode: int
+) -> None:
+    path = tmp_path / "cluster.key"
+    path.write_text(contents)
+    path.chmod(0o644)
+
+    assert run_with_output("keygen", f">> {shlex.quote(str(path))}", unbuffered="").returncode == 0
+    assert path.stat().st_mode & 0o777 == mode

@@ -15,7 +15,7 @@ from ..errors import StartError, StopError
 from .decode import decode_lines
 from .demo import mumbai_distributed_system_demo
 from .options import OPTIONS
-from .output import write_line
+from .output import write_line, write_secret
 from .run import run
 from .secrets import hide_secrets
 from .validate import validate
@@ -63,7 +63,7 @@ def _run_command(options: dict[str, Any]) -> None:
     elif command == "validate":
         validate(options)
     elif command == "keygen":
-        write_line(new_key(), sys.stdout)
+        write_secret(new_key())
     elif command == "decode":
         # A stream is None if the process started without it.
         if sys.stdin is not None and sys.stdout is not None:

@@ -2,6 +2,8 @@
 
 import contextlib
 import os
+import stat
+import sys
 from collections.abc import Iterator
 from typing import IO, Any, TextIO
 
@@ -14,6 +16,30 @@ def write_line(text: str, stream: TextIO | None) -> None:
     if stream is not None:
         with writing(stream):
             stream.write(text + "\n")
+
+
+def write_secret(text: str) -> None:
+    """Prints a line. If standard output is a new file, only its owner may read it afterward.
+
+    A file that already has contents keeps its mode, because a rotation appends to a file that a service must still be
+    able to read. Raises OSError.
+    """
+    # A file on Windows inherits the access rights of its directory.
+    if sys.stdout is not None and os.name == "posix":
+        try:
+            _restrict_if_new(sys.stdout.fileno())
+        except OSError as why:
+            # The file may belong to another user, or be on a file system without modes.
+            problem = f"cannot make the output file private: {why.strerror}; check who can read it"
+            write_line(f"mumbai-gossip: {problem}", sys.stderr)
+    write_line(text, sys.stdout)
+
+
+def _restrict_if_new(descriptor: int) -> None:
+    status = os.fstat(descriptor)
+    is_shared = status.st_mode & (stat.S_IRWXG | stat.S_IRWXO)
+    if stat.S_ISREG(status.st_mode) and status.st_size == 0 and is_shared:
+        os.fchmod(descriptor, status.st_mode & stat.S_IRWXU)
 
 
 @contextlib.contextmanager

@@ -9,8 +9,9 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
 
-use super::error::CliError;
+use super::error::{CliError, stop_result};
 use super::log::warn;
+use super::secret_output::print_secret;
 use super::settings::Settings;
 use super::{commands, signals};
 use crate::dns::Sockets;
@@ -31,12 +32,10 @@ pub(super) fn commands() -> Vec<Command> {
 /// Runs one of `commands`. The inner error is an error in writing to `output`.
 pub(super) fn run_command(
     matches: &ArgMatches,
-    mut output: impl Write,
+    output: impl Write,
 ) -> Result<io::Result<()>, CliError> {
     match matches.subcommand() {
-        Some(("token", arguments)) => {
-            Ok(write!(output, "{}", token_text(arguments)?).and_then(|()| output.flush()))
-        }
+        Some(("token", arguments)) => Ok(print_secret(output, &token_text(arguments)?)),
         _ => commands::run(matches, output),
     }
 }

@@ -28,15 +28,6 @@ enum Action {
         #[arg(long)]
         json: bool,
     },
-    /// List the instances of services, with the reason why each is or is not served
-    Services {
-        /// List only instances whose keys start with this prefix
-        #[arg(default_value = "")]
-        prefix: String,
-        /// Print JSON instead of a table
-        #[arg(long)]
-        json: bool,
-    },
     /// Print the value of a key, or all keys and their values
     Get {
         /// Key to read; omit it to list keys
@@ -73,22 +64,31 @@ enum Action {
         #[arg(long, value_name = "STATUS")]
         missing_status: Option<u8>,
     },
-    /// Remove the instances of a host that is gone for good, and stop waiting for the host
-    Retire {
-        /// Node id of the host, as in the HOST column of `services`
-        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
-        host: String,
-    },
     /// Print the members and entries, and then every change, as JSON lines
     Watch {
         /// Watch only keys that start with this prefix
         #[arg(default_value = "")]
         prefix: String,
     },
+    /// List the instances of services, with the reason why each is or is not served
+    Services {
+        /// List only instances whose keys start with this prefix
+        #[arg(default_value = "")]
+        prefix: String,
+        /// Print JSON instead of a table
+        #[arg(long)]
+        json: bool,
+    },
     /// Run a service, and keep it registered while it is healthy
     Register(register::Options),
     /// Render a template to a file whenever the keys change
     Follow(follow::Options),
+    /// Remove the instances of a host that is gone for good, and stop waiting for the host
+    Retire {
+        /// Node id of the host, as in the HOST column of `services`
+        #[arg(value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        host: String,
+    },
 }
 
 // The node that a command uses. A documentation comment would replace each command's own help.
@@ -125,7 +125,9 @@ impl From<ClientError> for CliError {
 
 pub(super) fn commands() -> Vec<Command> {
     let all = Action::augment_subcommands(Command::new(""));
-    all.get_subcommands().cloned().map(Server::augment_args).collect()
+    // Each command has got its place in this list, and must get a new place in the whole help.
+    let unplaced = all.get_subcommands().map(|command| command.clone().display_order(None));
+    unplaced.map(Server::augment_args).collect()
 }
 
 /// Runs the command that `matches` names. The inner error is an error in writing to `output`.

@@ -21,6 +21,7 @@ mod log;
 #[cfg(feature = "cli")]
 mod register;
 mod run;
+mod secret_output;
 pub mod sections;
 mod settings;
 #[cfg(feature = "cli")]
@@ -47,6 +48,7 @@ use crate::secrets;
 use crate::terminal::report;
 use error::CliError;
 use mumbai_gossip::sealed::new_key;
+use secret_output::print_secret;
 use settings::Settings;
 
 const NAME: &str = "mumbai-gossip";
@@ -99,12 +101,12 @@ fn command() -> Command {
             Command::new("keygen")
                 .about("Print a new encryption key, as a line for `run --key-file`"),
         )
+        .subcommands(agent::commands())
         .subcommand(
             Command::new("decode")
                 .about("Read one hexadecimal datagram per line, and print each as JSON")
                 .arg(legacy),
         )
-        .subcommands(agent::commands())
         .subcommand(Command::new("completions").about("Print a shell completion script").arg(shell))
 }
 
@@ -120,7 +122,7 @@ fn dispatch(arguments: impl IntoIterator<Item = OsString>) -> Result<(), CliErro
         Some(("decode", arguments)) => {
             decode::run(io::stdin().lock(), output, arguments.get_flag("legacy"))
         }
-        Some(("keygen", _)) => writeln!(output, "{}", new_key()).and_then(|()| output.flush()),
+        Some(("keygen", _)) => print_secret(output, &format!("{}\n", new_key())),
         Some(("completions", arguments)) => {
             let shell = arguments.get_one::<Shell>("shell");
             let script = shell.map(|shell| completions::script(*shell, command()));
@@ -190,6 +192,19 @@ mod tests {
     #[test]
     fn the_arguments_are_sound() {
         super::command().debug_assert();
+    }
+
+    #[cfg(feature = "cli")]
+    #[test]
+    fn the_help_lists_related_commands_together() {
+        let help = super::command().render_help().to_string();
+        let list = help.lines().skip_while(|line| *line != "Commands:").skip(1);
+        let names = list.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+        let names: Vec<_> = names.filter(|name| !name.is_empty()).collect();
+
+        let expected = "run validate keygen token members get set delete watch \
+                        services register follow retire decode completions";
+        assert!(names.join(" ").starts_with(expected), "{names:?}");
     }
 
     #[test]

@@ -220,3 +220,21 @@ fn an_error_is_one_line_that_names_the_file_and_a_remedy() {
     assert!(run(&["--key-file", file, "--legacy"]).contains("`legacy`"));
     assert!(run(&["--plain", "accept"]).contains("--key-file"));
 }
+
+#[cfg(unix)]
+#[test]
+fn a_new_secret_is_private_and_a_file_that_is_appended_to_keeps_its_mode() {
+    use std::os::unix::fs::PermissionsExt;
+
+    for (command, contents, mode) in
+        [("keygen", "", 0o600), ("token", "", 0o600), ("keygen", "# old\n", 0o644)]
+    {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, contents).unwrap();
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o644)).unwrap();
+        let output = fs::File::options().append(true).open(&file).unwrap();
+
+        assert!(program(&[command]).stdout(output).status().unwrap().success());
+        assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, mode, "{command}");
+    }
+}

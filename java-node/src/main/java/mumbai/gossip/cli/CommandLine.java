@@ -48,6 +48,17 @@ public final class CommandLine {
      * @return the exit status
      */
     public static int run(List<String> arguments) {
+        if (arguments.equals(List.of("keygen"))) {
+            try {
+                StandardOutput.restrictIfNew();
+            } catch (IOException e) {
+                // The file may belong to another user, or be on a file system without modes.
+                report(
+                        "cannot make the output file private: " + e.getMessage() + "; check who can read it",
+                        System.err);
+            }
+        }
+
         StandardOutput output = new StandardOutput();
         // The output is UTF-8 in every locale.
         System.setOut(new PrintStream(output, false, StandardCharsets.UTF_8));

@@ -5,7 +5,12 @@ import java.io.FileInputStream;
 import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.OutputStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermission;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.util.Optional;
+import java.util.Set;
 
 /** Standard output, which remembers why a write failed. A {@link java.io.PrintStream} would hide that. */
 final class StandardOutput extends OutputStream {
@@ -24,6 +29,21 @@ final class StandardOutput extends OutputStream {
         } catch (IOException e) {
             failure = e;
             throw e;
+        }
+    }
+
+    /**
+     * Lets only the owner read the output if that is a new file. A file that already has contents keeps its mode,
+     * because a rotation appends to a file that a service must still be able to read.
+     */
+    static void restrictIfNew() throws IOException {
+        // Java can change a mode only through a path. Windows has neither this path nor modes.
+        Path file = Path.of("/dev/fd/1");
+        if (Files.isRegularFile(file) && Files.size(file) == 0) {
+            Set<PosixFilePermission> permissions = Files.getPosixFilePermissions(file);
+            if (permissions.retainAll(PosixFilePermissions.fromString("rwx------"))) {
+                Files.setPosixFilePermissions(file, permissions);
+            }
         }
     }
 

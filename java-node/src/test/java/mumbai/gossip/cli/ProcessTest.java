@@ -13,6 +13,7 @@ import java.net.DatagramSocket;
 import java.net.InetAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
@@ -280,6 +281,22 @@ class ProcessTest {
                     messages.stream().anyMatch(line -> line.startsWith("warn no answer from " + seed)),
                     messages::toString);
         }
+    }
+
+    @ParameterizedTest
+    @CsvSource({"'', rw-------", "'# old', rw-r--r--"})
+    void aNewKeyIsPrivateAndAFileThatIsAppendedToKeepsItsMode(String contents, String mode, @TempDir Path directory)
+            throws Exception {
+        assumeTrue(Files.exists(Path.of("/dev/fd")));
+        Path file = Files.writeString(directory.resolve("cluster.key"), contents);
+        Files.setPosixFilePermissions(file, PosixFilePermissions.fromString("rw-r--r--"));
+        List<String> command = new ArrayList<>(mainCommand(List.of()));
+        command.add("keygen");
+
+        ProcessBuilder keygen =
+                new ProcessBuilder(command).redirectOutput(ProcessBuilder.Redirect.appendTo(file.toFile()));
+        assertEquals(0, keygen.start().waitFor());
+        assertEquals(mode, PosixFilePermissions.toString(Files.getPosixFilePermissions(file)));
     }
 
     @ParameterizedTest
