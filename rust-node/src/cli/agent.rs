@@ -18,7 +18,7 @@ use crate::dns::Sockets;
 use crate::http::{Access, Server};
 use crate::services::{Directory, Timeouts};
 use crate::token;
-use mumbai_gossip::{Config, Node, StopError};
+use mumbai_gossip::{Config, Node};
 
 pub(super) fn commands() -> Vec<Command> {
     let from = Arg::new("from")
@@ -134,10 +134,10 @@ pub(super) struct Agent {
 }
 
 impl Agent {
-    /// Stops a node and its HTTP server.
-    pub(super) async fn stop(self, node: &Node) -> Result<(), StopError> {
+    /// Stops a node and its HTTP server. Fails if a write that a client relies on may be lost.
+    pub(super) async fn stop(self, node: &Node) -> Result<(), CliError> {
         let Some(server) = self.server else {
-            return node.stop().await;
+            return stop_result(node.stop().await);
         };
 
         if self.http_drain.is_none() {
@@ -148,8 +148,14 @@ impl Agent {
 
         // Peers learn of the shutdown before any client does.
         let stopped = node.stop_as_agent().await;
+        let result = match stopped {
+            Err(loss) if loss.keys().iter().any(|key| server.has_acknowledged(key)) => {
+                Err(CliError::failure(loss))
+            }
+            stopped => stop_result(stopped),
+        };
         server.stop().await;
-        stopped
+        result
     }
 }
 

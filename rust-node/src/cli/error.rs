@@ -2,6 +2,9 @@
 
 use std::process::ExitStatus;
 
+use super::log::warn;
+use mumbai_gossip::StopError;
+
 /// The exit status of a command that has failed, and the line for standard error.
 #[derive(Debug)]
 pub(super) struct CliError {
@@ -40,4 +43,14 @@ impl CliError {
             status => Err(Self::silent(status)),
         }
     }
+}
+
+/// The result of `run` if no client has lost a write. MGP1-LIV-020 then requires status 0, unless
+/// the disk has failed.
+pub(super) fn stop_result(stopped: Result<(), StopError>) -> Result<(), CliError> {
+    match stopped {
+        Err(loss @ StopError::Unconfirmed { .. }) => warn(&loss.to_string()),
+        stopped => stopped.map_err(CliError::failure)?,
+    }
+    Ok(())
 }

@@ -4,9 +4,9 @@ use std::io::{self, Write};
 
 use clap::{ArgMatches, Command};
 
-use super::error::CliError;
+use super::error::{CliError, stop_result};
 use super::settings::Settings;
-use mumbai_gossip::{Config, Node, StopError};
+use mumbai_gossip::{Config, Node};
 
 const NO_AGENT: &str = "this build has no agent; for --http, --dns and client commands, use the `mumbai-gossip` binary";
 
@@ -42,7 +42,7 @@ impl Listeners {
 pub(super) struct Agent;
 
 impl Agent {
-    pub(super) async fn stop(self, node: &Node) -> Result<(), StopError> {
-        node.stop().await
+    pub(super) async fn stop(self, node: &Node) -> Result<(), CliError> {
+        stop_result(node.stop().await)
     }
 }

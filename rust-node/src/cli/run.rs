@@ -14,9 +14,7 @@ use super::{flag_names, signals, systemd};
 use mumbai_gossip::protocol::ConfigError;
 use mumbai_gossip::sealed::Plain;
 use mumbai_gossip::wire::Reason;
-use mumbai_gossip::{
-    Config, Node, NodeBuilder, NodeError, StartError, StateError, StopError, WriteError,
-};
+use mumbai_gossip::{Config, Node, NodeBuilder, NodeError, StartError, StateError, WriteError};
 
 /// Runs a node until a signal tells it to leave (MGP1-LIV-020).
 pub(super) fn run(settings: Settings) -> Result<(), CliError> {
@@ -84,12 +82,7 @@ async fn run_node(settings: &Settings, listen: SocketAddr, config: Config) -> Re
     }
 
     systemd::report_stop();
-    match agent.stop(&node).await {
-        // MGP1-LIV-020 requires status 0, unless the disk has failed.
-        Err(loss @ StopError::Unconfirmed { .. }) => warn(&loss.to_string()),
-        stopped => stopped.map_err(CliError::failure)?,
-    }
-    Ok(())
+    agent.stop(&node).await
 }
 
 pub(super) fn describe_encryption(config: &Config) -> &'static str {

@@ -122,6 +122,11 @@ impl Server {
         }
     }
 
+    /// Whether a client has made the node's last write of this key.
+    pub(crate) fn has_acknowledged(&self, key: &str) -> bool {
+        !self.shared.startup_keys().contains(key)
+    }
+
     /// Closes all connections, and returns when the port is free.
     pub(crate) async fn stop(self) {
         drop(self.stop);

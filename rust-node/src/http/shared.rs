@@ -1,7 +1,8 @@
 //! The state that all HTTP requests share.
 
-use std::sync::Arc;
+use std::collections::BTreeSet;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use super::members::Member;
@@ -30,6 +31,9 @@ pub(super) struct Shared {
     /// The node will stop soon.
     pub(super) is_draining: AtomicBool,
     pub(super) serves_since: Instant,
+    /// The keys that the node wrote before it had clients, and that no client has written since.
+    /// Unlike the keys that clients write, these are few.
+    startup_keys: Mutex<BTreeSet<String>>,
 }
 
 impl Shared {
@@ -41,6 +45,13 @@ impl Shared {
         let started = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let own = Member::own(&node).await?;
         let is_returning = node.call(|machine, _| machine.is_returning()).await?;
+        let id = own.id().to_owned();
+        let startup_keys = node.call(move |machine, _| {
+            let own_entries = machine.entries("").filter(|entry| entry.source_node == id);
+            own_entries.map(|entry| entry.key.clone()).collect()
+        });
+        let startup_keys = Mutex::new(startup_keys.await?);
+
         Ok(Self {
             node,
             directory,
@@ -52,7 +63,17 @@ impl Shared {
             lease,
             is_draining: AtomicBool::new(false),
             serves_since: Instant::now(),
+            startup_keys,
         })
+    }
+
+    /// Records that a client's write or deletion has succeeded.
+    pub(super) fn acknowledge(&self, key: &str) {
+        self.startup_keys().remove(key);
+    }
+
+    pub(super) fn startup_keys(&self) -> MutexGuard<'_, BTreeSet<String>> {
+        self.startup_keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until the node is ready, at most until [`LOADING`] is over. Returns whether it is.

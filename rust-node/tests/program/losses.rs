@@ -79,3 +79,27 @@ fn a_process_that_loses_a_write_says_so_and_exits_with_status_0() {
     assert!(process.child.wait().unwrap().success());
     assert!(process.log().contains(r#"1 of this node's writes before it stopped, such as "k""#));
 }
+
+#[cfg(unix)]
+#[test]
+fn an_agent_exits_with_status_1_only_if_it_loses_a_write_of_a_client() {
+    let rows = [
+        (["set", "k", "2"].as_slice(), 1),
+        (&["delete", "k"], 1),
+        (&["set", "service", "2", "--register"], 0),
+    ];
+    let nodes = rows.map(|(request, status)| {
+        let [agent, peer] = [(); 2].map(|()| crate::agent::Agent::new());
+        let node = agent.start(&["--seed", &peer.address(), "--set=k=1"]);
+        (agent, node, request, status)
+    });
+
+    for (agent, node, request, _) in &nodes {
+        assert_eq!(agent.says(request[0], &request[1..]), "");
+        node.signal("TERM");
+    }
+    for (_, mut node, request, status) in nodes {
+        assert_eq!(node.child.wait().unwrap().code(), Some(status), "{request:?}");
+        assert!(node.log().contains("writes may be lost"), "{request:?}");
+    }
+}
