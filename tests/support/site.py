@@ -2,13 +2,14 @@
 
 import json
 import os
+import re
 import signal
 import subprocess
 import time
 import warnings
 from pathlib import Path
 
-from support import PATIENCE, ROOT, free_port, get, wait_until
+from support import PATIENCE, ROOT, free_port, get, require, wait_until
 
 HAPROXY = """
 defaults
@@ -97,14 +98,22 @@ class Site:
         self.follow("follow-nginx", "nginx.conf", "api.conf", f"test ! -s nginx.pid || {' '.join(nginx)} -s reload")
         self.start("nginx", *nginx)
         urls["nginx"] = f"http://127.0.0.1:{port}/"
-        port = free_port()
-        (self.directory / "haproxy.cfg").write_text(HAPROXY.format(port=port))
-        reload = "test ! -s haproxy.pid || kill -USR2 $(head -n 1 haproxy.pid)"
-        self.follow("follow-haproxy", "haproxy.cfg", "api.cfg", reload)
-        self.start("haproxy", "haproxy", "-W", "-p", "haproxy.pid", "-f", "haproxy.cfg", "-f", "api.cfg")
-        urls["haproxy"] = f"http://127.0.0.1:{port}/"
+        urls["haproxy"] = self.start_haproxy()
         urls["haproxy by DNS"] = self.start_haproxy_with_dns()
         return urls
+
+    def start_haproxy(self) -> str:
+        """Starts HAProxy and `follow`, with the manual's reload command."""
+        require("haproxy", "socat")
+        port = free_port()
+        (self.directory / "haproxy.cfg").write_text(HAPROXY.format(port=port))
+        [reload] = re.findall(r"until echo 'show version'[^`]*", (ROOT / "deploy/README.md").read_text())
+        reload = "test -s haproxy.pid || exit 0\n" + reload.replace("/run/", "")
+        self.follow("follow-haproxy", "haproxy.cfg", "api.cfg", reload)
+
+        master = ["-W", "-S", "unix@haproxy-master.sock", "-p", "haproxy.pid"]
+        self.start("haproxy", "haproxy", *master, "-f", "haproxy.cfg", "-f", "api.cfg")
+        return f"http://127.0.0.1:{port}/"
 
     def start_haproxy_with_dns(self) -> str:
         port = free_port()

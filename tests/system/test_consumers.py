@@ -20,7 +20,7 @@ import pytest
 
 from support import PATIENCE, ROOT, free_port, require, require_root, run, wait_until
 from support.callers import RATE
-from support.site import HAPROXY, NGINX_TEMPORARY_FILES, Site
+from support.site import NGINX_TEMPORARY_FILES, Site
 
 # A consumer starts its program, and returns a function that sends one request and gives the hosts in the response.
 type Request = Callable[[], set[str]]
@@ -128,12 +128,7 @@ def nginx_dns(site: Site) -> Request:
 
 
 def haproxy(site: Site) -> Request:
-    require("haproxy")
-    port = free_port()
-    (site.directory / "haproxy.cfg").write_text(HAPROXY.format(port=port))
-    site.follow("follow", "haproxy.cfg", "api.cfg", "test ! -s haproxy.pid || kill -USR2 $(head -n 1 haproxy.pid)")
-    site.start("haproxy", "haproxy", "-W", "-p", "haproxy.pid", "-f", "haproxy.cfg", "-f", "api.cfg")
-    return through(f"http://127.0.0.1:{port}/")
+    return through(site.start_haproxy())
 
 
 def haproxy_dns(site: Site) -> Request:

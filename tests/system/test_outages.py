@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from support import free_port, get, require, wait_until
+from support import PATIENCE, free_port, get, require, wait_until
 from support.callers import RATE, Caller, DirectCaller
 from support.site import Site
 
@@ -43,16 +43,21 @@ class Traffic:
             "follow": (self.site.directory / "api.conf").read_text().count("max_fails"),
         }
 
-    def until(self, what: str, condition: Callable[[], object]) -> None:
+    def until(self, what: str, condition: Callable[[], object], patience: float = PATIENCE) -> None:
         def check() -> object:
             self.incomplete |= {f"{name} had {n} before {what}" for name, n in self.listed().items() if n != SERVICES}
             return condition()
 
-        wait_until(what, check)
+        wait_until(what, check, patience)
 
     def run_for(self, seconds: int) -> None:
         goals = [(caller, caller.sent() + seconds * RATE) for caller in self.callers]
-        self.until("the requests are sent", lambda: all(caller.sent() >= goal for caller, goal in goals))
+
+        def are_sent() -> bool:
+            return all(caller.sent() >= goal for caller, goal in goals)
+
+        # A caller waits for each response, so it falls behind its rate on a busy machine.
+        self.until("the requests are sent", are_sent, seconds * PATIENCE)
 
     def assert_undisturbed(self) -> None:
         for caller in self.callers:

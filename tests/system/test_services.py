@@ -12,7 +12,7 @@ import time
 from collections import Counter
 from pathlib import Path
 
-from support import get, require, wait_until
+from support import PATIENCE, get, require, wait_until
 from support.callers import RATE, Caller, DirectCaller
 from support.site import Site
 
@@ -76,7 +76,8 @@ def test_no_request_fails_while_agents_and_services_restart(site: Site) -> None:
                 listed.add(len(site.keys(other)))
             return all(caller.sent() >= goal for caller, goal in goals)
 
-        wait_until("the requests are sent", are_sent)
+        # A caller waits for each response, so it falls behind its rate on a busy machine.
+        wait_until("the requests are sent", are_sent, seconds * PATIENCE)
 
     lacking: Counter[str] = Counter()
 
