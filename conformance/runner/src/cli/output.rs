@@ -1,15 +1,16 @@
 //! The options for report files.
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use super::print;
 use crate::cases::Case;
 use crate::exit_status::Conclusion;
 use crate::files;
+use crate::implementation::command::CommandLine;
 use crate::implementation::{Implementation, RunOptions, Source};
 use crate::report::about::{About, suite_and_specification};
 use crate::report::console::{Focus, Layout};
+use crate::report::destination::{Destination, is_same_file};
 use crate::report::{Screen, bundle, html, json, junit, summary, timings};
 use crate::run::{
     Changes, Invocation, Mode, Results, Task, check_known_failures, write_known_failures,
@@ -82,10 +83,6 @@ impl Format {
     }
 }
 
-fn is_standard_output(file: &Path) -> bool {
-    file == Path::new("-")
-}
-
 impl Output {
     /// Returns whether the run records its failures as known failures.
     pub(super) fn writes_known_failures(&self) -> bool {
@@ -122,9 +119,7 @@ impl Output {
     /// passes for the result of this run, even if the suite is killed.
     pub(super) fn replace_earlier_reports(&self, empty: &Results, about: &About) {
         for (_, format, file) in self.reports() {
-            // A path such as /dev/stdout can lead to a regular file, but never to an earlier report.
-            let is_stream = is_standard_output(file) || file.starts_with("/dev");
-            if !is_stream && file.is_file() {
+            if file.is_file() && Destination::of(file) == Destination::File(file) {
                 // The final report will fail in the same way, and say why.
                 let _ = format.render(empty, about, &[]).and_then(|text| put(file, &text));
             }
@@ -133,7 +128,8 @@ impl Output {
 
     fn print_report(&self, results: &Results, focus: Focus) {
         // A report on standard output must not be mixed with text for people.
-        let uses_stdout = self.reports().any(|(_, _, file)| is_standard_output(file));
+        let uses_stdout =
+            self.reports().any(|(_, _, file)| Destination::of(file) == Destination::Stdout);
         let screen = if uses_stdout { Screen::stderr() } else { Screen::stdout() };
         let saves_evidence = self.html.is_some() || self.bundle.is_some();
         let follows_progress = uses_stdout || Screen::is_shared();
@@ -169,7 +165,20 @@ impl Output {
 
     /// Creates missing directories, and checks before the run that the files can be written.
     pub(super) fn check(&self, implementations: &[Implementation]) -> Result<(), String> {
-        self.check_destinations()?;
+        for (option, path) in self.other_outputs() {
+            if Destination::of(path) != Destination::File(path) {
+                return Err(format!("{option} cannot write to a stream; name another path"));
+            }
+        }
+        if self.reports().filter(|(_, _, file)| *file == Path::new("-")).count() > 1 {
+            return Err("two reports both name `-`; give each its own file".to_owned());
+        }
+
+        for (option, _, file) in self.reports() {
+            Destination::of(file)
+                .check()
+                .map_err(|error| format!("{option}: cannot write {}: {error}", file.display()))?;
+        }
         if let Some(file) = &self.write_known_failures {
             let [implementation] = implementations else {
                 return Err("--write-known-failures needs a run of one implementation".to_owned());
@@ -182,36 +191,33 @@ impl Output {
                 format!("--bundle: cannot write to {}: {error}", directory.display())
             })?;
         }
-        Ok(())
+
+        // Paths can be compared only now that their directories exist.
+        self.check_conflicts(implementations)
     }
 
-    /// Checks that no report shares its path with another option, and that each can be written.
-    fn check_destinations(&self) -> Result<(), String> {
-        let others =
-            [("--bundle", &self.bundle), ("--write-known-failures", &self.write_known_failures)];
-        let mut taken: Vec<(&str, &Path)> = Vec::new();
-        for (option, path) in others {
-            let Some(path) = path.as_deref() else { continue };
-            if is_standard_output(path) {
-                return Err(format!("{option} cannot write to standard output; name a path"));
-            }
-            taken.push((option, path));
-        }
+    /// Returns the option and the path of each requested output that is not a report.
+    fn other_outputs(&self) -> impl Iterator<Item = (&'static str, &Path)> {
+        [("--bundle", &self.bundle), ("--write-known-failures", &self.write_known_failures)]
+            .into_iter()
+            .filter_map(|(option, path)| Some((option, path.as_deref()?)))
+    }
+
+    /// Checks that no report would replace an input or another output, or be replaced by a bundle.
+    fn check_conflicts(&self, implementations: &[Implementation]) -> Result<(), String> {
+        let inputs = Vec::from_iter(implementations.iter().flat_map(inputs_of));
+        let mut taken = Vec::from_iter(self.other_outputs());
+        taken.extend(inputs.iter().map(|(user, path)| (*user, path.as_path())));
 
         for (option, _, file) in self.reports() {
-            let is_device = file.metadata().is_ok_and(|kind| !kind.is_file() && !kind.is_dir());
-            if let Some((other, _)) = taken.iter().find(|(_, path)| *path == file && !is_device) {
+            let Destination::File(file) = Destination::of(file) else { continue };
+            let same = taken.iter().find(|(_, path)| is_same_file(path, file));
+            let bundles = self.bundle.as_ref().filter(|directory| bundle::owns(directory, file));
+            if let Some(other) = same.map(|(user, _)| *user).or(bundles.map(|_| "--bundle")) {
                 let file = file.display();
-                return Err(format!(
-                    "{other} and {option} both name {file}; give each its own file"
-                ));
+                return Err(format!("{other} and {option} both use {file}; give each its own file"));
             }
             taken.push((option, file));
-            if !is_standard_output(file) {
-                files::check_writable(file).map_err(|error| {
-                    format!("{option}: cannot write {}: {error}", file.display())
-                })?;
-            }
         }
         Ok(())
     }
@@ -293,18 +299,43 @@ fn temporary_bundle_directory(results: &Results) -> Option<PathBuf> {
     }
 }
 
-/// Writes a report to a file or to standard output, and returns a line that says so.
+/// Returns the files that an implementation is known to read, each with what names it: its
+/// implementation file, and each existing file in its commands, such as a script.
+fn inputs_of(implementation: &Implementation) -> Vec<(&'static str, PathBuf)> {
+    let Implementation { source, wire_command, adapter_command, build, .. } = implementation;
+    let mut inputs = Vec::new();
+    if let Source::File(file) = source {
+        inputs.push(("--impl", file.clone()));
+    }
+
+    let commands = [
+        ("the node's command", wire_command),
+        ("the adapter's command", adapter_command),
+        ("the build command", build),
+    ];
+    for (user, command) in commands {
+        inputs.extend(command.iter().flat_map(files_in).map(|file| (user, file)));
+    }
+    inputs
+}
+
+/// Returns the existing files that a command names, as a word or as in `--config=FILE`.
+fn files_in(command: &CommandLine) -> impl Iterator<Item = PathBuf> {
+    let directory = command.directory().unwrap_or(Path::new("."));
+    let values = command.words().iter().filter_map(|word| Some(word.split_once('=')?.1));
+    let words = command.words().iter().map(String::as_str).chain(values);
+    words.map(|word| directory.join(word)).filter(|file| file.is_file())
+}
+
+/// Writes a report, and returns a line that says so.
 fn put(file: &Path, text: &str) -> Result<String, String> {
-    let (name, written) = if is_standard_output(file) {
-        ("the report to standard output".to_owned(), std::io::stdout().write_all(text.as_bytes()))
-    } else {
-        (file.display().to_string(), files::write(file, text.as_bytes()))
+    let destination = Destination::of(file);
+    let name = match destination {
+        Destination::Stdout => "the report to standard output".to_owned(),
+        _ => file.display().to_string(),
     };
-    match written {
-        // A reader such as `head` may stop early.
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
-            Err(format!("cannot write {name}: {error}"))
-        }
-        _ => Ok(format!("wrote {name}")),
+    match destination.write(text.as_bytes()) {
+        Ok(()) => Ok(format!("wrote {name}")),
+        Err(error) => Err(format!("cannot write {name}: {error}")),
     }
 }

@@ -10,6 +10,7 @@ pub mod console;
 mod crash;
 pub mod datagram;
 mod description;
+pub(crate) mod destination;
 mod facts;
 mod groups;
 pub mod html;

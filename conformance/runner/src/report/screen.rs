@@ -31,14 +31,8 @@ impl Screen {
     /// Returns whether standard output and standard error reach the same terminal, pipe or file.
     #[cfg(unix)]
     pub(crate) fn is_shared() -> bool {
-        use std::os::fd::{AsFd, BorrowedFd};
-        use std::os::unix::fs::MetadataExt;
-        let identity = |stream: BorrowedFd<'_>| {
-            let file = std::fs::File::from(stream.try_clone_to_owned().ok()?).metadata().ok()?;
-            Some((file.dev(), file.ino()))
-        };
-        let output = identity(std::io::stdout().as_fd());
-        output.is_some() && output == identity(std::io::stderr().as_fd())
+        use super::destination::FileId;
+        FileId::of_stdout().is_some_and(|output| Some(output) == FileId::of_stderr())
     }
 
     /// Returns whether standard output and standard error both reach the console.

@@ -238,6 +238,18 @@ fn sequences(outcome: &Outcome) -> impl Iterator<Item = (String, &String)> {
     findings.chain(error).map(|(name, file)| (format!("{SEQUENCES}/{name}.json"), file))
 }
 
+/// Returns whether [`write_all`] can replace or remove a file, whose directory must exist.
+pub(crate) fn owns(directory: &Path, file: &Path) -> bool {
+    let file = file.canonicalize().unwrap_or_else(|_| Path::new(".").join(file));
+    let Some(Ok(parent)) = file.parent().map(Path::canonicalize) else { return false };
+    let Ok(directory) = directory.canonicalize() else { return false };
+    let Ok(below) = parent.strip_prefix(directory) else { return false };
+
+    // The first two directories are those of the implementation and of the test case.
+    let has_own_name = FILES.iter().any(|name| file.ends_with(name));
+    below.iter().count() >= 2 && (has_own_name || below.iter().skip(2).any(|it| it == SEQUENCES))
+}
+
 /// Removes a bundle, and its directory unless that has other files.
 fn remove(place: &Path) {
     if !place.is_dir() {
