@@ -77,8 +77,8 @@ pub(super) struct Interop {
 /// An implementation to include.
 pub(super) struct Selected {
     implementation: Implementation,
-    /// False for a reference node that was added to the user's nodes, and may be left out.
-    is_required: bool,
+    /// False for a reference node that was added to the user's nodes.
+    is_chosen: bool,
 }
 
 fn scenario_names() -> PossibleValuesParser {
@@ -147,7 +147,7 @@ impl Interop {
                 return Err(format!("--nodes: unknown name `{unknown}`; use {}", names.join(", ")));
             }
             let is_left_out = |node: &&Selected| {
-                node.is_required && !self.nodes.contains(&node.implementation.name)
+                node.is_chosen && !self.nodes.contains(&node.implementation.name)
             };
             if self.implementations.names_any()
                 && let Some(node) = selected.iter().find(is_left_out)
@@ -156,7 +156,7 @@ impl Interop {
                 return Err(format!("--nodes leaves out {name}; add it, or do not name that node"));
             }
             selected.retain(|node| self.nodes.contains(&node.implementation.name));
-            selected.iter_mut().for_each(|node| node.is_required = true);
+            selected.iter_mut().for_each(|node| node.is_chosen = true);
         }
 
         if self.only_mine && selected.iter().all(|node| node.implementation.reference.is_some()) {
@@ -175,23 +175,27 @@ impl Interop {
         };
         let named = self.named(&selected);
         let mut participants = Vec::new();
-        let mut has_required = false;
-        for Selected { implementation, is_required } in selected {
+        let mut has_chosen = false;
+        let mut lacks_default = false;
+        for Selected { implementation, is_chosen } in selected {
             let name = implementation.name.clone();
             match Participant::prepare(implementation) {
                 Ok(participant) => {
                     participants.push(participant);
-                    has_required |= is_required;
+                    has_chosen |= is_chosen;
                 }
                 Err(why) => {
-                    let not_run = NotRun::failed(&name, Part::Everything, why);
-                    results.not_run.push(NotRun { asked: !is_required, ..not_run });
+                    results.not_run.push(NotRun::failed(&name, Part::Everything, why));
+                    lacks_default |= !is_chosen;
                 }
             }
         }
+        if let Some(first) = results.not_run.first_mut().filter(|_| lacks_default) {
+            first.why += &format!("\n{}", self.how_to_choose(&participants));
+        }
 
         // If the clusters that the user asked for cannot form, other results would only distract.
-        if !has_required || (participants.len() == 1 && !results.not_run.is_empty()) {
+        if !has_chosen || (participants.len() == 1 && !results.not_run.is_empty()) {
             return results;
         }
 
@@ -206,9 +210,20 @@ impl Interop {
         results
     }
 
+    /// Says how to test without the reference nodes that cannot run.
+    fn how_to_choose(&self, participants: &[Participant]) -> String {
+        let references = participants.iter().filter(|node| node.implementation.reference.is_some());
+        let names = Vec::from_iter(references.map(Participant::name));
+        let option = match self.checkout {
+            Some(_) => format!("the action's input `reference-nodes: {}`", names.join(",")),
+            None => format!("`--impl {}`", names.join(" --impl ")),
+        };
+        format!("To test against only the reference nodes that can run here, add {option}")
+    }
+
     fn named(&self, selected: &[Selected]) -> Named {
         let names_nodes = self.implementations.names_any() || !self.nodes.is_empty();
-        let nodes = selected.iter().filter(|node| names_nodes && node.is_required);
+        let nodes = selected.iter().filter(|node| names_nodes && node.is_chosen);
         let pattern = |scenario: &String| NamedPattern {
             option: format!("--scenario {scenario}"),
             ids: format!("{ID_PREFIX}{scenario}"),
@@ -328,11 +343,11 @@ fn with_reference_nodes(nodes: &NodeOptions) -> Result<Vec<Selected>, String> {
                 .is_some_and(|reference| reference == Reference::Rust || checkout().is_ok())
         };
         for implementation in built_in().into_iter().filter(exists) {
-            selected.push(Selected { implementation, is_required: false });
+            selected.push(Selected { implementation, is_chosen: false });
         }
     }
     for implementation in named {
-        selected.push(Selected { implementation, is_required: true });
+        selected.push(Selected { implementation, is_chosen: true });
     }
     Ok(selected)
 }

@@ -163,6 +163,35 @@ fn the_github_action_gives_an_installed_suite_the_python_node_and_quotes_no_comm
 }
 
 #[cfg(unix)]
+#[test]
+fn the_github_action_is_incomplete_without_java_and_python_unless_the_user_chooses_the_nodes() {
+    // This checkout has no sources, so neither its Java node nor its Python node can run.
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    std::fs::create_dir(directory.join("java-node")).unwrap();
+    std::fs::write(directory.join("java-node/pom.xml"), "").unwrap();
+    std::os::unix::fs::symlink(suite_binary(), directory.join("mumbai-conformance")).unwrap();
+
+    for (chosen, status) in [("", 3), ("rust", 0)] {
+        let output = Command::new("bash")
+            .arg(in_checkout(".github/action/run.sh"))
+            .env("PATH", format!("{}:{}", directory.display(), std::env::var("PATH").unwrap()))
+            .envs([("MUMBAI_ACTION_COMMAND", "interop"), ("MUMBAI_ACTION_SCENARIOS", "join")])
+            .env("MUMBAI_ACTION_WIRE", format!("mumbai-conformance reference-node run {FLAGS}"))
+            .env("MUMBAI_ACTION_REFERENCE_NODES", chosen)
+            .envs(["GITHUB_ACTION_PATH", "JAVA_HOME", "TMPDIR"].map(|name| (name, directory)))
+            .env_remove("GITHUB_STEP_SUMMARY")
+            .current_dir(directory)
+            .output()
+            .unwrap();
+
+        let log = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(status), "{log}");
+        assert_eq!(log.contains("`reference-nodes: rust`"), status == 3, "{log}");
+    }
+}
+
+#[cfg(unix)]
 fn node_that_cannot_leave(directory: &Path) -> String {
     std::fs::write(directory.join("node.sh"), EXITS_WITH_3).unwrap();
     format!("--name mine -- sh node.sh {} reference-node run {FLAGS}", quote(&suite_binary()))
