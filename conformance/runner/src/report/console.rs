@@ -10,7 +10,7 @@ use console::Style;
 use super::block::block;
 use super::crash::{self, CrashKind};
 use super::description::{describe, describe_on, heading};
-use super::facts::{self, Depth, clip};
+use super::facts::{self, Depth};
 use super::groups::{self, Group};
 use super::standing::{ProfileRow, Standing, further_not_run};
 use super::{Screen, adapter, in_order, matrix, printable, shorten, trace};
@@ -39,12 +39,11 @@ const STALE_LINES: usize = 5;
 /// The number of lines with details below the reason for a skip.
 const SKIP_DETAIL_LINES: usize = 12;
 
-// The number of characters to which other texts are shortened.
+// The number of characters to which a terminal shortens other texts.
 const MAX_KNOWN_REASON: usize = 150;
 /// A datagram of the usual 1,400 bytes fits into a step of a pass.
 const MAX_STEP: usize = 1_500;
 const MAX_UNCONFIRMED: usize = 300;
-const MAX_NOT_RUN_REASON: usize = 8_000;
 
 /// Describes an outcome in full. Returns `None` if the test case passed or was skipped.
 pub fn problem(outcome: &Outcome) -> Option<String> {
@@ -110,7 +109,7 @@ impl Layout {
         let (early, late) = if is_short { (leading, Vec::new()) } else { (Vec::new(), leading) };
         sections.extend(early);
 
-        let mut notes = remarks(results);
+        let mut notes = remarks(results, screen);
         match results.mode {
             // The matrix is the verdict of `interop`, and has the reasons for skipped scenarios.
             Mode::Interop => sections.push(matrix::of_scenarios(results, screen)),
@@ -118,7 +117,7 @@ impl Layout {
                 if !is_green {
                     sections.push(self.overview(results));
                 }
-                notes += &skipped(results);
+                notes += &skipped(results, screen);
             }
         }
         sections.push(screen.fill("", &notes));
@@ -145,7 +144,8 @@ impl Layout {
     pub(crate) fn render_problems(self, results: &Results) -> String {
         let Descriptions { others, leading } = self.descriptions(results, &problems_of(results));
         let mut sections = [leading, others, vec![self.groups(results)]].concat();
-        sections.push(self.screen.fill("", &(remarks(results) + &skipped(results))));
+        let notes = remarks(results, self.screen) + &skipped(results, self.screen);
+        sections.push(self.screen.fill("", &notes));
         sections
             .into_iter()
             .filter(|section| !section.is_empty())
@@ -167,7 +167,7 @@ impl Layout {
         };
         let describe = |outcome: &Outcome| {
             let lines = trace::lines_of_pass(outcome).join("\n");
-            let facts = [("steps", clip(&lines, usize::MAX, MAX_STEP))];
+            let facts = [("steps", self.screen.clip(&lines, usize::MAX, MAX_STEP))];
             block(self.screen, &heading(outcome), if lines.is_empty() { &[] } else { &facts })
         };
         results.outcomes.iter().filter(kept).map(describe).collect()
@@ -190,7 +190,7 @@ impl Layout {
         for outcome in shown {
             if !self.describes(outcome) {
                 let reason = outcome.known_failure.as_deref().unwrap_or_default();
-                let reason = clip(reason, 1, MAX_KNOWN_REASON);
+                let reason = self.screen.clip(reason, 1, MAX_KNOWN_REASON);
                 rest += &block(self.screen, &heading(outcome), &[("known", reason)]);
             } else if CrashKind::of(outcome).is_some() {
                 sections.push(self.describe(outcome, results, Depth::Normal));
@@ -199,7 +199,7 @@ impl Layout {
             }
         }
 
-        rest += &self.screen.fill("", &self::others(counted));
+        rest += &self.screen.fill("", &self.screen.clip(&self::others(counted), 1, NOTE_WIDTH));
         let described = problems.iter().filter(|outcome| self.describes(outcome)).count();
         if described > 1 && !self.saves_evidence {
             rest += "For all datagrams and logs, add --html FILE or --bundle DIR.\n";
@@ -322,14 +322,15 @@ fn problems_of(results: &Results) -> Vec<&Outcome> {
 
 /// Returns the [`remarks`], what the generated sequences exercised, and the skipped test cases.
 pub(super) fn notes(results: &Results) -> String {
-    printable(&(remarks(results) + &exercised(results) + &skipped(results)))
+    let file = Screen::default();
+    printable(&(remarks(results, file) + &exercised(results) + &skipped(results, file)))
 }
 
 /// Lists what did not run, outdated known failures, warnings and retries.
-fn remarks(results: &Results) -> String {
+fn remarks(results: &Results, screen: Screen) -> String {
     let mut notes = not_run(results);
     for stale in results.stale.iter().take(MAX_SHOWN) {
-        let _ = writeln!(notes, "{}", clip(&stale.to_string(), STALE_LINES, NOTE_WIDTH));
+        let _ = writeln!(notes, "{}", screen.clip(&stale.to_string(), STALE_LINES, NOTE_WIDTH));
     }
     if let more @ 1.. = results.stale.len().saturating_sub(MAX_SHOWN) {
         let _ =
@@ -344,7 +345,7 @@ fn remarks(results: &Results) -> String {
     }
     for (outcome, first) in results.unconfirmed().filter(|(outcome, _)| !outcome.is_blocked()) {
         let title = outcome.title();
-        let summary = shorten(&first.summary(), MAX_UNCONFIRMED);
+        let summary = shorten(&first.summary(), screen.limit(MAX_UNCONFIRMED));
         let _ = writeln!(notes, "not confirmed: {title}. One attempt ended with: {summary}.");
     }
     notes
@@ -454,14 +455,13 @@ pub(super) fn others(problems: &[&Outcome]) -> String {
     let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, count)| Reverse(*count));
     let counts = Vec::from_iter(counts.iter().map(|(topic, count)| format!("{topic} ({count})")));
-    format!("{} more: {}\n", problems.len(), shorten(&counts.join(", "), NOTE_WIDTH))
+    format!("{} more: {}\n", problems.len(), counts.join(", "))
 }
 
 /// Lists the test cases that did not run. Those that the user's options leave out get only a hint.
 pub fn not_run(results: &Results) -> String {
     let describe = |part: &NotRun| {
         let NotRun { implementation, what, why, asked, .. } = part;
-        let why = shorten(why, MAX_NOT_RUN_REASON);
         if results.mode == Mode::Interop && *what == Part::Everything {
             format!("{implementation} did not take part: {why}\n")
         } else if *asked {
@@ -476,7 +476,7 @@ pub fn not_run(results: &Results) -> String {
 /// Lists the skipped test cases by reason, the most frequent first. Reasons that differ only in
 /// their last word, such as the name of a placeholder, share a line. If a reason has further lines
 /// with details, they are shown for one case only.
-fn skipped(results: &Results) -> String {
+fn skipped(results: &Results, screen: Screen) -> String {
     #[derive(Default)]
     struct Group<'a> {
         last_words: BTreeSet<&'a str>,
@@ -511,7 +511,7 @@ fn skipped(results: &Results) -> String {
             outcome.summary().split_once('\n').map(|(_, details)| details.to_owned())
         };
         if let Some(details) = outcomes.iter().find_map(details) {
-            let _ = writeln!(text, "{}", clip(&details, SKIP_DETAIL_LINES, NOTE_WIDTH));
+            let _ = writeln!(text, "{}", screen.clip(&details, SKIP_DETAIL_LINES, NOTE_WIDTH));
         }
     }
     text

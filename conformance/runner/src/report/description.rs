@@ -13,7 +13,7 @@ pub(super) fn describe(outcome: &Outcome, depth: Depth) -> String {
 pub(super) fn describe_on(screen: Screen, outcome: &Outcome, depth: Depth) -> String {
     let is_verbose = outcome.invocation.options.is_verbose;
     let depth = if is_verbose && depth == Depth::Normal { Depth::Full } else { depth };
-    block(screen, &heading(outcome), &facts::of(outcome, depth))
+    block(screen, &heading(outcome), &facts::of(outcome, depth, screen))
 }
 
 /// Returns a line such as `FAIL my-node MGP1-JSN-004/datagrams`.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::trace::{self, ShortFailure};
-use super::{adapter, datagram, shorten};
+use super::{Screen, adapter, datagram, shorten};
 use crate::cases::Needs;
 use crate::implementation::cargo;
 use crate::implementation::command::excerpt::Excerpt;
@@ -45,8 +45,8 @@ impl Depth {
 }
 
 /// Returns the facts about an outcome.
-pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
-    let mut facts = of_verdict(outcome, depth);
+pub fn of(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
+    let mut facts = of_verdict(outcome, depth, screen);
     if let Some(suspicion) = adapter::suspicion(outcome) {
         facts.insert(0, ("adapter", suspicion));
     }
@@ -58,7 +58,7 @@ pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
     facts.extend(outcome.known_failure.clone().map(|reason| ("known", reason)));
     facts.extend(outcome.depends_on.explanation().map(|note| ("note", note)));
     facts.extend(outcome.notes().map(|note| ("note", note)));
-    facts.extend(of_model(outcome, depth));
+    facts.extend(of_model(outcome, depth, screen));
 
     for (label, text) in &mut facts {
         let height = depth.pick([2, 30, usize::MAX]);
@@ -69,10 +69,10 @@ pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
             "datagrams" | "about" | "setup" => [usize::MAX; 3],
             _ => [150, 600, usize::MAX],
         };
-        *text = clip(text, height, depth.pick(widths));
+        *text = screen.clip(text, height, depth.pick(widths));
     }
 
-    facts.extend(logs(outcome, depth));
+    facts.extend(logs(outcome, depth, screen));
     if let Some(retry) = &outcome.retry {
         let how = match retry.slowdown {
             1 => "in a later attempt".to_owned(),
@@ -81,7 +81,7 @@ pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         facts.push(("retry", format!("passed {how}")));
     }
     if depth != Depth::Brief {
-        facts.extend(of_other_attempts(outcome));
+        facts.extend(of_other_attempts(outcome, screen));
         facts.push(("replay", replay_command(outcome)));
     }
 
@@ -91,24 +91,24 @@ pub fn of(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
 
 /// Returns the facts for a page, which shows the short form of a failure and folds the rest.
 pub(super) fn of_page(outcome: &Outcome) -> Vec<Fact> {
-    let full = of(outcome, Depth::Full);
+    let full = of(outcome, Depth::Full, Screen::default());
     let Verdict::Fail(violation) = &outcome.verdict else { return full };
 
-    let short = of_violation(violation, outcome, Depth::Normal).into_iter();
+    let short = of_violation(violation, outcome, Depth::Normal, Screen::PAGE).into_iter();
     let mut facts = Vec::from_iter(adapter::suspicion(outcome).map(|text| ("adapter", text)));
     facts.extend(short.map(|(label, text)| (if label == "trace" { "steps" } else { label }, text)));
     facts.push(("all steps", notation::lines(&violation.trace).join("\n")));
 
-    let own = of_violation(violation, outcome, Depth::Full);
+    let own = of_violation(violation, outcome, Depth::Full, Screen::default());
     facts.extend(full.into_iter().filter(|fact| fact.0 != "adapter" && !own.contains(fact)));
     facts.retain(|(_, text)| !text.is_empty());
     facts
 }
 
-fn of_verdict(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+fn of_verdict(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
     match &outcome.verdict {
         Verdict::Pass => Vec::new(),
-        Verdict::Fail(violation) => of_violation(violation, outcome, depth),
+        Verdict::Fail(violation) => of_violation(violation, outcome, depth, screen),
         Verdict::ClusterFailed(summary) => vec![("problem", summary.clone())],
         Verdict::Inconclusive(gap) => {
             vec![
@@ -119,24 +119,24 @@ fn of_verdict(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         }
         Verdict::Error(why) => {
             let datagrams = last(&outcome.datagrams, depth.pick([0, 1, 1]));
-            vec![("error", why.clone()), ("datagrams", lines_of(datagrams, depth))]
+            vec![("error", why.clone()), ("datagrams", lines_of(datagrams, depth, screen))]
         }
         Verdict::Skipped(why) => vec![("skipped", why.clone())],
     }
 }
 
 /// Returns what the first attempt and the unconfirmed attempts saw, unless the outcome says so too.
-fn of_other_attempts(outcome: &Outcome) -> Vec<Fact> {
+fn of_other_attempts(outcome: &Outcome, screen: Screen) -> Vec<Fact> {
     let first = outcome.first_attempt.as_deref();
     let mut facts = Vec::new();
     if let Some(first) = first
         && !is_same_failure(first, outcome)
     {
-        facts.push(("first try", shorten(&first.summary(), MAX_SUMMARY)));
+        facts.push(("first try", shorten(&first.summary(), screen.limit(MAX_SUMMARY))));
     }
     for other in outcome.unconfirmed() {
         if first.is_none_or(|first| first.verdict != other.verdict) {
-            facts.push(("also seen", shorten(&other.summary(), MAX_SUMMARY)));
+            facts.push(("also seen", shorten(&other.summary(), screen.limit(MAX_SUMMARY))));
         }
     }
     facts
@@ -192,7 +192,7 @@ fn until_crash(outcome: &Outcome, depth: Depth) -> &[LoggedDatagram] {
     last(&all[..end], shown)
 }
 
-fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
     let requirement = violation.requirement;
     let mut facts = vec![("rule", format!("{requirement} {}", requirement.requirement().sentence))];
     let datagrams = shown_datagrams(violation, outcome, depth);
@@ -205,14 +205,15 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
         let (among_steps, apart) =
             if has_own_list { (&[][..], &datagrams[..]) } else { (&datagrams[..], &[][..]) };
         let ShortFailure { expected, actual, why, setup, steps } =
-            ShortFailure::of(violation, among_steps, &outcome.datagrams);
+            ShortFailure::of(violation, among_steps, &outcome.datagrams, screen);
 
         facts.extend([("expected", expected), ("actual", actual), ("why", why)]);
         // All generated sequences have one description, which says nothing about this one.
         if violation.why.is_none() && outcome.checked.model.findings.is_empty() {
             facts.extend(of_case(violation, outcome, depth));
         }
-        facts.extend([("setup", setup), ("trace", steps), ("datagrams", lines_of(apart, depth))]);
+        facts.extend([("setup", setup), ("trace", steps)]);
+        facts.push(("datagrams", lines_of(apart, depth, screen)));
         return facts;
     }
 
@@ -225,7 +226,7 @@ fn of_violation(violation: &Violation, outcome: &Outcome, depth: Depth) -> Vec<F
     if depth == Depth::Full {
         facts.push(("steps", notation::lines(&violation.trace).join("\n")));
     }
-    facts.push(("datagrams", lines_of(&datagrams, depth)));
+    facts.push(("datagrams", lines_of(&datagrams, depth, screen)));
     facts
 }
 
@@ -323,13 +324,13 @@ fn purpose(violation: &Violation, outcome: &Outcome, depth: Depth) -> Option<Str
 
 /// Returns what the verdict of generated sequences leaves out: the other findings, and why the
 /// sequences did not finish.
-fn of_model(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+fn of_model(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
     let mut facts = Vec::new();
     for (finding, alone) in outcome.further_findings() {
         let status = alone.status().name().to_uppercase();
         let summary =
             format!("{status} {}, in another sequence: {}", finding.check, alone.summary());
-        let steps = trace::shortened(&finding.violation.trace, "--json FILE has");
+        let steps = trace::shortened(&finding.violation.trace, "--json FILE has", screen);
         let steps = if depth == Depth::Full { &steps[..] } else { &[] };
         facts.push(("also", steps.iter().fold(summary, |text, step| text + "\n" + step)));
     }
@@ -363,7 +364,7 @@ fn of_cluster(cluster: &ClusterEvidence, verdict: &Verdict, depth: Depth) -> Vec
 
 /// Returns the end of each node's output. After a crash, the last lines usually name the cause.
 /// Otherwise many lines come from other test cases that share the node.
-fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
+fn logs(outcome: &Outcome, depth: Depth, screen: Screen) -> Vec<Fact> {
     if let Some(Crash { message: Some(message) }) = &outcome.crash
         && depth != Depth::Full
     {
@@ -374,7 +375,7 @@ fn logs(outcome: &Outcome, depth: Depth) -> Vec<Fact> {
         depth.pick(if outcome.has_crashed() { [3, 10, usize::MAX] } else { [0, 4, usize::MAX] });
     let end = |log: &str| {
         let end = Excerpt::of(log.lines()).with_last(count).lines().join("\n");
-        clip(&end, usize::MAX, depth.pick([150, 400, usize::MAX]))
+        screen.clip(&end, usize::MAX, depth.pick([150, 400, usize::MAX]))
     };
 
     // A node keeps running after a failure, so the short form has the lines from before it.
@@ -400,8 +401,8 @@ fn last<T>(items: &[T], count: usize) -> &[T] {
     &items[items.len().saturating_sub(count)..]
 }
 
-fn lines_of(datagrams: &[LoggedDatagram], depth: Depth) -> String {
-    let width = depth.pick([230, 450, 1_500]);
+fn lines_of(datagrams: &[LoggedDatagram], depth: Depth, screen: Screen) -> String {
+    let width = screen.limit(depth.pick([230, 450, 1_500]));
     Vec::from_iter(datagrams.iter().map(|it| datagram::line_of_width(it, width))).join("\n")
 }
 
@@ -420,13 +421,6 @@ fn in_real_order(
     let mut placed = Vec::from_iter(evidence.iter().zip(places));
     placed.sort_by_key(|(datagram, place)| (datagram.at_ms, *place));
     placed.into_iter().map(|(datagram, _)| datagram.clone()).collect()
-}
-
-/// Keeps the first `height` lines of a text, and the first `width` characters of each line.
-pub(super) fn clip(text: &str, height: usize, width: usize) -> String {
-    let lines = Vec::from_iter(text.lines().take(height).map(|line| shorten(line, width)));
-    let more = if text.lines().count() > height { " …" } else { "" };
-    lines.join("\n") + more
 }
 
 /// Returns the command that repeats an outcome.
@@ -456,7 +450,7 @@ mod tests {
     use crate::{cases, run};
 
     fn fact(outcome: &Outcome, wanted: &str) -> Option<String> {
-        let mut facts = of(outcome, Depth::Normal).into_iter();
+        let mut facts = of(outcome, Depth::Normal, Screen::default()).into_iter();
         facts.find(|(label, _)| *label == wanted).map(|(_, text)| text)
     }
 
@@ -506,7 +500,7 @@ mod tests {
     fn a_later_failure_has_no_steps_and_no_text_about_its_rust_case() {
         let trace = Trace::of(vec![crate::trace::Step::action("a step")]);
         let violation = Violation { trace, ..Violation::new("MGP1-JSN-004", "x", "y") };
-        let facts = of(&failure("MGP1-JSN-004/datagrams", violation), Depth::Brief);
+        let facts = of(&failure("MGP1-JSN-004/datagrams", violation), Depth::Brief, Screen::default());
         let labels = Vec::from_iter(facts.into_iter().map(|(label, _)| label));
         assert_eq!(labels, ["rule", "expected", "actual"]);
     }

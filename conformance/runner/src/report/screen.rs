@@ -2,7 +2,7 @@
 
 use console::{Term, measure_text_width};
 
-use super::printable;
+use super::{printable, shorten};
 
 /// The narrowest column into which text is wrapped.
 const MIN_COLUMN: usize = 16;
@@ -20,6 +20,9 @@ pub struct Screen {
 }
 
 impl Screen {
+    /// The short form of a failure on a page, which has the whole steps folded below it.
+    pub(super) const PAGE: Self = Self { width: Some(usize::MAX), has_colors: false };
+
     pub(crate) fn stdout() -> Self {
         Self::of(&Term::stdout(), console::colors_enabled())
     }
@@ -49,6 +52,25 @@ impl Screen {
     pub(super) fn fits(self, text: &str, spare: usize) -> bool {
         let fits = |width| text.lines().all(|line| measure_text_width(line) + spare <= width);
         self.width.is_none_or(fits)
+    }
+
+    /// Returns whether long lines may be cut. In a file or a log, nobody could ask for the rest.
+    pub(super) fn cuts(self) -> bool {
+        self.width.is_some()
+    }
+
+    /// Returns a limit on the length of a text, which applies only in a terminal.
+    pub(super) fn limit(self, length: usize) -> usize {
+        if self.cuts() { length } else { usize::MAX }
+    }
+
+    /// In a terminal, keeps the first `height` lines of a text, and the first `width` characters of
+    /// each line.
+    pub(super) fn clip(self, text: &str, height: usize, width: usize) -> String {
+        let height = self.limit(height);
+        let lines = text.lines().take(height).map(|line| shorten(line, self.limit(width)));
+        let more = if text.lines().count() > height { " …" } else { "" };
+        Vec::from_iter(lines).join("\n") + more
     }
 
     /// Returns `text` as [`printable`] lines, which wrap between words and are indented by the width

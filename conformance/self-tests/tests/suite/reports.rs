@@ -490,6 +490,29 @@ fn a_failed_basic_case_is_first_however_large_a_group_is() {
 }
 
 #[test]
+fn only_a_terminal_cuts_long_lines() {
+    let failure = |number: usize| {
+        let long = |what: &str| format!("{what} {number} {}end", "of a long line ".repeat(99));
+        let mut outcome = outcome(&format!("MGP1-STO-006/{number}"), Needs::Core, Verdict::Pass);
+        outcome.datagrams[0].bytes = long("datagram").into_bytes();
+        let violation = Violation {
+            why: Some(long("why")),
+            trace: Trace::of(vec![Step::action(long("step"))]),
+            evidence: vec![outcome.datagrams[0].clone()],
+            ..Violation::new("MGP1-STO-006", long("expected"), long("actual"))
+        };
+        Outcome { verdict: Verdict::Fail(violation.into()), log: Some(long("log")), ..outcome }
+    };
+    let results = Results { outcomes: (0..2).map(failure).collect(), ..Results::default() };
+
+    let is_cut = |text: &str| text.contains('…') || text.contains("more characters»");
+    assert!(is_cut(&in_terminal(&results)));
+    for text in [console::render(&results), junit::report(&results, &about()).unwrap()] {
+        assert!(!is_cut(&text), "{text}");
+    }
+}
+
+#[test]
 fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
     let failure = |number: usize| {
         let mut outcome = outcome(&format!("MGP1-STO-006/{number}"), Needs::Wire, Verdict::Pass);
@@ -502,7 +525,8 @@ fn ten_long_failures_fit_on_two_screens_and_show_their_culprits() {
     };
 
     let results = Results { outcomes: (0..10).map(failure).collect(), ..Results::default() };
-    let text = console::render(&results);
+    let screen = Screen { width: Some(1_000), ..TERMINAL };
+    let text = Layout { screen, ..Layout::default() }.render(&results);
 
     assert!(text.lines().count() < 100, "{text}");
     assert!(text.len() < 10_000, "{text}");

@@ -1,4 +1,6 @@
-//! Cuts a step that is too long for a short report.
+//! Cuts a step that is too long for a terminal.
+
+use crate::report::Screen;
 
 /// The characters that a line may have without being cut.
 const MAX_WIDTH: usize = 400;
@@ -18,8 +20,8 @@ const MAX_WORD: usize = 80;
 const KEPT_OF_WORD: usize = 16;
 
 /// Cuts the long words of a long line, and then its middle if that is not enough.
-pub(super) fn cut(text: &str) -> String {
-    if text.chars().count() <= MAX_WIDTH {
+pub(super) fn cut(text: &str, screen: Screen) -> String {
+    if !screen.cuts() || text.chars().count() <= MAX_WIDTH {
         return text.to_owned();
     }
 
@@ -124,7 +126,7 @@ mod tests {
 
     #[test]
     fn a_cut_line_keeps_both_ends_and_says_how_much_is_missing() {
-        let line = cut(&format!("a{}z", "é ".repeat(499)));
+        let line = cut(&format!("a{}z", "é ".repeat(499)), Screen::PAGE);
         assert!(line.starts_with("aé"));
         assert!(line.contains("«632 more characters»"));
         assert!(line.ends_with("é z"));
@@ -132,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_cut_goes_through_no_abbreviation_and_counts_what_the_abbreviations_stand_for() {
-        let line = cut(&"«100 × ab» ".repeat(100));
+        let line = cut(&"«100 × ab» ".repeat(100), Screen::PAGE);
         let expected = format!(
             "{}«{} more characters»{}",
             "«100 × ab» ".repeat(25),
@@ -149,7 +151,7 @@ mod tests {
 
     #[test]
     fn a_long_line_loses_its_filler_before_its_structure() {
-        let line = cut(&format!(r#"{{"a":"{0}","b":"{0}"}}"#, "x".repeat(516)));
+        let line = cut(&format!(r#"{{"a":"{0}","b":"{0}"}}"#, "x".repeat(516)), Screen::PAGE);
         let value = format!("{}«500 more characters»", "x".repeat(KEPT_OF_WORD));
         assert_eq!(line, format!(r#"{{"a":"{value}","b":"{value}"}}"#));
     }

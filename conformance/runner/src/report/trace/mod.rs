@@ -9,7 +9,7 @@ mod shortening;
 use std::fmt::Write as _;
 
 pub(super) use self::short::{SENTENCE_COLUMN, ShortFailure};
-use super::datagram;
+use super::{Screen, datagram};
 use crate::notation;
 use crate::oracle::model::Finding;
 use crate::run::{Outcome, Script};
@@ -18,21 +18,22 @@ use crate::verdict::{Direction, KEPT, LoggedDatagram};
 
 /// Returns the lines of a trace, with the setup whole and the other steps shortened. `whole`
 /// completes the sentence "… 9 more steps, which …".
-pub(super) fn shortened(trace: &Trace, whole: &str) -> Vec<String> {
+pub(super) fn shortened(trace: &Trace, whole: &str, screen: Screen) -> Vec<String> {
     let setup_length = trace.steps.iter().take_while(|step| step.kind == StepKind::Setup).count();
     let (setup, rest) = trace.steps.split_at(setup_length);
     let steps = [setup.to_vec(), shortening::shorten(rest, None, whole)].concat();
 
     let lines = notation::lines(&Trace { steps, ..trace.clone() });
-    let cut = |line: &String| Vec::from_iter(line.split('\n').map(cutting::cut)).join("\n");
-    lines.iter().map(cut).collect()
+    let cut = |line: &str| cutting::cut(line, screen);
+    lines.iter().map(|text| Vec::from_iter(text.split('\n').map(cut)).join("\n")).collect()
 }
 
-/// Describes a finding of the model and the steps of the sequence that led to it.
+/// Describes a finding of the model and the steps of the sequence that led to it, for standard
+/// output.
 pub fn describe_sequence(finding: &Finding, steps: &[Step]) -> String {
     let Finding { check, expected, actual, why, .. } = finding;
     let mut text = format!("{check}: {}\n", check.requirement().requirement().sentence);
-    for line in shortened(&Trace::of(steps.to_vec()), "a replay shows") {
+    for line in shortened(&Trace::of(steps.to_vec()), "a replay shows", Screen::stdout()) {
         let _ = writeln!(text, "  {line}");
     }
     let why = why.as_ref().map(|why| format!("  why:      {why}\n")).unwrap_or_default();

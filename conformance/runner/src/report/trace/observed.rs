@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 use super::cutting::without_filler;
 use crate::notation::values;
 use crate::oracle::{frame, sealed};
+use crate::report::Screen;
 use crate::report::datagram::{self, Reading};
 use crate::text::shorten;
 use crate::trace::Trace;
@@ -42,8 +43,8 @@ impl Message {
 }
 
 /// Describes a datagram by its type, its data and the unusual fields of its envelope.
-pub(super) fn brief(datagram: &LoggedDatagram, trace: &Trace, is_deciding: bool) -> String {
-    let Some(message) = Message::of(datagram) else { return whole(datagram, trace) };
+pub(super) fn brief(datagram: &LoggedDatagram, trace: &Trace, is_deciding: bool, screen: Screen) -> String {
+    let Some(message) = Message::of(datagram) else { return whole(datagram, trace, screen) };
     let sends = sends(datagram, message.kind(), trace);
 
     let Message(mut envelope) = message;
@@ -61,7 +62,7 @@ pub(super) fn brief(datagram: &LoggedDatagram, trace: &Trace, is_deciding: bool)
     if sealed::is_sealed(&datagram.bytes) {
         details += &format!(", sealed with key {}", sealed::key_id(&datagram.bytes));
     }
-    let width = if is_deciding { MAX_DECIDING } else { MAX_CONTEXT };
+    let width = screen.limit(if is_deciding { MAX_DECIDING } else { MAX_CONTEXT });
     if !envelope.is_empty() {
         details += &format!(", with {} in its envelope", fields(&envelope.into(), width, trace));
     }
@@ -86,12 +87,13 @@ fn fields(object: &Value, width: usize, trace: &Trace) -> String {
 }
 
 /// Describes a datagram by its frame and its whole text.
-pub(super) fn whole(datagram: &LoggedDatagram, trace: &Trace) -> String {
+pub(super) fn whole(datagram: &LoggedDatagram, trace: &Trace, screen: Screen) -> String {
+    let width = screen.limit(MAX_DECIDING);
     let mut content = datagram::content(&datagram.bytes);
-    if content.chars().count() > MAX_DECIDING {
+    if content.chars().count() > width {
         content = without_filler(&content);
     }
-    let content = datagram::with_type(&content, &datagram.bytes, MAX_DECIDING);
+    let content = datagram::with_type(&content, &datagram.bytes, width);
     format!("{}: {content}", sends(datagram, "a datagram", trace))
 }
 

@@ -10,6 +10,7 @@ use super::names::{self, mentions};
 use super::observed::{self, Message};
 use super::{cutting, shortening};
 use crate::journal::wording::abbreviate;
+use crate::report::Screen;
 use crate::text::shorten;
 use crate::trace::{Brief, Mark, Step, StepKind, Trace};
 use crate::verdict::{Basis, Difference, Direction, LoggedDatagram, Topic, Violation};
@@ -62,16 +63,17 @@ impl ShortFailure {
         violation: &Violation,
         datagrams: &[LoggedDatagram],
         transcript: &[LoggedDatagram],
+        screen: Screen,
     ) -> Self {
         let Violation { trace, expected, actual, why, .. } = violation;
         let reword = |text: &String| reworded(text, trace);
 
-        let mut lines = lines(&rows(violation, datagrams, transcript));
-        lines.extend(trace.notes.iter().map(|note| cutting::cut(&reword(note))));
+        let mut lines = lines(&rows(violation, datagrams, transcript, screen));
+        lines.extend(trace.notes.iter().map(|note| cutting::cut(&reword(note), screen)));
         let mut short = Self {
             // Only a wrong value needs every character of the right one.
             expected: match violation.difference {
-                Some(Difference::Field { found: None, .. }) => cutting::cut(&reword(expected)),
+                Some(Difference::Field { found: None, .. }) => cutting::cut(&reword(expected), screen),
                 _ => reword(expected),
             },
             // Several lines quote a command and its output, which must stay as they were.
@@ -80,17 +82,17 @@ impl ShortFailure {
             setup: String::new(),
             steps: lines.join("\n"),
         };
-        short.setup = short.setup(trace);
+        short.setup = short.setup(trace, screen);
         short
     }
 
     /// Joins the unusual setup with what the reader needs to understand the other lines.
-    fn setup(&self, trace: &Trace) -> String {
+    fn setup(&self, trace: &Trace, screen: Screen) -> String {
         let steps = trace.steps.iter().filter(|step| step.kind == StepKind::Setup);
         let mut clauses = Vec::from_iter(
             steps
                 .filter_map(brief)
-                .map(|step| cutting::cut(&abbreviate(step.text.trim(), trace.epoch))),
+                .map(|step| cutting::cut(&abbreviate(step.text.trim(), trace.epoch), screen)),
         );
 
         let is_unexplained = |(address, _): &&(SocketAddr, String)| {
@@ -123,13 +125,13 @@ fn brief(step: &Step) -> Option<Step> {
     }
 }
 
-fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagram]) -> Vec<Row> {
+fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagram], screen: Screen) -> Vec<Row> {
     let trace = &violation.trace;
     let is_deciding = |datagram: &LoggedDatagram| {
         violation.deciding.as_ref().is_some_and(|it| is_same(it, datagram))
     };
     let deciding = datagrams.iter().find(|datagram| is_deciding(datagram));
-    let OwnSteps { shown: steps, implied } = own_steps(violation, deciding.map(|it| it.at_ms));
+    let OwnSteps { shown: steps, implied } = own_steps(violation, deciding.map(|it| it.at_ms), screen);
     let mut rows = Vec::from_iter(steps.iter().cloned().map(|step| Row { step, role: Role::Own }));
 
     let is_about_envelope = ENVELOPE_RULES.contains(&violation.requirement.as_str());
@@ -143,15 +145,15 @@ fn rows(violation: &Violation, datagrams: &[LoggedDatagram], all: &[LoggedDatagr
 
         // Where the bytes prove the violation, any field of the envelope can be the wrong one.
         let text = if is_deciding && (violation.basis == Basis::Proof || is_about_envelope) {
-            observed::whole(datagram, trace)
+            observed::whole(datagram, trace, screen)
         } else {
-            observed::brief(datagram, trace, is_deciding)
+            observed::brief(datagram, trace, is_deciding, screen)
         };
         let role = if is_deciding { Role::Deciding } else { Role::Observed };
         let row = Row { step: Step::action(text).at_ms(datagram.at_ms), role };
         insert(&mut rows, row, Order::of(datagram, all, &steps));
     }
-    for step in log_lines(violation) {
+    for step in log_lines(violation, screen) {
         insert(&mut rows, Row { step, role: Role::Logged }, Order::AfterActions);
     }
 
@@ -176,7 +178,7 @@ struct OwnSteps {
 }
 
 /// `decided_ms` is the time of the deciding datagram.
-fn own_steps(violation: &Violation, decided_ms: Option<u64>) -> OwnSteps {
+fn own_steps(violation: &Violation, decided_ms: Option<u64>, screen: Screen) -> OwnSteps {
     let trace = &violation.trace;
     let is_shown = |step: &&Step| {
         step.kind != StepKind::Setup && !(step.is(Mark::NotJudged) && violation.why.is_some())
@@ -199,7 +201,7 @@ fn own_steps(violation: &Violation, decided_ms: Option<u64>) -> OwnSteps {
         // The exact bytes of an input can be what a case is about.
         let shows_bytes = matches!(step.kind, StepKind::Input { message_type: None, .. });
         let text = if shows_bytes { &step.text } else { &reworded(&step.text, trace) };
-        step.text = cutting::cut(text);
+        step.text = cutting::cut(text, screen);
     }
     let implied = if is_only_folded { steps } else { shown.clone() };
     OwnSteps { shown, implied }
@@ -269,7 +271,7 @@ fn is_among(datagram: &LoggedDatagram, steps: &[Step]) -> bool {
 }
 
 /// Returns the last log lines before the failure. If the failure is about a peer, they name it.
-fn log_lines(violation: &Violation) -> Vec<Step> {
+fn log_lines(violation: &Violation, screen: Screen) -> Vec<Step> {
     let is_relevant = |line: &&Step| match violation.topic {
         Some(Topic::Peer(peer)) => mentions(&line.text, peer),
         _ => !line.text.trim().is_empty(),
@@ -277,7 +279,7 @@ fn log_lines(violation: &Violation) -> Vec<Step> {
     let relevant = Vec::from_iter(violation.trace.log.iter().filter(is_relevant));
     let last = &relevant[relevant.len().saturating_sub(MAX_LOG_LINES)..];
     let show = |line: &&Step| Step {
-        text: format!("log: {}", shorten(&line.text, MAX_LOG_LINE)),
+        text: format!("log: {}", shorten(&line.text, screen.limit(MAX_LOG_LINE))),
         ..(*line).clone()
     };
     last.iter().map(show).collect()

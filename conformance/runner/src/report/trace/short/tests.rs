@@ -30,12 +30,12 @@ fn violation() -> Violation {
 
 fn steps(violation: &Violation, datagrams: &[LoggedDatagram]) -> Vec<String> {
     let words = |line: &str| Vec::from_iter(line.split_whitespace()).join(" ");
-    ShortFailure::of(violation, datagrams, datagrams).steps.lines().map(words).collect()
+    ShortFailure::of(violation, datagrams, datagrams, Screen::PAGE).steps.lines().map(words).collect()
 }
 
 #[test]
 fn a_failure_has_only_its_unusual_setup_and_says_when_its_check_failed() {
-    let short = ShortFailure::of(&violation(), &[], &[]);
+    let short = ShortFailure::of(&violation(), &[], &[], Screen::PAGE);
     assert_eq!(short.expected, "a PING to p1");
     assert_eq!(short.setup, format!("fanout 1; T = {T}"));
 
@@ -61,7 +61,7 @@ fn the_rejected_datagram_is_marked_and_an_input_is_not_repeated() {
     );
     let datagrams = [input, sent];
     assert_eq!(steps(&violation, &datagrams), ["100 ms p1 sends GOSSIP {}", &deciding]);
-    assert!(ShortFailure::of(&violation, &datagrams, &[]).setup.contains("p1 is 127.0.0.1:9001"));
+    assert!(ShortFailure::of(&violation, &datagrams, &[], Screen::PAGE).setup.contains("p1 is 127.0.0.1:9001"));
 }
 
 #[test]
